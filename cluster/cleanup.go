@@ -74,7 +74,7 @@ func (d *Definitions) AwaitExchangeCleanup(ctx context.Context, vhost, name stri
 
 func (d *Definitions) awaitCleanup(ctx context.Context, kind, name string, pending func() bool) error {
 	for pause := firstCleanupPause; ; pause = min(2*pause, lastCleanupPause) {
-		// Without a majority, the declare must time out as quickly as any other change to the definitions.
+		// Limit each round, so that without a majority the declare fails as quickly as any other change to the definitions.
 		deadline := time.Now().Add(metadataTimeout * 9 / 10)
 		if !pending() {
 			return nil
@@ -103,8 +103,8 @@ func (d *Definitions) removalPending(ctx context.Context, q *topology.Queue) boo
 	defer cancel()
 	r, err := d.cfg.Edge.Removal(ctx, q.ID, q.AutoDelete)
 	if err != nil {
-		// A transient queue is lost with its process. A replicated queue outlives its leader, and losing the old leader's
-		// consumers does not make the new leader auto-delete it.
+		// The queue's leader may have failed. A transient queue is then lost. A replicated queue stays, even if it is auto-delete, because
+		// the new leader does not treat the loss of the old leader's consumers as a reason to delete it.
 		return q.Group == TransientGroup
 	}
 	return r.Pending || r.Abandoned
@@ -152,7 +152,7 @@ func (s *bindingSearch) from(d *Definitions, t *topology.Topology, x *topology.E
 			s.queues, s.targets = append(s.queues, q), append(s.targets, target)
 		}
 	}
-	s.kept = s.kept || !bound // auto-delete is triggered only by losing a binding
+	s.kept = s.kept || !bound // an exchange with no bindings stays: only losing a binding triggers auto-delete
 }
 
 // renewExpiry resets the expiry timer of an existing queue, because a declare counts as use. It returns false if the queue

@@ -43,8 +43,8 @@ func (r *reconciler) expiredWindows() (trims []queue.Command) {
 	return trims
 }
 
-// obsoleteWindows finds the deduplication windows of exchanges that were deleted or no longer deduplicate. It rechecks after
-// a read barrier, because this node's definitions may be older than a window.
+// obsoleteWindows finds the deduplication windows of exchanges that were deleted or no longer deduplicate. It rechecks after a read
+// barrier, because stale local definitions would make the window of a new exchange look obsolete.
 func (r *reconciler) obsoleteWindows(ctx context.Context) ([]queue.Command, error) {
 	var windows []queue.TrimWindows
 	r.log.Locked(func(s *queue.State) {

@@ -29,8 +29,8 @@ type DefinitionsConfig struct {
 	Meta    Meta
 	Edge    *edge.Edge
 	Engines *Engines
-	// GroupSize is the default number of replicas per group. EnsureGroup creates a group of a given size that prefers
-	// this node.
+	// GroupSize is the default number of replicas per group. EnsureGroup creates a group of the given size, with this node as its preferred
+	// leader.
 	GroupSize   int
 	EnsureGroup func(ctx context.Context, size int) error
 	// Alive reports whether this node considers another node alive.
@@ -200,14 +200,14 @@ func (d *Definitions) reconfigure(ctx context.Context, q *topology.Queue) error 
 		}
 		sent := q
 		d.View(func(t *topology.Topology) { q = t.QueueByID(sent.ID) })
-		if q == sent { // otherwise a concurrent change won, and these settings must not overwrite it
+		if q == sent { // if the queue changed meanwhile, stale settings were sent, so send the new ones
 			break
 		}
 	}
 	return nil
 }
 
-// declareExchange declares an exchange. One that stores messages is placed in a group, like a queue.
+// declareExchange declares an exchange. If the exchange stores messages (delay or history), its hidden queue is placed in a group.
 func (d *Definitions) declareExchange(ctx context.Context, c topology.DeclareExchange) (topology.Result, error) {
 	if !c.Exchange.KeepsMessages() {
 		return d.apply(ctx, c)
@@ -221,7 +221,7 @@ func (d *Definitions) declareExchange(ctx context.Context, c topology.DeclareExc
 		return r, err
 	}
 	var hidden *topology.Queue
-	d.View(func(t *topology.Topology) { hidden = t.QueueByID(r.Exchange.DelayQueue | r.Exchange.HistoryQueue) }) // one of them is 0
+	d.View(func(t *topology.Topology) { hidden = t.QueueByID(r.Exchange.DelayQueue | r.Exchange.HistoryQueue) }) // only one ID is nonzero
 	if hidden == nil {
 		return r, nil // already deleted
 	}
@@ -322,7 +322,7 @@ func (d *Definitions) emptiest(groups []uint64) (best uint64) {
 	return best
 }
 
-// sealTimeout leaves enough of a client's 5 s wait to delete the definition afterward.
+// sealTimeout limits sealing a queue. A client's delete has 5 s in total, and must also remove the definition.
 const sealTimeout = 3 * time.Second
 
 // Delete deletes a queue and its definition. It first seals the queue at its leader, so that if-unused and

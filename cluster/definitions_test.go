@@ -15,7 +15,6 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// grouped is a Meta that has queue groups.
 type grouped struct {
 	definedHere
 	groups []meta.GroupInfo
@@ -27,7 +26,7 @@ func (g grouped) Groups() []meta.GroupInfo { return g.groups }
 func TestQueuesAreNotPlacedInLeaderlessGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leaders := map[uint64]string{1: "", 2: "b"} // leaders of the groups with a local replica
-		var c atomic.Bool                           // whether c is alive; a and b always are
+		var c atomic.Bool                           // whether node "c" is alive; nodes "a" and "b" always are
 		d := NewDefinitions(DefinitionsConfig{
 			Meta: grouped{definedHere{topology.New()}, []meta.GroupInfo{
 				{ID: 1, Size: 3, Replicas: []string{"a", "b", "c"}}, {ID: 2, Size: 3, Replicas: []string{"a", "b", "c"}},

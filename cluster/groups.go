@@ -146,7 +146,7 @@ func (g *Groups) lead(ctx context.Context, r *group.Group, info meta.GroupInfo) 
 		}
 		info, _ = g.meta.Group(info.ID)
 	}
-	target := slices.DeleteFunc(slices.Clone(info.Target), g.forgotten) // anticipates the meta group leader's next round
+	target := slices.DeleteFunc(slices.Clone(info.Target), g.forgotten) // drop forgotten nodes now, as the meta group soon will
 	if len(target) < len(info.Target) {
 		// The meta group leader will also choose replacements for the removed nodes. Keep all other replicas until
 		// then.

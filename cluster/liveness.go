@@ -50,8 +50,8 @@ func (l *Liveness) Dead(serverID string) {
 	l.dead[serverID] = epoch
 }
 
-// Up records that serverID is responding again. An earlier call to Dead may have been about an older process than the one in
-// the membership list.
+// Up records that serverID is responding again. It undoes Dead, which may have marked a restarted node's new process as exited when it was
+// the old process that exited.
 func (l *Liveness) Up(serverID string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -69,7 +69,7 @@ func (l *Liveness) Left(e leader.EdgeID) {
 	l.left[e.Node] = max(l.left[e.Node], e.Epoch)
 }
 
-// recoveryTime is how long the remaining connections may take to recover once the first one has.
+// recoveryTime is how long after the first link comes back from a partition the other links may take to follow.
 const recoveryTime = 5 * time.Second
 
 // Stable reports whether no link has come up recently. A new link suggests that a partition is healing, so an unresponsive

@@ -17,7 +17,7 @@ func TestWhichNodesANewLeaderWaitsFor(t *testing.T) {
 		connected    bool
 		event        func(*Liveness)
 		want         []leader.EdgeID
-		exited       bool // whether b1 has exited
+		exited       bool // whether process b1 has exited
 	}{
 		"healthy":                    {gossip: up, meta: up, want: []leader.EdgeID{b1}},
 		"dead in gossip only":        {gossip: down, meta: up, want: []leader.EdgeID{b1}},

@@ -44,9 +44,8 @@ func (d *Definitions) affectedQueues(c topology.Command, changes []topology.Chan
 	return queues
 }
 
-// pushSettings sends the queues' current settings to their leaders. It returns policy.ErrPending unless every leader
-// acknowledges. A group that seems to be down may have a partitioned leader that is still discarding messages under the old
-// settings.
+// pushSettings sends the queues' current settings to their leaders. It returns policy.ErrPending unless every leader acknowledges. Even a
+// group that seems to be down is not skipped: its leader may only be partitioned, and still be discarding messages under the old settings.
 func (d *Definitions) pushSettings(ctx context.Context, queues []*topology.Queue) error {
 	byTarget := make(map[edge.Target][]queue.ID) // grouped so that an unreachable target does not delay the others
 	for _, q := range queues {

@@ -23,17 +23,16 @@ const (
 	// reconcileSoon is the interval between full passes while some queues differ from their definitions or are
 	// being created or deleted. A reported deletion or change of settings is handled immediately.
 	reconcileSoon = 5 * time.Second
-	// reconcileEvery is the interval between full passes otherwise, as a safety net. A full pass costs time in
-	// proportion to the number of queues, so it is skipped while the group is idle.
+	// reconcileEvery is the interval between full passes when reconcileSoon does not apply. These passes are only a safety net, and their
+	// cost grows with the number of queues, so they are skipped while the group is idle.
 	reconcileEvery = 5 * time.Minute
 	// reconcileAtOnce is the number of queues that are changed concurrently. The engine batches concurrent requests
 	// into few entries, which lets the reconciler keep up with clients that delete queues.
 	reconcileAtOnce = 256
 )
 
-// reconciler runs on a group's leader and keeps the group's queues in line with the definitions. It creates missing
-// queues, drops deleted ones, and unseals those whose deletion did not complete. It also raises the group to the
-// cluster level.
+// reconciler runs on a group's leader and keeps the group's queues in line with the definitions. It creates missing queues, drops deleted
+// ones, and reopens (unseals) those that were closed for a deletion that did not complete. It also raises the group to the cluster level.
 type reconciler struct {
 	group        uint64
 	self         leader.EdgeID
@@ -41,7 +40,7 @@ type reconciler struct {
 	log          leader.Log
 	engine       *leader.Engine
 	logger       *slog.Logger
-	sealed       map[queue.ID]time.Time // when each still-defined queue was first seen sealed
+	sealed       map[queue.ID]time.Time // for queues that are sealed for deletion but still defined: when that was first seen
 	lastFullPass time.Time              // when all queues were last compared
 	seen         uint64                 // number of entries that the group had applied at the last full comparison
 	unsure       bool                   // some queues may not match their definitions yet
@@ -152,9 +151,9 @@ func (r *reconciler) pass(ctx context.Context) error {
 	return err
 }
 
-// unseal reopens queues whose deletion has failed. A deletion with an unknown outcome may still commit, which would delete
-// newly confirmed messages, so unseal runs a read barrier first. A deletion that is not visible after the barrier will never
-// commit, unless a leader has held the entry uncommitted in its log the whole time and commits it later.
+// unseal reopens queues whose deletion has failed. It runs a read barrier first, because a deletion that timed out may have committed after
+// all, and messages confirmed after the reopening would then be lost. One risk remains: a meta leader could hold the deletion uncommitted
+// in its log the whole time, and commit it after the barrier.
 func (r *reconciler) unseal(ctx context.Context, queues []queue.ID) error {
 	if len(queues) == 0 {
 		return nil
@@ -234,8 +233,8 @@ func (r *reconciler) changes(noted map[queue.ID]struct{}) (p plan) {
 	return p
 }
 
-// differences compares all queues with their definitions. A queue without a definition counts as deleted only if its ID is
-// already allocated in the local definitions, which may lag behind the node that declared the queue.
+// differences compares all queues with their definitions. The local definitions may lag, so a queue without a definition may simply be new.
+// It counts as deleted only if the local definitions have already allocated its ID.
 func (r *reconciler) differences(now time.Time) (p plan) {
 	missing, given := r.defined()
 	r.log.Locked(func(s *queue.State) {

@@ -125,7 +125,7 @@ func TestQueueStaysSealedWhileItsDeletionIsUndecided(t *testing.T) {
 		}
 	})
 	r.sealed[q.ID] = time.Now().Add(-time.Minute)
-	if err := r.pass(t.Context()); !errors.Is(err, leader.ErrUnavailable) { // there is no engine to unseal it
+	if err := r.pass(t.Context()); !errors.Is(err, leader.ErrUnavailable) { // the pass must stop at the read barrier; unsealing would call the nil engine
 		t.Errorf("%v", err)
 	}
 }

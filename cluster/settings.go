@@ -42,14 +42,14 @@ func currentSettings(m Meta, id queue.ID) (c queue.Revise, defined bool) {
 	return c, defined
 }
 
-// configureCurrent configures queues after a read barrier. Comparing revisions is not enough: if a policy was set and then
-// removed without reaching the group, stale local definitions could still apply that policy.
+// configureCurrent configures queues after a read barrier. Revisions alone do not protect against stale local definitions: if a policy was
+// set and then removed, and neither change reached the group, the removed policy's revision would still win.
 func (r *reconciler) configureCurrent(ctx context.Context, queues map[queue.ID]queue.Settings) error {
 	if len(queues) == 0 {
 		return nil
 	}
-	// The definitions after the barrier are at least as new as any earlier settings. Their revision can still be lower,
-	// if a forced recovery has shortened the meta group's log.
+	// Never send a lower revision than the queue has. The definitions read after the barrier are current and must win, but their revision
+	// can be lower if a forced recovery has shortened the meta group's log.
 	floors := make(map[queue.ID]uint64, len(queues))
 	r.log.Locked(func(s *queue.State) {
 		for id := range queues {

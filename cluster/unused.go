@@ -130,7 +130,7 @@ func (u *unused) process(ctx context.Context, id queue.ID) {
 	case err == nil && d.again:
 		*d = deletion{expired: d.expired}
 		u.ready = append(u.ready, id)
-		return // the calling worker pops it next
+		return // no wakeup is needed, because this worker checks u.ready next
 	case err == nil || ctx.Err() != nil:
 		delete(u.known, id)
 		return

@@ -12,7 +12,7 @@ import (
 type Channel struct {
 	conn     *Conn
 	id       uint16
-	calling  chan struct{} // holds a token during a call, because AMQP allows one at a time
+	calling  chan struct{} // a lock held during each call, because AMQP allows one call at a time
 	done     chan struct{}
 	released chan struct{} // closed once the channel is gone on the server
 
@@ -98,7 +98,7 @@ func (ch *Channel) call(ctx context.Context, request wire.Method) (r reply, err 
 	return r, nil
 }
 
-// roundTrip sends a request and waits for its reply. The caller must hold the token of ch.calling.
+// roundTrip sends a request and waits for its reply. The caller must have locked ch.calling by sending to it.
 func (ch *Channel) roundTrip(ctx context.Context, request wire.Method) (reply, error) {
 	replies := make(chan reply, 1)
 	ch.mu.Lock()
@@ -109,7 +109,7 @@ func (ch *Channel) roundTrip(ctx context.Context, request wire.Method) (reply, e
 		return reply{}, err
 	}
 	ch.conn.StartFlush()
-	// After an error the token is kept, so that no other call can receive a late reply.
+	// After an error, ch.calling stays locked, so that a later call cannot receive this call's late reply.
 	select {
 	case r := <-replies:
 		<-ch.calling
@@ -163,7 +163,7 @@ func (ch *Channel) closedByServer(m *wire.ChannelClose) error {
 	ch.conn.StartFlush()
 	ch.release()
 	if err == ErrClosed {
-		return reason // Conn.Close must not report that the server has accepted everything
+		return reason // Conn.Close is in progress, and must report this error instead of success
 	}
 	return err
 }
@@ -189,7 +189,7 @@ func (ch *Channel) endLocked(err error) {
 	ch.err = err
 	for tag, k := range ch.consumers {
 		if !k.noAck {
-			k.discard() // the server requeues them
+			k.discard() // drop the unread deliveries, because the server requeues them
 		}
 		ch.endConsumer(tag, err)
 	}

@@ -381,7 +381,7 @@ func FuzzServer(f *testing.F) {
 					wire.AppendMethodFrame(nil, 1, &wire.ChannelOpenOk{}), wire.AppendMethodFrame(nil, 1, &wire.ConfirmSelectOk{}),
 					wire.AppendMethodFrame(nil, 1, &wire.BasicConsumeOk{}), session,
 				} {
-					time.Sleep(time.Second) // until the client has sent its request
+					time.Sleep(time.Second) // wait until the client has sent its request
 					server.Write(frames)
 				}
 			}()

@@ -44,7 +44,7 @@ type Conn struct {
 
 	mu             sync.Mutex
 	err            error
-	channels       map[uint16]*Channel // including those that wait for channel.close-ok
+	channels       map[uint16]*Channel // includes closing channels that still wait for channel.close-ok
 	lastChannel    uint16
 	blocked        bool
 	blockedReason  string
@@ -100,7 +100,7 @@ func (c *Conn) Channel(ctx context.Context) (*Channel, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The request is sent even if ctx has ended, because closing a channel that was never opened is a connection error.
+	// Send channel.open even if ctx has ended. A failure below sends channel.close, which is a connection error on an unopened channel.
 	ch.calling <- struct{}{}
 	if _, err := ch.roundTrip(ctx, &wire.ChannelOpen{}); err != nil {
 		ch.startClose(err)
@@ -109,7 +109,7 @@ func (c *Conn) Channel(ctx context.Context) (*Channel, error) {
 	return ch, nil
 }
 
-// addChannel uses the numbers in rotation, so that a late frame for a closed channel does not reach a new one.
+// addChannel assigns channel numbers in rotation, so that a late frame for a closed channel does not reach a new channel.
 func (c *Conn) addChannel() (*Channel, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -28,8 +28,8 @@ const deliveryOverhead = 128
 
 // Consumer receives the deliveries of one basic.consume.
 //
-// The connection stops reading while its inboxes hold backlogBytesMax bytes of deliveries. This also delays replies
-// and confirms, so a goroutine must not wait for either before it takes the next deliveries.
+// The connection stops reading while its inboxes hold backlogBytesMax bytes of deliveries, so replies and confirms stop arriving too. To
+// avoid a deadlock, the goroutine that takes the deliveries must not wait for a reply or a confirm.
 type Consumer struct {
 	*Inbox[Delivery]
 	ch    *Channel
@@ -57,7 +57,7 @@ func (ch *Channel) ConsumeWithServerTag(ctx context.Context, m wire.BasicConsume
 func (ch *Channel) consume(ctx context.Context, m wire.BasicConsume) (*Consumer, error) {
 	ch.mu.Lock()
 	m.NoWait = false
-	m.ConsumerTag = m.ConsumerTag[:min(len(m.ConsumerTag), shortStringMax)] // as the encoder would
+	m.ConsumerTag = m.ConsumerTag[:min(len(m.ConsumerTag), shortStringMax)] // truncate the tag as the encoder would
 	if ch.consumers[m.ConsumerTag] != nil {
 		ch.mu.Unlock()
 		return nil, fmt.Errorf("consumer tag %q is in use on this channel", m.ConsumerTag)
@@ -96,7 +96,7 @@ func (ch *Channel) deliver(tag string, d Delivery) error {
 	case k != nil:
 		k.put(d, deliveryOverhead+len(d.Exchange)+len(d.RoutingKey)+len(d.Properties)+len(d.Body))
 	default:
-		// The consumer is canceled. If the delivery were just dropped, a later multiple ack would acknowledge it.
+		// The consumer is canceled, so requeue the delivery. If it were just dropped, a later multiple ack would acknowledge it.
 		defer ch.conn.StartFlush()
 		return ch.sendLocked(&wire.BasicReject{DeliveryTag: d.Tag, Requeue: true})
 	}

@@ -168,7 +168,7 @@ func (l *link) handshake(u URI, name string, attach *wire10.Attach) (*wire10.Att
 	return reply, nil
 }
 
-// expectHeader keeps the received bytes out of its errors, because any service could be listening on the port.
+// expectHeader checks the protocol header. Its errors omit the received bytes, which could leak data from a non-AMQP service.
 func expectHeader(in io.Reader, want string) error {
 	got := make([]byte, len(want))
 	_, err := io.ReadFull(in, got)
@@ -181,7 +181,7 @@ func expectHeader(in io.Reader, want string) error {
 	return nil
 }
 
-// login uses the first of the URI's mechanisms that the server offers. Without a user, it prefers ANONYMOUS to guest.
+// login uses the first of the URI's mechanisms that the server offers. If the URI has no user, ANONYMOUS is preferred to a guest login.
 func (l *link) login(u URI, hostname string) error {
 	offer, err := roundTrip[*wire10.SASLMechanisms](l, nil)
 	if err != nil {

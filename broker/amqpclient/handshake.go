@@ -32,7 +32,7 @@ func (l Login) Handshake(stream net.Conn, frames *wire.Reader) (frameMax uint32,
 	return c.frameMax, c.heartbeat, err
 }
 
-// handshake runs before the reader and the writer start.
+// handshake logs in and negotiates limits, before the reader and writer goroutines start.
 func (c *Conn) handshake(l Login) error {
 	if secured, ok := c.stream.(*tls.Conn); ok {
 		if err := secured.Handshake(); err != nil {
@@ -41,7 +41,7 @@ func (c *Conn) handshake(l Login) error {
 	}
 	start, err := exchange[*wire.ConnectionStart](c, []byte(wire.ProtocolHeader))
 	if err != nil {
-		// A decoding error would leak bytes from whatever service is listening on the port.
+		// Hide the decoding error: it quotes received bytes, which could leak data from a non-AMQP service on this port.
 		if _, malformed := errors.AsType[*wire.Error](err); malformed {
 			err = errors.New("unexpected response")
 		}
@@ -118,7 +118,7 @@ func exchange[M wire.Method](c *Conn, frames []byte) (reply M, err error) {
 	case M:
 		return m, nil
 	case *wire.ConnectionClose:
-		_, _ = c.stream.Write(wire.AppendMethodFrame(nil, 0, &wire.ConnectionCloseOk{})) // report the server's error instead
+		_, _ = c.stream.Write(wire.AppendMethodFrame(nil, 0, &wire.ConnectionCloseOk{})) // a write error matters less than the close reason
 		return reply, &Error{Code: m.ReplyCode, Text: m.ReplyText, Connection: true}
 	}
 	return reply, protocolError("unexpected %s", m.Name())

@@ -61,7 +61,7 @@ func (b *Inbox[T]) put(item T, bytes int) {
 	wait.Signal(b.ready)
 }
 
-// end subtracts the remaining items from the backlog, so that an abandoned inbox cannot block the reader.
+// end closes the inbox. Its items stop counting toward the connection's backlog, so an abandoned inbox cannot pause socket reads.
 func (b *Inbox[T]) end(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

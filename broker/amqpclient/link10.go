@@ -61,7 +61,7 @@ type linkSource struct{ l *link }
 
 func (s linkSource) Read(p []byte) (int, error) {
 	if s.l.readTimeout > 0 {
-		// This fails only on a closed socket, and Read then reports which side closed it.
+		// The error is ignored: it occurs only on a closed socket, and Read then reports which side closed the socket.
 		_ = s.l.stream.SetReadDeadline(time.Now().Add(s.l.readTimeout))
 	}
 	return s.l.stream.Read(p)
@@ -268,7 +268,7 @@ func (l *link) Close(ctx context.Context) error {
 	l.detaching = true
 	l.sendLocked(&wire10.Detach{Handle: mainHandle, Closed: true})
 	l.notifyLocked()
-	err := l.waitLocked(ctx, func() bool { return false }) // the server's close ends the connection
+	err := l.waitLocked(ctx, func() bool { return false }) // wait until the server's close frame ends the connection
 	if l.detached {
 		return nil
 	}

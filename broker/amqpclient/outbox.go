@@ -29,7 +29,7 @@ type outbox struct {
 	taken       uint64        // bytes that the writer has taken from buf
 	written     uint64        // bytes written to the socket
 	advanced    chan struct{} // closed when o.taken or o.written changes; nil if there are no waiters
-	ended       bool          // the last frame is in buf
+	ended       bool          // the connection's final frame has been buffered
 }
 
 func newOutbox() *outbox { return &outbox{wake: make(chan struct{}, 1)} }
@@ -138,7 +138,7 @@ func (o *outbox) run(w io.Writer, interval time.Duration, done <-chan struct{}) 
 		}
 		for buf = o.take(buf[:0]); len(buf) > 0; buf = o.take(buf[:0]) {
 			if _, err := w.Write(buf); err != nil {
-				// The reader may still receive a connection.close, which is more informative than the write error.
+				// Wait before reporting the write error, because the reader may still receive a connection.close that explains it.
 				select {
 				case <-done:
 					return nil

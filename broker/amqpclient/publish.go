@@ -104,8 +104,8 @@ func (c *confirms) fingerprint(m *Message) publish {
 	}
 }
 
-// hashHeaders ignores header order, BCC and interceptor headers, which a server may change before it returns a
-// message. Otherwise a returned message could be matched to the wrong publish.
+// hashHeaders hashes the headers, to match a returned message to its publish. It ignores the parts that a server may change before it
+// returns a message: the header order, BCC, and the headers that interceptors add.
 func (c *confirms) hashHeaders(properties []byte) (sum uint64) {
 	for flag, table := range wire.PropertyValues(properties) {
 		if flag != wire.HasHeaders {
@@ -122,9 +122,9 @@ func (c *confirms) hashHeaders(properties []byte) (sum uint64) {
 	return sum
 }
 
-// returned marks the publish that corresponds to the returned message m. basic.return has no sequence number, so
-// publishes are matched by content. If several match, all are marked: treating a routed message as unroutable causes
-// a duplicate, but the opposite mistake loses a message.
+// returned handles a basic.return by marking the matching publish as unroutable. basic.return has no sequence number, so publishes are
+// matched by content. If several match, all are marked: treating a routed message as unroutable causes a duplicate, but the opposite
+// mistake loses a message.
 func (c *confirms) returned(m *Message) {
 	if c.inbox == nil {
 		return
@@ -133,7 +133,7 @@ func (c *confirms) returned(m *Message) {
 	sameContent := func(p *publish) bool { return p.content == r.content }
 	switch {
 	case c.markReturned(func(p *publish) bool { return sameContent(p) && p.headers == r.headers }):
-	case c.markReturned(sameContent): // the server has changed other headers
+	case c.markReturned(sameContent): // no exact match, so the server must have changed the headers
 	default:
 		c.markReturned(func(*publish) bool { return true })
 	}

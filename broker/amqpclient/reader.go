@@ -17,7 +17,7 @@ type source struct{ c *Conn }
 
 func (s source) Read(p []byte) (int, error) {
 	if s.c.heartbeat > 0 {
-		// This fails only on a closed socket, and Read then reports which side closed it.
+		// The error is ignored: it occurs only on a closed socket, and Read then reports which side closed the socket.
 		_ = s.c.stream.SetReadDeadline(time.Now().Add(2 * s.c.heartbeat))
 	}
 	return s.c.stream.Read(p)

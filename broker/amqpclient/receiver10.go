@@ -28,7 +28,7 @@ type Receiver struct {
 	// Guarded by mu.
 	partial   *Transfer // the delivery whose frames are arriving
 	inbox     []Transfer
-	unsettled map[uint32]bool // includes the inbox; true if the server waits for an outcome
+	unsettled map[uint32]bool // by delivery ID, including those in the inbox; true if the server expects an outcome
 	draining  bool
 	reclaimed bool // the server has settled a delivery before the caller did
 }
@@ -109,9 +109,9 @@ func (r *Receiver) handle(p wire10.Performative, payload []byte) error {
 	return nil
 }
 
-// reclaim handles the server's settlement of a range of deliveries. The server sends them again, although the caller
-// still holds them, so the receiver stops. It drains the link instead of aborting the connection, which would count
-// as a failed delivery.
+// reclaim handles deliveries that the server has settled (taken back) while the caller still holds them. The server would send them again
+// as duplicates, so the receiver stops. It drains the link instead of aborting the connection, because an abort would count as a failed
+// delivery.
 func (r *Receiver) reclaim(first, last uint32) {
 	for id, awaited := range r.unsettled {
 		if awaited && id-first <= last-first {
@@ -126,7 +126,7 @@ func (r *Receiver) reclaim(first, last uint32) {
 func (r *Receiver) transfer(t *wire10.Transfer, payload []byte) error {
 	r.nextIncoming++
 	if r.detaching {
-		return nil // the server releases the delivery
+		return nil // ignore the delivery, which the server releases when the link detaches
 	}
 	if r.partial == nil {
 		_, duplicate := r.unsettled[t.DeliveryID.Value]
@@ -226,7 +226,7 @@ func (r *Receiver) settleLocked(ids []uint32, outcome wire10.DeliveryState) {
 	r.grantLocked()
 }
 
-// Cancel drains the link and does not wait. Unlike revoking credit, a drain shows which delivery is the last.
+// Cancel drains the link and does not wait. Unlike revoking credit, a drain gets a response, which marks the end of the deliveries.
 func (r *Receiver) Cancel() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -246,7 +246,7 @@ func (r *Receiver) drainLocked() {
 // received all outcomes.
 func (r *Receiver) Close(ctx context.Context) error {
 	r.mu.Lock()
-	if r.drained() { // otherwise the server would deliver them again at once
+	if r.drained() { // release only after a drain, or the server would redeliver the messages at once
 		r.settleLocked(slices.Collect(maps.Keys(r.unsettled)), wire10.Released{})
 	}
 	r.draining = true

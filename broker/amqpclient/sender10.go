@@ -19,8 +19,8 @@ type Settlement struct {
 
 // Sender sends to an AMQP 1.0 address on a connection of its own. Only one goroutine may call Send at a time.
 //
-// A server releases a message both if it is unroutable and if the target has been deleted, in which case a detach
-// follows. Sender therefore reports a release only after a second link, the probe, has attached to the same target.
+// The "released" outcome can mean that the message is unroutable, or that the target was deleted and a detach will follow. To rule out a
+// deletion, Sender reports a release only after a second link, the probe, has attached to the same target.
 type Sender struct {
 	*link
 	attach         wire10.Attach
@@ -30,7 +30,7 @@ type Sender struct {
 	sent              uint64
 	unsettled         map[uint32]uint64 // sequence numbers by delivery ID
 	settlements       []Settlement
-	released, probing []Settlement // releases that wait for the next probe and the current probe, respectively
+	released, probing []Settlement // "released" outcomes that wait for the next and the current probe link, respectively
 	probes            int
 	probeAttached     bool // the server has accepted the current probe
 	blocked           bool

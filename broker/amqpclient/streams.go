@@ -2,7 +2,7 @@ package amqpclient
 
 import "strings"
 
-// hasStreams recognizes RabbitMQ and Warren by their server properties. Both let an operator change the product name.
+// hasStreams reports whether the server is RabbitMQ or Warren. It also checks "information", because operators can change "product".
 func hasStreams(product, information any) bool {
 	name, _ := product.(string)
 	about, _ := information.(string)

@@ -44,7 +44,7 @@ func (o *tlsOptions) setParameter(key, value string) error {
 		if value != "verify_peer" && value != "verify_none" {
 			return errors.New("verify must be verify_peer or verify_none")
 		}
-	case "fail_if_no_peer_cert": // a handshake with a server that has no certificate always fails
+	case "fail_if_no_peer_cert": // has no effect, because a server without a certificate is always rejected
 		if value != "true" && value != "false" {
 			return errors.New("fail_if_no_peer_cert must be true or false")
 		}

@@ -27,7 +27,7 @@ func TestTLS(t *testing.T) {
 	listener := must(network.Listen("server:5671"))
 	defer listener.Close()
 
-	for uri, want := range map[string]string{ // the login, or a part of the error
+	for uri, want := range map[string]string{ // want is the expected SASL mechanism, or a part of the error text
 		"localhost" + trusted:                "PLAIN",
 		"localhost?cacertfile=" + files.Cert: "unknown authority",
 		"other":                              "not other",

@@ -29,9 +29,9 @@ type URI struct {
 	secure     bool
 	host, port string // "" if not given
 	vhost      string // "" if not given
-	path       string // the virtual host as it was written, because tools compare the status with their own URI
+	path       string // the vhost as written, because tools compare the URI in a status with the one they set
 	user       string
-	// Secrets are behind pointers, because fmt does not call the methods of a URI in an unexported field.
+	// Secrets are pointers, so that fmt prints only an address when it bypasses Format, as it does for a URI in an unexported field.
 	password *string // nil if not given
 
 	heartbeat      time.Duration // 0: the server's choice

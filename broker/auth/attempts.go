@@ -43,8 +43,8 @@ func (a *Attempts) Count(protocol string, peer net.Addr, user string, ok bool) {
 		a.protocols, a.sources = make(map[Source]Tally), make(map[Source]Tally)
 	}
 	add(a.protocols, Source{Protocol: protocol}, ok)
-	// The name may be too long or share memory with the password, so it is truncated and copied. It becomes a
-	// Prometheus label, so names that yield the same label are counted together.
+	// The name is truncated, and copied because it may share memory with the password. It becomes a Prometheus label, so it is also made
+	// valid UTF-8 before counting. Otherwise two names could produce duplicate series.
 	user = strings.ToValidUTF8(user[:min(len(user), userNameMax)], "\uFFFD")
 	source := Source{protocol, (Credentials{Peer: peer}).Address(), strings.Clone(user)}
 	if !a.Sources || (source.Address == "" && user == "") {

@@ -86,7 +86,7 @@ type Config struct {
 	Backends []Step
 	// Mechanisms are offered to clients; nil: DefaultMechanisms.
 	Mechanisms []string
-	CertLogin  CertLogin // for EXTERNAL
+	CertLogin  CertLogin // how the EXTERNAL mechanism finds the user name
 	Attempts   *Attempts // counts login attempts; may be nil
 	// AnonymousUser is the user for the ANONYMOUS mechanism. "" disables anonymous logins.
 	AnonymousUser string

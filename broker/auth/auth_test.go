@@ -123,7 +123,7 @@ func TestRabbitMQPasswordHashes(t *testing.T) {
 	}
 }
 
-// known logs a user in without checking a password.
+// known returns a user's Identity without checking a password.
 func known(t *testing.T, c *Checker, name string) *Identity {
 	t.Helper()
 	id, err := c.identify(t.Context(), Credentials{User: name, Proven: true, Peer: tcp("::1")})
@@ -247,7 +247,7 @@ func TestPasswordRules(t *testing.T) {
 		rule           PasswordRule
 		password, want string
 	}{
-		{PasswordRule{MinLength: 5, Pattern: digit}, "", ""}, // no validator is selected
+		{PasswordRule{MinLength: 5, Pattern: digit}, "", ""}, // By is not set, so any password is accepted
 		{PasswordRule{By: MinPasswordLength, MinLength: 5}, "abcde", ""},
 		{PasswordRule{By: MinPasswordLength, MinLength: 5}, "abcd", "minimum required password length is 5"},
 		{PasswordRule{By: PasswordPattern, Pattern: digit}, "a1b", ""},

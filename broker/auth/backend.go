@@ -79,7 +79,7 @@ type Step struct {
 	Authorizes []Backend
 }
 
-// internal replaces the Step's nil backends with own.
+// internal replaces the Step's nil backends with the given internal backend.
 func (s *Step) internal(own Backend) {
 	if s.Authenticates == nil {
 		s.Authenticates = own

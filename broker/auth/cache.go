@@ -14,7 +14,7 @@ import (
 
 const (
 	defaultCacheTime = 15 * time.Second
-	cachedMax        = 10_000 // logins
+	cachedMax        = 10_000 // maximum number of cached logins
 )
 
 // Cache is a backend that caches the logins and permission checks of another backend. It stores only salted hashes of

@@ -41,7 +41,7 @@ func (t *cleartextTransport) RoundTrip(r *http.Request) (*http.Response, error) 
 	if IsCleartext(r.URL) {
 		if _, warned := t.warned.Find(r.URL.Host); !warned {
 			t.warned.Keep(r.URL.Host, struct{}{}, cleartextInterval, time.Time{})
-			// The query and the user information can contain passwords.
+			// The log omits the URL's query and user information, because they can contain passwords.
 			t.logger.Warn("INSECURE: authentication request sent over plain HTTP, so an attacker on the network can read credentials and forge logins; use https",
 				"address", "http://"+r.URL.Host+r.URL.Path, "redirected", r.Response != nil)
 		}

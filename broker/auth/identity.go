@@ -89,7 +89,7 @@ func (id *Identity) CheckAccess(a Access, r Resource) error {
 // CheckAnyAccess returns an error unless the user has some access to the resource, as a passive declare requires.
 func (id *Identity) CheckAnyAccess(r Resource) error {
 	var err error
-	for _, a := range [...]Access{Read, Write, Configure} { // the last error is returned
+	for _, a := range [...]Access{Read, Write, Configure} { // if all are denied, the error for Configure is returned
 		if err = id.CheckAccess(a, r); err == nil {
 			return nil
 		}

@@ -77,7 +77,7 @@ func (c *Checker) identify(ctx context.Context, claim Credentials) (*Identity, e
 			refusals = append(refusals, err.Error())
 			continue
 		}
-		if !utf8.ValidString(account.User) { // such a name could not be listed or sent to other nodes
+		if !utf8.ValidString(account.User) { // an invalid UTF-8 name could not be listed or sent to other nodes
 			return nil, fmt.Errorf("user name %q is not valid UTF-8", account.User)
 		}
 		if slices.Contains(c.cfg.LoopbackUsers, account.User) && !isLoopback(claim.Peer) {

@@ -30,8 +30,8 @@ func (m *Memory[K, V]) Find(key K) (value V, ok bool) {
 	return value, false
 }
 
-// Keep caches a value for the duration d, but not past a nonzero end time. Expired entries are removed periodically
-// and when the cache is full. If that frees no space, the cache is cleared.
+// Keep caches a value for the duration d, or until end if end is nonzero and earlier. Expired entries are removed periodically and when the
+// cache is full. If that frees no space, the cache is cleared.
 func (m *Memory[K, V]) Keep(key K, value V, d time.Duration, end time.Time) {
 	now := time.Now()
 	until := now.Add(d)

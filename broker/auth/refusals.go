@@ -37,7 +37,7 @@ func (r *Refusals) Log(to *slog.Logger, text string, args ...any) {
 	}
 }
 
-// count returns the number of suppressed refusals, whether this one is the window's last, and whether to log it.
+// count records a refusal. It returns how many were suppressed, whether this one reaches the rate limit, and whether to log it.
 func (r *Refusals) count(now time.Time) (left int, last, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -14,7 +14,7 @@ func expand(expression, user, vhost, clientID string) string {
 	if !strings.Contains(expression, "{") {
 		return expression
 	}
-	if clientID == "" { // only MQTT has a client ID, and an empty value could widen the pattern
+	if clientID == "" { // not MQTT: leave {client_id} unexpanded, because "" could make the pattern match more
 		return FillExpression(expression, "{username}", user, "{vhost}", vhost)
 	}
 	return FillExpression(expression, "{username}", user, "{vhost}", vhost, "{client_id}", clientID)

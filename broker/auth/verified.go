@@ -16,8 +16,8 @@ type verified struct {
 	salt  [32]byte
 	right Memory[[sha256.Size]byte, struct{}]
 
-	// Only one PBKDF2 hash is computed at a time, so a brute-force attack uses at most one CPU core. Logins first queue
-	// by user name, so an attack on one account delays few others.
+	// Only one PBKDF2 hash is computed at a time, so a brute-force attack uses at most one CPU core. A login first takes the byName lock
+	// that its user name hashes to. An attack on one account therefore queues there, and delays few other accounts.
 	hashing fifoLock
 	byName  [64]fifoLock
 	names   maphash.Seed

@@ -16,7 +16,7 @@ const maxListItems = 1 << 20
 // and decoding cannot diverge. Encoding never modifies the record.
 type coder struct {
 	buf      []byte // the output so far, or the remaining input
-	rest     []byte // when encoding, the last field, which is not copied to buf
+	rest     []byte // when encoding: the record's last field, kept out of buf to avoid a copy
 	version  uint32
 	decoding bool
 	invalid  bool
@@ -116,7 +116,7 @@ func (c *coder) fixed(v []byte) {
 func (c *coder) text(v *string) {
 	if !c.decoding {
 		c.buf = append(binary.AppendUvarint(c.buf, uint64(len(*v))), *v...)
-	} else if b := c.take(); *v != string(b) { // consecutive messages usually have the same exchange and key
+	} else if b := c.take(); *v != string(b) { // reuse an equal string: messages often repeat the exchange and key
 		*v = string(b)
 	}
 }

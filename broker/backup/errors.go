@@ -18,7 +18,7 @@ var (
 // Error says why and where a backup is invalid.
 type Error struct {
 	Cause  error // one of the errors above, or an error of the underlying reader
-	Offset int64 // in the file
+	Offset int64 // position of the error in the file
 	Detail string
 }
 

@@ -93,7 +93,7 @@ func (r *Reader) decode() (Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t == typeHeader || t == typeRetained || t == typeWindow || t == typeCheckpoint { // these records retain slices of data
+	if t == typeHeader || t == typeRetained || t == typeWindow || t == typeCheckpoint { // these records keep slices of data, whose buffer is reused
 		data = bytes.Clone(data)
 	}
 	r.coder = coder{buf: data, version: r.Version(), decoding: true}

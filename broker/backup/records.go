@@ -152,7 +152,7 @@ type Session struct {
 	Disconnected    time.Time // zero if the client was connected
 	HasQueue        bool
 	Shares          []mqttstate.Share
-	// Exchanges is optional and needs Version2. Its deliveries have no queue ID: all refer to the session's queue.
+	// Exchanges holds the in-flight MQTT packet exchanges, if any. It needs Version2. Its deliveries omit the ID of the session's queue.
 	Exchanges *mqttstate.Exchanges
 }
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// sequence checks the order of records and counts them. Reader and Writer share it, so they reject the same sequences.
+// sequence checks the order of records and counts them. Reader and Writer both use it, so they enforce the same order.
 type sequence struct {
 	started bool
 	totals  Totals

@@ -11,8 +11,8 @@ const MaxRecordIDs = 4096
 
 // Window is a part of a deduplication window of the preceding Queue. The newest part comes first. It needs Version2.
 type Window struct {
-	ExchangeSerial uint64 // in the source cluster; 0 for the queue's own window
-	Exchange       string // empty for the queue's own window, or if the exchange no longer deduplicated
+	ExchangeSerial uint64 // the exchange's serial number in the source cluster; 0 for the queue's own window
+	Exchange       string // empty for the queue's own window, or if the exchange had stopped deduplicating
 	Header         string // the header that the IDs came from; empty for the default
 	Entries        []byte // as in queue.WindowPart
 }

@@ -65,7 +65,7 @@ type parts struct {
 // Confirmed records the outcome of one publish, or of several from the same batch.
 func (p *parts) Confirmed(tags []uint64, err error) {
 	if err != nil {
-		failed := err // copy, so that only failures allocate
+		failed := err // taking &err instead would allocate on every call, not only on failures
 		if errors.Is(err, ErrLost) {
 			p.failed.CompareAndSwap(nil, &failed)
 		} else {

@@ -28,7 +28,7 @@ func (s *Session) awaitAlarms(ctx context.Context, to []queue.ID, fail bool) err
 // block waits until no alarm blocks the queues. It is a separate function because the reason argument escapes to the
 // heap, which would otherwise cost an allocation on every publish.
 func (c *Client) block(ctx context.Context, to []queue.ID, reason string, changed <-chan struct{}) error {
-	c.flushSettlements() // acknowledgements free space
+	c.flushSettlements() // pending acknowledgements may free enough space to end the alarm
 	c.Logger().Info("publisher blocked", "user", c.Info.User, "reason", reason)
 	c.flow.alarm.Store(&reason)
 	defer c.flow.alarm.Store(nil)

@@ -6,9 +6,9 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// When a channel, link or connection ends, its unacknowledged messages are requeued. If the client disconnected or
-// sent an invalid request, a message may be the cause, so the requeue counts toward the delivery limit (leader.Fail).
-// If the broker refused a valid request or stopped the deliveries itself, it does not count (leader.Interrupt).
+// When a channel, link or connection ends, its unacknowledged messages are requeued. If the client disconnected or sent an invalid request,
+// a poison message may have caused that, so the requeue counts toward the delivery limit (leader.Fail). If the broker refused a valid
+// request or stopped the deliveries itself, the requeue does not count (leader.Interrupt).
 
 // Blameless reports whether errors of this kind result from the broker's state rather than from an invalid request.
 func (k Kind) Blameless() bool {

@@ -17,7 +17,7 @@ import (
 type Broker struct {
 	cfg Config
 
-	open     atomic.Int64 // connections
+	open     atomic.Int64 // number of open connections
 	buffered atomic.Int64 // approximate bytes in partial messages and open transactions
 	dirty    dirtySet
 	flows    flowMonitor

@@ -3,11 +3,11 @@ package core
 // bufferUse counts the bytes of a client's partial messages and open transactions.
 type bufferUse struct {
 	bytes    uint64
-	reported int64 // the part that Broker.buffered includes
+	reported int64 // the byte count already added to Broker.buffered
 }
 
-// bufferStep is how far a client's usage may differ from the reported value, so that small messages do not touch the
-// shared counter.
+// bufferStep is how much a client's buffered bytes must change before the node-wide counter is updated. Small messages therefore do not
+// contend on that counter.
 const bufferStep = 64 << 10
 
 // Reserve accounts for bytes buffered for the client, such as a partial message. It fails if the per-client limit is
@@ -30,7 +30,7 @@ func (c *Client) Unreserve(bytes uint64) {
 	c.reportBuffered()
 }
 
-// reportBuffered adds a large change to the node's total and returns that total. It returns 0 for a small change.
+// reportBuffered updates and returns the node's total of buffered bytes. If the change is less than bufferStep, it just returns 0.
 func (c *Client) reportBuffered() (total int64) {
 	change := int64(c.buffer.bytes) - c.buffer.reported
 	if -bufferStep < change && change < bufferStep {

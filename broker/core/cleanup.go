@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// cleanupTimeout bounds how long a declare waits for a removal. It is longer than the cluster
-	// takes to declare a silent node dead.
+	// cleanupTimeout bounds how long a declare waits for the broker to remove an old queue or exchange of the same name. The removal may
+	// follow a node failure, so the timeout is longer than the cluster needs to detect one.
 	cleanupTimeout = 30 * time.Second
 	// deletionPause is the time between attempts to declare a queue that is being deleted.
 	deletionPause = 30 * time.Millisecond
@@ -30,14 +30,14 @@ func (c *Client) awaitCleanup(ctx context.Context, await func(Cleanup, context.C
 // expires reports whether the queue is deleted when it is unused for some time, by argument or by policy.
 func (c *Client) expires(q *topology.Queue) bool { return c.settings(q).Expires.Set }
 
-// mayBeRemoved reports whether to retry a declare for which the queue's leader returned err.
-// The second argument is the declare's start time.
+// mayBeRemoved reports whether err, from the queue's leader, means that the queue may be about to be removed. If so, the declare should be
+// retried. It returns false once cleanupTimeout has passed since the declare began.
 func mayBeRemoved(err error, began time.Time) bool {
 	return (errors.Is(err, leader.ErrDying) || errors.Is(err, leader.ErrUnavailable)) && time.Since(began) < cleanupTimeout
 }
 
-// stillLeased reports whether this node has the lease now, or gets it within the call timeout of a
-// failed attempt. A declare that arrived just after a partition began must not be retried in the minority.
+// stillLeased waits for the metadata lease, for at most the call timeout of the failed declare attempt, and reports whether it is held.
+// This keeps a node that has just been partitioned from the majority from retrying the declare.
 func (c *Client) stillLeased(ctx context.Context, attempt time.Time) bool {
 	ctx, cancel := context.WithDeadline(ctx, attempt.Add(c.cfg.CallTimeout*9/10))
 	defer cancel()
@@ -49,7 +49,7 @@ func (c *Client) stillLeased(ctx context.Context, attempt time.Time) bool {
 func (c *Client) awaitDeletion(ctx context.Context) bool {
 	Sleep(ctx, deletionPause)
 	if ctx.Err() == nil {
-		c.readBarrier(ctx) // if this fails, the lease is enough
+		c.readBarrier(ctx) // best effort: the metadata lease already covers all acknowledged changes
 	}
 	return ctx.Err() == nil
 }

@@ -64,7 +64,7 @@ type Client struct {
 	ownsQueues    bool        // has declared an exclusive queue
 	receivedAt    time.Time   // when data last arrived; the client sent the current request before that
 	leaseTimedOut time.Time   // when a publish last gave up waiting for the lease
-	tallied       []*Session  // sessions with counts that await Flush
+	tallied       []*Session  // sessions with statistics that Flush has yet to report
 	settling      []*Consumer // consumers with buffered settlements
 	buffer        bufferUse
 	quotas        clientQuotas
@@ -102,7 +102,7 @@ func (b *Broker) NewClient(conn Conn, info Info) *Client {
 		info.ConnectedAt = now
 	}
 	c := &Client{Info: info, b: b, cfg: &b.cfg, conn: conn, receivedAt: now, wake: make(chan struct{}, 1)}
-	c.flow.queue.First = c.flushSettlements // acknowledgements may free the space that a publish waits for
+	c.flow.queue.First = c.flushSettlements // send acks before blocking: they may free the space that the publish needs
 	c.flow.metadata.First = c.flow.queue.First
 	return c
 }
@@ -185,7 +185,7 @@ func (c *Client) Disconnect(reason *Error) {
 	c.conn.Disconnect(reason)
 }
 
-// Wake makes the client's goroutine call Attend, even while it waits for an alarm. Any goroutine may call it.
+// Wake makes the client's goroutine call Attend, even while a resource alarm blocks that goroutine. Any goroutine may call Wake.
 func (c *Client) Wake() {
 	c.woken.Store(true)
 	wait.Signal(c.wake)

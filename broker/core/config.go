@@ -21,7 +21,7 @@ import (
 // replaced by the defaults in the comments.
 type Config struct {
 	Publisher     Publisher
-	Capacity      Capacity // the Publisher's capacity; nil if it never blocks
+	Capacity      Capacity // reports when the Publisher would block; nil if it never does
 	Definitions   Definitions
 	Queues        Queues
 	Authenticator Authenticator
@@ -72,13 +72,13 @@ type Config struct {
 	// AssemblyTotal is the same limit for all connections together (default 1 GiB). Above it, a connection that has
 	// more than its share cannot buffer more.
 	AssemblyTotal uint64
-	// DeliveryWindow is the byte credit per consumer (default 1 MiB). DeliveryBudget is the total credit per connection
-	// (default 16 MiB). Consumers beyond the budget get a small window.
+	// DeliveryWindow is the byte credit per consumer (default 1 MiB). DeliveryBudget is the total credit per connection (default 16 MiB).
+	// Once that total is used up, further consumers get only a small amount of credit.
 	DeliveryWindow, DeliveryBudget int64
 
 	// Unsampled says that Broker.Sample is never called, so active connections need not be tracked for it.
 	Unsampled bool
-	// RelaxedRedeclare lets clients declare a classic queue that has become a quorum queue.
+	// RelaxedRedeclare lets clients redeclare an existing quorum queue as a classic queue.
 	RelaxedRedeclare bool
 	// ReviseQueues lets a declare change the arguments of an existing queue, as topology.Revise allows.
 	ReviseQueues bool

@@ -23,11 +23,11 @@ type Sink interface {
 	Cancelled(k *Consumer, reason error)
 }
 
-// Consumer is a Subscriber whose credit, unacknowledged messages, timeout and permission the core manages. It suits
-// every protocol whose consumers are independent of each other. AMQP 0-9-1 shares limits and delivery tags among
-// the consumers of a channel, so it manages its Subscribers itself.
+// Consumer wraps a Subscriber and manages its credit, unacknowledged messages, ack timeout and read permission. It suits every protocol
+// whose consumers are independent of each other. AMQP 0-9-1 shares limits and delivery tags among the consumers of a channel, so that front
+// end uses Subscribers directly.
 //
-// The front end must not hold a lock that its Sink takes while it calls Start, Cancel or Close.
+// While it calls Start, Cancel or Close, the front end must not hold any lock that its Sink takes.
 type Consumer struct {
 	*Subscriber
 	sink           Sink
@@ -40,7 +40,7 @@ type Consumer struct {
 
 	events    sync.Mutex // held while the sink is called; taken before mu
 	started   bool
-	early     []leader.Delivery // arrived before Start
+	early     []leader.Delivery // deliveries that arrived before Start
 	cancelErr error             // why the broker ended the consumer
 	scratch   []Delivery
 
@@ -48,8 +48,8 @@ type Consumer struct {
 	ended   bool
 	granted int // outstanding message credit granted to the queue's leader
 	unacked unacked.List[Consumer]
-	written int64       // bytes that are not given back as credit yet
-	timer   *time.Timer // for the oldest unacknowledged delivery
+	written int64       // bytes sent to the client but not yet returned to the leader as credit
+	timer   *time.Timer // ack timeout of the oldest unacknowledged delivery
 	timing  bool
 
 	credit      int                          // with ExplicitCredit: how many more deliveries the sink may get
@@ -106,7 +106,7 @@ func (e consumerEvents) Deliver(ds []leader.Delivery) {
 	switch {
 	case !k.started:
 		k.early = append(k.early, ds...)
-	case k.cancelErr == nil: // otherwise Close requeues the deliveries
+	case k.cancelErr == nil: // after a cancellation, deliveries are ignored here and Close requeues them
 		k.deliver(ds)
 	}
 }
@@ -149,7 +149,7 @@ func (k *Consumer) deliver(ds []leader.Delivery) {
 	}
 }
 
-// abort ends the consumer from the broker's side. After Cancel, only a timeout of the remaining deliveries is reported.
+// abort ends the consumer from the broker's side and notifies the sink. After Cancel, the sink is notified only of ErrAckTimeout.
 func (k *Consumer) abort(reason error) {
 	k.events.Lock()
 	defer k.events.Unlock()
@@ -199,7 +199,7 @@ func (k *Consumer) Close(outcome leader.Answer) Subscription {
 	k.events.Unlock()
 	k.mu.Lock()
 	if k.unacked.Len() == 0 && outcome == leader.Fail {
-		outcome = leader.Interrupt // the in-flight messages never reached the client
+		outcome = leader.Interrupt // the client held no message, so any still in flight must not count as failed
 	}
 	k.unacked, k.annotations = unacked.List[Consumer]{}, nil
 	if k.timer != nil {

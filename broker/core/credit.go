@@ -22,8 +22,8 @@ func (k *Consumer) Drain(done func(unused int, ready uint64)) {
 		k.notify(func() {
 			k.mu.Lock()
 			k.granted -= ev.Unused
-			// The leader ran out of credit but has since received more, for example for messages that this node
-			// discarded.
+			// Drain again if the leader used up its credit but has been granted more since. That happens, for example, when this node
+			// discards messages and refunds their credit.
 			again := ev.Unused == 0 && k.credit > 0 && k.granted > 0
 			unused := max(k.credit, 0)
 			if !again {
@@ -70,8 +70,8 @@ func (k *Consumer) spendCredit(deliveries int) {
 	k.granted -= deliveries
 }
 
-// syncCredit forwards the consumer's credit to the leader, up to the MaxUnacked limit. It holds k.mu while doing so,
-// so that a drain cannot overtake credit that is already counted in k.granted.
+// syncCredit forwards the consumer's credit to the leader, up to the MaxUnacked limit. It sends the credit while holding k.mu. Otherwise a
+// drain request could reach the leader ahead of credit that k.granted already includes.
 func (k *Consumer) syncCredit() {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -42,7 +42,7 @@ func (s *Session) DeclareQueue(ctx context.Context, spec QueueSpec) (QueueInfo, 
 	}
 	find := s.findOrCreateQueue
 	switch {
-	case c.request != nil: // direct reply-to needs a connection
+	case c.request != nil: // a Request has no connection, so skip the direct reply-to cases
 	case spec.Name == topology.ReplyTo:
 		return QueueInfo{Name: topology.ReplyTo, Consumers: 1}, nil
 	case topology.IsReplyQueue(spec.Name):
@@ -76,9 +76,9 @@ func (s *Session) DeclareQueue(ctx context.Context, spec QueueSpec) (QueueInfo, 
 	}
 }
 
-// redeclareNeedsLeader reports whether a redeclare must contact the queue's leader even if no counts are needed. Only
-// the leader knows whether an auto-delete or expiring queue is being deleted. Also, a new deduplicating queue accepts
-// duplicates until the leader receives the queue's settings, and the creating client may not have sent them yet.
+// redeclareNeedsLeader reports whether a redeclare must contact the queue's leader even if no counts are needed. For an auto-delete or
+// expiring queue, only the leader knows whether it is being deleted. For a deduplicating queue, the contact ensures that the leader has the
+// queue's settings. A queue that another client has just created accepts duplicates until then.
 func (c *Client) redeclareNeedsLeader(q *topology.Queue) bool {
 	s := c.settings(q)
 	return q.AutoDelete || s.Expires.Set || s.Deduplication.Enabled()
@@ -87,9 +87,9 @@ func (c *Client) redeclareNeedsLeader(q *topology.Queue) bool {
 // countTimeout is longer than another node usually needs to take over a queue whose leader has died.
 const countTimeout = 3 * time.Second
 
-// fillCounts gets an existing queue's counts from its leader. As in RabbitMQ, a leaderless queue reports 0, so that
-// it cannot keep an application from starting. The exceptions are transient queues, which are lost with their node,
-// and expiring queues, whose leader must record the declare to reset the expiry.
+// fillCounts gets an existing queue's counts from its leader. As in RabbitMQ, a leaderless queue reports 0 instead of an error, so that
+// applications can still start. Two kinds of queues do return the error: transient queues, which are lost with their node, and expiring
+// queues, whose leader must see the declare to reset the expiry.
 func (s *Session) fillCounts(ctx context.Context, info *QueueInfo) (err error) {
 	c, q := s.c, info.Queue
 	both, cancel := context.WithTimeout(ctx, CatchUpTimeout+countTimeout)
@@ -135,7 +135,7 @@ func (c *Client) declaration(spec *QueueSpec) (d topology.DeclareQueue, err erro
 		if q.Name, err = topology.ServerName(random, spec.Arguments); err != nil {
 			return d, err
 		}
-	} else if strings.HasPrefix(q.Name, "amq.") { // even if the queue exists
+	} else if strings.HasPrefix(q.Name, "amq.") { // the prefix is refused even if the queue already exists
 		return d, errorf(AccessRefused, "queue name '%s' contains reserved prefix 'amq.*'", q.Name)
 	}
 	return d, c.CheckQueueAccess(auth.Configure, q.Name)

@@ -22,7 +22,7 @@ func (q *countedQueues) Counts(ctx context.Context, id queue.ID) (uint64, int, e
 	return q.Queues.Counts(ctx, id)
 }
 
-// The creating client may not have configured the queue on its leader yet. In that case, Counts configures it.
+// The leader of a newly created queue may not have its settings yet. The redeclare's call to Counts supplies them.
 func TestRedeclaringADeduplicatingQueueAlwaysReachesItsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := coretest.New(t).Config()

@@ -16,9 +16,9 @@ func (c *Client) view(read func(*topology.Topology) error) (err error) {
 	return err
 }
 
-// lookup reads the definitions and, on a refusal, reads them again after a read barrier in case they were stale.
-// The lease alone is not enough: it covers only acknowledged changes, and a client can learn of a change
-// earlier, for example when a queue's leader reports a deletion.
+// lookup calls read with the definitions. If read returns an error that stale definitions could explain, lookup retries after a read
+// barrier. The metadata lease alone is not enough, because it covers only acknowledged changes. A client can learn of a change before that,
+// for example when a queue's leader reports a deletion.
 func (c *Client) lookup(ctx context.Context, read func(*topology.Topology) error) error {
 	err := c.view(read)
 	if !dependsOnDefinitions(err) {
@@ -27,7 +27,7 @@ func (c *Client) lookup(ctx context.Context, read func(*topology.Topology) error
 	if err := c.RequireLease(ctx); err != nil {
 		return err
 	}
-	c.readBarrier(ctx) // if this fails, the lease is enough
+	c.readBarrier(ctx) // best effort: the metadata lease already covers all acknowledged changes
 	if err = c.view(read); !dependsOnDefinitions(err) {
 		return err
 	}

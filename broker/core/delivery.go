@@ -15,8 +15,8 @@ type Delivery struct {
 	cost int64 // byte credit that the delivery uses
 }
 
-// MayBeDuplicate reports whether the message must be flagged as redelivered. That includes a delivery whose lease
-// has expired, because another consumer may have received it. The front end calls it right before the write.
+// MayBeDuplicate reports whether the message must be flagged as redelivered. That is also the case if the delivery's lease has expired,
+// because another consumer may have received the message since. The front end calls it right before writing to the socket.
 func (d *Delivery) MayBeDuplicate(now time.Time) bool {
 	return d.Redelivered || (d.Lease != nil && d.Lease.Expired(now))
 }
@@ -25,7 +25,7 @@ func (d *Delivery) MayBeDuplicate(now time.Time) bool {
 // Any goroutine may call it.
 func (d *Delivery) Discard() { d.Consumer.returnBytes(d.cost) }
 
-// returnBytes returns byte credit to the leader, batched into a few large grants.
+// returnBytes returns byte credit to the leader. It accumulates small amounts, so that it sends few credit updates.
 func (k *Consumer) returnBytes(bytes int64) {
 	k.mu.Lock()
 	k.written += bytes

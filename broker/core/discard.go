@@ -6,11 +6,11 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// discardUnselected returns the deliveries that match the consumer's filter. It skips the rest and refunds their
-// credit. See ConsumeOptions.DiscardUnselected. The caller holds k.events.
+// discardUnselected returns the deliveries that match the consumer's filter. It skips the rest and refunds their credit. See
+// ConsumeOptions.DiscardUnselected. The caller holds k.events.
 //
-// To count the skipped messages, the queue expects settlements even from a NoAck consumer. For such a consumer, the
-// matching messages are acknowledged here.
+// The queue expects a settlement for every delivery, even from a NoAck consumer, so that it can count the skipped ones. A NoAck client
+// sends no acks, so its matching messages are acknowledged here.
 func (k *Consumer) discardUnselected(ds []leader.Delivery) (selected []leader.Delivery) {
 	var discarded, acknowledged []queue.Range
 	var bytes int64
@@ -36,7 +36,7 @@ func (k *Consumer) discardUnselected(ds []leader.Delivery) (selected []leader.De
 		return selected
 	}
 	k.sub.Settle(leader.Skip, unacked.Normalize(discarded))
-	if k.NoAck && !k.ExplicitCredit { // this consumer has unlimited message credit
+	if k.NoAck && !k.ExplicitCredit { // message credit is unlimited, so refund only the bytes
 		k.sub.Credit(0, bytes)
 	} else {
 		k.sub.Credit(skipped, bytes)

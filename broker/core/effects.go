@@ -16,8 +16,8 @@ const (
 	// CatchUpTimeout is how long an operation waits for the session's earlier publishes and requeues. It is shorter
 	// than the default CallTimeout, so that one leaderless queue does not make other queues unusable.
 	CatchUpTimeout = time.Second
-	// catchUpTargetTimeout replaces CatchUpTimeout if the session has published or settled messages on the queue
-	// being inspected. It is longer than a leader election.
+	// catchUpTargetTimeout replaces CatchUpTimeout if the session has published or settled messages on the queue being inspected. It is
+	// long enough to wait out a leader election.
 	catchUpTargetTimeout = 3 * time.Second
 	// maxSettledQueues limits the number of queues for which a session tracks its latest settlement.
 	maxSettledQueues = 1024
@@ -36,7 +36,7 @@ type publishWaiter struct {
 	reached chan struct{}
 }
 
-// progress may be called by any goroutine.
+// progress returns the number of publishes as of the last flush, and how many have an outcome. Any goroutine may call it.
 func (p *publishes) progress() (sent, done uint64) { return p.flushed.Load(), p.done.Load() }
 
 func (p *publishes) pending() bool { return p.done.Load() < p.sent }

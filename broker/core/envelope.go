@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// IsEnvelope reports whether a migration has wrapped an AMQP 1.0 message in p. From any other client,
-// format10.EnvelopeHeader is an ordinary header.
+// IsEnvelope reports whether p is an AMQP 1.0 message that a migration has wrapped in a 0-9-1 message. If any other client sets
+// format10.EnvelopeHeader, it is treated as an ordinary header.
 func (c *Client) IsEnvelope(p *Publication) bool {
 	if !c.mover || c.Info.ClientName() != "warrenctl migrate" {
 		return false

@@ -29,7 +29,7 @@ func (c *Client) reportsEvents() bool {
 
 // asActor attributes the changes that are made with the returned context to the client's user.
 func (c *Client) asActor(ctx context.Context) context.Context {
-	if c.request != nil { // the caller has set the actor
+	if c.request != nil { // for a Request, the caller has already put the user in ctx
 		return ctx
 	}
 	return events.WithActor(ctx, c.Info.User)

@@ -24,7 +24,7 @@ const (
 	maxStreamFilterBytes  = 64 << 10
 )
 
-// requireFilters refuses an argument that a leader running an older release would ignore.
+// requireFilters refuses a filter argument while the cluster may have older nodes, whose queue leaders would ignore it.
 func (k *Subscriber) requireFilters(argument string) error {
 	if k.Replies {
 		return errorf(PreconditionFailed, "invalid arg '%s': direct reply-to does not support it", argument)
@@ -52,7 +52,7 @@ func (k *Subscriber) applyFilter() error {
 	}
 	compiled, err := filter.Compile(text)
 	if err != nil {
-		// The queue comes last, because a long name would push the reason out of the 255 bytes of a reply text.
+		// The queue name comes last, because a reply text is cut at 255 bytes and a long name would push the reason out.
 		return errorf(PreconditionFailed, "invalid arg '%s' %v (queue '%s' in vhost '%s')", FilterArgument, err, k.Queue.Name, k.Queue.VHost)
 	}
 	k.useFilter(text, compiled)
@@ -143,7 +143,7 @@ func (k *Subscriber) applyStreamFilter() error {
 	return err
 }
 
-// stringArgument also accepts a byte array, which is how some clients send text.
+// stringArgument returns the text of a string or a byte array. Some clients send text as a byte array.
 func stringArgument(value any) (string, bool) {
 	if b, ok := value.([]byte); ok {
 		return string(b), true
@@ -152,7 +152,7 @@ func stringArgument(value any) (string, bool) {
 	return text, ok
 }
 
-// booleanArgument also accepts "true" and "false", for tools that can send only strings.
+// booleanArgument parses a boolean argument. It also accepts "true" and "false", for tools that can send only strings.
 func (k *Subscriber) booleanArgument(name string) (bool, error) {
 	value, ok := k.Arguments[name]
 	if b, isBool := value.(bool); isBool || !ok {

@@ -102,7 +102,7 @@ type flowState struct {
 	since      time.Time // when the cause began
 	logged     bool
 	outputFull bool
-	awaited    map[*Session]uint64 // publish count of each session that had unconfirmed publishes
+	awaited    map[*Session]uint64 // for each session with unconfirmed publishes: how many it had sent in total
 }
 
 func (m *flowMonitor) run(ctx context.Context) {
@@ -157,7 +157,7 @@ func (s *flowState) sample(c *Client, interval time.Duration) {
 	switch {
 	case unread:
 		sampled = stats.WaitClient
-	case unconfirmed, queue.Waits > 1 && queue.Time >= interval/2: // many short waits add up
+	case unconfirmed, queue.Waits > 1 && queue.Time >= interval/2: // or short waits filled half the interval
 		sampled = stats.WaitQueue
 	case metadata.Waits > 1 && metadata.Time >= interval/2:
 		sampled = stats.WaitMetadata
@@ -172,7 +172,7 @@ func (s *flowState) sample(c *Client, interval time.Duration) {
 	if throttled.Waits > 0 {
 		waited[c.flow.quota.throttleCause()] = min(throttled.Time, interval)
 	}
-	waited[s.cause] = interval // includes the wait that is still going on
+	waited[s.cause] = interval // a wait still in progress counts for the whole interval
 	for cause := stats.WaitAlarm; cause < stats.WaitCauses; cause++ {
 		if waited[cause] > 0 {
 			c.cfg.Stats.Waits[cause].Nanoseconds.Add(int64(waited[cause]))
@@ -199,7 +199,7 @@ func (s *flowState) stalls(c *Client) (unconfirmed, unread bool) {
 	return unconfirmed, unread
 }
 
-// change moves the connection from one gauge to another.
+// change records a new wait cause, and updates the per-cause gauges of waiting connections.
 func (s *flowState) change(c *Client, cause stats.WaitCause) {
 	if cause == s.cause {
 		return

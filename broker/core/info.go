@@ -94,7 +94,7 @@ type ConsumerInfo struct {
 	NoAck      bool
 	Exclusive  bool
 	Prefetch   int            // 0: no limit
-	Timeout    time.Duration  // for an acknowledgement; 0: none
+	Timeout    time.Duration  // acknowledgement timeout; 0: none
 	Arguments  map[string]any // as the client sent them; must not be changed
 	Active     bool           // false while another consumer is the queue's single active consumer
 	Filter     string         // x-filter

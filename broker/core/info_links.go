@@ -17,8 +17,8 @@ type SessionInfo struct {
 	RemoteIncomingWindow uint32
 	RemoteOutgoingWindow uint32
 	OutgoingUnsettled    int
-	Incoming             []LinkInfo // the client sends
-	Outgoing             []LinkInfo // the client receives
+	Incoming             []LinkInfo // links on which the client sends
+	Outgoing             []LinkInfo // links on which the client receives
 }
 
 // LinkInfo describes an AMQP 1.0 link to operators.

@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Firehose copies published and delivered messages to amq.rabbitmq.trace. Any goroutine may call its methods.
-// They never block, and they only borrow the message.
+// Firehose copies published and delivered messages to amq.rabbitmq.trace. Any goroutine may call its methods. They never block, and they do
+// not retain the message.
 type Firehose interface {
 	// Wants reports whether the messages of a virtual host are traced. Every publish calls it, so it must be cheap.
 	Wants(vhost string) bool

@@ -16,8 +16,8 @@ func (standalone) Await(context.Context, time.Time) error              { return 
 func (standalone) AwaitUnlessOffline(context.Context, time.Time) error { return nil }
 func (standalone) AwaitVisible(context.Context) error                  { return nil }
 
-// backlogTime is the period after a publish timeout in which further publishes fail without waiting. They have already
-// waited out the timeout in the socket buffer.
+// backlogTime applies after a publish has timed out waiting for the lease. Publishes read within this time fail at once, because they were
+// queued in the socket buffer behind that publish and have already waited.
 const backlogTime = 250 * time.Millisecond
 
 // RequireLease waits for the metadata lease. Call it before an operation that needs current definitions or permissions.
@@ -36,7 +36,7 @@ func (c *Client) awaitLease(ctx context.Context, await func(context.Context, tim
 	if c.cfg.Lease.Covers(received) {
 		return nil
 	}
-	bounded, cancel := context.WithTimeout(ctx, c.cfg.CallTimeout*9/10) // so that the client gets the error within CallTimeout
+	bounded, cancel := context.WithTimeout(ctx, c.cfg.CallTimeout*9/10) // leave time for the error to reach the client
 	defer cancel()
 	return unavailable(await(bounded, received))
 }
@@ -50,9 +50,9 @@ func (c *Client) awaitVisible(ctx context.Context) error {
 	return unavailable(c.cfg.Lease.AwaitVisible(ctx))
 }
 
-// awaitPublishLease delays a publish that the lease does not cover. Like any backpressure, the wait shows
-// in the connection's state. A reliable publish needs the lease and fails after PublishTimeout. Any other
-// publish proceeds without a majority.
+// awaitPublishLease delays a publish until the metadata lease is valid. The wait shows in the connection's state, like any backpressure. A
+// reliable publish (one with a confirm or in a transaction) fails after PublishTimeout. Any other publish proceeds without the lease if no
+// majority is reachable.
 func (c *Client) awaitPublishLease(ctx context.Context, received time.Time, reliable bool) error {
 	began := time.Now()
 	c.flow.metadata.Begin(&began)

@@ -11,11 +11,10 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Modify requeues or rejects one delivery, and merges annotations into the message. The outcome is leader.Requeue,
-// which does not count as a failed delivery on any queue type, leader.Fail or leader.Reject. A requeued message is not
-// delivered before notBefore, in Unix milliseconds. An unknown tag is ignored, and after an error the delivery is
-// still unacknowledged. For a stream's consumer or a browser, Modify is the same as Settle. It can block for up to
-// CallTimeout; see limitAnnotations.
+// Modify requeues or rejects one delivery, and merges annotations into the message. The outcome must be leader.Requeue, leader.Fail or
+// leader.Reject. Here, leader.Requeue does not count as a failed delivery on any queue type. A requeued message is not delivered before
+// notBefore, in Unix milliseconds. An unknown tag is ignored, and after an error the delivery is still unacknowledged. For a stream's
+// consumer or a browser, Modify is the same as Settle. It can block for up to CallTimeout; see limitAnnotations.
 func (k *Consumer) Modify(tag uint64, outcome leader.Answer, annotations queue.Annotations, notBefore int64) error {
 	unchanged := len(annotations) == 0 && notBefore <= 0
 	if k.start.From != 0 || (unchanged && (outcome != leader.Requeue || k.Queue.Type() == "quorum")) {
@@ -43,7 +42,7 @@ func (k *Consumer) Modify(tag uint64, outcome leader.Answer, annotations queue.A
 			return err
 		}
 	}
-	k.flush() // an earlier requeue must not be overtaken
+	k.flush() // send buffered settlements first, so that requeues stay in order
 	k.mu.Lock()
 	e, ok := k.unacked.Take(tag)
 	k.mu.Unlock()
@@ -55,8 +54,8 @@ func (k *Consumer) Modify(tag uint64, outcome leader.Answer, annotations queue.A
 	return nil
 }
 
-// limitAnnotations waits for the consumer's commits whenever the annotations sent by the consumer or its client reach
-// a queue's limit. Annotations stay in memory until committed, and one outcome can apply to a million deliveries.
+// limitAnnotations bounds the memory of uncommitted annotations, because one outcome can annotate a million deliveries. Each time the
+// consumer or its client has sent queue.MaxQueueAnnotationBytes, it waits for the consumer's settlements to commit.
 func (k *Consumer) limitAnnotations(size int) error {
 	c := k.session.c
 	if max(c.annotationBytes, k.annotationBytes)+size > queue.MaxQueueAnnotationBytes {
@@ -90,5 +89,5 @@ func (k *Consumer) keepAnnotations(d *Delivery) {
 			}
 		}
 	}
-	k.annotations[d.Tag] = bytes.Clone(a) // the original keeps a whole batch of deliveries in memory
+	k.annotations[d.Tag] = bytes.Clone(a) // without a copy, the slice would keep a whole batch of deliveries in memory
 }

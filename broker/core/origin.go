@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// resolveOrigin sets Origin for a mover. On a stream, it replaces a relative start with the offset reported in Origin.
+// resolveOrigin sets k.Origin if Client.IsMover. On a stream, it also resolves a start such as "next" to the offset that it reports.
 func (k *Subscriber) resolveOrigin(ctx context.Context) error {
 	c := k.session.c
 	if !c.mover || c.cfg.ClusterID == nil {

@@ -89,7 +89,7 @@ type unconfirmedOutcomes struct{ s *Session }
 
 func (o unconfirmedOutcomes) Confirmed(tags []uint64, err error) {
 	if refused := o.s.options.Refused; err != nil && refused != nil {
-		refused(err) // must run before AwaitEffects can return
+		refused(err) // report before counting the outcome below, which lets AwaitEffects return
 	}
 	o.s.publishes.done.Add(uint64(len(tags)))
 	o.s.publishes.notify()

@@ -29,7 +29,7 @@ type clientQuotas struct {
 // quotaFlow exposes a publisher's quota waits to other goroutines.
 type quotaFlow struct {
 	full      atomic.Pointer[quota.Cause] // while a full storage quota blocks the publisher
-	throttled confirm.Wait                // the other waits, which are short
+	throttled confirm.Wait                // all other quota waits, which are short
 	last      atomic.Pointer[quota.Cause] // cause of the latest wait
 }
 
@@ -81,15 +81,15 @@ func (c *Client) setOwner(m *queue.Message) {
 	m.Extensions = q.extensions
 }
 
-// waitForQuotas waits until the message is admitted. If the client was notified that it is blocked, it is not
-// unblocked before the wait ends.
+// waitForQuotas waits until the quotas admit the message. A full storage quota sends the client a "blocked" notification. The matching
+// "unblocked" is sent only when all quotas have admitted the message.
 func (c *Client) waitForQuotas(ctx context.Context, p *Publication, queues int, w quota.Wait) error {
 	f, began := &c.flow.quota, time.Now()
 	var giveUp <-chan time.Time
 	if p.FailOnQuota {
 		giveUp = time.After(quotaPatience)
 	}
-	c.Flush() // acknowledgements free space
+	c.Flush() // send pending acknowledgements, which may free space under the quota
 	f.last.Store(w.Cause)
 	f.throttled.Begin(&began)
 	defer f.throttled.End()

@@ -37,7 +37,7 @@ type Publication struct {
 	Route routing.Result
 }
 
-// Returned reports whether a routed message must be returned to its publisher. A direct reply counts as routed.
+// Returned reports whether the message is mandatory and unroutable, and so must go back to its publisher. A direct reply never does.
 func (p *Publication) Returned() bool {
 	return p.Mandatory && p.Route.Unroutable() && !(p.Message.Exchange == "" && topology.IsReplyQueue(p.Message.RoutingKey))
 }
@@ -65,7 +65,7 @@ func (s *Session) route(ctx context.Context, p *Publication) error {
 	c.watchFlow()
 	received := c.requestTime()
 	if !c.cfg.Lease.Covers(received) {
-		s.writable.valid = false // the cache may have been filled without a lease
+		s.writable.valid = false // the cached write permissions may be stale without the lease
 		var err error
 		if p.Waiter == nil {
 			err = c.awaitPublishLease(ctx, received, p.Reliable)

@@ -147,8 +147,8 @@ func (k *Consumer) refill() {
 
 func (k *Consumer) clock() int64 { return int64(time.Since(k.session.openedAt)) }
 
-// WatchTimeout lets the front end requeue overdue deliveries instead of losing the consumer. The callback follows the
-// rules for Sink methods, and is called repeatedly while deliveries are overdue. If it returns false, the consumer is
+// WatchTimeout registers a callback that requeues overdue deliveries, so that an ack timeout need not cancel the consumer. The callback
+// follows the rules for Sink methods, and is called repeatedly while deliveries are overdue. If it returns false, the consumer is
 // cancelled. Call WatchTimeout before Start.
 func (k *Consumer) WatchTimeout(requeue func() bool) { k.requeueOverdue = requeue }
 
@@ -175,7 +175,7 @@ func (k *Consumer) checkTimeout() {
 			return
 		}
 	}
-	if overdue && k.currentQueue() != nil { // otherwise there is nothing to requeue
+	if overdue && k.currentQueue() != nil { // a deleted queue has nothing to requeue, so its timeouts are ignored
 		k.session.Logger().Warn("consumer cancelled: delivery acknowledgement timed out", "consumer", k.Tag, "timeout", k.Timeout.Milliseconds())
 		k.abort(&Error{Kind: PreconditionFailed, Cause: ErrAckTimeout, Text: fmt.Sprintf(
 			"delivery acknowledgement for queue '%s' timed out. Timeout value used: %d ms", k.Queue.Name, k.Timeout.Milliseconds())})

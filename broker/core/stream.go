@@ -65,7 +65,7 @@ func (k *Subscriber) streamStart() (leader.Start, error) {
 	return leader.Start{}, k.invalidArgument(streamOffset, fmt.Sprintf("{invalid_stream_offset_arg,{%s,%s}}", topology.FieldType(value), policy.Term(value)))
 }
 
-// startAt returns the stream position for time t. If t overflows Unix nanoseconds, it is before or after all messages.
+// startAt returns the stream position for time t. A time outside the range of Unix nanoseconds maps to the start or end of the stream.
 func startAt(t time.Time) leader.Start {
 	switch {
 	case t.Unix() < 0:

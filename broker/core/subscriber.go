@@ -19,7 +19,7 @@ type Source struct {
 	Queue        *topology.Queue // must not be changed
 	Type         stats.QueueType
 	SingleActive bool
-	Timeout      time.Duration // for an acknowledgement; 0: none
+	Timeout      time.Duration // acknowledgement timeout; 0: none
 
 	countsDeliveries bool
 	amqp10           bool // the consumer uses AMQP 1.0
@@ -74,8 +74,8 @@ type ConsumeOptions struct {
 	// ExplicitCredit makes Session.Consume ignore Prefetch. The consumer starts without message credit, and gets it
 	// only from Consumer.AddCredit. It needs level 3.
 	ExplicitCredit bool
-	// Presettled says that the front end acknowledges each message with Consumer.SettleNow when it sends it. The
-	// consumer is counted and listed like one with NoAck, but a message that is never sent can be given back.
+	// Presettled says that the front end itself acknowledges each message, with Consumer.SettleNow, when sending it. The consumer is
+	// counted and listed like one with NoAck, but a message that is never sent can still be requeued.
 	Presettled bool
 	// AMQP10 says that the front end encodes deliveries with format10.AppendDelivery, so they stay in their stored form.
 	AMQP10 bool
@@ -87,8 +87,8 @@ type Subscriber struct {
 	ConsumeOptions
 	Source
 	Priority int32
-	Window   int64 // its byte credit
-	Replies  bool  // it is the session's direct reply-to consumer
+	Window   int64 // the consumer's byte credit
+	Replies  bool  // true for the session's direct reply-to consumer
 	// Browse means that the subscriber reads the queue without consuming. Its acknowledgements only return credit, and
 	// a message that it settles as leader.Unseen is not delivered to it again.
 	Browse bool
@@ -100,7 +100,7 @@ type Subscriber struct {
 	start        leader.Start
 	filter       string
 	streamFilter *filter.Stream
-	localFilter  *filter.Filter // replaces filter if the unselected messages are discarded
+	localFilter  *filter.Filter // used instead of the leader's filter if DiscardUnselected is set
 	sub          Subscription
 }
 
@@ -109,7 +109,7 @@ const (
 	OpenCredit = 2048
 	// MaxUnacked limits the unacknowledged deliveries of a consumer without a prefetch limit.
 	MaxUnacked = 1 << 20
-	// minDeliveryWindow is the byte credit of a consumer beyond the connection's budget.
+	// minDeliveryWindow is the byte credit that a consumer gets once its connection has used up Config.DeliveryBudget.
 	minDeliveryWindow = 64 << 10
 )
 
@@ -214,7 +214,7 @@ func (k *Subscriber) Cancel(ctx context.Context) {
 		s.Logger().Warn("consumer cancelled, but the queue leader has not confirmed it", "consumer", k.Tag, "error", err)
 	}
 	if s.replyQueue == k.Queue.Name {
-		s.replyQueue = "" // even if the queue still exists
+		s.replyQueue = "" // stop using the reply queue, even if it is not deleted yet
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 // targets are the queues that a session has published to. Only the client's goroutine adds to them, so it may read
 // them without the lock.
 type targets struct {
-	last queue.ID // most messages go where the previous one went
+	last queue.ID // the latest target, cached because consecutive messages usually share it
 
 	mu     sync.Mutex
 	queues map[queue.ID]struct{}

@@ -31,7 +31,7 @@ func (s *Session) DeclareTemporaryQueue(ctx context.Context, prefix string) (*to
 // If the deletion fails, the queue is deleted when the connection ends.
 func (s *Session) DeleteTemporaryQueue(ctx context.Context, q *topology.Queue) {
 	if ctx.Err() != nil {
-		return // the connection is ending
+		return // the connection is ending, which deletes the queue anyway
 	}
 	ctx, cancel := s.c.CallContext(ctx)
 	defer cancel()

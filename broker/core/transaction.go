@@ -175,7 +175,7 @@ type commitOutcomes struct {
 
 func (o *commitOutcomes) Confirmed(tags []uint64, err error) {
 	if err != nil {
-		failed := err // only this copy moves to the heap
+		failed := err // taking &err instead would allocate on every call, not only on failures
 		o.failed.Store(&failed)
 	}
 	if o.left.Add(-int64(len(tags))) == 0 {

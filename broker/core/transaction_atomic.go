@@ -76,7 +76,7 @@ func (c *Client) commitsAtomically() (yes bool) {
 // commitAtomically commits all of the messages and settlements, or none.
 func (s *Session) commitAtomically(ctx context.Context, messages []Publication, settlements []Settlement, optional optionalTargets, hooks CommitHooks) error {
 	c := s.c
-	c.Flush() // earlier settlements are not part of the transaction
+	c.Flush() // send earlier buffered settlements, which are not part of the transaction
 	if slices.ContainsFunc(settlements, func(t Settlement) bool { return t.Subscription == nil }) {
 		return txAborted("a message in it was requeued because its acknowledgement timed out", nil)
 	}
@@ -95,7 +95,7 @@ func (s *Session) commitAtomically(ctx context.Context, messages []Publication, 
 	}
 	done := make(chan error, 1)
 	go func() {
-		// The commit continues if the client disconnects. Otherwise its prepared parts would wait for a timeout.
+		// Finish the commit even if the client disconnects. Otherwise groups that have prepared it would wait for a timeout.
 		done <- optional.commit(context.WithoutCancel(ctx), c, routed, settlements)
 		c.Wake()
 	}()
@@ -110,8 +110,8 @@ func (s *Session) commitAtomically(ctx context.Context, messages []Publication, 
 	}
 }
 
-// routedMessages counts a transaction's messages, sends the unroutable ones back to the client, and returns the rest.
-// The ordered result is true if they may need to be stored after the session's earlier publishes.
+// routedMessages counts a transaction's messages, sends the unroutable ones back to the client, and returns the rest. The bool is true if
+// earlier publishes to the same queues may still be in flight, so the commit must wait for them to preserve order.
 func (s *Session) routedMessages(messages []Publication, hooks CommitHooks) (routed []queue.Routed, ordered bool) {
 	routed = make([]queue.Routed, 0, len(messages))
 	pending := s.publishes.pending()

@@ -21,12 +21,12 @@ type BackgroundCommit struct {
 // is known. The front end must call Finish once, and until then the session must not publish or start another commit.
 func (tx *Transaction) StartCommit(ctx context.Context, notify func()) *BackgroundCommit {
 	s, c, messages, settlements, optional := tx.s, tx.s.c, tx.messages, tx.settlements, tx.optional
-	// The commit continues if the client disconnects. Otherwise its prepared parts would wait for a timeout.
+	// Finish the commit even if the client disconnects. Otherwise groups that have prepared it would wait for a timeout.
 	ctx = context.WithoutCancel(ctx)
 	waiting, cancel := context.WithCancel(ctx)
 	b := &BackgroundCommit{s: s, bytes: tx.bytes, cancel: cancel, done: make(chan struct{})}
 	*tx = Transaction{s: s}
-	c.Flush() // earlier settlements are not part of the transaction
+	c.Flush() // send earlier buffered settlements, which are not part of the transaction
 	var routed []queue.Routed
 	var earlier <-chan struct{}
 	switch {
@@ -89,7 +89,7 @@ func (b *BackgroundCommit) Finish(settle func()) error {
 		return s.c.commitError(context.Canceled)
 	}
 	if b.err == nil {
-		s.c.Flush() // the settlements that were gathered during the commit are not part of it
+		s.c.Flush() // send the settlements buffered during the commit, which are not part of it
 		s.committed = true
 		s.settleCommitted(CommitHooks{Settle: settle})
 		s.committed = false

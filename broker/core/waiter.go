@@ -31,7 +31,7 @@ type Waiter struct {
 	wake  func()
 	quota quota.Publisher // never joins a quota's wait queue; see checkQuotas
 
-	// The waits for the current message. A finished one is not repeated, so that the message cannot starve.
+	// The waits for the current message. Each happens at most once per message, so that the message cannot starve.
 	lease, capacity, admission *pendingWait
 	latest                     *pendingWait
 	alarm                      bool      // the latest wait is for a resource alarm
@@ -99,7 +99,7 @@ func (w *Waiter) route(ctx context.Context, p *Publication) error {
 
 // start calls await on a new goroutine, and then wakes the front end.
 func (w *Waiter) start(await func(context.Context) error) *pendingWait {
-	w.s.c.Flush() // acknowledgements free space
+	w.s.c.Flush() // send pending acknowledgements, which may free the space being waited for
 	ctx, cancel := context.WithCancel(context.Background())
 	t := &pendingWait{cancel: cancel, done: make(chan struct{})}
 	w.latest, w.alarm = t, false
@@ -215,8 +215,8 @@ func (w *Waiter) checkCapacity(to []queue.ID, p *Publication) bool {
 	return false
 }
 
-// checkQuotas lets only the background goroutine join a quota's wait queue. Otherwise a connection too busy to retry
-// the message would delay all publishers behind it in the queue, and would deadlock if it were also waiting there.
+// checkQuotas reports whether the quotas admit the message. If not, a background goroutine waits in the quota's queue. If the connection
+// held that place, it would stall the publishers behind it whenever it was busy, and deadlock if it queued there again.
 func (w *Waiter) checkQuotas(queues int, p *Publication) bool {
 	if w.admission != nil {
 		return true

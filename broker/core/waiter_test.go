@@ -45,7 +45,7 @@ func (o obstacle) Blocked([]queue.ID) (string, <-chan struct{}, bool) {
 	return "low on memory", o, !o.gone()
 }
 
-// lostLease is valid until lost is set.
+// lostLease is a Lease that is valid until its "lost" flag is set.
 type lostLease struct {
 	obstacle
 	lost *bool
@@ -131,14 +131,14 @@ func TestAWaiterTimesOutWithoutTheLease(t *testing.T) {
 		l.route(core.ErrWouldWait)
 		<-l.woken
 		l.route(core.ErrNoLease)
-		l.route(core.ErrNoLease) // this message was queued behind the first
+		l.route(core.ErrNoLease) // a message right behind the one that timed out fails without waiting
 		time.Sleep(time.Second)
 		l.route(core.ErrWouldWait)
 		f.session.Close()
 	})
 }
 
-// The connection of a waiting link may be busy, for example with a transaction that waits for the same quota.
+// A link that waits for a quota must not block others while its connection is busy, for example waiting for the same quota.
 func TestWaiterOnABusyConnectionDoesNotBlockARateQuota(t *testing.T) {
 	withQueue(t, func(cfg *core.Config) {
 		cfg.Quotas = quota.NewLimiter()
@@ -157,7 +157,7 @@ func TestWaiterOnABusyConnectionDoesNotBlockARateQuota(t *testing.T) {
 			f.Errorf("two messages were admitted in %v", waited)
 		}
 		<-l.woken
-		l.route(nil) // the quota was already charged
+		l.route(nil) // succeeds, because the background wait has already charged the quota
 		l.route(core.ErrWouldWait)
 		l.waiter.Close()
 	})

@@ -62,7 +62,7 @@ func Write(s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Mess
 
 	l := &Letter{Message: *m, Deaths: deaths}
 	l.Message.Exchange, l.Message.TTL, l.Message.Died = s.DeadLetterExchange, queue.NoTTL, true
-	l.Message.Extensions = m.Extensions.WithoutDue() // a full queue may have refused it before it was due
+	l.Message.Extensions = m.Extensions.WithoutDue() // a scheduled message that a full queue refused still has a due time
 	if n, moved := m.Extensions.DeathsSinceMove(); moved && (previous < 0 || previous >= int(n)) {
 		l.Message.Extensions = l.Message.Extensions.WithDeathsSinceMove(min(n+1, maxDeaths))
 	}
@@ -78,10 +78,10 @@ func Write(s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Mess
 	return l, err
 }
 
-// record returns the x-death entries, newest first. previous is the old index of this queue and reason's entry, or -1.
+// record returns the updated x-death entries, newest first. previous is the former index of the entry for this queue and reason, or -1.
 func record(headers []wire.Entry, s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Message, cc []string) (deaths []Death, previous int) {
 	var earlier []Death
-	if m.Died { // otherwise x-death came from the publisher and is ignored (compatibility row G14)
+	if m.Died { // an x-death header that the publisher set is ignored (compatibility row G14)
 		earlier = deathsIn(headers)
 	}
 	this := Death{Queue: s.Name, Reason: reason.String()}
@@ -222,8 +222,8 @@ func without(headers []wire.Entry, name string) []wire.Entry {
 	return slices.DeleteFunc(headers, func(e wire.Entry) bool { return e.Key == name })
 }
 
-// Cycles reports whether sending the message to target would form a cycle: target already dead-lettered the message,
-// and no client has rejected it and no operator has moved it since. Such a target is skipped.
+// Cycles reports whether sending the message to target would form a cycle, in which case the target is skipped. It is a cycle if target has
+// dead-lettered the message before, unless a client has rejected it or an operator has moved it since.
 func (l *Letter) Cycles(target string) bool {
 	if l.Deaths[0].Reason == queue.Rejected.String() {
 		return false

@@ -160,7 +160,7 @@ func TestCycles(t *testing.T) {
 	}
 	for _, c := range []struct {
 		deaths []string // newest first
-		want   bool     // for the target queue q
+		want   bool     // whether sending the message to queue q forms a cycle
 	}{
 		{[]string{"q expired"}, true},
 		{[]string{"q maxlen"}, true},

@@ -45,7 +45,7 @@ func TestCycleDetectionIgnoresXDeathBeforeLastMove(t *testing.T) {
 	}
 }
 
-// A pending dead letter still has its due time if a full queue refused it.
+// A scheduled message that a full queue dead-letters keeps its due time while it is pending. Moving it must clear that time.
 func TestAMovedMessageIsNotScheduledAgain(t *testing.T) {
 	m := expired.Message
 	m.Extensions = m.Extensions.WithDue(queue.MaxDue, "id")

@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// waited marks a delay as elapsed, as RabbitMQ's plugin does: it negates x-delay, stores it as an int32, and sorts
-// the headers by name. Unlike the plugin, it uses an int64 if the value would overflow.
+// waited returns headers that mark the delay as elapsed, as in RabbitMQ's plugin: x-delay is negated and stored as an int32, and the
+// headers are sorted by name. Unlike the plugin, it uses an int64 if the value would overflow.
 func waited(headers []wire.Entry, ms int64) []wire.Entry {
 	value := binary.BigEndian.AppendUint32([]byte{'I'}, uint32(int32(-ms)))
 	if int64(int32(-ms)) != -ms {

@@ -47,12 +47,12 @@ func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay t
 	return m, now, routed.Delayed, routed.Delay, nil
 }
 
-// ledgerWarns reports whether an unroutable dead letter is counted as dropped, which already logs a warning.
+// ledgerWarns reports whether the queue's drop accounting logs a warning for an unroutable dead letter, so the router need not.
 func (r *Router) ledgerWarns(s *queue.Settings) bool {
 	return !s.DeadLettersWait && (r.cfg.Level == nil || r.cfg.Level() >= level.Fourth)
 }
 
-// readable returns an error if an older release could not decode m, and so would drop it when dead-lettering it again.
+// readable returns an error if the cluster may have older nodes that cannot decode m. They would drop m when dead-lettering it again.
 func (r *Router) readable(m *queue.Message) error {
 	view, err := message.Parse(m.Properties)
 	if err != nil || r.cfg.Level == nil || !view.ExceedsTableEntries() {
@@ -94,7 +94,7 @@ func (r *Router) routeDelayed(j *job) (m *queue.Message, now, later []queue.ID, 
 		p.Headers, next.Extensions = waited(p.Headers, ms), withoutModifiedDelay(next.Extensions)
 	}
 	next.TTL = queue.NoTTL
-	if ttl, ok, _ := view.TTL(); ok { // it was validated at publish
+	if ttl, ok, _ := view.TTL(); ok { // cannot fail: the TTL was validated at publish
 		next.TTL = ttl
 	}
 	if next.Properties, err = p.Join(make([]byte, 0, len(next.Properties))); err != nil {
@@ -105,7 +105,7 @@ func (r *Router) routeDelayed(j *job) (m *queue.Message, now, later []queue.ID, 
 	return &next, routed.Queues, routed.Delayed, routed.Delay, nil
 }
 
-// firstArrival forces a deduplication check on a message even though the message comes from another queue.
+// firstArrival forces a deduplication check on a message from a delayed exchange. Messages from other queues normally skip the check.
 var firstArrival = queue.NewDuplicateCheck()
 
 // duplicateCheck returns the deduplication check for a message leaving a delayed exchange. It returns nil if the
@@ -157,7 +157,7 @@ func (r *Router) markMoved(m *queue.Message) {
 	switch {
 	case !m.Died:
 	case r.cfg.Level != nil && r.cfg.Level() < level.Fourth:
-		m.Died = false // an older leader would ignore the extension, so x-death starts over instead
+		m.Died = false // older releases ignore DeathsSinceMove, so restart the x-death history instead
 	default:
 		m.Extensions = m.Extensions.WithDeathsSinceMove(0)
 	}

@@ -170,7 +170,7 @@ func hasDestination(s *queue.Settings) bool { return s.DeadLetters || s.Delays !
 
 // send publishes a dead letter to the targets that do not have it yet.
 func (r *Router) send(j *job) {
-	if j.dead.To == nil && !hasDestination(&j.settings) { // otherwise it would go to the default exchange
+	if j.dead.To == nil && !hasDestination(&j.settings) { // an empty exchange name would route to the default exchange
 		j.drop(queue.DeadLetterNoTarget)
 		return
 	}
@@ -186,7 +186,7 @@ func (r *Router) send(j *job) {
 			return
 		}
 	}
-	if j.dead.To != nil && (err != nil || len(now)+len(later) == 0) { // an operator's mistake must not lose the message
+	if j.dead.To != nil && (err != nil || len(now)+len(later) == 0) { // a move to a bad destination must not drop the message
 		j.done(fmt.Errorf("%w: %w", leader.ErrNotMoved, cmp.Or(err, errUnroutable)))
 		return
 	}
@@ -316,7 +316,7 @@ func (o *outcome) record(id queue.ID, err error) {
 		o.job.done(nil)
 	case o.job.ctx.Err() != nil:
 		o.job.done(o.err)
-	default: // the source queue retries, so its other dead letters need not wait
+	default: // leave the retry to the source queue, so that other dead letters are not held up here
 		o.job.done(&leader.Full{Target: o.full, Safe: append(slices.Clip(d.Safe), o.safe...), Err: o.err})
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// fakeRoutes routes the exchange "dlx" to its queues field, and messages whose delay has elapsed to its after field.
+// fakeRoutes routes messages for the exchange "dlx" to fakeRoutes.queues, and messages whose delay has elapsed to fakeRoutes.after.
 type fakeRoutes struct {
 	queues, after []queue.ID
 	byDefault     []queue.ID // destinations of the default exchange

@@ -92,7 +92,7 @@ func (c *Client) Get(queue string, noAck bool) (m Message, ok bool, err error) {
 		return m, false, nil
 	}
 	d := f.Delivery
-	if f.Type == stats.Quorum && d.Returned > d.Failed { // as in RabbitMQ 4.2, the count includes earlier inspections
+	if f.Type == stats.Quorum && d.Returned > d.Failed { // as in RabbitMQ 4.2, earlier gets with requeue count as deliveries
 		d.Message.Properties = message.WithDeliveryCounts(d.Message.Properties, d.Returned, d.Returned)
 	}
 	m = Message{

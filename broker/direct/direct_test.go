@@ -52,7 +52,7 @@ func TestPublishIsConfirmedAndCanBeFetched(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		large := strings.Repeat("x", 300_000) // several frames
+		large := strings.Repeat("x", 300_000) // larger than an AMQP frame
 		for _, body := range []string{"", "small", large} {
 			if routed, err := c.Publish(&Message{RoutingKey: "q", Properties: properties, Body: []byte(body)}); !routed || err != nil {
 				t.Fatalf("routed %v, %v", routed, err)

@@ -27,7 +27,7 @@ func TestClosedClientsDoNotLeak(t *testing.T) {
 	come(100)
 	before := heap()
 	come(8000)
-	if each := (heap() - before) / 8000; each > 4000 { // stopped timers are freed lazily
+	if each := (heap() - before) / 8000; each > 4000 { // allow 4,000 bytes per client, because stopped timers are freed lazily
 		t.Errorf("%d bytes are left of each client", each)
 	}
 }

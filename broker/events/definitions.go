@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Cluster names the nodes that events refer to.
+// Cluster provides the node names that appear in events.
 type Cluster interface {
 	Nodes() []string
 	// Place returns the node that is assigned to lead a queue, and the nodes that hold its replicas.

@@ -79,7 +79,7 @@ func (c *bindingCopier) update(current []*topology.Binding) (changes bindingChan
 
 func bySerial(a, b *topology.Binding) int { return cmp.Compare(a.Serial, b.Serial) }
 
-// copyOf returns the upstream's copy of b, or nil if b has no hops left or came from that upstream.
+// copyOf returns the binding to create on the upstream for b. It returns nil if b has reached the hop limit or came from that upstream.
 func (c *bindingCopier) copyOf(b *topology.Binding) *upstreamBinding {
 	identity := (&topology.Binding{RoutingKey: b.RoutingKey, Arguments: b.Arguments}).Identity()
 	if copied := c.copies[identity]; copied != nil {

@@ -14,7 +14,7 @@ import (
 
 const cleanupTimeout = 10 * time.Second
 
-// leftovers returns the link's worker.Spec.Leftovers value.
+// leftovers describes the upstream queue that remains if the link is removed without cleanup. See worker.Spec.Leftovers.
 func leftovers(l *Link, cluster string) string {
 	if l.Type != ExchangeLink || l.Upstream.KeepsResources || len(l.Upstream.URIs) == 0 {
 		return ""

@@ -17,8 +17,8 @@ import (
 // with every message, and each basic.consume and basic.cancel puts load on the upstream.
 const minConsumeTime = 250 * time.Millisecond
 
-// demandSource is a forward.Source that consumes only while there is demand. Its consumers share one channel, so
-// nothing is requeued when demand stops. A requeue would count against the delivery limit of a quorum queue.
+// demandSource is a forward.Source that consumes only while the local queue wants messages. When demand stops, it cancels the consumer but
+// keeps the channel open, so nothing is requeued. A requeue would count against the delivery limit of a quorum queue.
 type demandSource struct {
 	ch      *amqpclient.Channel
 	request wire.BasicConsume
@@ -81,7 +81,7 @@ func (s *demandSource) follow(ctx, following context.Context, await awaitDemand)
 		if err := consumer.Cancel(); err != nil {
 			return err
 		}
-		// Prefetch is per consumer, so wait before starting the next consumer. Otherwise unacked messages are unbounded.
+		// Wait until all deliveries are acked. Each new consumer gets a full prefetch, so unacked messages would otherwise pile up.
 		select {
 		case <-s.idle:
 		case <-following.Done():

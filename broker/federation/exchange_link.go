@@ -30,8 +30,8 @@ const (
 //
 //	upstream exchange -> copies of the local bindings -> internal exchange -> queue
 //
-// AMQP cannot list bindings, so each attempt builds a new internal exchange and then deletes the previous one. Their
-// names end in " A" and " B" in turn, and the worker's checkpoint holds the suffix of the complete one.
+// AMQP cannot list bindings to find stale ones, so each attempt builds a new internal exchange and then deletes the previous one.
+// Their names alternate between the suffixes " A" and " B". The worker's checkpoint holds the suffix of the fully bound exchange.
 type exchangeLink struct {
 	*endpoints
 	view      func(func(*topology.Topology))
@@ -214,7 +214,7 @@ func (x *exchangeLink) declareInternalExchange(ctx context.Context) error {
 		},
 	}
 	err := x.call(ctx, declare)
-	closed := amqpclient.HasCode(err, wire.CommandInvalid) // older RabbitMQ versions close the connection
+	closed := amqpclient.HasCode(err, wire.CommandInvalid) // older RabbitMQ closes the connection on an unknown exchange type
 	if closed {
 		x.upstream.Abort()
 		if err := x.dialUpstream(ctx); err != nil {
@@ -260,7 +260,7 @@ func (x *exchangeLink) bindQueue(ctx context.Context) error {
 
 // run forwards messages and propagates local binding changes until either task fails or ctx ends.
 func (x *exchangeLink) run(ctx context.Context, changed <-chan struct{}) error {
-	// A slow destination blocks the consuming connection, which must not delay binding updates.
+	// Consume on a separate connection by default. A slow destination stalls that connection, which would delay binding updates.
 	consuming := x.upstream
 	if !x.link.Upstream.SingleConnection {
 		var err error
@@ -289,7 +289,7 @@ func (x *exchangeLink) run(ctx context.Context, changed <-chan struct{}) error {
 	return cmp.Or(<-followed, err)
 }
 
-// followBindings returns nil when ctx ends.
+// followBindings propagates local binding changes to the upstream. It returns nil when ctx ends.
 func (x *exchangeLink) followBindings(ctx context.Context, changed <-chan struct{}) (err error) {
 	check := time.NewTicker(checkInterval)
 	defer check.Stop()

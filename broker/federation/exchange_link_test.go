@@ -125,7 +125,7 @@ func TestPropagatedBindingRecordsHopCount(t *testing.T) {
 	c := bindingCopier{maxHops: 3, cluster: "down", vhost: "/", exchange: "/:x A", upstreamCluster: "up", upstreamVHost: "/"}
 	for _, test := range []struct {
 		path []any
-		hops int16 // 0: not copied
+		hops int16 // 0 if the binding must not be copied to the upstream
 	}{
 		{nil, 3}, {[]any{hop("far", int16(3))}, 2}, {[]any{hop("far", int64(9))}, 3}, {[]any{hop("far", int16(1))}, 0},
 		{[]any{hop("far", int16(3)), hop("up", int16(4))}, 0}, {[]any{hop("far", "3")}, 0}, {[]any{"not a table"}, 0},
@@ -196,7 +196,7 @@ func TestOnlyRemovingTheFederationDeletesTheUpstreamQueue(t *testing.T) {
 	const plain = `{"uri":"amqp://up"}`
 	for _, test := range []struct {
 		cause          error
-		before, after  string // definition of upstream "u"; "" if removed
+		before, after  string // definition of upstream "u" before and after the change; "" if removed
 		successor      string // another upstream that replaces "u"
 		queue, binding bool   // whether each is expected to remain
 	}{

@@ -39,7 +39,7 @@ func (l *Link) source() string {
 	return l.Upstream.Queue
 }
 
-// key omits the settings that can change while the link keeps its upstream queue.
+// key identifies the link's worker. It omits settings that can change without requiring a new upstream queue.
 func (l *Link) key() worker.Key {
 	name := fmt.Sprintf("%s %q from %q", l.Type, l.Name, l.Upstream.Name)
 	if l.source() != l.Name {

@@ -25,8 +25,8 @@ type choice struct {
 	pattern    *pattern.Pattern
 }
 
-// CheckPolicy validates the federation keys of a policy definition. The state machine accepts any values, because
-// earlier releases stored them without a check.
+// CheckPolicy validates the federation keys of a policy definition. The state machine cannot do this check, because it must still accept
+// the unvalidated values that earlier releases stored.
 func CheckPolicy(definition map[string]any) error {
 	_, err := parseChoice(definition)
 	return err

@@ -112,7 +112,7 @@ func (q *queueLink) rewrite(m *forward.Message) error {
 		p.SetHeader("x-original-exchange", wire.AppendLongstr(nil, m.Exchange))
 		p.SetHeader("x-original-routing-key", wire.AppendLongstr(nil, m.RoutingKey))
 	}
-	// The default exchange would route a copy to each queue that CC names.
+	// Rename CC, because the default exchange would otherwise route a copy to each queue that it names.
 	if i := headerIndex(&p, "CC"); i >= 0 {
 		p.SetHeader("x-original-cc", p.Headers[i].Value)
 		p.DropHeader("CC")
@@ -126,8 +126,8 @@ func (q *queueLink) rewrite(m *forward.Message) error {
 	return err
 }
 
-// takeVisits removes an upstream queue's entry from x-received-from and returns its count, so the header does not grow
-// when a message returns to a queue. moved reports whether a link has moved the message before.
+// takeVisits removes an upstream queue's entry from x-received-from and returns the entry's visit count. The removal keeps the header from
+// growing when a message revisits a queue. The bool reports whether any link has moved the message before.
 func takeVisits(p *wire.PropertyPieces, uri, queue string) (visits int64, moved bool) {
 	i := headerIndex(p, topology.ReceivedFrom)
 	if i < 0 {
@@ -135,7 +135,7 @@ func takeVisits(p *wire.PropertyPieces, uri, queue string) (visits int64, moved 
 	}
 	hops, err := wire.SplitArray(p.Headers[i].Value)
 	if err != nil {
-		return 0, false // a publisher has set the header to something else
+		return 0, false // not an array, so a publisher set the header, not a link
 	}
 	hops = slices.DeleteFunc(hops, func(encoded []byte) bool {
 		value, _ := wire.ParseValue(encoded)

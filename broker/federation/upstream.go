@@ -135,7 +135,7 @@ func (u *Upstream) set(key string, value any) (err error) {
 		u.MaxByteRate, err = number(value, 0, maxExactInteger)
 	case "trust-user-id":
 		u.TrustUserID, err = boolean(value)
-	case "bind-nowait": // bindings are always pipelined, and their outcome is always checked
+	case "bind-nowait": // has no effect: bindings are always pipelined, and their outcome is always checked
 		_, err = boolean(value)
 	case "ack-mode":
 		word, err = oneOf(value, "on-confirm", "on-publish", "no-ack")

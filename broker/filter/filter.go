@@ -41,7 +41,7 @@ type Filter struct {
 	expr   selector.Expr
 	size   int // length of the selector's text, which bounds the number of operations
 	fields *selector.Fields
-	names  []source // by field
+	names  []source // the source of each name in the selector, by field index
 
 	headers  map[string]int // maps each needed header to its index in Filter.encoded
 	encoded  [][]byte       // the values of those headers in the current message; nil if absent
@@ -74,7 +74,7 @@ func CompileWithStream(text string, stream *Stream) (*Filter, error) {
 	}
 	f := &Filter{expr: parsed.Expr, size: len(text), fields: selector.NewFields(len(parsed.Names)), headers: make(map[string]int)}
 	if stream != nil {
-		f.needHeader(StreamValueHeader) // it gets index 0
+		f.needHeader(StreamValueHeader) // added first, so its index in f.encoded is 0
 		f.streamValues, f.unfiltered = make(map[string]bool, len(stream.Values)), stream.Unfiltered
 		for _, v := range stream.Values {
 			f.streamValues[v] = true

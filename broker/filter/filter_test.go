@@ -83,7 +83,7 @@ func TestStreamFilters(t *testing.T) {
 	for _, c := range []struct {
 		text   string
 		stream Stream
-		want   string // for each value
+		want   string // one character per element of values: + if selected, - if not
 	}{
 		{"", Stream{Values: []string{"a", "c"}}, "+-+---"},
 		{"", Stream{Values: []string{"b", ""}, Unfiltered: true}, "-+-+++"},

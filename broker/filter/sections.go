@@ -80,7 +80,7 @@ func readProperty(name string, set func(*selector.Fields, int, wire10.Raw)) read
 	return func(s *sections, f *selector.Fields, i int) { set(f, i, s.properties[at]) }
 }
 
-// readHeader reads a field of the header section. Messages of both formats store those as AMQP 0-9-1 properties.
+// readHeader returns a reader for a field of the AMQP 1.0 header section. These fields are always stored as AMQP 0-9-1 properties.
 func readHeader(jmsName string) reader {
 	p := jmsProperties[jmsName]
 	return func(s *sections, f *selector.Fields, i int) {

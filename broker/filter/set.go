@@ -21,7 +21,7 @@ import (
 type Set struct {
 	Selector string `json:"selector,omitempty"` // JMS, with the header names of Qpid JMS
 	SQL      string `json:"sql,omitempty"`
-	// Properties and ApplicationProperties are encoded AMQP maps from a field to its reference value.
+	// Properties and ApplicationProperties are encoded AMQP maps from a field name to the value that the field must match.
 	Properties            []byte `json:"properties,omitempty"`
 	ApplicationProperties []byte `json:"application_properties,omitempty"`
 }
@@ -89,7 +89,7 @@ type compiledSet struct {
 // part is one filter of a set.
 type part struct {
 	expr    selector.Expr
-	readers []reader // by field
+	readers []reader // indexed by the expression's field numbers
 	fields  *selector.Fields
 }
 
@@ -189,8 +189,8 @@ func (c *compiledSet) addFields(encoded []byte, section sql.Section) error {
 	return nil
 }
 
-// matchReference returns the condition that a reference value stands for. Field 0 is the message's value, and field 1
-// is the reference value.
+// matchReference returns the condition for one entry of a properties filter. In the expression, field 0 is the message's value, and field 1
+// is the filter's (reference) value.
 func matchReference(value wire10.Raw) (selector.Expr, error) {
 	field, reference := selector.Field{Index: 0}, selector.Expr(selector.Field{Index: 1})
 	switch value.Type() {

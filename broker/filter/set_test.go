@@ -131,7 +131,7 @@ func FuzzSet(f *testing.F) {
 		if s.Check() != nil {
 			return
 		}
-		compiled := load(t, s) // a leader must accept what a consumer's node has checked
+		compiled := load(t, s) // any set that passes Check must also load
 		first, _ := compiled.Match(m)
 		if second, _ := compiled.Match(m); first != second {
 			t.Errorf("%s gives different results for one message", s.Text())

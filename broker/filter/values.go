@@ -98,7 +98,7 @@ func setJMSTimestamp(f *selector.Fields, i int, _ *queue.Message, encoded []byte
 	f.SetInteger(i, min(max(unsigned(encoded), -limit), limit)*1000)
 }
 
-// setHeader stores a value that wire.Entries has yielded. wire.Table lists the types.
+// setHeader decodes a header value from wire.Entries into field i. See wire.Table for the type codes.
 func setHeader(f *selector.Fields, i int, encoded []byte) {
 	switch b := encoded[1:]; encoded[0] {
 	case 'V':

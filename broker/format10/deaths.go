@@ -32,7 +32,7 @@ func WithDeathTime(entry []byte, died time.Time) []byte {
 	return closeLength(appendLong(appendShortString(out, lastTime), died.UnixMilli()), 5)
 }
 
-// deathEntries returns the tables of an x-death value, each with its length.
+// deathEntries returns the encoded tables of an x-death value, each including its length prefix.
 func deathEntries(value []byte) (tables [][]byte) {
 	items, _ := wire.SplitArray(value) // anything but an array has no entries
 	for _, item := range items {

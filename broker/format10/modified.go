@@ -25,8 +25,8 @@ func modifications(e queue.Extensions) wire10.Raw {
 	return wire10.EndMap(out, mark, pairs)
 }
 
-// isMaintainedByBroker reports whether an annotation holds routing keys or message history. Consumers cannot modify
-// these, because a consumer that echoes the annotations it received would freeze their values.
+// isMaintainedByBroker reports whether an annotation holds routing keys or message history. Consumers cannot modify these. Otherwise a
+// consumer that echoes the annotations it received would override the broker's later updates with old values.
 func isMaintainedByBroker(name []byte) bool {
 	switch string(name) {
 	case annotationCC, annotationDeaths, deliveryCount, "x-acquired-count", streamOffset:
@@ -42,7 +42,7 @@ func withModifications(properties []byte, modified wire10.Raw, maxBytes int) []b
 		return properties
 	}
 	p, err := wire.SplitProperties(properties)
-	if err != nil { // they were validated at publish
+	if err != nil { // not expected: the properties were validated at publish
 		return properties
 	}
 	t := headerTable{maxBytes: maxBytes - len(properties)}
@@ -54,7 +54,7 @@ func withModifications(properties []byte, modified wire10.Raw, maxBytes int) []b
 		}
 	}
 	out, err := p.Join(nil)
-	if err != nil { // the limits were checked above
+	if err != nil { // not expected: the limits were checked above
 		return properties
 	}
 	return out

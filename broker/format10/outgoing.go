@@ -115,7 +115,7 @@ func appendAnnotations(dst []byte, m *queue.Message, p *basic, published wire10.
 		if !ok {
 			break
 		}
-		// Dead-lettering with a routing key removes the CC header, so the stored x-cc is always ignored.
+		// Skip the published x-cc. The CC header replaces it, and dead-lettering may have removed that header on purpose.
 		if name, isText := key.Text(); !isText || (!seen.has(name) && string(name) != annotationCC) {
 			dst, pairs = append(append(dst, key...), value...), pairs+1
 		}
@@ -173,7 +173,7 @@ func appendProperties(dst []byte, p *basic) []byte {
 	} else {
 		dst = wire10.AppendNull(dst)
 	}
-	dst = wire10.AppendNull(wire10.AppendNull(dst)) // to and subject
+	dst = wire10.AppendNull(wire10.AppendNull(dst)) // the fields "to" and "subject"
 	if name := p.get(wire.HasReplyTo); name != nil {
 		dst = wire10.AppendString(dst, appendEscaped(append(make([]byte, 0, 128), queuePrefix...), name))
 	} else {

@@ -49,7 +49,7 @@ func concatenate(sections []byte) []byte {
 	body := make([]byte, 0, len(sections))
 	for len(sections) > 0 {
 		_, value, rest, err := wire10.NextSection(sections)
-		if err != nil { // they were validated at publish
+		if err != nil { // not expected: the sections were validated at publish
 			return append(body, sections...)
 		}
 		content, _ := value.Bytes()
@@ -58,7 +58,7 @@ func concatenate(sections []byte) []byte {
 	return body
 }
 
-// properties091 adds the converted sections to the broker's own properties.
+// properties091 converts the stored 1.0 sections to 0-9-1 properties, and merges them with the message's stored Properties (own).
 func (s *stored) properties091(own []byte, modified wire10.Raw, maxBytes int) []byte {
 	var p basic
 	p.parse(own)
@@ -160,12 +160,12 @@ type headerTable struct {
 	maxBytes int
 	seen     map[string]struct{}
 	scratch  []byte
-	// simpleOnly skips all further compound values once one has been omitted. This bounds the work, because a few
-	// bytes can encode a huge array.
+	// simpleOnly is set once a compound value, such as an array, has been left out. Later compound values are then skipped. This bounds the
+	// conversion work, because a few bytes can encode a huge array.
 	simpleOnly bool
 }
 
-// add adds an encoded value, if there is one, and reports whether the table has room for it.
+// add adds an encoded header. It returns false if the value is nil, the name is a duplicate, or a limit would be exceeded.
 func (t *headerTable) add(name, value []byte) bool {
 	if t.encoded == nil {
 		t.encoded, t.seen = make([]byte, 4, 256), make(map[string]struct{})
@@ -211,7 +211,7 @@ func (t *headerTable) addAnnotations(annotations wire10.Raw) {
 		}
 		switch name, _ := key.Text(); string(name) {
 		case annotationExchange, annotationRoutingKey, headerDeaths:
-		case annotationCC, annotationReceivedTime: // they are among the broker's own properties
+		case annotationCC, annotationReceivedTime: // already stored as headers in Message.Properties
 		case annotationDeaths:
 			if _, died := t.seen[headerDeaths]; !died {
 				t.convert(name, value)

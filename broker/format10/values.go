@@ -88,7 +88,7 @@ func appendLongAsTimestamp(dst, value []byte) []byte {
 	return wire10.AppendTimestamp(dst, wire10.Timestamp(binary.BigEndian.Uint64(value[1:])))
 }
 
-// timestampOf converts encoded seconds, and saturates instead of overflowing.
+// timestampOf converts an encoded 0-9-1 timestamp from seconds to milliseconds. It saturates instead of overflowing.
 func timestampOf(seconds []byte) wire10.Timestamp {
 	const limit = math.MaxInt64 / 1000
 	return wire10.Timestamp(min(max(int64(binary.BigEndian.Uint64(seconds)), -limit), limit) * 1000)
@@ -159,7 +159,7 @@ func appendValue091(dst []byte, value any, depth int) ([]byte, bool) {
 	return dst, false
 }
 
-// maxDepth leaves room for the tables in which the firehose wraps the headers.
+// maxDepth limits the nesting of header values. It reserves two levels for the tables in which the firehose wraps the headers.
 const maxDepth = wire.TableDepthMax - 2
 
 func appendArray091(dst []byte, items []any, depth int) ([]byte, bool) {

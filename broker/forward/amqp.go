@@ -34,7 +34,7 @@ func FromQueue(conn *amqpclient.Conn, s Subscription) OpenSource {
 		if err != nil {
 			return nil, err
 		}
-		// A call that fails closes its channel.
+		// The error paths below need no cleanup, because a failed call closes the channel.
 		if err := ch.Do(ctx, &wire.BasicQos{PrefetchCount: uint16(prefetch)}); err != nil {
 			return nil, err
 		}
@@ -63,7 +63,7 @@ type amqpSource struct {
 	canceled     atomic.Bool // the consumer is canceled and all deliveries are read
 
 	mu      sync.Mutex
-	unacked []uint64 // ascending
+	unacked []uint64 // delivery tags, in ascending order
 }
 
 func (s *amqpSource) Receive(ctx context.Context) ([]Message, error) {
@@ -118,7 +118,7 @@ func (s *amqpSource) Cancel() error { return s.consumer.Cancel() }
 
 func (s *amqpSource) Close(ctx context.Context) error {
 	if s.subscription.AwaitAcks && s.canceled.Load() {
-		// The declare takes the same path to the queue as the acknowledgements. A call that fails closes its channel.
+		// The declare reaches the queue behind the acks, so its reply shows that they have arrived. If it fails, the channel is closed.
 		err := s.ch.Do(ctx, &wire.QueueDeclare{Queue: s.subscription.Queue, Passive: true})
 		if amqpclient.HasCode(err, wire.NotFound) {
 			return nil // an auto-delete queue is deleted when its consumer is canceled
@@ -137,8 +137,8 @@ func ToConnection(conn *amqpclient.Conn) OpenDestination {
 	}
 }
 
-// ToDialed publishes on a dedicated connection, opened and set up by the connect function. Pass a queue name if all
-// messages go to one queue. An unroutable message then means that the queue is gone, and fails the destination.
+// ToDialed publishes on a dedicated connection, opened and set up by the connect function. Set queue to true if all messages go to one
+// queue. An unroutable message then means that the queue is gone, and fails the destination.
 func ToDialed(connect func(context.Context) (*amqpclient.Conn, error), queue bool) OpenDestination {
 	return func(ctx context.Context) (Destination, error) {
 		conn, err := connect(ctx)
@@ -202,7 +202,7 @@ func (d *amqpDestination) Confirms(ctx context.Context) ([]Confirm, error) {
 
 func (d *amqpDestination) Blocked() (bool, <-chan struct{}) { return d.conn.Blocked() }
 
-// Close ignores errors: only confirms decide what has been forwarded.
+// Close ignores errors, because a message counts as forwarded once it is confirmed, however the channel ends.
 func (d *amqpDestination) Close(ctx context.Context) {
 	if d.ownsConn {
 		Disconnect(ctx, d.conn)

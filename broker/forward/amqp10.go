@@ -99,5 +99,5 @@ func (d amqp10Destination) Confirms(ctx context.Context) ([]Confirm, error) {
 	return confirms, err
 }
 
-// Close ignores errors: only outcomes decide what has been forwarded.
+// Close ignores errors, because only a message's outcome decides whether it was forwarded.
 func (d amqp10Destination) Close(ctx context.Context) { _ = d.Sender.Close(ctx) }

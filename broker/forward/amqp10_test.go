@@ -176,8 +176,7 @@ func TestAMQP10SourceHonorsPrefetchAndReleasesUnsettledMessages(t *testing.T) {
 	})
 }
 
-// If the source continued, each consumer timeout would duplicate every held message, and could exhaust its delivery
-// limit.
+// If the source kept running, each consumer timeout would redeliver all held messages, duplicating them and using up their delivery limit.
 func TestAnAMQP10SourceEndsWhenTheServerTakesBackADelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, uri, cfg := newPeer10(t)

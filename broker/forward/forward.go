@@ -26,7 +26,7 @@ type Message struct {
 	Exchange, RoutingKey string
 	Redelivered          bool
 	Properties, Body     []byte
-	// AMQP10 means that Body holds all sections of an AMQP 1.0 message, and that Redelivered means a failed delivery.
+	// AMQP10 is set if Body holds all sections of an AMQP 1.0 message. Redelivered then reports that an earlier delivery failed.
 	AMQP10 bool
 }
 

@@ -54,7 +54,7 @@ func (p *pacer) admit(size int) time.Duration {
 	return 0
 }
 
-// backoff doubles a delay up to a limit. The limit does not shorten the first delay.
+// backoff doubles a delay up to a limit. If the first delay exceeds the limit, it is used every time.
 type backoff struct{ first, limit, last time.Duration }
 
 func (b *backoff) next() time.Duration {

@@ -48,7 +48,7 @@ func Run(ctx context.Context, from OpenSource, to OpenDestination, cfg Config) (
 	}
 	f.outlet = newOutlet(ctx, destination)
 
-	// The work context is canceled one stop timeout after ctx.
+	// The work context outlives ctx by the stop timeout, so that messages in flight can finish.
 	work, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -96,7 +96,7 @@ type forwarder struct {
 	canceled   bool
 	finished   bool
 	sourceErr  error
-	probe      bool // the source was lost, and it counts failed deliveries
+	probe      bool // lost a source that counts failed deliveries; see window.abandon
 
 	open           OpenDestination
 	outlet         *outlet // nil while reconnecting
@@ -129,7 +129,7 @@ func (f *forwarder) loop(ctx, work context.Context, wg *sync.WaitGroup) error {
 		if f.window.len() > f.prefetch || f.window.bytes >= cmp.Or(f.cfg.MaxBytes, defaultMaxBytes) {
 			deliveries = nil
 		}
-		// A stop does not wait for held messages, because the destination may never accept them.
+		// When stopping, do not wait for refused (held) messages, because the destination may never accept them.
 		if left := f.window.len(); deliveries == nil && (left == 0 || (stopping && left == len(f.window.held))) {
 			f.stats.Complete = left == 0 && f.sourceErr == nil && (f.finished || f.limitReached())
 			return nil
@@ -165,7 +165,7 @@ func (f *forwarder) loop(ctx, work context.Context, wg *sync.WaitGroup) error {
 			idleDue, checked = nil, f.checkFinished(work, wg)
 		case c := <-checked:
 			checked = nil
-			if !f.canceled { // otherwise the source may have been inspected without this consumer
+			if !f.canceled { // ignore the result after a cancel: the check assumes that this consumer is still subscribed
 				f.finished, err = c.finished, c.err
 			}
 		case <-sendDue:
@@ -234,7 +234,7 @@ func (f *forwarder) receive(b batch[Message]) error {
 			f.settle(e)
 		case err != nil && f.cfg.ReconnectDelay <= 0:
 			return fmt.Errorf("rewrite message: %w", err)
-		case err != nil: // returning would requeue the whole window on every attempt
+		case err != nil: // hold the message: failing would requeue all unacked messages on every restart
 			e.unsendable, f.refusal = true, "a message cannot be forwarded and must be removed from the source: "+err.Error()
 			f.window.held = append(f.window.held, e)
 			f.window.bytes += e.size()
@@ -289,7 +289,7 @@ func (f *forwarder) confirm(confirms []Confirm) {
 	for _, c := range confirms {
 		e := f.window.inFlight[c.Seq]
 		if e == nil {
-			continue // confirmed twice
+			continue // ignore a duplicate confirm
 		}
 		delete(f.window.inFlight, c.Seq)
 		f.reconnectDelay.reset()

@@ -100,8 +100,8 @@ func (w *window) anyCounted() bool {
 	return slices.ContainsFunc(all, func(e *entry) bool { return e.counted })
 }
 
-// abandon drops the unsent and held messages, which a lost source will redeliver. If probe is set, it keeps one refused
-// message to detect when the destination accepts messages again.
+// abandon drops the unsent and held messages after the source was lost, because the source will redeliver them. If probe is set, it keeps
+// one refused message and retries it, to detect when the destination accepts messages again.
 func (w *window) abandon(probe bool) {
 	forget := func(e *entry) bool {
 		if e.settled && !e.unsendable {

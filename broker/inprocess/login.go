@@ -21,8 +21,8 @@ func (a Authenticator) Offer(attempt auth.Attempt) []string {
 	return a.Checker.Offer(attempt)
 }
 
-// Login gives an in-process connection the identity named in its URI. As in RabbitMQ, a user name without a password
-// is accepted unchecked. This is not a privilege escalation: a URI with no user at all gets full permissions.
+// Login gives an in-process connection the identity named in its URI. As in RabbitMQ, a user name without a password is accepted unchecked.
+// This is not a privilege escalation, because omitting the user already grants full permissions in the vhost.
 func (a Authenticator) Login(ctx context.Context, attempt auth.Attempt) (*auth.Identity, error) {
 	p, ok := attempt.Peer.(*peer)
 	switch {
@@ -38,6 +38,6 @@ func (a Authenticator) Login(ctx context.Context, attempt auth.Attempt) (*auth.I
 		return nil, err
 	}
 	attempt.WithoutSASL, attempt.User, attempt.Password = true, credentials.User, credentials.Password
-	attempt.Peer = &net.UnixAddr{Net: "unix", Name: network} // counts as loopback
+	attempt.Peer = &net.UnixAddr{Net: "unix", Name: network} // a Unix address lets loopback-only users log in
 	return a.Checker.Login(ctx, attempt)
 }

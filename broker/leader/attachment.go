@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 )
 
-// attachment is an engine's side of one edge.
+// attachment is the engine's state for one edge, which is a node with client connections.
 type attachment struct {
 	edge     EdgeID
 	out      Outlet // receives the events for the edge
@@ -74,7 +74,7 @@ func (a *Attachment) Detach() {
 
 // handle runs one request. It ignores those from a broken or replaced stream, because the edge repeats them.
 func (e *Engine) handle(at *attachment, r Request) {
-	at.watchdog.missed = 0 // a ping may be waiting behind many other requests
+	at.watchdog.missed = 0 // any request counts as a ping, because the ping may be queued behind it
 	if !at.attached {
 		return
 	}
@@ -128,8 +128,8 @@ func (e *Engine) do(at *attachment, r Request) {
 	}
 }
 
-// waits defers a request for a new exclusive consumer until the takeover ends, because the queue's other consumers
-// are unknown until then. It reports whether r was deferred.
+// waits reports whether it has deferred r. Requests for a new exclusive consumer are deferred until this leader's takeover ends, because
+// the queue's other consumers are unknown until then.
 func (at *attachment) waits(e *Engine, r Request) bool {
 	if e.serving {
 		return false
@@ -249,7 +249,7 @@ func (e *Engine) settle(at *attachment, r Settle) {
 	s.q.UnackedChanged()
 	fate, known := fates[r.Answer]
 	if !known {
-		return // the edge runs a newer release
+		return // ignore an unknown outcome, which comes from an edge with a newer release
 	}
 	for _, span := range r.Spans {
 		s.q.msgs.EachUnacked(&s.Holder, tracker.Span(span), func(seq uint64) {
@@ -305,7 +305,7 @@ func (q *queueRuntime) refusesGet() error {
 	if q.dispatch.Traits().KeepsMessages {
 		return ErrStream
 	}
-	if q.settings.SingleActive && q.settings.Quorum { // as in RabbitMQ, basic.get is allowed on classic queues and alongside exclusive consumers
+	if q.settings.SingleActive && q.settings.Quorum { // as in RabbitMQ, only quorum queues refuse it; exclusive consumers do not matter
 		return ErrSingleActive
 	}
 	return nil

@@ -35,7 +35,7 @@ type Browsed struct {
 	Number      uint64 // Item.Seq, or the number of a dead-lettered message
 	Held        bool   // the message is unacknowledged
 	Consumer    string // the tag of the consumer that holds it
-	Redelivered bool   // the flag that its next delivery would have
+	Redelivered bool   // whether its next delivery would be flagged as redelivered
 	Reason      queue.Reason
 	Died        time.Time // like Reason, set only for a dead-lettered message
 	BodyBytes   int

@@ -71,7 +71,7 @@ func TestABrowserGetsOnlyReadyMessages(t *testing.T) {
 		r.publish("1", "2", "3", "4")
 		at, o := r.connect("a", subscription(1, consumer(3)))
 		o.take()
-		// With two batches in flight, the settlements are not even proposed.
+		// Block two control batches in flight, which is the limit, so that the settlements below cannot be proposed.
 		log.hold(true)
 		for range 2 {
 			go func() { _ = r.engine.Unseal(t.Context(), q1) }()
@@ -168,7 +168,7 @@ func TestFilteredReaderDoesBoundedWorkPerPass(t *testing.T) {
 			c := browser(1, "routing_key = 'a'")
 			c.Browse = !stream
 			at, o := r.attach("a")
-			request(t, at, // these take effect together
+			request(t, at, // both subscriptions start together, when Resumed arrives
 				leader.Resume{Sub: 1, Queue: q1, Consumer: c},
 				leader.Resume{Sub: 2, Queue: q2, Consumer: reader(1, from(leader.FromFirst))}, leader.Resumed{})
 			synctest.Wait()

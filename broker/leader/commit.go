@@ -17,7 +17,7 @@ type pendingCommit struct {
 	then     []func()
 	toReport map[queue.ID]struct{} // queues whose unacknowledged totals must be reported to the log
 
-	withReasons bool // the group keeps ledgers, so commands may include removal reasons
+	withReasons bool // the group counts removals by reason, so commands may include the reason
 }
 
 // deferred is an event that waits for a commit.
@@ -43,7 +43,7 @@ func (e *Engine) flushControl() {
 	}
 	e.flushUnackedReports()
 	if c.Empty() {
-		if c.InFlight() == 0 { // nothing to wait for
+		if c.InFlight() == 0 { // no commit is pending, so the deferred events can be sent now
 			sendDeferred(c.events)
 			for _, at := range c.acked {
 				at.out.Send(Settled{Number: at.number})
@@ -96,9 +96,9 @@ func (e *Engine) flushControl() {
 	})
 }
 
-// flushUnackedReports appends the changed unacknowledged totals to the control batch. They come last, so they exclude
-// messages settled in this batch. The counted deliveries are sent only after the commit, so anything a client
-// publishes after receiving one of them follows the report in the log.
+// flushUnackedReports adds each queue's changed totals of unacknowledged messages to the control batch. The reports come last, so they
+// exclude messages settled in this batch. Deliveries that a report includes are sent only after it commits. If a client receives one and
+// then publishes, the state machine therefore applies the report before the publish.
 func (e *Engine) flushUnackedReports() {
 	if !e.serving {
 		return
@@ -131,7 +131,7 @@ func (e *Engine) committed(settles []control.Settlement, answers []queue.Answer)
 			continue
 		}
 		if s.Fate == control.DeadLettered {
-			if !e.control.withReasons && e.cfg.Ledger != nil { // the state machine does not know the outcome
+			if !e.control.withReasons && e.cfg.Ledger != nil { // the command omitted the outcome, so report it from here
 				e.cfg.Ledger(&q.settings, s.Outcome, answers[i].Count)
 			}
 			if q.refresh() {

@@ -316,7 +316,7 @@ func TestDeadLettersStayOrderedWhenATargetRecovers(t *testing.T) {
 		r.publish("1")
 		synctest.Wait()
 		refused := inFlight[0]
-		inFlight = nil // before the engine continues
+		inFlight = nil // clear first, because done lets the engine append to inFlight
 		refused.done(&leader.Full{Target: 9, Err: errors.New("full")})
 		time.Sleep(time.Second)
 		r.publish("2")
@@ -360,7 +360,7 @@ func TestDeadLetterRetryMemoryIsBounded(t *testing.T) {
 	})
 }
 
-// Messages with one full target among several block nothing, and reach no target twice.
+// If one of a message's targets is full, other messages are not blocked, and the other targets get no duplicate.
 func TestDeadLettersAreRetriedOnlyForTheFullTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, overflowingAt(0))
@@ -398,7 +398,7 @@ func TestDeadLettersAreRetriedOnlyForTheFullTarget(t *testing.T) {
 	})
 }
 
-// A full target may still accept messages with a higher hop count, so they do not wait behind its backlog.
+// A full target may still accept messages that were dead-lettered more often, so these do not wait behind its retry backlog.
 func TestDeadLettersWithMoreHopsOvertakeOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, overflowingAt(0))
@@ -447,7 +447,7 @@ func TestForgetWaitsForDeadLetters(t *testing.T) {
 			r.router.hold()
 			request(t, at, settle(1, 1, leader.Reject, 1, 1))
 			want(t, "rejected", r.router.take(), "q1:1 rejected")
-			for range 2 { // as a reconciler does
+			for range 2 { // Forget must be idempotent, because the reconciler repeats it
 				must(t, r.engine.Forget(t.Context(), q1))
 			}
 			request(t, at, subscription(2, consumer(1)))

@@ -158,6 +158,6 @@ func (q *queueRuntime) drainDeleted() {
 		q.ScheduleBy(q.drainDeadline)
 		return
 	}
-	q.drainDeadline = time.Now().Add(drainTimeout) // limits how often the command is repeated
+	q.drainDeadline = time.Now().Add(drainTimeout) // so that later passes do not resubmit Forget at once
 	q.e.control.Submit(queue.Forget{Queue: q.id}, nil)
 }

@@ -52,7 +52,7 @@ func hasDemand(q *queueRuntime) bool {
 	return waiting != nil && q.msgs.ReadyCount() == 0
 }
 
-// reportDemand runs after each pass over q. Ready messages that only wait for a Mark do not count as a backlog.
+// reportDemand notifies AwaitDemand callers after a pass over q. It skips a queue whose deliveries only wait for a Mark to commit.
 func (e *Engine) reportDemand(q *queueRuntime) {
 	if len(e.demandWatches[q.id]) == 0 || q.awaitsMark() {
 		return

@@ -13,7 +13,7 @@ type writes struct {
 	fresh   map[string]uint64   // by virtual host; empty between calls of count
 }
 
-// begin excludes the messages that earlier leaders have counted.
+// begin records each queue's current publish count as a baseline, because earlier leaders have counted those messages.
 func (w *writes) begin(s *queue.State) {
 	w.counted, w.fresh = make(map[queue.ID]uint64), make(map[string]uint64)
 	s.Each(func(sq *queue.Queue) {

@@ -74,8 +74,8 @@ func TestRequeuedMessageKeepsItsPositionAndIsFlagged(t *testing.T) {
 	})
 }
 
-// A message that was lost in transit is delivered after later ones. Without the redelivered flag, it would appear to
-// be out of order.
+// A message that never reached its client is resent after later messages. It needs the redelivered flag, or the client would see first
+// deliveries out of order.
 func TestOvertakenUnseenMessageIsMarkedRedelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -104,7 +104,7 @@ func TestNothingIsSettledAfterAFailedBatch(t *testing.T) {
 		synctest.Wait()
 		gate := make(chan struct{})
 		go r.engine.Values(t.Context(), false, func(*leader.Figures) float64 { <-gate; return 0 })
-		synctest.Wait() // the engine is busy: the next two reach it together
+		synctest.Wait() // the engine is now blocked, so it sees the failure and the settlement below together
 		log.fail(r.broken)
 		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 2, Answer: leader.Unseen, Spans: seqs(2, 2)})
 		close(gate)
@@ -175,7 +175,7 @@ func TestCancelFollowsPendingNoAckDeliveries(t *testing.T) {
 		at, o := r.attach("a")
 		c := leader.Consumer{NoAck: true, Messages: -1, Bytes: 1 << 20}
 		request(t, at, leader.Resumed{}, subscription(1, c))
-		r.publish("1", "2") // also reserves a Mark
+		r.publish("1", "2") // also commits a Mark, so that later deliveries need not wait for one
 		o.take()
 		log.hold(true)
 		r.publish("3", "4")

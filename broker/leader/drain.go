@@ -51,7 +51,7 @@ func (q *queueRuntime) finishDrains() {
 	if len(q.drains) == 0 || q.e.loop.Err() != nil {
 		return
 	}
-	if !q.checkLease() { // another leader may have more messages
+	if !q.checkLease() { // without the lease, a newer leader may exist and have more messages
 		return
 	}
 	for i := range q.drains {
@@ -68,7 +68,7 @@ func (q *queueRuntime) finishDrain(d *pendingDrain) bool {
 	if !s.Active || !s.at.attached {
 		return true
 	}
-	if !q.dispatch.Exhausted(&s.Consumer) && (!d.keepCredit || s.Bytes > 0) { // a count must not wait for a slow consumer to work through its backlog
+	if !q.dispatch.Exhausted(&s.Consumer) && (!d.keepCredit || s.Bytes > 0) { // a count-only drain does not wait for more byte credit
 		return false
 	}
 	if !d.keepCredit && s.Messages > 0 {
@@ -78,9 +78,9 @@ func (q *queueRuntime) finishDrain(d *pendingDrain) bool {
 	switch {
 	case s.deferred == 0:
 		s.at.out.Send(event)
-	case d.keepCredit: // do not wait: there may always be more deliveries awaiting a commit
+	case d.keepCredit: // respond after the next commit: on a busy queue, s.deferred may never reach 0
 		q.e.control.send(s.at, event)
-	default: // a deferred delivery that is withheld returns its credit
+	default: // wait for the deferred deliveries: any that is withheld adds to the unused credit
 		return false
 	}
 	return true

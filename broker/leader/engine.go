@@ -65,7 +65,7 @@ func New(cfg Config) *Engine {
 	e.txs = txn.Manager{Loop: e.loop, Log: cfg.Log, Store: e.store, Batch: batch, Host: txHost{e}, Peers: cfg.TxPeers}
 	e.stats = statistics{log: cfg.Log, queues: e.queues}
 	if cfg.VHosts != nil {
-		cfg.Log.Locked(e.writes.begin) // Publish may be called before Run
+		cfg.Log.Locked(e.writes.begin) // done here rather than in Run, because Publish may be called first
 	}
 	if cfg.Ledger != nil {
 		cfg.Log.Locked(func(s *queue.State) { s.ObserveLedgers(cfg.Term, cfg.Ledger) })
@@ -180,7 +180,7 @@ func busy(sq *queue.Queue) bool {
 // forget drops the runtime state of a deleted queue and cancels its consumers.
 func (e *Engine) forget(q *queueRuntime) {
 	delete(e.queues, q.id)
-	delete(e.lastAtStart, q.id) // this leader may have delivered more since
+	delete(e.lastAtStart, q.id) // outdated: this leader may have delivered later messages
 	delete(e.dirty, q.id)
 	q.msgs.Close()
 	e.loop.Cancel(&q.timer)

@@ -99,7 +99,7 @@ func TestTTLZero(t *testing.T) {
 	}
 }
 
-// A message does not expire while its consumer briefly waits for a mark or the lease.
+// A message does not expire while its delivery briefly waits for a Mark to commit or for the leader's lease.
 func TestExpiryWaitsBrieflyForTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
@@ -183,7 +183,7 @@ func TestABacklogExpires(t *testing.T) {
 			}
 			r.send(list...)
 		}
-		if c := r.counts(); c.Ready != batches*(each-1) { // each batch has one with TTL 0
+		if c := r.counts(); c.Ready != batches*(each-1) { // one message per batch has a TTL of 0 and has already expired
 			t.Fatalf("Counts = %+v", c)
 		}
 		time.Sleep(1100 * time.Millisecond)
@@ -191,8 +191,7 @@ func TestABacklogExpires(t *testing.T) {
 	})
 }
 
-// A publish that precedes Configure creates the queue. Its messages must not expire yet, because they may need
-// dead-lettering.
+// A queue that a publish creates has no settings until Configure. Nothing may expire before that, in case they enable dead-lettering.
 func TestNothingExpiresBeforeTheQueueIsConfigured(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t, session: queue.Session{Incarnation: 1, Epoch: 1}}

@@ -97,7 +97,7 @@ func TestDisjointFiltersReadEachMessageOnce(t *testing.T) {
 		if most := log.most.Load(); most == 0 || most > 5000 {
 			t.Errorf("%d reads in one pass", most)
 		}
-		for i, color := range []string{"r", "b"} { // the first is done before the second starts
+		for i, color := range []string{"r", "b"} { // the "r" consumer finishes before the "b" consumer starts
 			sub, last := uint64(i+1), uint64(backlog()-1+i)
 			g.consumeFiltered(sub, 0, "color = '"+color+"'")
 			for first := sub; first <= last; first += 2000 {
@@ -115,7 +115,7 @@ func TestDisjointFiltersReadEachMessageOnce(t *testing.T) {
 	})
 }
 
-// Many consumers share the work of a pass, so each needs several passes to examine one batch.
+// Many filtered consumers share one scan budget, so each needs several passes for a batch. No message may be dropped meanwhile.
 func TestLaggingFilterScanLosesNoMessages(t *testing.T) {
 	for name, settings := range map[string]queue.Settings{
 		"length limit": {MaxLength: limit(1)},

@@ -247,7 +247,7 @@ func TestLateResumeCannotClaimReassignedGroupKey(t *testing.T) {
 	})
 }
 
-// Two events wait for their commits. The lease is lost at the first commit and regained by the second.
+// Two deliveries wait for separate commits. The first is withheld because the lease is briefly lost. The second must not overtake it.
 func TestAWithheldDeliveryIsNotOvertaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := new(slowLog)

@@ -46,15 +46,15 @@ func (e *Engine) Heads(ctx context.Context, ids []queue.ID) (heads []Head, err e
 		if ctx.Err() != nil {
 			break
 		}
-		if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // on error, either the message was just settled or its delivery will report the error
+		if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // ignore errors: the message was just settled, or its delivery will report them
 			heads = append(heads, Head{f.queue, m.Properties})
 		}
 	}
 	return heads, err
 }
 
-// HeadColumn computes a value from the properties of each included queue's first message. It stops at the time
-// limit, but reads at least one message. The include function may still be called after ctx has ended.
+// HeadColumn computes a value for each queue that the include callback selects, from the properties of the queue's first message. It stops
+// at the time limit, but reads at least one message. The callback may still be called after ctx has ended.
 func (e *Engine) HeadColumn(ctx context.Context, limit time.Duration, include func(id queue.ID, vhost string) bool,
 	value func(properties []byte) float64) (c Column, err error) {
 	all, err := inspect(ctx, e, nil, func(s *queue.State) (all []first) {
@@ -71,7 +71,7 @@ func (e *Engine) HeadColumn(ctx context.Context, limit time.Duration, include fu
 	for i, f := range all {
 		if i > 0 && ctx.Err() != nil {
 			c.Unread = append(c.Unread, f.queue)
-		} else if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // as in Heads
+		} else if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // errors are ignored, as in Heads
 			if v := value(m.Properties); v != 0 {
 				c.Values = append(c.Values, Value{f.queue, v})
 			}

@@ -17,8 +17,8 @@ import (
 const (
 	// PingInterval is how often an edge renews its delivery lease.
 	PingInterval = 500 * time.Millisecond
-	// LeaseDuration is how long a delivery lease lasts. An election after a silent failure takes up to
-	// 3 s and is followed by leaseWait, so this is the longest lease that restores deliveries within 5 s.
+	// LeaseDuration is how long a delivery lease lasts. It is the longest value that lets deliveries resume within 5 s of a silent leader
+	// failure: the election takes up to 3 s, and the new leader then waits for leaseWait.
 	LeaseDuration = 1750 * time.Millisecond
 	// leaseWait is LeaseDuration plus a margin for clocks that run at different rates.
 	leaseWait = LeaseDuration + 50*time.Millisecond

@@ -14,7 +14,7 @@ type Length struct{ Ready, Unacked uint64 }
 // lengths holds the message counts of the group's queues as of the last update. An unchanged queue costs nothing
 // to update.
 type lengths struct {
-	known   bool                  // all queues have been counted once
+	known   bool                  // the initial count of all queues is done
 	touched map[queue.ID]struct{} // queues that changed since the last update
 	of      map[queue.ID]counted  // omits empty queues
 	vhosts  map[string]Length

@@ -152,7 +152,7 @@ func TestUnackedTotalsAreCommittedBeforeDelivery(t *testing.T) {
 	})
 }
 
-// The commit arrives after a pause of the process, during which another leader may have delivered the message.
+// A delivery waits for a commit, and the lease is lost meanwhile. It must not be sent: another leader may have delivered the message.
 func TestDeferredDeliveryNeedsTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
@@ -173,7 +173,7 @@ func TestDeferredDeliveryNeedsTheLease(t *testing.T) {
 	})
 }
 
-// A delivery that waits for the commit of the unacknowledged totals is not overtaken when a policy removes the limit.
+// A delivery waits for the unacknowledged totals to commit. If a policy then removes the limit, later deliveries must not overtake it.
 func TestDeliveriesStayOrderedWhenTheLimitIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Reserve proposes a mark ahead of seq before the deliveries reach the end of the reservation. See tracker.Mark.
+// Reserve proposes a higher mark if seq is near the end of the sequence numbers reserved for delivery. See tracker.Mark.
 func (q *queueRuntime) Reserve(seq uint64) {
 	to, needed := q.msgs.Mark.BeginRaise(seq)
 	if !needed {

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Modification holds a consumer's changes to a message that it requeues or rejects. It needs level 3.
+// Modification holds a consumer's changes to a message that it requeues or rejects. It requires cluster level 3.
 type Modification struct {
 	Annotations queue.Annotations // all of the message's annotations, or empty to keep them; immutable
 	NotBefore   int64             // the earliest time of the next delivery in Unix milliseconds; 0: none

@@ -79,7 +79,7 @@ type operation struct {
 // handled and the result is committed.
 func (o *operation) advance() {
 	if q := o.e.queues[o.id]; q != nil && len(o.left) > 0 {
-		q.msgs.IndexLeaving() // a message that a consumer has just settled is still in the state
+		q.msgs.IndexLeaving() // a message that a consumer has just settled is still stored, and must not look ready
 	}
 	for len(o.left) > 0 && o.inFlight < movesAhead && o.bytes < dlx.MaxBytesInFlight {
 		number := o.left[0]
@@ -153,8 +153,8 @@ func (o *operation) takeDeadLetter(q *queueRuntime, number uint64) {
 	}
 }
 
-// send routes a message, and returns false if it cannot be read. The callback then receives the result on the engine's
-// goroutine.
+// send routes a message, and returns false if the message cannot be read. Otherwise the "then" callback later receives the result, on the
+// engine's goroutine.
 func (o *operation) send(q *queueRuntime, d Dead, it *queue.Item, begin func(bytes int), then func(error)) (sent bool) {
 	m, _, err := o.e.store.Message(it)
 	if err != nil {

@@ -264,7 +264,7 @@ func TestAnOperatorCannotTakeAMessageWhoseAcknowledgementIsInFlight(t *testing.T
 		r.publish("1", "2")
 		at, o := r.connect("a", subscription(1, consumer(1)))
 		o.take()
-		// With two batches in flight, the acknowledgement is not even proposed.
+		// Keep two batches in flight, so that the engine cannot propose the acknowledgement below yet.
 		log.hold(true)
 		for range 2 {
 			go func() { _ = r.engine.Unseal(t.Context(), q1) }()

@@ -101,11 +101,11 @@ func (q *queueRuntime) declare(done func(Counts, error)) {
 		done(Counts{}, err)
 		return
 	}
-	q.counts(true, done) // a client that has closed a channel expects its messages to be ready
+	q.counts(true, done) // wait for requeues: a client that closed a channel expects its messages to be ready
 }
 
-// counts first waits for the next commit if it can change the length of a queue with a length limit. If awaitRequeues is set,
-// counts also waits for requeues in flight.
+// counts passes the queue's counts to done. It first waits for the next commit in two cases: the queue has a length limit and settlements
+// are in flight, or awaitRequeues is set and requeues are in flight.
 func (q *queueRuntime) counts(awaitRequeues bool, done func(Counts, error)) {
 	q.upToDate()
 	if (awaitRequeues && q.msgs.Returning()) || (q.msgs.Limited() && q.msgs.Leaving()) {

@@ -69,7 +69,7 @@ func TestAbandonedSealLeavesTheQueueOpen(t *testing.T) {
 	})
 }
 
-// A consumer that subscribed during the deletion would wait forever.
+// A queue that is being deleted must refuse new consumers, which would otherwise wait forever.
 func TestSealedQueueRefusesConsumers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})

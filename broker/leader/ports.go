@@ -199,7 +199,7 @@ type Subscribe struct {
 type Resume struct {
 	Sub       uint64
 	Queue     queue.ID
-	Consumer  Consumer // has the remaining credit
+	Consumer  Consumer // its credit fields hold the remaining credit
 	Cancelled bool     // no further deliveries, but Held is still to be settled
 	Get       bool     // the messages in Held came from basic.get, not from a consumer
 	Active    bool     // the value from the latest Subscribed or Active event

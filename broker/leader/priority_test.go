@@ -20,12 +20,12 @@ func TestPrioritiesAreStrictAndInOrder(t *testing.T) {
 		r.send(withPriority("6", 2), withPriority("7", 3))
 		o.take()
 		request(t, at, settle(1, 1, leader.Requeue, 4, 4), settle(1, 2, leader.Unseen, 2, 2), leader.Credit{Sub: 1, Messages: 10})
-		// Message 1 is also flagged as redelivered, because a message with a higher number was lost in transit.
+		// Message 1 is flagged as redelivered too: when a delivery is lost in transit, a priority queue flags all lower numbers.
 		want(t, "requeued messages keep their priority", o.take(), "settled 2", "1:4*", "1:7", "1:6", "1:2*", "1:5", "1:1*")
 	})
 }
 
-// RabbitMQ's quorum queues behave the same way.
+// Messages without a priority get the queue's default priority, as in RabbitMQ's quorum queues.
 func TestMessagesWithoutAPriorityGetTheDefault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{Quorum: true, MaxPriority: 31, DefaultPriority: 4})
@@ -106,7 +106,7 @@ func againstAModel(t *testing.T, quorum bool) {
 		}
 		var ready, held []message
 		next, number, sub := uint64(1), uint64(0), uint64(0)
-		subs := make(map[uint64]uint64) // by seq
+		subs := make(map[uint64]uint64) // the subscription that holds each sequence number
 		for i := range 4000 {
 			switch n := rng.IntN(10); {
 			case n < 4:

@@ -84,8 +84,8 @@ func (q *queueRuntime) refresh() (exists bool) {
 	return exists
 }
 
-// upToDate processes q now if it is scheduled, so that a request does not see messages that should already have
-// expired or been dropped.
+// upToDate runs q's scheduled pass now, if there is one, so that a request does not see messages that should already have expired or been
+// dropped.
 func (q *queueRuntime) upToDate() {
 	if _, ok := q.e.dirty[q.id]; ok && q.e.serving {
 		delete(q.e.dirty, q.id)
@@ -93,8 +93,8 @@ func (q *queueRuntime) upToDate() {
 	}
 }
 
-// serve makes one pass over the queue. Waiting consumers come first, so the messages that they receive neither expire
-// nor count toward a limit.
+// serve makes one pass over the queue. It delivers to waiting consumers before it applies TTLs and length limits, so the delivered messages
+// neither expire nor count toward a limit.
 func (q *queueRuntime) serve() {
 	e := q.e
 	switch {
@@ -106,7 +106,7 @@ func (q *queueRuntime) serve() {
 			q.msgs.EnforceRetention()
 		}
 		q.finishDrains()
-	case q.msgs.Revising(): // see Engine.Revise
+	case q.msgs.Revising(): // do nothing until the settings change commits; see Engine.Revise
 	case e.settings.withholds(&q.settings):
 		q.ScheduleBy(e.settings.deadline)
 	default:

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// identified sets a message's ID to its body.
+// identified returns m with its body as its message ID.
 func identified(m queue.Message) queue.Message {
 	m.Properties = append([]byte{0, 0x80, byte(len(m.Body))}, m.Body...)
 	return m
@@ -23,7 +23,7 @@ func dueIn(wait time.Duration, m queue.Message) queue.Message {
 	return identified(m)
 }
 
-// listed returns the bodies of the messages in the queue's list.
+// listed browses the queue and returns the message bodies.
 func (r *rig) listed() (bodies []string) {
 	r.t.Helper()
 	synctest.Wait()

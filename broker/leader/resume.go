@@ -6,9 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 )
 
-// buffers queues r if the edge is resuming, and reports whether it did. Buffered requests are applied together, so that no
-// delivery, drop or consumer election sees partial state. The buffer is bounded by the edge's number of subscriptions and
-// deliveries.
+// buffers adds r to a buffer if the edge is resuming, and reports whether it did. Buffered requests are applied together, so that no
+// delivery, drop or consumer election sees partial state. The buffer is bounded by the edge's number of subscriptions and deliveries.
 func (at *attachment) buffers(r Request) bool {
 	_, begins := r.(Resume)
 	if _, ends := r.(Resumed); ends || (!begins && at.resuming == nil) {
@@ -74,7 +73,7 @@ func (e *Engine) resume(at *attachment, r Resume) {
 
 // resumed applies the buffered requests, and releases the subscriptions that the edge did not resume.
 func (e *Engine) resumed(at *attachment) {
-	// The edge still lists the messages whose settlement is in flight. It must not claim and settle them again.
+	// Resume requests still list the messages whose settlement is in flight. Keep the edge from claiming and settling them again.
 	for _, s := range e.control.Uncommitted() {
 		if q := e.queues[s.Queue]; q != nil {
 			q.msgs.IndexSettlement(&s)
@@ -91,7 +90,7 @@ func (e *Engine) resumed(at *attachment) {
 	e.arrived(at.edge)
 }
 
-// resumeBrowser replaces old, which may be nil. A cancelled browser holds nothing, so it needs no subscription.
+// resumeBrowser replaces the browser subscription old, which may be nil. A cancelled browser holds no messages, so it is not restored.
 func (at *attachment) resumeBrowser(q *queueRuntime, r Resume, old *sub) {
 	if old != nil {
 		old.release()
@@ -104,7 +103,7 @@ func (at *attachment) resumeBrowser(q *queueRuntime, r Resume, old *sub) {
 	}
 }
 
-// replace moves to s those of old's unacknowledged messages that reached the edge. The rest become ready again.
+// replace transfers the old subscription's unacknowledged messages to s if they reached the edge. The rest become ready again.
 func (s *sub) replace(old *sub, arrived []Span) {
 	msgs := s.q.msgs
 	s.q.dispatch.Remove(&old.Consumer, &s.Consumer)

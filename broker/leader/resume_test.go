@@ -95,7 +95,7 @@ func TestRepeatedAckSubtractsItsBytesOnce(t *testing.T) {
 		r.publish("1", "2", "3", "4", "5", "6")
 		o.take()
 		log.hold(true)
-		for n := uint64(1); n <= 3; n++ { // the last waits for the others to be committed
+		for n := uint64(1); n <= 3; n++ { // the third ack is not proposed until the first two are committed
 			request(t, at, settle(1, n, leader.Ack, n, n))
 			synctest.Wait()
 		}

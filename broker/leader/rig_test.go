@@ -42,7 +42,7 @@ func (l *reported) add(id queue.ID) {
 	l.ids = append(l.ids, id)
 }
 
-// list returns the queues once the engine is idle.
+// list waits until the engine is idle, and returns the recorded queues.
 func (l *reported) list() []queue.ID {
 	synctest.Wait()
 	l.mu.Lock()

@@ -19,7 +19,7 @@ type ScheduleQuery struct {
 
 // SchedulePage is a page of scheduled messages in the order of their due times.
 type SchedulePage struct {
-	Messages []Browsed // with Number, Message, BodyBytes, and the due time as Deadline
+	Messages []Browsed // only Number, Message, BodyBytes and Deadline (the due time) are set
 	More     bool      // more messages follow the last one
 }
 
@@ -49,7 +49,7 @@ func (e *Engine) scheduleOf(ctx context.Context, id queue.ID) (*schedule.Source,
 	})
 	switch {
 	case err != nil:
-		err = ErrNotLeading // nothing has happened, so the caller may try again
+		err = ErrNotLeading // nothing was changed, so return an error that lets the caller retry
 	case source == nil:
 		err = ErrNoQueue
 	}
@@ -93,7 +93,7 @@ func (e *Engine) ChangeScheduled(ctx context.Context, id queue.ID, c ScheduleCha
 	if err != nil {
 		return ScheduleChanged{}, err
 	}
-	c.Numbers.Last = min(c.Numbers.Last, source.Last) // a delayed message that is rescheduled must not be found again
+	c.Numbers.Last = min(c.Numbers.Last, source.Last) // rescheduling gives a delayed message a new number; do not find it again
 	c.Due = min(max(c.Due, e.cfg.Clock.Now().UnixMilli()), queue.MaxDue)
 	s := schedule.Search{Source: *source, Limit: MaxOperated, KeepCopies: source.Delayed && !c.Cancel}
 	rest, err := s.Run(c.MessageID, c.Numbers)
@@ -134,7 +134,7 @@ func (e *Engine) redelay(ctx context.Context, id queue.ID, numbers []uint64, cop
 		c := queue.Copies{Queue: id}
 		for i, seq := range numbers {
 			if !q.msgs.Taken(seq) {
-				q.msgs.BeginReplace(seq) // otherwise a cancellation of the original could succeed and miss the copy
+				q.msgs.BeginReplace(seq) // hide the original, or canceling it could succeed while the copy lives on
 				copies[i].TTL = max(e.cfg.Clock.Until(due), 0)
 				b.Add([]queue.ID{id}, &copies[i])
 				c.Numbers = append(c.Numbers, seq)

@@ -67,11 +67,11 @@ type oracle struct {
 	edges    [2]*leader.Attachment
 	messages map[uint64]*oracleMessage
 	clients  map[uint64]*oracleClient
-	last     uint64 // sequence number
+	last     uint64 // the sequence number of the last published message
 	numbers  uint64 // the last number given to a subscription or settlement
-	exact    bool   // nothing has happened that allows a spurious redelivered flag
+	exact    bool   // redelivered flags must be exact; cleared by events that allow spurious flags
 	holding  bool   // commits are delayed
-	pauses   bool   // a key may wait for its holder: time has passed, so it may be yielded, or it had several holders
+	pauses   bool   // a key's messages may be withheld from its holder; set after a sleep or a failover
 
 	mu     sync.Mutex
 	events []leader.Event
@@ -318,7 +318,7 @@ func (o *oracle) check() {
 	events := o.events
 	o.events = nil
 	o.mu.Unlock()
-	delivered := make(map[*oracleClient][]uint64) // the positions of the messages
+	delivered := make(map[*oracleClient][]uint64) // the queue positions of the messages that each client received
 	for _, ev := range events {
 		switch ev := ev.(type) {
 		case leader.Deliveries:

@@ -10,8 +10,8 @@ import (
 // Revise is like Configure, but for settings with a revision. On return, the queue has these settings or newer ones.
 func (e *Engine) Revise(ctx context.Context, c queue.Revise) error {
 	return e.exec(ctx, func(done func()) {
-		// Suspend removals until this command commits. A removal caused by the old settings would be applied under the
-		// new ones, which would discard the message instead of dead-lettering it.
+		// If the change removes the dead-letter exchange, suspend removals until it commits. Otherwise a message could expire under the old
+		// settings, and then be discarded instead of dead-lettered under the new ones.
 		q := e.queues[c.Queue]
 		waits := q != nil && q.settings.DeadLetters && !c.Settings.DeadLetters
 		if waits {
@@ -35,13 +35,13 @@ const settingsPatience = 5 * time.Second
 // leader. Until Config.SettingsVerified is closed, no TTL, length limit, retention or queue expiry removes a message,
 // and no dead letter is sent.
 type settingsCheck struct {
-	verified <-chan struct{} // nil once it is closed
+	verified <-chan struct{} // Config.SettingsVerified; set to nil once that channel is closed
 	deadline time.Time       // the end of settingsPatience
 }
 
 func (c *settingsCheck) pending() bool { return c.verified != nil }
 
-// withholds reports whether a queue's deliveries must wait. Waiting preserves message order if the TTL was removed.
+// withholds reports whether deliveries must wait for the check. Skipping overdue messages would reorder them if the TTL was removed.
 func (c *settingsCheck) withholds(s *queue.Settings) bool {
 	return c.pending() && s.MessageTTL.Set && time.Now().Before(c.deadline)
 }

@@ -134,7 +134,7 @@ func (l *heldLog) release() {
 	})
 }
 
-// Neither the old settings nor the new ones allow a message to be discarded.
+// The old settings dead-letter the message and the new settings keep it, so it must not be lost during the change.
 func TestRemovingATTLWithItsDeadLetterExchangeDiscardsNothing(t *testing.T) {
 	for name, expiresFirst := range map[string]bool{"expiry before the change": true, "expiry during the change": false} {
 		synctest.Test(t, func(t *testing.T) {

@@ -55,7 +55,7 @@ func TestSingleActiveConsumer(t *testing.T) {
 	})
 }
 
-// RabbitMQ's quorum queues refuse it too.
+// RabbitMQ also refuses basic.get on a quorum queue with a single active consumer.
 func TestSingleActiveQuorumQueueRefusesGet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{SingleActive: true, Quorum: true})

@@ -32,7 +32,7 @@ type Figures struct {
 	Gone        bool        // set by Changed for a deleted queue
 	Events      stats.Tally // counted since this node became the leader; Published covers the queue's lifetime
 
-	Duplicates       uint64 // dropped by deduplication, since the queue was created
+	Duplicates       uint64 // messages dropped by deduplication since the queue was created
 	DeduplicationIDs uint64 // the number of IDs in its deduplication windows
 
 	RestoreIncomplete bool `json:",omitempty"` // a restore has begun and is not complete
@@ -40,7 +40,7 @@ type Figures struct {
 	// The publish times of the oldest ready and the oldest unacknowledged message, or zero if there is none.
 	OldestReady, OldestUnacked time.Time
 
-	Ledger *queue.Ledger // only from All and These; nil below level 4
+	Ledger *queue.Ledger // set only by Engine.All and Engine.These; nil below cluster level 4
 
 	GroupStats
 
@@ -185,7 +185,7 @@ func (e *Engine) All(ctx context.Context) ([]Figures, error) {
 // ended. OldestReady and OldestUnacked are set only if ages is true.
 func (e *Engine) Values(ctx context.Context, ages bool, metric func(*Figures) float64) ([]Value, error) {
 	return inspect(ctx, e, nil, func(s *queue.State) (list []Value) {
-		var f Figures // reused, because it escapes to the heap; metric must not keep it
+		var f Figures // reused to avoid a heap allocation per queue; metric must not keep the pointer
 		s.Each(func(sq *queue.Queue) {
 			f = e.stats.of(sq)
 			if ages {
@@ -218,8 +218,8 @@ func (e *Engine) These(ctx context.Context, ids []queue.ID) ([]Figures, error) {
 	})
 }
 
-// inspect runs read on the engine's goroutine with the state locked. The queues listed in exact are brought up to
-// date first. read may still run after ctx has ended, so it must not write to the caller's variables.
+// inspect runs the read callback on the engine's goroutine with the state locked. It first updates the queues in the "exact" argument. The
+// callback may still run after ctx has ended, so it must not write to the caller's variables.
 func inspect[T any](ctx context.Context, e *Engine, exact []queue.ID, read func(*queue.State) T) (seen T, err error) {
 	found := make(chan T, 1)
 	now := func() {

@@ -123,7 +123,7 @@ func TestReaderResumesAtANewLeader(t *testing.T) {
 	})
 }
 
-// A publish may create a queue before its settings arrive. A consumer's start position then shows that it is a stream.
+// A publish may create a queue before its settings arrive. The engine then infers that it is a stream from a consumer's start position.
 func TestStreamIsReadableBeforeItIsConfigured(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStream(t, queue.Settings{})
@@ -219,7 +219,7 @@ func TestRetention(t *testing.T) {
 	})
 }
 
-// Readers that start far back all make progress, in events of bounded size.
+// Readers with a large backlog all make progress, and each Deliveries event has a bounded size.
 func TestStreamReadersShareEachDispatchPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStream(t, queue.Settings{})

@@ -15,8 +15,8 @@ type sub struct {
 	id       uint64
 	at       *attachment
 	q        *queueRuntime
-	list     []Delivery // the next Deliveries event
-	deferred int        // the number of events with deliveries that wait for a commit
+	list     []Delivery // deliveries collected for the next Deliveries event
+	deferred int        // the number of delivery events that are waiting for a commit
 	fresh    bool       // subscribed during the takeover, so a resumed exclusive consumer takes precedence
 }
 
@@ -138,9 +138,9 @@ func (s *sub) count(list []Delivery, event, noAckEvent stats.Event, noAck bool) 
 	}
 }
 
-// awaitsCommit reports whether deliveries to s must wait for a commit. No-ack deliveries wait for their settlement to commit,
-// which makes them at-most-once. If the queue reports its unacknowledged totals, deliveries wait for that report, which must
-// commit before later publishes. A delivery never overtakes a waiting delivery.
+// awaitsCommit reports whether deliveries to s must wait for a commit. No-ack deliveries wait for their settlement, which makes them
+// at-most-once. In a reject-publish queue, deliveries wait for the new unacknowledged totals, so that later publishes see the freed
+// capacity. Any delivery also waits if an earlier one is still waiting.
 func (s *sub) awaitsCommit() bool {
 	return s.NoAck || s.q.msgs.ReportsUnacked() || s.deferred > 0 || s.q.dispatch.AwaitsCommit()
 }
@@ -185,7 +185,7 @@ func (s *sub) sendDeferred(event Event) {
 	}
 }
 
-// takeBack makes an unsent message ready again after the lease was lost. Another leader may have delivered it.
+// takeBack makes an unsent message ready again. It is used when the lease is lost, because another leader may have delivered it.
 func (s *sub) takeBack(seq uint64) {
 	s.q.msgs.Settle(&s.Holder, seq, control.Unseen)
 	s.q.ScheduleIn(leaseRetry)

@@ -60,8 +60,8 @@ func (e *Engine) limitTakeover() {
 	e.loop.At(&check, began.Add(takeoverPoll))
 }
 
-// startBusyQueues starts the queues that may have work to do even without consumers. It also records lastAtStart, because an
-// earlier leader cannot have delivered messages published after that point, even if it reserved their numbers.
+// startBusyQueues starts the queues that may have work even without consumers. It also records last sequence numbers in lastAtStart. Later
+// messages need no redelivered flag: an earlier leader may have reserved their numbers, but cannot have delivered them.
 func (e *Engine) startBusyQueues() {
 	var list []*queueRuntime
 	e.cfg.Log.Locked(func(s *queue.State) {
@@ -105,7 +105,7 @@ func (e *Engine) announceTo(ctx context.Context, edge EdgeID) {
 
 // arrived stops waiting for an edge, and ends the takeover if it was the last.
 func (e *Engine) arrived(edge EdgeID) {
-	maps.DeleteFunc(e.pending, func(p EdgeID, _ bool) bool { // an earlier process of the node has exited
+	maps.DeleteFunc(e.pending, func(p EdgeID, _ bool) bool { // also stop waiting for the node's earlier processes, which have exited
 		return p.Node == edge.Node && p.Epoch <= edge.Epoch
 	})
 	if len(e.pending) > 0 || e.serving {

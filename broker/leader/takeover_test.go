@@ -179,8 +179,8 @@ func (r *rig) failed(times uint32) {
 	})
 }
 
-// A requeued message is redelivered over a stream that has already broken. The edge resumes only the earlier delivery,
-// to repeat the requeue, so the message must be sent again, once per reconnection.
+// A requeued message is redelivered over a broken stream, so the redelivery is lost. On reconnecting, the edge reports only the first
+// delivery and resends its requeue. The leader must send the message again after each reconnection.
 func TestResumeDoesNotClaimALostRedelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{Quorum: true})
@@ -234,8 +234,8 @@ func TestRepeatedRequeueCountsOnceAtANewLeader(t *testing.T) {
 	}
 }
 
-// One edge has an unconfirmed requeue of a message that another edge now holds. Both report the message to the next leader.
-// The current holder keeps the message despite resuming last.
+// One edge has requeued a message but got no confirmation, and a second edge now holds that message. Both report it to the next leader. The
+// second edge keeps the message even though it resumes last.
 func TestResumingAStaleDeliveryDoesNotClaimTheMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})

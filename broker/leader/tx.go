@@ -63,7 +63,7 @@ func (e *Engine) Transact(ctx context.Context, r TxRequest) (queue.TxResult, err
 		}
 	}
 	return call(ctx, e, func(done func(queue.TxResult, error)) {
-		if len(r.Command.Settlements) > 0 { // which edge holds a message is known only after the takeover
+		if len(r.Command.Settlements) > 0 { // wait for the takeover, which establishes which edge holds each message
 			e.afterTakeover(func() { e.transact(r, done) })
 			return
 		}

@@ -18,7 +18,7 @@ func (q *queueRuntime) abandoned() {
 	q.e.cfg.Unused(q.id)
 }
 
-// expiredAgain is the interval between repeated calls to Config.Expired, in case the deletion failed.
+// expiredAgain is how often Config.Expired is called again for the same queue, in case the queue's deletion failed.
 const expiredAgain = 5 * time.Second
 
 // checkUnused calls Config.Expired for a queue that has been unused for its whole expiry period.
@@ -62,7 +62,7 @@ func (q *queueRuntime) declared() error {
 	switch {
 	case time.Now().Before(q.deletingUntil), expires && q.deleting():
 		return ErrDying
-	case expires && !q.e.cfg.Log.Leased(): // a newer leader would not know of this use
+	case expires && !q.e.cfg.Log.Leased(): // another node may be leading, and could expire the queue despite this declare
 		return ErrUnavailable
 	}
 	q.used = time.Now()

@@ -86,7 +86,7 @@ func TestDeclareCancelsAPendingQueueExpiry(t *testing.T) {
 	})
 }
 
-// A queue's definition may be deleted long after the queue is sealed, even after a leader change.
+// A queue is sealed when its deletion begins. Its definition may be removed much later, even after a leader change.
 func TestAnExpiredQueueRefusesDeclaresWhileItIsSealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{Expires: limit(10_000)})

@@ -23,7 +23,7 @@ const Second = 2
 // paused queues.
 const Third = 3
 
-// Fourth adds each queue's ledger and the revision of its settings. docs/internals/membership.md lists all of its changes.
+// Fourth adds per-queue message counters (queue.Ledger) and settings revisions. docs/internals/membership.md lists all of its changes.
 const Fourth = 4
 
 // Trial is the level after the newest real one. Only a build with the tag nextlevel supports it.

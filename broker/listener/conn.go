@@ -67,7 +67,7 @@ func (s *Server) logFailure(err error, refused bool, attrs ...any) {
 	switch {
 	case refused:
 		s.refusals.Log(logger, connectionFailed, attrs...)
-	case errors.Is(err, io.EOF): // a health check
+	case errors.Is(err, io.EOF): // the client just disconnected, as TCP health checks do
 		logger.Debug(connectionFailed, attrs...)
 	default:
 		logger.Info(connectionFailed, attrs...)
@@ -80,8 +80,8 @@ func (c *Conn) name() string { return fmt.Sprintf("%v -> %v", c.RemoteAddr(), c.
 // the client more time to read the last bytes and close its side.
 func (c *Conn) MarkGraceful() { c.graceful.Store(true) }
 
-// DiscardUntil discards input until the written channel is closed, because a client might not read the final frames until its
-// own writes complete. The connection must not be read during or after the call.
+// DiscardUntil discards input until the given channel is closed. A client that is blocked in a write might otherwise never read the
+// server's final frames. The connection must not be read during or after the call.
 func (c *Conn) DiscardUntil(written <-chan struct{}) {
 	c.server.longLinger.discardUntil(written, c.slot.socket)
 }

@@ -17,14 +17,14 @@ import (
 // address that holds the most slots.
 type handshakeLimiter struct {
 	slots       chan struct{}
-	penalties   chan struct{} // held by clients that gave up their slot to wait out a penalty
+	penalties   chan struct{} // semaphore for clients that wait out a failed-login penalty without a slot
 	perAddress  int           // limit on pending logins of one address; < 0: none
 	idleTimeout time.Duration // how long a client may be idle in a slot that another client needs
 	logger      *slog.Logger
 
 	mu       sync.Mutex
 	held     map[*slot]struct{}
-	logins   []time.Time    // the most recent logins, at most one per slot
+	logins   []time.Time    // times of the latest logins; at most as many as there are slots
 	pending  map[string]int // pending logins by address, if perAddress limits them
 	warnedAt time.Time
 }
@@ -140,8 +140,8 @@ func (s *slot) loggedIn() {
 	s.release()
 }
 
-// release is idempotent. It lowers the address's count before it frees the slot. Otherwise the next
-// client from that address could get the slot and be refused.
+// release frees the slot, and is idempotent. It first decrements the address's count of pending logins. Otherwise the next client from that
+// address could get the slot, and then be refused by the per-address limit.
 func (s *slot) release() {
 	l := s.limiter
 	l.mu.Lock()
@@ -216,7 +216,7 @@ func (l *handshakeLimiter) evictIdle() time.Duration {
 	if idle <= len(l.logins) {
 		return l.idleTimeout - now.Sub(l.logins[0])
 	}
-	if hasUnreadInput(oldest.socket) { // this node is slow, not the client
+	if hasUnreadInput(oldest.socket) { // the client has sent input that this node has not read, so it is not idle
 		oldest.since = now
 		return 0
 	}

@@ -41,7 +41,7 @@ func TestClientThatWaitsForTheServerKeepsItsSlot(t *testing.T) {
 	if acquires() || closed() {
 		t.Error("a client was evicted before it was served")
 	}
-	if _, err := client.Write([]byte("h")); err != nil { // hello
+	if _, err := client.Write([]byte("h")); err != nil { // stands in for a TLS ClientHello
 		t.Fatal(err)
 	}
 	if _, err := s.trackReads(served).Read(make([]byte, 1)); err != nil {
@@ -54,7 +54,7 @@ func TestClientThatWaitsForTheServerKeepsItsSlot(t *testing.T) {
 	if _, err := client.Write([]byte("AMQP")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := served.Read(make([]byte, 1)); err != nil { // the rest has arrived too
+	if _, err := served.Read(make([]byte, 1)); err != nil { // waits for the input to arrive, and leaves 3 bytes unread
 		t.Fatal(err)
 	}
 	if acquires() || closed() {

@@ -14,7 +14,7 @@ import (
 // socket and discards input until the client closes too. Lingering sockets do not count against the connection or handshake
 // limits.
 type linger struct {
-	slots   chan struct{} // when all are taken, a socket is closed at once
+	slots   chan struct{} // limits the lingering sockets; if it is full, a socket is closed at once
 	timeout time.Duration
 	bytes   int64
 }
@@ -29,7 +29,7 @@ func newLingers(cfg *Config) (graceful, other *linger) {
 		&linger{make(chan struct{}, min(64, 1+cfg.MaxHandshakes/4)), time.Second, 1 << 20}
 }
 
-// close closes client, which is the accepted socket itself or a layer on top of it.
+// close closes the client connection, which is either the accepted socket or a layer on top of it, such as TLS.
 func (l *linger) close(ctx context.Context, client, socket net.Conn) {
 	defer client.Close()
 	half, ok := socket.(interface{ CloseWrite() error })
@@ -56,8 +56,8 @@ func (l *linger) close(ctx context.Context, client, socket net.Conn) {
 // The socket is closed in each case, so the reason does not matter.
 func (l *linger) discard(socket net.Conn) { io.CopyN(io.Discard, socket, l.bytes) }
 
-// discardUntil discards input until the final frames are written. A client might not read those frames until its own writes
-// complete.
+// discardUntil discards input until the server's final frames are written. A client that is blocked in a write might otherwise never read
+// those frames.
 func (l *linger) discardUntil(written <-chan struct{}, socket net.Conn) {
 	var discarding sync.WaitGroup
 	if socket.SetReadDeadline(time.Time{}) == nil {

@@ -31,7 +31,7 @@ func protocolOf(first []byte) string {
 		return "AMQP"
 	case begins("CONNECT\n"), begins("CONNECT\r"), begins("STOMP\n"), begins("STOMP\r"):
 		return "STOMP"
-	case begins("\x10") && bytes.Contains(first[:min(len(first), 9)], []byte("MQ")): // "MQTT" or "MQIsdp", after two lengths
+	case begins("\x10") && bytes.Contains(first[:min(len(first), 9)], []byte("MQ")): // CONNECT has the name "MQTT" or "MQIsdp"
 		return "MQTT"
 	}
 	return ""

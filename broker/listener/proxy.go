@@ -78,8 +78,8 @@ type proxyHeader struct {
 
 const (
 	proxySignature = "\r\n\r\n\x00\r\nQUIT\n" // starts a version 2 header
-	proxyLineMax   = 107                      // bytes of a version 1 header
-	proxyBytesMax  = 4 << 10                  // bytes of a version 2 header after the first 16
+	proxyLineMax   = 107                      // maximum length of a version 1 header
+	proxyBytesMax  = 4 << 10                  // maximum length of a version 2 header, excluding its fixed 16-byte prefix
 )
 
 var errNoProxyHeader = errors.New("the header is missing")
@@ -140,7 +140,7 @@ func readProxyBinary(r io.Reader) (h proxyHeader, err error) {
 		return h, fmt.Errorf("invalid version 2 header % x", head)
 	}
 	h.local = head[0]&0xf == 0
-	size := map[byte]int{0x11: 4, 0x21: 16}[head[1]] // IP address length
+	size := map[byte]int{0x11: 4, 0x21: 16}[head[1]] // address length for TCP over IPv4 and over IPv6
 	var addresses [2 * (16 + 2)]byte
 	addrs := addresses[:2*(size+2)]
 	if size == 0 || h.local {
@@ -158,7 +158,7 @@ func readProxyBinary(r io.Reader) (h proxyHeader, err error) {
 		ports := addrs[2*size:]
 		h.client, h.server = tcpAddr(client, binary.BigEndian.Uint16(ports)), tcpAddr(server, binary.BigEndian.Uint16(ports[2:]))
 	}
-	_, err = io.CopyN(io.Discard, r, int64(length-len(addrs))) // optional fields
+	_, err = io.CopyN(io.Discard, r, int64(length-len(addrs))) // skip the optional fields
 	return h, err
 }
 

@@ -17,7 +17,7 @@ func TestSocketOptionsReachTheKernel(t *testing.T) {
 	defer ln.Close()
 	withFD(t, ln, func(fd int) error {
 		info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
-		if err == nil && info.Sacked != 7 { // the backlog, for a listening socket
+		if err == nil && info.Sacked != 7 { // for a listening socket, Linux reports the backlog in Sacked
 			t.Errorf("the backlog is %d", info.Sacked)
 		}
 		return err

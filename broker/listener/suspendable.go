@@ -20,7 +20,7 @@ type Suspendable struct {
 	done     chan struct{} // closed by Close
 
 	mu      sync.Mutex
-	changed sync.Cond      // signaled when open or closed changes
+	changed sync.Cond      // signaled when s.open or s.closed changes
 	open    []net.Listener // one per address; nil while suspended
 	closed  bool
 }

@@ -86,7 +86,7 @@ func TestListenerOnSeveralAddresses(t *testing.T) {
 			}
 			return err
 		}
-		for range 2 { // the second time after a suspension
+		for range 2 { // the second round runs after Suspend and Resume
 			for _, addr := range []string{"a:1", "b:2"} {
 				if err := connect(addr); err != nil {
 					t.Errorf("%s: %v", addr, err)

@@ -35,7 +35,7 @@ func (r *refusal) Error() string {
 	return fmt.Sprintf("WebSocket upgrade refused with status %d: %s", r.status, r.text)
 }
 
-// isWarning reports whether the refusal should be logged as a warning, because it hit a valid WebSocket client.
+// isWarning reports whether the refusal should be logged as a warning. That is so if a well-formed WebSocket request was refused.
 func (r *refusal) isWarning() bool {
 	return r.status == http.StatusForbidden || r.status >= http.StatusInternalServerError
 }
@@ -86,7 +86,7 @@ func (o *WebSocketOptions) negotiate(r *http.Request, sharedPort bool) (u upgrad
 }
 
 func (u *upgrade) response(o *WebSocketOptions) []byte {
-	// The names are not canonicalized, because some embedded clients compare them case-sensitively.
+	// Header names bypass Go's canonicalization, because some embedded clients compare them case-sensitively.
 	h := http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}, "Sec-WebSocket-Accept": {u.acceptKey}}
 	if u.subprotocol != "" {
 		h["Sec-WebSocket-Protocol"] = []string{u.subprotocol}

@@ -69,7 +69,7 @@ type WebSocket struct {
 	handle Handler
 	opts   WebSocketOptions
 
-	hijacked chan hijacked // from ServeHTTP to Serve
+	hijacked chan hijacked // passes connections from ServeHTTP to Serve
 	stopped  chan struct{} // closed when Serve stops accepting
 }
 

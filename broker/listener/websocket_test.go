@@ -155,7 +155,7 @@ func TestWebSocketOnEveryKindOfPort(t *testing.T) {
 	}
 }
 
-// Shared ports allow one HTTP connection, so later clients can connect only if upgraded connections no longer count.
+// The rig's shared ports allow one HTTP connection. Later clients can connect only if upgraded connections do not count toward that.
 func TestWebSocketsCloseWhenServeStops(t *testing.T) {
 	rig := newWSRig(t, Config{}, WebSocketOptions{}, echo)
 	var clients []*wsClient
@@ -164,7 +164,7 @@ func TestWebSocketsCloseWhenServeStops(t *testing.T) {
 		c.expectResponse(http.StatusSwitchingProtocols, "")
 		clients = append(clients, c)
 	}
-	rig.send("dedicated", "GET /ws HTTP/1.1\r\n") // must not delay Serve's return
+	rig.send("dedicated", "GET /ws HTTP/1.1\r\n") // this incomplete request must not delay Serve's return
 	rig.stop()
 	for _, c := range clients {
 		expectFrame(t, c, ws.OpBinary, "goodbye")
@@ -263,7 +263,7 @@ func TestUpgradedConnectionsCountAgainstTheHandshakeLimits(t *testing.T) {
 
 func TestUpgradesThatWaitForASlotAreLimited(t *testing.T) {
 	s := newTestServer(t, Config{})
-	s.waitingUpgrades = nil // full
+	s.waitingUpgrades = nil // a nil channel acts as a full semaphore
 	w, err := s.NewWebSocket(echo, WebSocketOptions{})
 	if err != nil {
 		t.Fatal(err)

@@ -32,11 +32,11 @@ type wsConn struct {
 	// Used only by Read.
 	decoder wsDecoder
 	early   []byte        // input that arrived with the upgrade request
-	idle    time.Duration // spent waiting for input since the last byte
+	idle    time.Duration // time spent waiting for input since the last byte
 	readErr error
 
 	writeMu  sync.Mutex // held while a frame is written; taken before mu
-	writeErr error      // permanent, because a frame may be incomplete
+	writeErr error      // fails all later writes, because the failed write may have sent a partial frame
 
 	mu            sync.Mutex
 	readDeadline  time.Time // as set by the handler
@@ -150,7 +150,7 @@ func (c *wsConn) Write(p []byte) (int, error) {
 
 var frameBuffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
-// writeFrame requires writeMu.
+// writeFrame writes one frame. The caller holds writeMu.
 func (c *wsConn) writeFrame(op ws.OpCode, payload []byte) error {
 	buf := frameBuffers.Get().(*bytes.Buffer)
 	defer frameBuffers.Put(buf)
@@ -162,7 +162,7 @@ func (c *wsConn) writeFrame(op ws.OpCode, payload []byte) error {
 	return c.writeErr
 }
 
-// writeRaw requires writeMu.
+// writeRaw writes b without framing. The caller holds writeMu.
 func (c *wsConn) writeRaw(b []byte) {
 	if c.writeErr == nil && len(b) > 0 {
 		_, c.writeErr = c.Conn.Write(b)

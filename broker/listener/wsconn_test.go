@@ -75,7 +75,7 @@ func TestOnlyWaitingForInputCountsAsIdle(t *testing.T) {
 		if _, err := server.Read(make([]byte, 10)); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Fatalf("before the idle timeout: %v", err)
 		}
-		time.Sleep(time.Hour) // backpressure
+		time.Sleep(time.Hour) // the handler is not reading, so this hour must not count as idle
 		server.SetReadDeadline(time.Time{})
 		start := time.Now()
 		_, err := server.Read(make([]byte, 10))

@@ -23,7 +23,7 @@ type wsDecoder struct {
 	reader    bytes.Reader           // reads from header
 	scratch   [ws.MaxHeaderSize]byte // for ws.ReadHeaderBuffer
 	inPayload bool
-	frame     ws.Header // the current frame, while inPayload
+	frame     ws.Header // the current frame's header; valid while inPayload is set
 	offset    int64     // position in the frame's payload
 	control   []byte    // the payload of a control frame so far
 

@@ -30,8 +30,7 @@ type adminCommandResult struct {
 	Refusal string `json:"refusal"` // empty on success
 }
 
-// adminCommand returns a handler that runs an admin command on the node in the path, whichever node received the
-// request.
+// adminCommand returns a handler that runs an admin command on the node named in the URL path. Any node can serve the request.
 func (s *nodeAPI) adminCommand(o Order, valued bool) api.Handler {
 	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
 		if err := s.checkNode(p); err != nil {
@@ -87,7 +86,7 @@ func (s *nodeAPI) status(w http.ResponseWriter, _ *http.Request, _ api.Params) e
 	return api.Reply(w, s.local.Status())
 }
 
-// maintainNode drains or revives the node in the path, whichever node received the request.
+// maintainNode drains or revives the node named in the URL path. Any node can serve the request.
 func (s *nodeAPI) maintainNode(drained bool) api.Handler {
 	what := "node.revive"
 	if drained {

@@ -43,7 +43,7 @@ func (s *backupAPI) routes() []api.Route {
 
 const (
 	backupPath = "/api/warren/backup"
-	// backupStall is how long a client may leave a block unread. The cluster cannot free disk space meanwhile.
+	// backupStall is how long a write to the client may block. It is limited because the cluster cannot free disk space meanwhile.
 	backupStall = 2 * time.Minute
 )
 
@@ -75,7 +75,7 @@ func (scope backupScope) contents(t *topology.Topology) (c backupContents) {
 			}
 		}
 		for _, x := range t.Exchanges(vhost) {
-			if q := t.QueueByID(x.DelayQueue | x.HistoryQueue); q != nil && scope.queue == "" { // at most one is set
+			if q := t.QueueByID(x.DelayQueue | x.HistoryQueue); q != nil && scope.queue == "" { // at most one of the two IDs is nonzero
 				c.queues = append(c.queues, q)
 			}
 		}
@@ -114,7 +114,7 @@ func backupScopeOf(r *http.Request) (scope backupScope, reason string) {
 func (s *backupAPI) getBackup(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	scope, reason := backupScopeOf(r)
 	switch {
-	case api.CallerOf(r.Context()).Watching: // a watch would buffer the whole response in memory
+	case api.CallerOf(r.Context()).Watching: // an event stream would buffer the whole backup in memory
 		return api.BadRequest("an event stream cannot watch a backup")
 	case reason != "":
 		return api.BadRequest(reason)
@@ -168,7 +168,7 @@ func (s *backupAPI) startBackup(ctx context.Context, scope backupScope) (*starte
 	}
 	var d transfer.DefinitionsJSON
 	paused := s.pauses(scope)
-	if !paused { // without a pause, view runs after the capture, which is too late
+	if !paused { // progress must not be newer than the capture, and without a pause, view runs after it
 		b.progress = s.readProgress(b, scope)
 	}
 	view := func(ctx context.Context) ([]*topology.Queue, error) {
@@ -308,7 +308,7 @@ type backupResponse struct {
 }
 
 func (b backupResponse) setDeadline(t time.Time) {
-	_ = b.control.SetWriteDeadline(t) // it fails only without a connection, and then no write can block
+	_ = b.control.SetWriteDeadline(t) // fails only if there is no connection, in which case writes cannot block
 }
 
 func (b backupResponse) Write(p []byte) (int, error) {

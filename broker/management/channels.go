@@ -111,7 +111,7 @@ func (s *clientAPI) getChannel(w http.ResponseWriter, r *http.Request, p api.Par
 	if err != nil {
 		return err
 	}
-	connection, _, _ := strings.Cut(p["name"], " (") // a.b:1 -> c.d:2 (3)
+	connection, _, _ := strings.Cut(p["name"], " (") // a channel is named "<connection> (<number>)"
 	list := s.channels(r.Context(), connection, sampling)
 	i := slices.IndexFunc(list, func(c Channel) bool { return c.Name == p["name"] })
 	if i < 0 {

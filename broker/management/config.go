@@ -179,8 +179,8 @@ func MatchMessages(filter string) (func(*queue.Message) bool, error) { return me
 // is valid until ctx is done.
 type CaptureFunc func(ctx context.Context, queues []*topology.Queue) (Capture, error)
 
-// CutFunc is like CaptureFunc, but captures all queues at the same instant, during its final call to the view function. The
-// expected argument lists the queues that were known beforehand.
+// CutFunc is like CaptureFunc, but captures all queues at the same instant. It may call view several times, and that instant falls within
+// the last call. The "expected" argument lists the queues that were known beforehand.
 type CutFunc func(ctx context.Context, expected []*topology.Queue, view ViewFunc) (Capture, error)
 
 // ViewFunc reads the current definitions, and returns the queues to capture. Clients wait while it runs.

@@ -212,7 +212,7 @@ func (s *clientAPI) findConnection(r *http.Request, p api.Params) (c Connection,
 		return c, err
 	}
 	list := nodequery.Collect[Connection](r.Context(), s.peers, nodequery.Request{Kind: nodequery.Connections, Name: p["name"], Ranges: sampling})
-	i := slices.IndexFunc(list, func(c Connection) bool { return c.Name == p["name"] }) // an older node returns all its connections
+	i := slices.IndexFunc(list, func(c Connection) bool { return c.Name == p["name"] }) // an older node ignores the name filter
 	if i < 0 {
 		return c, api.ErrMissing
 	}

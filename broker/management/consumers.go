@@ -19,7 +19,7 @@ type Consumer struct {
 	Queue          QueueName      `json:"queue"`
 	ChannelDetails ChannelDetails `json:"channel_details"`
 	Tag            string         `json:"consumer_tag"`
-	Timeout        int64          `json:"consumer_timeout"` // milliseconds; 0 for none, because strict clients cannot parse the string that RabbitMQ sends
+	Timeout        int64          `json:"consumer_timeout"` // in ms; 0 if none (RabbitMQ sends a string then, which breaks strict clients)
 	Exclusive      bool           `json:"exclusive"`
 	AckRequired    bool           `json:"ack_required"`
 	Prefetch       int            `json:"prefetch_count"`

@@ -19,8 +19,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// sinceThen lists, by category, the fields that RabbitMQ has added to its exports since 3.10. onlyBefore lists the
-// fields that 4.3 has dropped and that Warren writes for older versions.
+// sinceThen lists, by category, the fields that RabbitMQ has added to its exports since 3.10. onlyBefore lists the fields that RabbitMQ 4.3
+// no longer exports, but that Warren still writes for older versions.
 var (
 	sinceThen  = map[string][]string{"vhosts": {"description", "tags", "metadata", "limits"}, "queues": {"type"}}
 	onlyBefore = map[string][]string{"vhosts": {"description", "tags"}, "exchanges": {"internal"}}
@@ -83,7 +83,7 @@ func read(t *testing.T, name string) []byte {
 func TestRabbitMQ3DefinitionsRoundTrip(t *testing.T) {
 	w := newWorld(t)
 	file := read(t, "definitions-3.10.8.json")
-	for range 2 { // the second time changes nothing
+	for range 2 { // the second import must change nothing
 		if code, body := w.do("POST /api/definitions " + string(file)); code != http.StatusNoContent {
 			t.Fatalf("import: %d %s", code, body)
 		}
@@ -143,7 +143,7 @@ func TestRealRabbitMQ4DefinitionsRoundTrip(t *testing.T) {
 		{`PUT /api/exchanges/prod%2Forders/dead {"type":"fanout","durable":true,"internal":true}`, 201, ""},
 		{"POST /api/definitions " + string(ctls), 204, ""},
 		{"GET /api/overview?columns=cluster_tags", 200, `{"cluster_tags":{"environment":"production","region":"eu-central-1"}}`},
-		{`PUT /api/global-parameters/internal_cluster_id {"value":"another"}`, 204, ""}, // the file omits this parameter too
+		{`PUT /api/global-parameters/internal_cluster_id {"value":"another"}`, 204, ""}, // rabbitmqctl does not export this parameter either
 	})
 	_, body := w.do("GET /api/definitions")
 	without := maps.Clone(sinceThen)
@@ -352,7 +352,7 @@ func TestStartupImportKeepsExistingObjects(t *testing.T) {
 	}
 }
 
-// Changes to permissions are too important to be audited only as counts.
+// An import audits each change separately. A summary with counts would hide which permissions changed.
 func TestImportAuditsEachChange(t *testing.T) {
 	w := newWorld(t)
 	const file = `POST /api/definitions {"users":[{"name":"u","password":"secret","tags":"administrator","limits":{"max-channels":1}}],"vhosts":[{"name":"v"}],
@@ -365,7 +365,7 @@ func TestImportAuditsEachChange(t *testing.T) {
 		"what=topic.permission.created user=u vhost=v exchange=x", "what=parameter.set component=global name=g", "what=policy.set vhost=v name=p pattern=^q",
 		"what=operator.policy.set vhost=v name=o", "what=vhost.limits.set vhost=v", "what=parameter.set vhost=v component=shovel name=s",
 	}
-	for range 2 { // the second time changes nothing
+	for range 2 { // the second import must change nothing
 		if code, body := w.do(file); code != http.StatusNoContent {
 			t.Fatal(code, body)
 		}
@@ -400,7 +400,7 @@ func TestLargeImportIsSearchableInTheAuditLog(t *testing.T) {
 		{"PUT /api/vhosts/after", 201, ""},
 	})
 	log, lines := w.log.String(), bytes.Count(w.log.Bytes(), []byte("msg=audit"))
-	if want := 1 + 1 + 2*n + 1 + 1; lines != want { // a user, an exchange, queues and bindings, the import, a vhost
+	if want := 1 + 1 + 2*n + 1 + 1; lines != want { // one line each: user, exchange, n queues, n bindings, import, vhost
 		t.Errorf("%d lines in the log, want %d", lines, want)
 	}
 	found := func(text string) (lines []auditlog.AuditLine) {

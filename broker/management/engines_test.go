@@ -24,7 +24,7 @@ type ledWorld struct {
 	*world
 	servers map[string]*Server
 	silent  string // a node that does not respond
-	subs    uint64 // the last subscription
+	subs    uint64 // the last subscription ID
 	disk    ledDisk
 	said    atomic.Int64 // bytes of queries and responses between the nodes
 
@@ -188,7 +188,7 @@ func (w *ledWorld) consume(q *topology.Queue, messages int) (sub uint64) {
 	return w.subs
 }
 
-// fill declares queues out of name order. Each has a consumer without credit, and half of them have messages.
+// fill declares queues in nonalphabetical order. Each has a consumer without credit, and half of them have messages.
 func (w *ledWorld) fill(count int) (queues []*topology.Queue) {
 	w.do(`PUT /api/policies/%2F/p {"pattern":"7$","definition":{"max-length":1000000}}`)
 	for i := range count {

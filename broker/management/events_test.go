@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/watch"
 )
 
-// A stream sends the response of each watched path with the caller's permissions, and then only changed responses.
+// An event stream requests each watched path with the caller's permissions. It sends each response once, and again when it changes.
 func TestEventStreamSendsChangedResponses(t *testing.T) {
 	w := newWorld(t)
 	server := httptest.NewServer(w.server.Operator())

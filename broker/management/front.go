@@ -41,7 +41,7 @@ func (s *Server) Handler(f Front) http.Handler {
 		f.MaxAge = 30 * time.Minute
 	}
 	compressed, page := gzipped.Handler(s), s.login.withLoginFiles(f.Page)
-	ours := http.NewCrossOriginProtection() // browsers send cached credentials with requests from any page
+	ours := http.NewCrossOriginProtection() // prevents CSRF: browsers send cached credentials with requests from any page
 	for _, origin := range f.Origins {
 		if err := ours.AddTrustedOrigin(origin); err != nil && origin != "*" {
 			s.cfg.Logger.Warn("invalid CORS origin; it grants no access to the HTTP API", "origin", origin, "error", err)
@@ -52,7 +52,7 @@ func (s *Server) Handler(f Front) http.Handler {
 			w.Header().Set(name, value)
 		}
 		path, ok := strings.CutPrefix(r.URL.EscapedPath(), f.Prefix)
-		if ok && path == "" && f.Page != nil { // the management UI uses relative URLs
+		if ok && path == "" && f.Page != nil { // add the trailing slash, which the UI's relative URLs need
 			http.Redirect(w, r, f.Prefix+"/", http.StatusMovedPermanently)
 			return
 		}
@@ -80,8 +80,8 @@ func (s *Server) Handler(f Front) http.Handler {
 	})
 }
 
-// needsPreflight reports whether a browser sends a CORS preflight before this cross-origin request. With the origin
-// "*", the preflight never allows cached credentials.
+// needsPreflight reports whether a browser sends a CORS preflight before this cross-origin request. Such a request is safe even if the
+// allowed origin is "*", because the preflight response then does not allow the browser's cached credentials.
 func needsPreflight(r *http.Request) bool {
 	kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	return r.Method != http.MethodPost || (err == nil && kind == "application/json")

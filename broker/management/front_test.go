@@ -68,7 +68,7 @@ func TestCrossOriginChangesAreRefused(t *testing.T) {
 	}
 }
 
-// A browser submits a form with cached credentials and without a preflight.
+// Browsers submit cross-origin forms with cached credentials and without a CORS preflight, so accepting them would allow CSRF.
 func TestCrossOriginFormIsRefusedDespiteWildcardOrigin(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("adm", "administrator")

@@ -67,8 +67,8 @@ type Health struct {
 	MetadataReady   bool     // the definitions are loaded, including those imported at startup
 	MetadataAtEdge  bool     // without this node the cluster's metadata would have no majority
 	MetadataVoters  int      // voters in the meta group's configuration
-	MetadataNodes   []string // their names, without servers that were replaced or forgotten
-	FirstStart      bool     // this is the first process on its data directory
+	MetadataNodes   []string // names of the meta group's voters, except replaced or forgotten servers
+	FirstStart      bool     // no earlier process has used this node's data directory
 	Connections     int      // open AMQP connections
 	MostConnections int
 	Listeners       []Listener
@@ -240,8 +240,8 @@ func (s *healthAPI) replicated(vhost string, match func(*topology.Queue, Place) 
 	return list
 }
 
-// visibleQueues filters out queues in virtual hosts that the caller cannot access, and reports whether there were any. A
-// health check must still fail if only hidden queues are affected.
+// visibleQueues removes the queues in virtual hosts that the caller cannot access, and reports whether it removed any. A health check must
+// still fail if it affects only queues that the caller cannot see.
 func visibleQueues(r *http.Request, all []affectedQueue) (visible []affectedQueue, hidden bool) {
 	allowed := make(map[string]bool) // cached, because an access check can query an external backend
 	visible = slices.DeleteFunc(all, func(q affectedQueue) bool {
@@ -253,8 +253,8 @@ func visibleQueues(r *http.Request, all []affectedQueue) (visible []affectedQueu
 	return visible, len(visible) < len(all)
 }
 
-// quorumCritical fails if, without this node, a queue would lose its majority or depend on a lagging replica. An empty
-// group counts too, because the next queue may be placed in it.
+// quorumCritical fails if stopping this node would leave a queue without a majority, or dependent on a lagging replica. It also checks
+// groups that have no queues, because a new queue may be placed in one.
 func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	h, self := s.health(), s.nodes.Self()
 	if h.Members == 1 {
@@ -298,7 +298,7 @@ func (s *healthAPI) leaderless(w http.ResponseWriter, r *http.Request, p api.Par
 	list := s.replicated(p["vhost"], func(_ *topology.Queue, place Place) bool {
 		return place.Leader == "" || len(place.Online) <= len(place.Members)/2
 	})
-	// The pattern applies only to visible queues. Otherwise, the status would let a caller guess hidden names.
+	// Match the pattern only against queues that the caller may see. Otherwise the status code would reveal other queues' names.
 	list, hidden := visibleQueues(r, list)
 	list = slices.DeleteFunc(list, func(q affectedQueue) bool { return !names.Match(q.Name) })
 	if len(list) > 0 || hidden {
@@ -323,7 +323,7 @@ func (n *Node) alarms() (list []alarm) {
 	return list
 }
 
-// alarmsCheck fails while any node has a resource alarm. With local, it considers only this node.
+// alarmsCheck fails while any node has a resource alarm. If local is true, it considers only this node.
 func (s *healthAPI) alarmsCheck(local bool) api.Handler {
 	where := "in the cluster"
 	if local {

@@ -83,7 +83,7 @@ func TestQuorumHealthChecks(t *testing.T) {
 	w := newWorld(t)
 	for _, c := range []topology.Command{
 		topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "a.1", Durable: true, Group: 1}},
-		topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "gone", Home: "n1@1"}}, // in memory: no quorum to lose
+		topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "gone", Home: "n1@1"}}, // a transient queue has no quorum to lose
 	} {
 		if _, err := w.top.Apply(c); err != nil {
 			t.Fatal(err)

@@ -89,7 +89,7 @@ func TestEveryEntryOfARealExportIsImportedOrReported(t *testing.T) {
 	file := read(t, "definitions-plugins-http-4.2.5.json")
 	unsupported := []string{
 		`invalid JMS selector`, `key "#.a.#.b.#"`,
-		`queue "lax-timeout"`, `queue "lax-tag"`, // invalid values of arguments that RabbitMQ 4.2 does not read
+		`queue "lax-timeout"`, `queue "lax-tag"`, // these have invalid arguments, which RabbitMQ 4.2 ignores
 	}
 	w := newWorld(t)
 	for range 2 {
@@ -307,7 +307,7 @@ func FuzzDefinitions(f *testing.F) {
 			t.Fatalf("the import stopped: %v", err)
 		}
 		state := exportedEntries(t, w)
-		if _ = take(w, file); !maps.Equal(state, exportedEntries(t, w)) { // fails the same way as the first import, if at all
+		if _ = take(w, file); !maps.Equal(state, exportedEntries(t, w)) { // any error just repeats that of the first import
 			t.Fatalf("a second import changed\n%v\nto\n%v", state, exportedEntries(t, w))
 		}
 		_, own := w.do("GET /api/definitions")
@@ -333,7 +333,7 @@ func exportedEntries(t *testing.T, w *world) map[string]bool {
 		list, _ := v.([]any)
 		for _, one := range list {
 			if e := spec.ObjectOf(one); category == "queues" && e["type"] == "classic" {
-				delete(spec.ObjectOf(e["arguments"]), "x-queue-type") // an import makes it explicit
+				delete(spec.ObjectOf(e["arguments"]), "x-queue-type") // an import adds this argument if it is missing
 			}
 			all[fmt.Sprint(category, one)] = true
 		}

@@ -121,7 +121,7 @@ func TestLoopingShovelsAndMissingUpstreamsCauseWarnings(t *testing.T) {
 		policy(`"federation-upstream-set":"s"`):   "federation-upstream-set has no effect until",
 		policy(`"federation-upstream-set":"all"`): "",
 		imported("typo"):                          "federation-upstream has no effect until",
-		imported("u"):                             "", // an import stores upstreams after policies
+		imported("u"):                             "", // no warning, although the upstream is imported after the policy
 	} {
 		w := newWorld(t)
 		got, log := w.warnings(request), w.log.String()
@@ -172,7 +172,7 @@ func TestOnlyAnAdministratorResumesALinkThatTheUpgradePaused(t *testing.T) {
 			pause      topology.Pause
 		}{
 			{"p", link.path + "/resume", 401, topology.PausedByUpgrade},
-			{"p", link.path + "/pause", 401, topology.PausedByUpgrade}, // pausing would overwrite the pause reason
+			{"p", link.path + "/pause", 401, topology.PausedByUpgrade}, // refused, because it would overwrite PausedByUpgrade
 			{"p", "/api/parameters/" + link.component + `/own/l {"value":` + link.value + "}", 204, topology.PausedByUpgrade},
 			{"a", link.path + "/resume", 204, topology.NotPaused},
 			{"p", link.path + "/pause", 204, topology.PausedByOperator},
@@ -212,7 +212,7 @@ func (w *world) idleSupervisor() func() *worker.Supervisor {
 	}
 }
 
-// unwatched saves the supervisor's callback, because the test fixture does not send change notifications.
+// unwatched stores the supervisor's change callback for the test to call, because the fixture sends no change notifications.
 type unwatched struct {
 	*world
 	changed func([]topology.Change)

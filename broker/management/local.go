@@ -28,7 +28,7 @@ type Local interface {
 	Sessions(connection string) []Session
 	Consumers(vhost string) []Consumer // all consumers if vhost is ""
 	Publishers(to queue.ID) int        // channels that have published to a queue
-	Node() (n Node, machine []uint64)  // machine has the columns of observe.NodeSchema
+	Node() (n Node, machine []uint64)  // the second result has one value per column of observe.NodeSchema
 	Memory() Memory
 	Sight() Sight
 	// Log returns the newest log lines and the total number of lines ever logged. The "most" argument limits the result, and

@@ -72,7 +72,7 @@ func New(cfg Config) (*Server, error) {
 		cfg.Logger = slog.Default()
 	}
 	if cfg.ClusterTags == nil {
-		cfg.ClusterTags = map[string]string{} // {} in JSON
+		cfg.ClusterTags = map[string]string{} // encode as {} instead of null
 	}
 	if cfg.NodeTags == nil {
 		cfg.NodeTags = map[string]string{}
@@ -146,8 +146,8 @@ func (s *Server) Configured(m Made) {
 	}
 }
 
-// bodyLimit returns the maximum size of a request's body. As in RabbitMQ, the limit of the
-// HTTP API does not apply to an import with the command line on the node's own host.
+// bodyLimit returns the maximum size of a request's body. As in RabbitMQ, the HTTP API's limit does not apply when the command-line tool
+// imports definitions on the node's own host.
 func (s *Server) bodyLimit(r *http.Request) int64 {
 	if strings.HasPrefix(r.URL.Path, "/api/definitions") {
 		return s.importer.Limit(r)

@@ -42,7 +42,7 @@ type world struct {
 	channels     []Channel
 	amqpSessions []Session
 	all          []observe.Queue // the result of AllQueues, if set
-	closed       []string        // name, reason
+	closed       []string        // the name and close reason of each closed connection
 	node         Node
 	health       Health
 	place        Place
@@ -55,7 +55,7 @@ type world struct {
 	operated     []leader.Operation
 	maintained   []string
 	obeyed       []string
-	logged       atomic.Uint64 // log lines after the first 12
+	logged       atomic.Uint64 // lines added to the fake node log, which starts with 12 lines
 	forgot       int           // number of statistics resets
 
 	described            int // number of connections described
@@ -104,7 +104,7 @@ func newWorld(t testing.TB) *world {
 	return w
 }
 
-// View takes the exclusive lock so that nested calls always deadlock. A real node deadlocks only if a writer is waiting.
+// View locks exclusively, so that a nested View always deadlocks in tests. On a real node it does only if a writer is waiting.
 func (w *world) View(look func(*topology.Topology)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

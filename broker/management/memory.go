@@ -13,7 +13,7 @@ type Memory struct {
 	Node string `json:"node"`
 
 	Binary              uint64 `json:"binary"`               // objects on the heap: messages, buffers, definitions
-	OtherProc           uint64 `json:"other_proc"`           // stacks
+	OtherProc           uint64 `json:"other_proc"`           // goroutine stacks
 	OtherSystem         uint64 `json:"other_system"`         // runtime overhead
 	AllocatedUnused     uint64 `json:"allocated_unused"`     // free space in the heap
 	ReservedUnallocated uint64 `json:"reserved_unallocated"` // the rest of the resident set

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// manyQueues returns a world with count queues, declared out of name order.
+// manyQueues returns a world with count queues, declared in nonalphabetical order.
 func manyQueues(b *testing.B, count int) *world {
 	w := newWorld(b)
 	for i := range count {

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// ledgerJSON is a queue's ledger. Its maps omit the reasons that have not occurred.
+// ledgerJSON is a queue's message counters (queue.Ledger). Its maps count by reason, and omit zero counts.
 type ledgerJSON struct {
 	Stored       uint64            `json:"stored"`
 	Held         uint64            `json:"held"`
@@ -59,7 +59,7 @@ func missingDeadLetterExchange(t *topology.Topology, q *topology.Queue) string {
 
 // deduplicationJSON holds the effective deduplication settings of a queue or exchange.
 type deduplicationJSON struct {
-	State  string `json:"state"`         // "on", or "needs_opt_in" if the argument is from before level 3
+	State  string `json:"state"`         // "on", or "needs_opt_in" if the argument was declared before cluster level 3
 	TTL    uint32 `json:"ttl,omitempty"` // ms
 	Size   uint32 `json:"size,omitempty"`
 	Header string `json:"header,omitempty"`

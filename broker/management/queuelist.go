@@ -33,7 +33,7 @@ func (s *queueAPI) listQueues(w http.ResponseWriter, r *http.Request, p api.Para
 	if _, isStatistic := nodequery.LookupColumn(sort, &sampling); !isStatistic || (shown.statistics && sort != nodequery.HeadColumn) {
 		return api.ReplyList(w, r, s.describeQueues(ctx, s.queueNames(ctx, p), shown))
 	}
-	names, err := s.sortedQueueNames(ctx, sort, s.defs.Visible(ctx, p), sampling) // the response may not include the sort column
+	names, err := s.sortedQueueNames(ctx, sort, s.defs.Visible(ctx, p), sampling) // the items may lack the sort column
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (s *queueAPI) pageQueues(w http.ResponseWriter, r *http.Request, p api.Para
 	total := len(names)
 	if match != nil {
 		names = slices.DeleteFunc(slices.Clone(names), func(q queueName) bool { return !match(q.name) })
-		if err := ctx.Err(); err != nil { // a regexp filter matches nothing once ctx is done
+		if err := ctx.Err(); err != nil { // the result may be incomplete: a regexp filter matches nothing once ctx is done
 			return fmt.Errorf("filtering the queues did not finish in time; use a simpler expression: %w", err)
 		}
 	}
@@ -85,13 +85,13 @@ type listOptions struct {
 	statistics bool // include all statistics
 	lengths    bool // include message counts even without the other statistics
 	ranges     stats.Ranges
-	// detailed includes idle_since, which RabbitMQ omits from lists unless columns are requested.
+	// detailed adds the idle_since field, which RabbitMQ omits from lists unless columns are requested.
 	detailed bool
 	heads    func(queues int) bool
 }
 
-// readsHeads reports whether to read each queue's head message to get its timestamp. It is true if that column is requested.
-// If no columns are specified, it is true for lists of at most one page, except in event streams.
+// readsHeads reports whether to read each queue's head message to get its timestamp. It is true if that column is requested. A request
+// without columns reads heads only if the list fits on one page and the caller is not an event stream.
 func readsHeads(r *http.Request, queues int) bool {
 	columns := r.URL.Query().Get("columns")
 	if columns == "" {

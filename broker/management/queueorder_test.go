@@ -103,7 +103,7 @@ func TestPageCostIsIndependentOfQueueCount(t *testing.T) {
 		}
 	}
 	for order, c := range costs {
-		if c[0] != c[1] || c[1].placed > 14 || c[1].looked != 10 { // ten queues, plus one placement lookup per group
+		if c[0] != c[1] || c[1].placed > 14 || c[1].looked != 10 { // 14 placement lookups: 10 queues on the page and 4 groups
 			t.Errorf("%s: %+v in a list of 100, %+v in one of 5000", order, c[0], c[1])
 		}
 	}
@@ -173,7 +173,7 @@ func TestPagesMatchTheListForEverySortColumn(t *testing.T) {
 func TestLongListsCanBeSortedByHeadTimestampOrAverage(t *testing.T) {
 	w := newWorld(t)
 	const length = 2*api.MaxPageSize + 1
-	for i := range length { // only the first queue has a timestamp, and it is last by name; later queues have had more messages
+	for i := range length { // names descend and message counts rise with i; only queue 0 has a timestamp
 		if _, err := w.top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: fmt.Sprintf("q%04d", length-i), Durable: true, Group: 1}}); err != nil {
 			t.Fatal(err)
 		}

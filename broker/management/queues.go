@@ -149,7 +149,7 @@ type queueDetails struct {
 	OpenFiles  map[string]int `json:"open_files,omitempty"`
 	Incoming   []any          `json:"incoming"`                  // always empty; RabbitMQ fills it in rates mode "detailed"
 	Deliveries []any          `json:"deliveries"`                // always empty
-	Returns    []class        `json:"message_returns,omitempty"` // histogram of the requeue counts of the first messages
+	Returns    []class        `json:"message_returns,omitempty"` // histogram of requeue counts near the head of the queue
 	Latency    float64        `json:"commit_latency,omitempty"`  // commit time of the group's last batch, in ms
 	Publishers int            `json:"publishers"`                // channels that have published to the queue
 	ReadyAgain uint64         `json:"messages_ready_returned"`
@@ -207,8 +207,8 @@ type Place struct {
 	Members, Online []string
 }
 
-// describeQueue fills in the fields that come from the definitions. If the parameter "only" names a field, all other
-// expensive fields are skipped.
+// describeQueue fills in the fields that come from the definitions. If its last argument names a field, it skips all other fields that are
+// expensive to compute.
 func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJSON {
 	wanted := func(member string) bool { return only == "" || only == member }
 	j := queueJSON{

@@ -21,8 +21,8 @@ import (
 const (
 	snapshotTTL  = 5 * time.Second // how long a sort order is reused
 	maxSnapshots = 16              // at this limit, a new snapshot evicts the oldest one
-	// uncachedQueues is the cluster-wide queue count up to which sort orders are not cached. Sorting so few queues is cheap,
-	// and a stale order would be noticeable in a short list.
+	// uncachedQueues is the number of queues that a cluster must exceed before sort orders are cached. Sorting fewer queues is cheap, and a
+	// stale order would be noticeable in a short list.
 	uncachedQueues = 1000
 )
 
@@ -30,7 +30,7 @@ const (
 type queueSnapshot struct {
 	key     string
 	expires time.Time
-	column  nodequery.Column // if the list is sorted by a statistic
+	column  nodequery.Column // the values sorted by; set only if the column is a statistic
 	index   []queueName      // the queue index from which this snapshot was built
 	sorted  []queueName
 }
@@ -56,7 +56,7 @@ func (c *snapshotCache) get(key string) (queueSnapshot, bool) {
 func (c *snapshotCache) put(s *queueSnapshot) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	key := s.key // the timer must not keep an evicted snapshot alive
+	key := s.key
 	c.list = slices.DeleteFunc(c.list, func(old *queueSnapshot) bool { return old.key == key })
 	if len(c.list) == maxSnapshots {
 		c.list = slices.Delete(c.list, 0, 1)
@@ -81,7 +81,7 @@ func (s *queueAPI) sortedQueueNames(ctx context.Context, column string, vhosts [
 	c, isStatistic := nodequery.LookupColumn(column, &ranges)
 	snap, cached := s.snapshots.get(fmt.Sprintf("%q %d %d %q", column, c.Samples.Count, c.Samples.Step, vhosts))
 	cached = cached && len(index) > uncachedQueues && !snap.column.Partial()
-	if cached && len(snap.index) == len(index) && &snap.index[0] == &index[0] { // every change makes a new index
+	if cached && len(snap.index) == len(index) && &snap.index[0] == &index[0] { // same slice: no queue was declared or deleted
 		return snap.sorted, nil
 	}
 	var err error
@@ -101,9 +101,9 @@ func (s *queueAPI) sortedQueueNames(ctx context.Context, column string, vhosts [
 		snap.sorted = sortByStatistic(within(index, vhosts), column, snap.column)
 	default:
 		snap.sorted = s.sortByField(ctx, within(index, vhosts), column)
-		err = ctx.Err() // responses may be missing
+		err = ctx.Err() // if ctx has ended, the order may be based on incomplete node responses
 	}
-	if err == nil || snap.column.Partial() { // the next request continues a partial column
+	if err == nil || snap.column.Partial() { // also cache a partly read column, so that the next request can finish it
 		s.snapshots.put(&snap)
 	}
 	if err != nil {
@@ -146,7 +146,7 @@ func (s *queueAPI) sortByField(ctx context.Context, names []queueName, column st
 		responding = s.peers.Responding(ctx)
 	}
 	keys := make([]api.SortKey, len(names))
-	var j queueJSON // reused, because reflection moves it to the heap
+	var j queueJSON // reused, because reflection would cause a heap allocation per queue
 	s.eachQueue(names, func(t *topology.Topology, i int, q *topology.Queue) {
 		j = describeQueue(t, q, field)
 		j.at(q, places[location{q.Group, q.Home}])

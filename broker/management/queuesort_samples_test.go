@@ -62,7 +62,7 @@ func TestTimedOutSortFailsAndResumes(t *testing.T) {
 			w := newLedWorld(t)
 			w.fill(300)
 			synctest.Wait()
-			w.disk.takes.Store(int64(150 * time.Millisecond)) // 15 s: the two nodes are asked in turn
+			w.disk.takes.Store(int64(150 * time.Millisecond)) // the sort takes 15 s, because the two nodes are queried in turn
 			w.steps([]step{{byHead + page, 503, "sorting the queues did not finish in time"}, {byHead + page, 200, `"Queue-000000"`}})
 		})
 	}

@@ -130,7 +130,7 @@ func statisticColumns() []string {
 func TestPagesMatchTheListAfterRandomChanges(t *testing.T) {
 	rng := seeded(t)
 	columns := append(statisticColumns(), "vhost", "policy", "type", "node", "state", "arguments.x-max-length", "effective_policy_definition.max-length")
-	columns = slices.DeleteFunc(columns, func(c string) bool { return strings.Contains(c, "_ram") }) // no queue is in memory
+	columns = slices.DeleteFunc(columns, func(c string) bool { return strings.Contains(c, "_ram") }) // the test has no transient queues
 	rng.Shuffle(len(columns), func(i, j int) { columns[i], columns[j] = columns[j], columns[i] })
 	for some := range slices.Chunk(columns, maxSnapshots) {
 		synctest.Test(t, func(t *testing.T) {
@@ -162,8 +162,8 @@ func TestPagesMatchTheListAfterRandomChanges(t *testing.T) {
 
 type listed struct{ VHost, Name string }
 
-// byHeads sorts a listing by its head timestamps in the test, because the server uses a snapshot for that column even without
-// paging.
+// byHeads computes the expected order by head timestamp. The server's unpaged list cannot serve as the reference, because for this column
+// it comes from the same cache as the pages.
 func (w *ledWorld) byHeads(path string) (names []listed) {
 	type stamped struct {
 		listed
@@ -190,7 +190,7 @@ func (s *shaker) comparePage(step int, path, filter string) {
 	case s.silent == "":
 		_, body := s.do(path)
 		s.must(json.Unmarshal([]byte(body), &want))
-	default: // only pages treat the statistics of a down queue as 0, so compare with a server that has no cache
+	default: // a node is down, and unpaged lists sort its queues differently; compare with an uncached page
 		kept := s.server
 		fresh, err := New(kept.cfg)
 		s.must(err)
@@ -290,7 +290,7 @@ func TestSortCacheIsKeyedByVHosts(t *testing.T) {
 	}
 }
 
-// A canceled request may be missing node responses, and its regexp filter matches nothing.
+// A canceled request's list may be incomplete: node responses may be missing, and a regexp filter stops matching.
 func TestCanceledRequestNeitherReturnsNorCachesAPartialList(t *testing.T) {
 	w := newWorld(t)
 	declare(t, w, "q")

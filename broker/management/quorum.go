@@ -8,7 +8,7 @@ import (
 // toleranceJSON reports how many more nodes can fail, in the worst case, without any group losing its majority.
 type toleranceJSON struct {
 	NodeFailures      int      `json:"node_failures"`
-	Metadata          int      `json:"metadata"`           // for the meta group alone; -1 if it has no majority
+	Metadata          int      `json:"metadata"`           // failures that the meta group tolerates; -1 if it has no majority
 	LimitingGroups    []uint64 `json:"limiting_groups"`    // queue groups that tolerate no more than NodeFailures
 	UnavailableGroups []uint64 `json:"unavailable_groups"` // queue groups that have no majority now
 }
@@ -71,8 +71,8 @@ func (g *groupJSON) awaits(node string) bool {
 	return slices.ContainsFunc(g.Replicas, func(r groupReplicaJSON) bool { return r.Node == node && !r.follows() })
 }
 
-// awaitsNewReplica reports whether a node without a replica should wait until an under-replicated group is repaired. A
-// group whose replica is only moving for balance is not under-replicated.
+// awaitsNewReplica reports whether a node that has no replica of the group must wait for the group to be fully replicated before it counts
+// as caught up. Moving a replica only for balance does not make a group under-replicated.
 func (g *groupJSON) awaitsNewReplica(node string, plan GroupPlan, h Health) bool {
 	if g.lists(node) {
 		return false
@@ -80,8 +80,8 @@ func (g *groupJSON) awaitsNewReplica(node string, plan GroupPlan, h Health) bool
 	if slices.Contains(plan.Target, node) {
 		return g.liveVoters() < plan.Size
 	}
-	// Only a few groups are assigned new replicas at a time. A new server waits for all under-replicated groups, because it
-	// may be replacing their lost server. A restarted node waits only if the cluster is so small that no other node can take
+	// The node may still be assigned a replica, because only a few groups get new replicas at a time. A new server may be replacing a lost
+	// one, so it waits for all under-replicated groups. A restarted node waits only if the cluster is so small that no other node can take
 	// the replica.
 	return len(plan.Replicas)-len(plan.Replaced) < plan.Size && (h.FirstStart || h.Members <= plan.Size)
 }
@@ -94,7 +94,7 @@ func (g *groupJSON) lists(node string) bool {
 func (s *groupAPI) caughtUp(ctx context.Context) bool {
 	views, h, self := s.clusterViews(ctx), s.health(), s.nodes.Self()
 	if len(views) < h.Online {
-		return false // a node that has not responded may be a leader
+		return false // a leader may be among the nodes that did not respond, so group states are unknown
 	}
 	return !slices.ContainsFunc(s.nodes.Groups(), func(plan GroupPlan) bool {
 		g := groupOf(plan, views)

@@ -85,8 +85,7 @@ type pendingMoveJSON struct {
 const (
 	// rebalancePoll is how often a rebalance checks the leaders and repeats its transfer requests.
 	rebalancePoll = 200 * time.Millisecond
-	// reportTime is the part of the request timeout reserved for building the report, which an unresponsive node delays by 2
-	// s.
+	// reportTime is the part of the request timeout reserved for the report. One unresponsive node delays the report by 2 s.
 	reportTime = 2500 * time.Millisecond
 )
 

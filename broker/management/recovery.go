@@ -15,7 +15,7 @@ type Remains struct {
 	Heir    string   `json:"heir" renamed:"recovery_source"` // the recovery source: the surviving replica with the longest log; "" if none survives
 
 	Corrupt           []string `json:"corrupt,omitempty"`            // nodes in Missing that are running but have a corrupt replica
-	UnreadableEntries uint64   `json:"unreadable_entries,omitempty"` // erased from the end of the recovery source's log
+	UnreadableEntries uint64   `json:"unreadable_entries,omitempty"` // entries erased from the end of the recovery source's log
 	EmptiedQueues     []string `json:"emptied_queues,omitempty"`     // queues that lose all messages; at most emptiedQueuesMax
 }
 

@@ -20,7 +20,7 @@ type replicaAPI struct {
 	placeOf  func(*topology.Queue) Place
 	nodes    api.NodeSet
 	replicas Replicas
-	closed   string // see api.Route.Closed
+	closed   string // if set, the reason why only the control socket may use the routes
 }
 
 func (s *replicaAPI) routes() []api.Route {
@@ -155,7 +155,7 @@ func (s *replicaAPI) changeReplicas(what string, change func(Replicas, context.C
 		}
 		s.audit.Record(r, "replicas."+what, "vhost", q.VHost, "queue", q.Name, "group", q.Group, "node", node)
 		if r.Method == http.MethodDelete {
-			w.WriteHeader(http.StatusAccepted) // the replica is removed once another has replaced it
+			w.WriteHeader(http.StatusAccepted) // 202, because the replica is removed only after its replacement is added
 			return nil
 		}
 		return api.Done(w, false)
@@ -200,7 +200,7 @@ func (s *replicaAPI) growToCount(w http.ResponseWriter, r *http.Request, _ api.P
 	return s.grow(w, r, f, []any{"count", count}, func(group uint64, members int) error {
 		to := int(count)
 		if f["strategy"] == "even" {
-			to = min(to, members+1) // one more replica makes the count odd
+			to = min(to, members+1) // "even" selects groups of even size, and adds one replica to make it odd
 		}
 		return s.replicas.GrowGroup(r.Context(), group, to)
 	})

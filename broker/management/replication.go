@@ -61,7 +61,7 @@ type TransactionStats struct {
 	Committed       uint64            `json:"committed"`
 	Aborted         map[string]uint64 `json:"aborted"` // by reason
 	Unknown         uint64            `json:"unknown"`
-	Prepared        int               `json:"prepared_parts"`   // current count in the queue groups that the node leads
+	Prepared        int               `json:"prepared_parts"`   // prepared transaction parts now in the groups that the node leads
 	ResolvedCommits uint64            `json:"resolved_commits"` // prepared parts committed after their coordinator stopped responding
 	ResolvedAborts  uint64            `json:"resolved_aborts"`
 }
@@ -74,7 +74,7 @@ type GroupMember struct {
 	NoLeader      bool       `json:"no_leader"` // it knows of no leader, as after a restart
 	Term          uint64     `json:"term"`
 	LedSince      int64      `json:"led_since"` // Unix ms; 0 if it is not the leader
-	Elections     uint64     `json:"elections"` // since the replica was opened
+	Elections     uint64     `json:"elections"` // elections seen since the replica was opened
 	Lately        uint64     `json:"lately"`    // elections that it has seen in the last hour
 	Last          uint64     `json:"last"`      // last log index
 	Bytes         int64      `json:"bytes"`     // size of the log on disk
@@ -93,7 +93,7 @@ type Follower struct {
 	Since int64  `json:"since"` // when the first missing entry was written, in Unix ms; 0 if unknown
 	Heard int64  `json:"heard"` // last contact in Unix ms; 0 if it was just now
 
-	Overdue bool `json:"overdue"` // it lacks an entry that was written seconds ago, by the leader's clock
+	Overdue bool `json:"overdue"` // the follower still lacks an entry that is seconds old by the leader's clock
 }
 
 // GroupPlan is the current and desired placement of a group.
@@ -226,8 +226,8 @@ func (s *groupAPI) groupStatuses(views []Sight) []groupJSON {
 	return list
 }
 
-// needs reports whether, without the node, the group would lose its majority or depend on a lagging replica. A group
-// with one replica is not expected to stay available.
+// needs reports whether stopping the node would leave the group without a majority, or dependent on a lagging replica. It is false for a
+// group with one replica, which is not expected to stay available.
 func (g *groupJSON) needs(node string) bool {
 	here, others := false, 0
 	for _, r := range g.Replicas {
@@ -262,7 +262,7 @@ func groupOf(plan GroupPlan, views []Sight) groupJSON {
 				continue
 			}
 			members[n.Node] = m
-			g.Lately = max(g.Lately, m.Lately) // a node that has just started has seen no elections
+			g.Lately = max(g.Lately, m.Lately) // take the highest count: a restarted node has missed earlier elections
 			if m.Leading && m.Term >= leader.Term {
 				g.Leader, leader = n.Node, m
 			}
@@ -273,7 +273,7 @@ func groupOf(plan GroupPlan, views []Sight) groupJSON {
 	damaged, missing, behind := false, false, false
 	replaced := slices.Clone(plan.Replaced)
 	for _, node := range voterNames(plan, leader) {
-		if i := slices.Index(replaced, node); i >= 0 { // a new node with the same name has a different replica
+		if i := slices.Index(replaced, node); i >= 0 { // this replica is gone, even if a new node has taken over the name
 			replaced, missing = slices.Delete(replaced, i, i+1), true
 			g.Replicas = append(g.Replicas, groupReplicaJSON{Node: node, Voter: true})
 			continue

@@ -157,7 +157,7 @@ func TestRecentAuditEventsAreListed(t *testing.T) {
 	if log := w.log.String(); !strings.Contains(log, want) || !strings.Contains(log, "category=definitions") {
 		t.Errorf("the log has no %s with its category: %s", want, log)
 	}
-	time.Sleep(2 * time.Millisecond) // events are ordered by their millisecond
+	time.Sleep(2 * time.Millisecond) // events are sorted by millisecond timestamps, which must differ
 	for range auditlog.MaxEvents {
 		w.server.audit.RecordAs(&api.Caller{}, "later")
 	}

@@ -94,7 +94,7 @@ func examplePath(r api.Endpoint) string {
 	}
 	switch {
 	case r.Pattern == "/api/warren/audit":
-		return r.Pattern + "?text=exchange.created" // the details differ between event types
+		return r.Pattern + "?text=exchange.created" // select one event type, because each type has different fields
 	case strings.HasPrefix(r.Pattern, "/api/connections/"):
 		values["name"] = "c1"
 	case strings.HasPrefix(r.Pattern, "/api/channels/"):

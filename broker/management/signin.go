@@ -57,7 +57,7 @@ func (s *loginAPI) authSettings(w http.ResponseWriter, _ *http.Request, _ api.Pa
 const (
 	loginMethodsFile = "login.json" // lists the login methods
 	providerRedirect = "login"      // redirects to an identity provider
-	// callback is RabbitMQ's redirect path, which may be the only one that an identity provider allows.
+	// callback is the OAuth 2 redirect path. It matches RabbitMQ's, because an identity provider may allow only that path.
 	callback = "js/oidc-oauth/login-callback.html"
 )
 
@@ -117,10 +117,10 @@ var (
 		"When management.oauth_client_secret is set, the node needs either management_url or a TLS certificate for the host name")
 )
 
-// back returns the OAuth 2 redirect URI, which must point to this UI so that no other site receives the code. A client can
-// forge both the page argument and the Host header. Forgery is harmless if there is no client secret, because the provider
-// redirects only to registered URIs and issues a token only to the client that started the login. If there is a secret, back
-// accepts only addresses that the node can verify.
+// back returns the OAuth 2 redirect URI, which must point to this UI so that no other site receives the authorization code. A client can
+// forge both the page argument and the Host header. Without a client secret that is harmless: the provider redirects only to registered
+// URIs, and issues a token only to the client that started the login. With a secret, the host must be a loopback host or match this node's
+// certificate.
 func (l *Login) back(r *http.Request, page string, secret bool) (string, error) {
 	if l.Page != "" {
 		return url.JoinPath(l.Page, callback)
@@ -131,7 +131,7 @@ func (l *Login) back(r *http.Request, page string, secret bool) (string, error) 
 	}
 	ip := net.ParseIP(u.Hostname())
 	switch here := u.Hostname() == "localhost" || (ip != nil && ip.IsLoopback()); { // the browser's own machine
-	case u.Scheme != "https" && !(here && u.Scheme == "http"): // an eavesdropper could read the code
+	case u.Scheme != "https" && !(here && u.Scheme == "http"): // without TLS, an eavesdropper could read the authorization code
 		return "", errForeignPage
 	case secret && !here && (l.Certified == nil || !l.Certified(u.Hostname())):
 		return "", errUnverifiedPage

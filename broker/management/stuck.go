@@ -38,7 +38,7 @@ func (s *stuckAPI) routes() []api.Route {
 const (
 	maxStuck            = 100         // entries per category; a list of thousands would not help
 	recentConnectionAge = time.Minute // how long a connection counts as recent
-	minChurnRate        = 0.2         // the lowest connection churn that is reported, in connections per second
+	minChurnRate        = 0.2         // connection churn below this rate, in connections per second, is not reported
 )
 
 // stuckJSON lists common causes of stalled messages, worst first in each category. Each node finds its own problems and
@@ -130,7 +130,7 @@ func (j *stuckJSON) add(part *stuckJSON) {
 	j.Recent = append(j.Recent, part.Recent...)
 }
 
-// cut keeps the worst entries of each category.
+// cut truncates each category to its worst entries.
 func (j *stuckJSON) cut() {
 	j.Recent = mergeByOrigin(j.Recent)
 	worst(&j.Blocked)
@@ -183,14 +183,14 @@ func (c stuckChannel) rank() (float64, string) {
 
 // leaderlessQueues returns the queues in vhosts whose groups have no leader.
 func (s *stuckAPI) leaderlessQueues(ctx context.Context, vhosts []string) (list []leaderlessQueue) {
-	views, byGroup := s.queueGroups.clusterViews(ctx), make(map[uint64]leaderlessQueue) // a template per group
+	views, byGroup := s.queueGroups.clusterViews(ctx), make(map[uint64]leaderlessQueue) // fields shared by each group's queues
 	for _, plan := range s.nodes.Groups() {
 		if g := groupOf(plan, views); g.Leader == "" {
 			byGroup[plan.ID] = leaderlessQueue{Members: plan.Replicas, Online: g.electors()}
 		}
 	}
 	if len(byGroup) == 0 {
-		return nil // the common case, which avoids scanning the queues
+		return nil // usually every group has a leader, and the queues need not be scanned
 	}
 	s.defs.View(func(t *topology.Topology) {
 		for _, vhost := range vhosts {
@@ -224,7 +224,7 @@ func (s *stuckAPI) localStuck(ctx context.Context, req *nodequery.Request) (j st
 	}
 	for _, c := range s.local.Channels("", second, &stats.Ranges{}) {
 		client, known := clients[c.ConnectionDetails.Name]
-		if !known { // the connection is new or belongs to another user
+		if !known { // the connection is newer than the list above, or belongs to another user
 			continue
 		}
 		rate := func(what string) float64 {
@@ -273,7 +273,7 @@ func (s *stuckAPI) addStuckQueues(ctx context.Context, j *stuckJSON, req *nodequ
 	j.Paused = find(nil, func(_ uint64, f *leader.Figures) float64 { return when(paused[f.Queue], f.Ready) })
 }
 
-// largest returns the listed queues in vhosts that have the highest values, up to limit. It sorts values in place.
+// largest returns up to limit queues in vhosts with the highest values, skipping hidden and reply queues. It sorts values in place.
 func (s *stuckAPI) largest(values []leader.Value, vhosts []string, limit int) (found []queueName) {
 	slices.SortFunc(values, func(a, b leader.Value) int {
 		return cmp.Or(cmp.Compare(b.Value, a.Value), cmp.Compare(a.Queue, b.Queue))

@@ -62,7 +62,7 @@ func TestStoredNamesThatAreNotUTF8CanBeDeleted(t *testing.T) {
 		{"DELETE /api/queues/%2F/a%FE", 204, ""},
 		{"DELETE /api/queues/%2F/a%FE", 400, "UTF-8"},
 		{"DELETE /api/queues/%2F/a%EF%BF%BD", 204, ""},
-		{"DELETE /api/queues/%2F/b%EF%BF%BD", 204, ""}, // the exact name wins
+		{"DELETE /api/queues/%2F/b%EF%BF%BD", 204, ""}, // a name that really contains U+FFFD takes precedence
 		{"DELETE /api/queues/%2F/b%FF", 204, ""},
 		{"DELETE /api/exchanges/v%EF%BF%BD/x%FF", 204, ""},
 		{"DELETE /api/global-parameters/g%EF%BF%BD", 204, ""},
@@ -90,7 +90,7 @@ func TestNamesWithDotsOrSlashesResolveToTheRightQueue(t *testing.T) {
 		{"DELETE /api/queues/%2F/%2E%2E/contents", 204, ""},
 		{"DELETE /api/queues/%2F/..", 204, ""},
 		{"DELETE /api/queues/%2F/%2E", 204, ""},
-		{"DELETE /api/queues/%2F/é%2Fcontents", 204, ""}, // only partly escaped
+		{"DELETE /api/queues/%2F/é%2Fcontents", 204, ""}, // the path mixes an unescaped é with an escaped slash
 		{"GET /api/queues?columns=name", 200, `[{"name":"contents"},{"name":"é"}]`},
 	})
 }

@@ -299,7 +299,7 @@ func TestConversionOmitsHeadersThatExceedAMQP091Limits(t *testing.T) {
 	for range 40 {
 		deep = w.List{deep}
 	}
-	zeros := w.List(slices.Repeat([]any{uint64(0)}, 20_000)) // each grows from 1 byte to 9
+	zeros := w.List(slices.Repeat([]any{uint64(0)}, 20_000)) // each zero takes 1 byte in AMQP 1.0, but 9 bytes in 0-9-1
 	p, _ = convert(t, publish(t, annotations("x-deep", deep, "x-wide", zeros), application("k", "v"), data("")))
 	if p.Headers["x-wide"] != nil || p.Headers["x-deep"] == nil || p.Headers["k"] != "v" {
 		t.Errorf("want a shortened x-deep and k, got %d headers", len(p.Headers))

@@ -34,7 +34,7 @@ func AppendGroupKey(dst []byte, source queue.GroupKey, m *queue.Message) []byte 
 	return dst
 }
 
-// published returns m's properties without annotations from AMQP 1.0 "modified" outcomes, so that m's group never changes.
+// published returns m's properties as originally published. It ignores AMQP 1.0 "modified" outcomes, so that m's group never changes.
 func published(m *queue.Message) []byte {
 	if !format10.Is(m) {
 		return m.Properties

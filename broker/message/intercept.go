@@ -86,13 +86,13 @@ func hasHeader(p *wire.PropertyPieces, name string) bool {
 	return false
 }
 
-// replaceHeader also removes duplicates of the header, so that a client library cannot pick one over the broker's value.
+// replaceHeader sets a header and removes its duplicates, so that a client library cannot pick a duplicate over the broker's value.
 func replaceHeader(p *wire.PropertyPieces, name string, value []byte) {
 	p.DropHeader(name)
 	p.SetHeader(name, value)
 }
 
-// setTimestamp changes valid properties in place. The timestamp is followed only by short strings.
+// setTimestamp sets the timestamp in valid properties, in place. It finds the offset from the end, since only short strings follow.
 func setTimestamp(properties []byte, now time.Time) []byte {
 	flags, at := flagsOf(properties), len(properties)
 	for flag, value := range wire.PropertyValues(properties) {

@@ -11,7 +11,7 @@ import (
 
 func TestInterceptorsKeepAllOtherProperties(t *testing.T) {
 	now := time.UnixMilli(1_700_000_000_123)
-	for flags := wire.PropertyFlags(0); flags < 1<<14; flags += 37 { // samples the combinations of all 14 properties
+	for flags := wire.PropertyFlags(0); flags < 1<<14; flags += 37 { // tests every 37th combination of the 14 properties
 		in := wire.Properties{Present: flags << 2}
 		for flag, set := range map[wire.PropertyFlags]func(){
 			wire.HasContentType: func() { in.ContentType = "a" }, wire.HasMessageID: func() { in.MessageID = "bb" },

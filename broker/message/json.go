@@ -34,7 +34,7 @@ func JSONValue(v any) any {
 		if utf8.Valid(v) {
 			return string(v)
 		}
-		return v // base64
+		return v // encoding/json writes the bytes as base64
 	case time.Time:
 		return v.Unix()
 	case wire.Decimal:

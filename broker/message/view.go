@@ -25,7 +25,7 @@ const (
 	MaxLevel1Headers = wire.TableEntriesMax
 
 	persistent    = 2               // the highest delivery mode
-	emptyTable    = 4               // bytes of a table without entries
+	emptyTable    = 4               // encoded size of an empty table, in bytes
 	maxExpiration = 315_360_000_000 // ten years in milliseconds
 )
 
@@ -42,7 +42,7 @@ type View struct {
 // Of returns a view of a valid message of any protocol. The embedded PropertyView covers only m.Properties. The methods
 // Header, Headers and Property also read AMQP 1.0 sections and annotations added by "modified" outcomes.
 func Of(m *queue.Message) View {
-	v, _ := Parse(m.Properties) // the view of invalid properties is empty
+	v, _ := Parse(m.Properties) // on error, Parse returns an empty view
 	v.amqp10 = format10.Is(m)
 	if v.amqp10 || len(m.Extensions.Annotations()) > 0 {
 		v.extensions = m.Extensions

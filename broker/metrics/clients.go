@@ -17,7 +17,7 @@ type Channel struct {
 	Name, VHost                  string
 	Consumers, Unacked           int
 	Unconfirmed                  uint64
-	Uncommitted, UncommittedAcks int64 // in the open transaction
+	Uncommitted, UncommittedAcks int64 // publishes and acknowledgements in the open transaction
 	Prefetch, SharedPrefetch     int   // per consumer, and for the whole channel
 	Events                       stats.Tally
 }

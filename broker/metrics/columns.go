@@ -26,8 +26,8 @@ func addColumn[T any](s *scrape, list func() []T, labels func([]byte, *T) []byte
 	}})
 }
 
-// columnWriter writes the columns at the start of a response, in the text format that the handler negotiated and set in the
-// Content-Type header.
+// columnWriter inserts the per-object metric families (columns) at the start of a response. It takes the text format from the Content-Type
+// header that the handler has set.
 type columnWriter struct {
 	http.ResponseWriter
 	columns []column

@@ -12,9 +12,9 @@ import (
 // duplicate series.
 func repairLabels(values iter.Seq[*string]) {
 	var suspect []*string
-	first, ambiguous := make(map[string]string), make(map[string]bool) // by repaired value
+	first, ambiguous := make(map[string]string), make(map[string]bool) // both are keyed by the repaired value
 	for v := range values {
-		if !strings.ContainsRune(*v, utf8.RuneError) { // RuneError also matches invalid bytes
+		if !strings.ContainsRune(*v, utf8.RuneError) { // searching for RuneError also finds invalid UTF-8
 			continue
 		}
 		suspect = append(suspect, v)

@@ -142,8 +142,7 @@ const (
 	helpConsumers = "Number of queue consumers."
 )
 
-// traffic adds the bytes exchanged with clients, by virtual host. A single sum would decrease when a virtual host is
-// deleted.
+// traffic adds the bytes exchanged with clients, per virtual host. A node-wide counter would decrease when a virtual host is deleted.
 func (f *Families) traffic(s *stats.Node) {
 	s.VHosts.All(func(vhost string, v *stats.VHost) {
 		f.Counter("rabbitmq_connection_incoming_bytes_total", "Bytes received from clients.", v.Traffic.ReceivedBytes.Load(), "vhost", vhost)

@@ -38,7 +38,7 @@ type Queue struct {
 	Grouped        bool        // the queue uses message groups
 	KeysOwned      uint64      // group keys owned by consumers
 	KeyWaiting     uint64      // messages waiting for their group key to become free
-	Duplicates     uint64      // dropped by deduplication
+	Duplicates     uint64      // messages dropped by deduplication
 	WindowIDs      uint64      // IDs in its deduplication windows
 	Spilled        uint64      // messages that an InMemory queue has moved to disk
 	SpilledBytes   uint64      // total size of the spilled messages
@@ -65,7 +65,7 @@ type scrape struct {
 	vhosts  []string // nil: all
 	names   *pattern.Pattern
 
-	// These load their data lazily, at most once. Names in the results are escaped.
+	// These functions load their data on first use and cache it. Names in the results are escaped for use as label values.
 	node        func() *Node
 	queues      func() []Queue
 	heads       func() []head
@@ -239,7 +239,7 @@ func (s *scrape) queueSizes() {
 	s.perQueue("warren_queue_oldest_message_age_seconds", "Age of the oldest message in the queue.", func(q *Queue) float64 { return age(q.Oldest) })
 }
 
-// maxHeads is the largest number of queues for which a scrape reads the head messages.
+// maxHeads is the queue count above which a scrape does not read head messages.
 const maxHeads = 500
 
 // head is the timestamp of a queue's first message.

@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	// scrapes limits concurrent scrapes, and scrapeTime is their timeout.
+	// scrapes is the maximum number of concurrent scrapes, and scrapeTime is the timeout of each.
 	scrapes    = 4
 	scrapeTime = 30 * time.Second
 	// maxPerObjectScrapes limits concurrent per-object scrapes.
@@ -126,7 +126,7 @@ func (g gatherer) Gather() ([]*dto.MetricFamily, error) {
 func (s *Server) serve(g prometheus.Gatherer) http.Handler {
 	return promhttp.HandlerFor(g, promhttp.HandlerOpts{
 		ErrorLog: errorLog{s.cfg.Logger}, ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: scrapes, Timeout: scrapeTime,
-		EnableOpenMetrics: true, // formats le as "100.0", which RabbitMQ's dashboards expect
+		EnableOpenMetrics: true, // writes histogram bounds as le="100.0", which RabbitMQ's dashboards expect
 	})
 }
 

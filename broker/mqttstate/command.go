@@ -39,14 +39,14 @@ type Open struct {
 	Will       *Will
 }
 
-// Update changes a connected session, applying removals before additions. It is idempotent. A failed Update changes nothing,
-// except that Leave deletes the queue of a shared subscription with no members even on ErrFenced.
+// Update changes a connected session, applying removals before additions. It is idempotent. A failed Update changes nothing, with one
+// exception: even on ErrFenced, the queue of a shared subscription listed in Leave is deleted if it has no members.
 type Update struct {
 	Key
 	Generation uint64
-	Receive    []Inbound  // inbound QoS 2 PUBLISH
-	Forget     []uint16   // inbound PUBREL
-	Release    []Delivery // outbound PUBREC
+	Receive    []Inbound  // QoS 2 messages that the client has published
+	Forget     []uint16   // packet IDs for which the client has sent PUBREL
+	Release    []Delivery // QoS 2 deliveries for which the client has sent PUBREC
 	Pin        []Pinned
 	Complete   []Delivery // removes released and pinned deliveries, after their acknowledgement is committed
 	// CompleteBelow, if its Queue is set, completes that queue's deliveries with a lower Seq, and all deliveries of other
@@ -82,8 +82,8 @@ type Remove struct{ Key }
 type Retain struct {
 	VHost   string
 	Message Message
-	// Generation, if nonzero, is the session generation of Message.ClientID. The command then fails with ErrFenced
-	// after a takeover, so a delayed message cannot replace one that the new connection has published.
+	// Generation, if nonzero, is the generation of the publisher's session (Message.ClientID). If another connection has taken over the
+	// session, Retain fails with ErrFenced, so that a late message cannot replace one from the new connection.
 	Generation uint64
 }
 
@@ -122,11 +122,11 @@ type Handover struct {
 
 // Result is the result of a command.
 type Result struct {
-	Session  *Session // Open: a copy of the record
-	Resumed  bool     // Open: the session existed
-	Removed  bool     // Remove, and Retain with an empty payload: something was removed
-	Handover Handover // Claim
-	Kept     bool     // RestoreRetained, RestoreSession: the existing message or session was kept
+	Session  *Session // set by Open: a copy of the session record
+	Resumed  bool     // set by Open if the session existed
+	Removed  bool     // set if Remove, or Retain with an empty payload, removed something
+	Handover Handover // set by Claim
+	Kept     bool     // set if RestoreRetained or RestoreSession kept the existing message or session
 }
 
 // Outcome is the result of a command, or its error.

@@ -7,10 +7,10 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// A restored session must recognize the messages that it received before the backup. It must also never reuse a stamp that
-// the original session issued after the backup, because a queue that was not restored would drop the message as a duplicate.
-// So the session gets a new producer ID that shares only its first half with the original. QoS flows from the backup are
-// stamped with only that half, and their numbers have the restoredNumber bit set.
+// Queues detect duplicates by stamp: a producer ID and a number. A restored session must recognize messages received before the backup. But
+// it must not reuse a stamp issued after the backup, or a queue that was not restored would drop the new message. So the session gets a new
+// producer ID that shares only its first half with the original. QoS flows from the backup are stamped with only that half, and their
+// numbers have the restoredNumber bit set.
 const (
 	sharedProducerBytes = 8
 	restoredNumber      = 1 << 63
@@ -76,7 +76,7 @@ func (x *Exchanges) Validate() error {
 	return nil
 }
 
-// unknownTo reports whether s is neither the session that x came from nor a restored copy of that session. x may be nil.
+// unknownTo reports whether s is unrelated to x: neither the session that was backed up nor a restored copy of it. x may be nil.
 func (x *Exchanges) unknownTo(s *Session) bool {
 	return x != nil && RestoredStamp(s.Producer, 0) != RestoredStamp(x.Producer, 0)
 }

@@ -89,7 +89,7 @@ func restored(t testing.TB, s *State) *State {
 	return r
 }
 
-// indexes describes the derived fields, which Restore computes from scratch.
+// indexes formats the derived fields of s for comparison. Restore computes these fields from scratch.
 func indexes(s *State) string {
 	var timers []timer
 	s.timers.Ascend(func(t timer) bool { timers = append(timers, t); return true })
@@ -105,7 +105,7 @@ func TestReplicasAgree(t *testing.T) {
 	t.Logf("seed %d", *seed)
 	rng := rand.New(rand.NewPCG(*seed, 0))
 	a, b, history := New(), New(), sha256.New()
-	owners := make(map[Key]Owner) // derived only from results and evictions
+	owners := make(map[Key]Owner) // expected session owners, tracked only from command results and evictions
 	for step := range 3000 {
 		batch := randomBatch(rng, a, step)
 		decoded, err := DecodeBatch(encodeBatch(batch))

@@ -13,8 +13,8 @@ type RestoreRetained struct {
 	Overwrite bool // replace the topic's existing retained message if it differs
 }
 
-// RestoreSession creates a disconnected session from a backup. It needs cluster level 3. The session gets a new
-// producer ID, so no queue can mistake its messages for duplicates.
+// RestoreSession creates a disconnected session from a backup. It needs cluster level 3. Queues deduplicate by producer ID and message
+// number, so the session gets a new producer ID to keep its new messages from being dropped as duplicates.
 type RestoreSession struct {
 	Key
 	User         string

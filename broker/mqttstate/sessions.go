@@ -53,12 +53,12 @@ func (o Open) validate(c *change) error {
 	return c.checkVHost(o.VHost)
 }
 
-// checkSessionLimits checks that the limits allow replacing old, which may be nil, with a session that has the given will.
-// Pending wills count as sessions, which bounds their number while publishing is unavailable.
+// checkSessionLimits checks that the limits allow a session with the given will. old is the session being replaced, or nil. Pending wills
+// count toward the session limit, so that they cannot pile up without bound when they cannot be published.
 func (c *change) checkSessionLimits(old *Session, will *Will) error {
 	count := int64(c.sessions.Len() + c.wills.Len())
 	if old != nil && (old.Will == nil || !c.HasPendingWill(old.Key)) {
-		count = 0 // a known client can reconnect at the limit, unless its wills would pile up
+		count = 0 // a reconnect skips the limit, unless it would add to the client's pending wills
 	}
 	if count >= c.Limits.Sessions {
 		return fmt.Errorf("%w: the cluster has %d sessions and pending wills; delete unused sessions", ErrLimit, count)
@@ -72,7 +72,7 @@ func (c *change) checkSessionLimits(old *Session, will *Will) error {
 // takeOver ends the previous connection of s. It returns s, or nil if the session ends.
 func (c *change) takeOver(s *Session, by Owner, cleanStart bool) *Session {
 	switch {
-	case s.Owner == by: // a repeated Open
+	case s.Owner == by: // the current owner has sent Open again
 		c.dropWill(s)
 		c.disconnect(s)
 	case s.Connected():

@@ -7,9 +7,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// maxClaims limits the open claims of a shared subscription. A claim leaks if a node fails between the acknowledgement and
-// Unclaim. At the limit, the oldest claim is dropped. If that claim's handover was still in progress, the message may be
-// delivered twice, but is not lost.
+// maxClaims limits a shared subscription's open claims (see Claim). A claim leaks if a node fails after acknowledging the message but
+// before submitting Unclaim. At the limit, the oldest claim is dropped. If its message was still being moved to the claiming session's
+// queue, the message may be delivered twice, but is not lost.
 const maxClaims = 1 << 14
 
 type shareKey struct{ vhost, name, filter string }
@@ -17,7 +17,7 @@ type shareKey struct{ vhost, name, filter string }
 // share is a shared subscription with at least one member.
 type share struct {
 	members  int
-	producer queue.ProducerID // used for new claims
+	producer queue.ProducerID // producer ID in the deduplication stamps of new claims
 	issued   uint64           // claims issued; reset when no claim is open or the producer changes
 	claims   []claim          // oldest first
 }
@@ -25,7 +25,7 @@ type share struct {
 type claim struct {
 	delivery Delivery
 	clientID string
-	session  queue.ProducerID // distinguishes the winner from a later session with the same client ID
+	session  queue.ProducerID // distinguishes the claiming session from a later one with the same client ID
 	stamp    queue.Stamp
 }
 
@@ -84,9 +84,9 @@ func (cl Claim) apply(c *change) (Result, error) {
 	return Result{Handover: Handover{won.clientID, won.stamp, winner == nil || winner.Producer != won.session}}, nil
 }
 
-// nextStamp returns the stamp for a new claim. The stamp's floor is the oldest open claim with the same producer ID. The
-// producer ID is rotated before that claim can be dropped, because raising the floor would make queues discard the claim's
-// message. Rotation also prevents a leaked claim from pinning the floor forever.
+// nextStamp returns the deduplication stamp for a new claim. Queues discard messages numbered below a stamp's Floor, so Floor is the number
+// of the producer's oldest open claim. Dropping that claim at maxClaims would raise Floor and could lose its message, so nextStamp switches
+// to a new producer ID first. The switch also keeps a leaked claim from holding Floor down forever.
 func (c *change) nextStamp(sh *share) queue.Stamp {
 	if sh.producer == (queue.ProducerID{}) || sh.issued >= maxClaims {
 		sh.producer, sh.issued = c.newProducer(), 0

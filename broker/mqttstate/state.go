@@ -17,8 +17,8 @@ const treeDegree = 16
 
 // State is the state machine. Concurrent reads are safe; a change needs exclusive access.
 type State struct {
-	serial       uint64           // the last generation, will ID or claim number
-	willProducer queue.ProducerID // used in the stamps of all wills
+	serial       uint64           // last value of the counter that numbers session generations, wills and claims
+	willProducer queue.ProducerID // producer ID in the deduplication stamps of all wills
 	sessions     *btree.BTreeG[*Session]
 	shares       map[shareKey]*share
 	wills        *btree.BTreeG[*PendingWill]               // by ID

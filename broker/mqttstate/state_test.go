@@ -21,7 +21,7 @@ type machine struct {
 	*State
 	t           *testing.T
 	header      Header
-	effects     Effects // from the last command
+	effects     Effects // effects of the last command
 	connections int
 }
 
@@ -227,7 +227,7 @@ func TestTheFirstClaimWins(t *testing.T) {
 		t.Error("the claim passed to a later session with the same client ID")
 	}
 
-	// No stamp's floor may exceed the first claim, even after that claim is dropped at the limit.
+	// Near maxClaims, the producer ID must change. Until it does, no stamp's Floor may exceed the number of the first claim.
 	m.shares[shareKey{"/", "g", "f"}].issued = maxClaims - 5
 	for seq := uint64(3); seq < 20; seq++ {
 		if s := claim(bob, seq).Stamp; s.Producer == first.Stamp.Producer && (s.Floor > first.Stamp.Number || seq > 10) {

@@ -15,7 +15,7 @@ import (
 const (
 	// NeverExpires is the expiry interval of a session that lasts until it is removed.
 	NeverExpires uint32 = math.MaxUint32
-	// MaxClientIDLength is the longest client ID whose QueueName is a valid queue name.
+	// MaxClientIDLength is the length of the longest client ID for which QueueName returns a valid queue name.
 	MaxClientIDLength = maxQueueName - len("mqtt-subscription-qos1")
 	// MaxMessageBytes bounds the Size of a retained message or a will, which must fit into one meta command.
 	MaxMessageBytes = 1_000_000
@@ -48,7 +48,7 @@ var (
 
 // Limits bound the state, which every node keeps in memory and in its meta snapshots. Zero selects the default.
 type Limits struct {
-	Sessions         int64 // records and pending wills; default 1,000,000
+	Sessions         int64 // number of session records plus pending wills; default 1,000,000
 	WillBytes        int64 // total Size of stored and pending wills; default 128 MiB
 	RetainedMessages int64 // default 100,000
 	RetainedBytes    int64 // total Size of retained messages; default 64 MiB
@@ -82,7 +82,7 @@ func (k Key) Compare(other Key) int {
 
 // Process identifies a node's process. It changes when the node restarts.
 type Process struct {
-	Node  string // ServerID
+	Node  string // the node's server ID
 	Epoch uint64
 }
 
@@ -133,7 +133,7 @@ type Will struct {
 	InternalUser bool
 }
 
-// Inbound maps the packet ID of a received QoS 2 message to its publish number, until PUBREL.
+// Inbound maps the packet ID of a received QoS 2 message to the number that queues use to deduplicate it. It is kept until PUBREL.
 type Inbound struct {
 	PacketID uint16
 	Number   uint64
@@ -177,7 +177,7 @@ type Session struct {
 	Expiry       uint32    // Session Expiry Interval in seconds
 	Disconnected time.Time // zero while connected
 	Will         *Will
-	HasQueue     bool       // its queue was created, so a missing queue means that the subscriptions are lost
+	HasQueue     bool       // the session's queue was created; if it is now missing, the subscriptions are lost
 	NextNumber   uint64     // the next inbound publish number
 	Inbound      []Inbound  // sorted by packet ID
 	Released     []Delivery // outbound QoS 2 messages after PUBREC, sorted
@@ -212,6 +212,6 @@ func ShareQueueName(name, filter string) string {
 	if i := strings.IndexAny(prefix, "\r\n"); i >= 0 {
 		prefix = prefix[:i]
 	}
-	// A valid filter cannot continue after #, so the result differs from every name that is not shortened.
+	// In a valid filter, # can only come last. The suffix "#<hash>" therefore cannot collide with an unshortened name.
 	return fmt.Sprintf("%s#%.16x", prefix, sha256.Sum256([]byte(full)))
 }

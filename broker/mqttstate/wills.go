@@ -9,7 +9,7 @@ import (
 // PendingWill is a will message that is due but not yet known to have been published. It is immutable.
 type PendingWill struct {
 	Key
-	ID          uint64 // grows in the order of release
+	ID          uint64 // increases in the order in which wills become due
 	User        string
 	Will        *Will
 	NotRetained bool // the will has the retain flag, but a limit on retained messages was reached
@@ -19,8 +19,8 @@ func (c *change) dropWill(s *Session) {
 	c.modify(s, func() { s.Will = nil })
 }
 
-// releaseWill moves the will of s, if any, to the pending list. A retained will is stored now instead of at publish time, so
-// that it cannot overwrite a retained message that the client sends after reconnecting.
+// releaseWill moves the will of s, if any, to the pending list. A will with the retain flag is stored as a retained message now. Storing it
+// at publish time could overwrite a newer retained message that the client sent after reconnecting.
 func (c *change) releaseWill(s *Session) {
 	if s.Will == nil {
 		return

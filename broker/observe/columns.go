@@ -13,15 +13,15 @@ import (
 // Column selects one statistic of every queue, for sorting a list.
 type Column struct {
 	Kind    ColumnKind
-	Of      func(group uint64, f *leader.Figures) float64 // for Figure, Age and Average: the current value
-	Sampled int                                           // for Rate and the averages: a column of stats.QueueSchema
-	Samples stats.Range                                   // for the averages, which are 0 without samples
+	Of      func(group uint64, f *leader.Figures) float64 // returns the current value, for the kinds Figure, Age and Average
+	Sampled int                                           // index into stats.QueueSchema, for the kinds Rate, Average and AverageRate
+	Samples stats.Range                                   // time range for Average and AverageRate, which are 0 without samples
 	OnDisk  bool                                          // for Rate and the averages: if set, transient queues (group 0) report 0
 
-	// For HeadTimestamp.
+	// These fields apply only to the kind HeadTimestamp.
 	VHosts []string              // only messages of these vhosts are read
 	Resume bool                  // only the queues in Unread are read
-	Unread map[uint64][]queue.ID // by group, from an earlier result
+	Unread map[uint64][]queue.ID // queues that an earlier query left unread, by group
 }
 
 // ColumnKind is the source of a Column's values.
@@ -29,14 +29,14 @@ type ColumnKind uint8
 
 // The kinds of columns.
 const (
-	Figure        ColumnKind = iota // the result of Of
-	Age                             // like Figure, with the publish times of the oldest messages set
+	Figure        ColumnKind = iota // the value that Column.Of returns
+	Age                             // like Figure, but Column.Of also gets the publish times of the oldest messages
 	Rate                            // growth per second
 	IdleSince                       // Queue.Changed, for queues that are Idle
-	Capacity                        // Queue.Served
+	Capacity                        // consumer capacity, as in Queue.Served
 	Average                         // the mean of the samples
 	AverageRate                     // growth per second over the samples
-	HeadTimestamp                   // as in Heads; 0 means none, and the smallest positive number means a timestamp of 0
+	HeadTimestamp                   // see Recorder.Heads; 0 means none, so a timestamp of 0 becomes the smallest positive float
 )
 
 // Averages reports whether the column depends on Samples.
@@ -59,7 +59,7 @@ func (r *Recorder) Column(ctx context.Context, c Column) map[uint64]leader.Colum
 		c.Of = readyIfConsumed
 	}
 	groups := make(map[uint64]leader.Column)
-	for group, e := range r.cfg.Engines() { // not inside r.with, which would block Run
+	for group, e := range r.cfg.Engines() { // query the engines outside r.with, so that waiting for them does not block sampling
 		if c.Of == nil {
 			groups[group] = leader.Column{}
 		} else if values, err := e.Values(ctx, c.Kind == Age, func(f *leader.Figures) float64 { return c.Of(group, f) }); err == nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// headsTime limits the time that one query spends reading head messages, because slow nodes are omitted from
-// cluster-wide results.
+// headsTime limits the time that one query spends reading the first message of each queue. A node that took too long to respond would be
+// left out of the cluster-wide result.
 const headsTime = time.Second
 
 // Heads returns the timestamp property, in Unix seconds, of the first message in each given queue that this node leads.

@@ -29,8 +29,8 @@ func (l *leadership) unchanged(group uint64, e *leader.Engine) bool {
 	return l.groups[group].engine == e
 }
 
-// update records the groups that this node now leads. It returns the message counts of gained groups minus those of lost
-// groups. A negative difference wraps around as a uint64, and so do the samples that it is added to.
+// update records the groups that this node now leads. It returns the message counts of gained groups minus those of lost groups. A negative
+// difference wraps around as a uint64, so adding it to a sample still subtracts the right amount.
 func (l *leadership) update(now map[uint64]led) (moved lengths) {
 	moved = make(lengths)
 	for group, g := range l.groups {

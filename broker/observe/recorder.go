@@ -21,7 +21,7 @@ type Config struct {
 	Stats    *stats.Node
 	Engines  func() map[uint64]*leader.Engine // running engines, by group
 	Clients  func() *core.Broker              // returns nil until the node serves clients
-	Machine  func() []uint64                  // uses NodeSchema
+	Machine  func() []uint64                  // returns the process metrics, in NodeSchema order
 	HasVHost func(name string) bool           // if nil, every vhost is assumed to exist
 
 	// Global is the retention for the node and its virtual hosts (default 1 hour), and Detailed for individual objects
@@ -170,7 +170,7 @@ func (r *Recorder) pollQueues(ctx context.Context, second int64) {
 			continue // leadership was lost
 		}
 		if !r.leads.unchanged(group, e) {
-			r.forgetQueues(func(of uint64) bool { return of == group }) // another node may have led them meanwhile
+			r.forgetQueues(func(of uint64) bool { return of == group }) // drop old samples, since another node may have led the group meanwhile
 		}
 		keep := r.detailed
 		if len(changed) > r.cfg.Busy {
@@ -212,8 +212,8 @@ func (r *Recorder) note(group uint64, f *leader.Figures, second int64, keep stat
 	q.Add(second, f.Row(), keep)
 }
 
-// baselineRow returns a queue's sample row as it was before the first change seen by this leader, without any later events or
-// published messages.
+// baselineRow reconstructs a queue's sample row from before the first change that this leader saw. It leaves out the events and publishes
+// that have happened since then.
 func baselineRow(f *leader.Figures) []uint64 {
 	e := &f.Events
 	came := f.Ready + f.Unacked + e[stats.Ack] + e[stats.DeliverNoAck] + e[stats.GetNoAck]
@@ -248,7 +248,7 @@ func (r *Recorder) sweep() {
 	if r.cfg.HasVHost == nil {
 		return
 	}
-	// Queues briefly outlive their virtual host, and can re-create its counters.
+	// Drop the counters of deleted virtual hosts. Queues briefly outlive their virtual host, and may have re-created them.
 	var names []string
 	r.cfg.Stats.VHosts.All(func(name string, _ *stats.VHost) { names = append(names, name) })
 	for _, name := range names {

@@ -217,7 +217,7 @@ func TestLeaderChangeDoesNotAffectRates(t *testing.T) {
 		}
 		check("before", 0)
 		leads.Store(true)
-		r.Totals(t.Context(), &stats.Ranges{}) // may notice the change before the sampler does
+		r.Totals(t.Context(), &stats.Ranges{}) // this query may see the leader change before the periodic sampler does
 		check("with a thousand messages", 0)
 		g.publish(1, 10)
 		check("ten more", 2)
@@ -313,7 +313,7 @@ func (l slowLog) Message(ref queue.Ref) (queue.Message, bool, error) {
 	return l.Log.Message(ref)
 }
 
-// The time limit for reading head messages covers all groups together, because other nodes time out after 2 s.
+// All groups share one 1 s limit for reading head messages, because a node that requests the result waits only 2 s for it.
 func TestHeadMessageReadsStopAfterOneSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())

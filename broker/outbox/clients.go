@@ -99,7 +99,7 @@ func consumerFields(i *core.Info, channel uint16, k *core.Subscriber) events.Fie
 	return events.Fields{"consumer_tag": k.Tag, "channel": channelPID(i, channel), "queue": k.Queue.Name, "vhost": i.VHost, events.ActorField: i.User}
 }
 
-// channelPID returns a channel's PID, or the connection's PID for a protocol without channels.
+// channelPID returns the Erlang-style process ID of a channel, or that of the connection if the protocol has no channels.
 func channelPID(i *core.Info, channel uint16) string {
 	if channel == 0 {
 		return events.PID(i.ID)

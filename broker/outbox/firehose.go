@@ -73,7 +73,7 @@ func (f *Firehose) Changed(changes []topology.Change) {
 			f.bindings[c.VHost] += bindingDelta(c, topology.TraceExchange)
 		}
 	}
-	if len(changes) > 0 && changes[0].Kind == topology.Reset { // a snapshot may have skipped a deletion
+	if len(changes) > 0 && changes[0].Kind == topology.Reset { // a snapshot does not report vhost deletions, so stop tracing vhosts that are gone
 		maps.DeleteFunc(f.traced, func(vhost string, _ bool) bool {
 			_, exists := f.bindings[vhost]
 			return !exists
@@ -127,7 +127,7 @@ func (f *Firehose) trace(key string, c *core.Info, channel uint16, m *queue.Mess
 		if err != nil {
 			return queue.Message{}, false
 		}
-		cc, _, _ := message.Stored(m.Properties).RoutingKeys("CC") // an invalid CC header had no effect on routing
+		cc, _, _ := message.Stored(m.Properties).RoutingKeys("CC") // ignore an invalid CC header, as routing did
 		properties, err := wire.JoinTable(binary.BigEndian.AppendUint16(nil, uint16(wire.HasHeaders)), []wire.Entry{
 			{Key: "exchange_name", Value: text(m.Exchange)},
 			{Key: "routing_keys", Value: stringArray(slices.Concat([]string{m.RoutingKey}, cc, m.Blind))},
@@ -176,7 +176,7 @@ func propertyTable(properties []byte) ([]byte, error) {
 
 func text(s string) []byte { return wire.AppendLongstr(nil, s) }
 
-// integer uses 32 bits as RabbitMQ does, unless the value needs more.
+// integer encodes n as a field value. Like RabbitMQ, it uses 32 bits, unless n needs more.
 func integer(n uint64) []byte {
 	if n > math.MaxInt32 {
 		return binary.BigEndian.AppendUint64([]byte{'l'}, n)

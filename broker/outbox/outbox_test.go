@@ -185,7 +185,7 @@ func TestCoreClientProducesEventsAndTraces(t *testing.T) {
 		p := core.Publication{Message: queue.Message{Exchange: "amq.match", Properties: []byte{0, 0}, Body: []byte("body")}}
 		check(s.Route(ctx, &p))
 		check(s.Publish(ctx, &p, 0))
-		copy(p.Message.Body, "gone") // the body is only borrowed
+		copy(p.Message.Body, "gone") // overwrite the body, to check that the trace has its own copy
 
 		h := message.Stored((<-deliveries).Message.Properties).Headers()
 		if h["x-routed-by"] != "n1" || h["x-opt-rabbitmq-sent-time"] != time.Now().UnixMilli() {

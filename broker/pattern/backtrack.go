@@ -6,7 +6,7 @@ import "slices"
 // end offset, in PCRE's order of preference, until next returns true.
 type backtracker struct {
 	s        string
-	captures []capture // nil if nothing refers to them
+	captures []capture // nil if the expression has no backreferences
 	steps    int
 }
 
@@ -31,7 +31,7 @@ func (t *tree) searchBounded(name string) (matched, finished bool) {
 	for at := 0; at <= len(name) && !matched && m.steps <= MaxSteps; at++ {
 		matched = m.match(t.root, at, accept)
 	}
-	finished = m.steps <= MaxSteps // otherwise a negative assertion may have passed by mistake
+	finished = m.steps <= MaxSteps // past the limit, submatches fail, which can make a negative lookaround pass wrongly
 	return matched && finished, finished
 }
 

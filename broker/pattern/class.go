@@ -30,7 +30,7 @@ func (p *parser) class() (*node, error) {
 	}
 }
 
-// wordBoundary is \b followed by a lookaround. As in PCRE, a quantifier applies to the lookaround alone.
+// wordBoundary builds [[:<:]] or [[:>:]] as \b followed by a lookaround. As in PCRE, a quantifier applies only to the lookaround.
 func (p *parser) wordBoundary(side *node) (*node, error) {
 	side, err := p.quantified(side)
 	return wrap(opSequence, p.anchor(wordEdge), side), err

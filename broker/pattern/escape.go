@@ -22,7 +22,7 @@ func (p *parser) escape() (*node, error) {
 		return p.anchor(a), nil
 	}
 	switch {
-	case c == 'K': // it only moves the reported start of the match
+	case c == 'K': // \K only moves the reported start of the match, which is not used here
 		return nil, nil
 	case c == 'C':
 		return oneOf(byteSet{}.not()), nil
@@ -30,7 +30,7 @@ func (p *parser) escape() (*node, error) {
 		return oneOf(newline.not()), nil
 	case c == 'R':
 		return lineBreakOr(vertical), nil
-	case c == 'X': // ISO 8859-1 has no combining characters
+	case c == 'X': // a grapheme cluster is CR LF or one byte, as ISO 8859-1 has no combining characters
 		return lineBreakOr(byteSet{}.not()), nil
 	case c == 'g':
 		return p.numberedReference()

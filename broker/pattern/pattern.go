@@ -18,9 +18,9 @@ import (
 // MaxSteps bounds the work of the backtracking matcher for one name.
 const MaxSteps = 50_000
 
-// Limits on client-supplied expressions. Matching may run the whole expression for each byte of each name, which could
-// take seconds for thousands of queues. The size is measured after expanding repetitions, so a long list of names is
-// allowed.
+// Limits on client-supplied expressions, which could otherwise take seconds to match against thousands of queue names. maxBytes limits the
+// text. maxSize limits the compiled size, with repetitions expanded. TooLarge also accepts a compiled size of up to twice the text's
+// length, so that a long list of plain names is allowed.
 const (
 	maxSize  = 2000
 	maxBytes = 16 << 10
@@ -75,13 +75,13 @@ type Error struct {
 
 func (e *Error) Error() string { return fmt.Sprintf("%s at %d", e.Text, e.At) }
 
-// Term is the error as RabbitMQ shows it.
+// Term formats the error as an Erlang term, the way RabbitMQ shows it.
 func (e *Error) Term() string { return fmt.Sprintf("{%q,%d}", e.Text, e.At) }
 
 // Compile parses an expression. Its errors are *Error.
 //
-// An expression that PCRE refuses but level 1 accepted, such as \x{20ac}, keeps its level 1 meaning,
-// because stored policies and permissions may use it.
+// The pattern engine of cluster level 1 accepted some expressions that PCRE rejects, such as \x{20ac}. These keep their level 1 meaning,
+// because stored policies and permissions may use them.
 func Compile(expression string) (*Pattern, error) {
 	t, err := parse(expression)
 	if err == nil {

@@ -16,11 +16,11 @@ type op uint8
 const (
 	opByte      op = iota // one byte of set
 	opSequence            // each element of sub in order; if sub is empty, the empty string
-	opEither              // the first of sub that leads to a match
-	opRepeat              // sub[0], least to most times
-	opCapture             // sub[0], recorded as group
+	opEither              // alternation: the first element of sub that leads to a match
+	opRepeat              // sub[0], repeated between node.least and node.most times
+	opCapture             // sub[0], captured as group number node.group
 	opReference           // a backreference to the text captured by group
-	opAnchor              // a position
+	opAnchor              // a zero-width assertion, such as ^ or \b
 	opAtomic              // the first match of sub[0], without backtracking into it
 	opAhead               // positive or negative lookahead for sub[0]
 	opBehind              // positive or negative lookbehind for sub[0], of length [least, most]
@@ -77,7 +77,7 @@ func (a anchor) holds(s string, at int) bool {
 
 // length returns bounds for the number of bytes that n matches.
 func (n *node) length() (least, most int) {
-	const long = 1 << 14 // treated as unbounded, so that no product overflows
+	const long = 1 << 14 // lengths this large count as unbounded, so that multiplying them cannot overflow
 	switch n.op {
 	case opByte:
 		return 1, 1

@@ -14,7 +14,7 @@ const (
 	MessageDeduplication = "x-message-deduplication"
 	CacheTTL             = "x-cache-ttl"
 	CacheSize            = "x-cache-size"
-	cachePersistence     = "x-cache-persistence" // accepted for the RabbitMQ plugin; a window is always as durable as its queue
+	cachePersistence     = "x-cache-persistence" // accepted for RabbitMQ plugin compatibility; the cache is always as durable as its queue
 )
 
 // deduplicationArgument parses the values of one argument.
@@ -54,7 +54,7 @@ var (
 func numberArgument(name, unit string, most int64) deduplicationArgument {
 	return deduplicationArgument{name, fmt.Sprintf("a number of %s from 1 to %d", unit, most), func(v any) any {
 		n, ok := whole(v)
-		if text, isText := v.(string); isText { // the plugin accepts these
+		if text, isText := v.(string); isText { // RabbitMQ's deduplication plugin also accepts numbers as strings
 			parsed, err := strconv.ParseInt(text, 10, 64)
 			n, ok = parsed, err == nil
 		}
@@ -113,7 +113,7 @@ func DeduplicationSwitch(args map[string]any, user, operator *Policy) (on bool, 
 	return s.value == true, s.source
 }
 
-// DeduplicationWindow returns the window that a queue or exchange has if it deduplicates.
+// DeduplicationWindow returns the deduplication settings that apply to a queue or exchange if deduplication is turned on.
 func DeduplicationWindow(args map[string]any, user, operator *Policy) queue.Deduplication {
 	o := origin{args, user, operator}
 	d := queue.Deduplication{TTL: queue.DefaultDeduplicationTTL, Size: queue.DefaultDeduplicationSize}

@@ -8,11 +8,10 @@ import (
 // key describes a valid key in a policy definition.
 type key struct {
 	operator bool   // also allowed in operator policies
-	level    uint64 // the cluster level that introduces it, if not the first
-	// noClassic, noQuorum and noStream mean that a policy with this key does not apply to that queue type, as in
-	// RabbitMQ. For example, a delivery limit for all queues must not drop requeued messages from classic queues. A
-	// queue argument can still set the value. As an exception, target-group-size applies to classic queues, because
-	// Warren replicates them.
+	level    uint64 // minimum cluster level for this key; 0 if every level supports it
+	// noClassic, noQuorum and noStream mark the queue types that do not support this key. As in RabbitMQ, a policy with the key does not
+	// apply to those queues. For example, a catch-all delivery-limit policy skips classic queues, where it would drop requeued messages. A
+	// queue argument can still set the value. Unlike in RabbitMQ, classic queues support target-group-size, because Warren replicates them.
 	noClassic, noQuorum, noStream bool
 	check                         func(any) string // returns RabbitMQ's error text, or "" if the value is valid
 }

@@ -18,7 +18,7 @@ const (
 	QuorumQueues  ApplyTo = "quorum_queues"
 	Streams       ApplyTo = "streams"
 	Exchanges     ApplyTo = "exchanges"
-	All           ApplyTo = "all" // the default for ""
+	All           ApplyTo = "all" // an empty ApplyTo means the same
 )
 
 // Policy is a policy or operator policy in one vhost. It is immutable.

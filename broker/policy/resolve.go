@@ -27,7 +27,7 @@ type rule func(a, b sourced) sourced
 func first(a, _ sourced) sourced  { return a }
 func second(_, b sourced) sourced { return b }
 
-// lower and higher return their first argument on a tie. They prefer numbers to other values, which validation rejects.
+// lower and higher pick the smaller or larger number, and the first on a tie. A number wins over a non-number, which is invalid.
 func lower(a, b sourced) sourced {
 	x, ok := whole(a.value)
 	y, also := whole(b.value)

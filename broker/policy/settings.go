@@ -52,7 +52,7 @@ func resolvesFor(k Kind) map[string]rule {
 	return quorum
 }
 
-// streamResolves is the resolves table for streams. As in RabbitMQ, the policy overrides the argument.
+// streamResolves holds the rules that combine a stream's argument with a policy. As in RabbitMQ, the policy wins.
 var streamResolves = map[string]rule{
 	"max-length-bytes":              second,
 	"max-age":                       second,
@@ -84,7 +84,7 @@ func Settings(base queue.Settings, args map[string]any, user, operator *Policy) 
 	s.DeadLetterExchange, s.DeadLetters = value("dead-letter-exchange").value.(string)
 	if s.DeadLetters {
 		s.DeadLetterKey, s.HasDeadLetterKey = value("dead-letter-routing-key").value.(string)
-		// As in RabbitMQ, a drop-head queue must be able to free space, so its dead letters cannot wait.
+		// As in RabbitMQ, drop-head disables at-least-once: keeping dropped messages until confirmed would free no space.
 		s.DeadLettersWait = value("dead-letter-strategy").value == "at-least-once" && s.Overflow != queue.DropHead
 	}
 	s.Retry, s.RetryMin, s.RetryMax = retry(value("delayed-retry-type"), value("delayed-retry-min"), value("delayed-retry-max"))
@@ -135,7 +135,7 @@ func deliveryLimit(v sourced, k Kind) sourced {
 // emulate. There is no corresponding queue argument.
 const deliveryCountSemantics = "delivery-count-semantics"
 
-// counting also accepts the versions as numbers, because JSON and YAML parse an unquoted 4.2 as a number.
+// counting parses a delivery-count-semantics value. It also accepts numbers, because JSON and YAML parse an unquoted 4.2 as one.
 func counting(v any) queue.Counting {
 	switch v {
 	case "4.2", 4.2:

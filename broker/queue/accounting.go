@@ -6,7 +6,7 @@ import "github.com/warrenmq/warren/broker/level"
 // block or keep the settings.
 type LedgerObserver func(settings *Settings, c Counter, n uint64)
 
-// accounting is the part of a State that updates the ledgers of its queues.
+// accounting is the part of a State that updates each queue's ledger: the counters of what happened to its messages.
 type accounting struct {
 	enabled bool // the state has reached level 4
 

@@ -44,8 +44,8 @@ func (e Extensions) Without(tag ExtensionTag) (others Extensions) {
 	return slices.Clip(others)
 }
 
-// The rest of this file is the AMQP 1.0 counterpart of message_id.go, which explains why the codec is not used. An AMQP 1.0
-// ID matches an AMQP 0-9-1 ID if the two are equal after conversion.
+// The rest of this file reads deduplication IDs from AMQP 1.0 messages. It does not use the AMQP codec, for the reason given in
+// message_id.go. An AMQP 1.0 ID matches an AMQP 0-9-1 ID if the two are equal after conversion.
 
 // readMessageID10 reads the ID from the annotation or application property with the given name, or else from
 // the message-id property.
@@ -118,7 +118,7 @@ func elements10(encoded []byte) reader {
 	return r
 }
 
-// field converts a simple value to its 0-9-1 equivalent. Any other value is empty, and so not an ID.
+// field converts a simple value to its AMQP 0-9-1 equivalent. For any other value it returns an empty field, which is not a valid ID.
 func (v value10) field() headerField {
 	switch v.code {
 	case 0x41:

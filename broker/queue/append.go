@@ -7,12 +7,12 @@ type moment struct {
 	index uint64
 	term  uint64
 	at    int64  // when it was appended, Unix nanoseconds
-	apply uint64 // State.applies
+	apply uint64 // identifies this Apply call: the current value of State.applies
 
 	level  uint64  // the state's level before the entry
 	totals *Totals // the state's totals, excluding the queue being changed
 
-	accounting *accounting // nil: nothing is counted
+	accounting *accounting // nil if the entry's effects are not counted
 
 	admitted     bool // capacity is already reserved, so no limit refuses the messages
 	refusesMoved bool // see State.refusesMoved
@@ -20,8 +20,8 @@ type moment struct {
 
 // outcome lists the messages of a batch that its queues did not store.
 type outcome struct {
-	refused    []uint32 // ordinals
-	duplicates uint64   // dropped and confirmed
+	refused    []uint32 // ordinals (positions in the batch) of the refused messages
+	duplicates uint64   // number of messages that were confirmed but dropped as duplicates
 }
 
 // publish appends the messages of a section that the queue accepts, and adds the others to out.
@@ -90,7 +90,7 @@ func (q *Queue) extra(l *load, i, j uint32) *extra {
 // unconfigured reports whether a publish created the queue and its settings have not arrived yet.
 func (q *Queue) unconfigured() bool { return q.settings == Settings{} }
 
-// exceeded reports whether have+more exceeds the limit, not counting unacknowledged messages (held).
+// exceeded reports whether the total have - held + more is over the limit. The held argument is the unacknowledged amount.
 func (l Limit) exceeded(have, held, more uint64) bool {
 	n, ok := l.get()
 	ready := have - min(held, have)
@@ -104,15 +104,15 @@ const (
 	// deadLetterGrace is how long dead-lettered messages may be pending before they count toward their queue's limits. As in
 	// RabbitMQ, they must not take up space in the source queue as long as the target queues accept them.
 	deadLetterGrace = int64(time.Second)
-	// A drop-head queue normally accepts every publish. It rejects publishes only when the dead-lettered messages that
-	// wait for full targets reach both its limit and these minimums.
+	// A drop-head queue normally accepts every publish. It rejects publishes only if its pending dead letters pile up, which happens when
+	// their targets are full. The threshold is the queue's length limit or the floor below, whichever is larger.
 	deadLettersFloor     = 10_000
 	deadLetterBytesFloor = 64 << 20
 )
 
-// allowForHops discounts w for a message that has been dead-lettered hops times. Each hop allows one more queue limit's worth
-// of pending dead letters. Queues that dead-letter into each other therefore cannot deadlock, because a message gets a larger
-// allowance on each hop. The backlog in a long chain of queues is still bounded.
+// allowForHops reduces the dead letter backlog w that counts against an arriving message. It subtracts one queue limit for each time the
+// message has been dead-lettered (hops). Because the allowance grows with each hop, full queues that dead-letter into each other cannot
+// deadlock. The hop count is capped, so the backlog in a long chain of queues is still bounded.
 func (w waiting) allowForHops(s *Settings, hops uint8) waiting {
 	messages, _ := s.MaxLength.get()
 	bytes, _ := s.MaxLengthBytes.get()
@@ -167,7 +167,7 @@ func (q *Queue) fits(m moment, l *load, i uint32, taken, takenBytes uint64) bool
 // message may fit where a larger one did not.
 func (q *Queue) publishEach(m moment, l *load, out *outcome) {
 	l.read()
-	from, bytes := uint32(0), uint64(0) // the messages that are accepted but not appended yet
+	from, bytes := uint32(0), uint64(0) // start and total size of the messages that are accepted but not appended yet
 	for i := range l.section.Count {
 		duplicate := q.isDuplicate(m, l, i)
 		if !duplicate && q.fits(m, l, i, uint64(i-from), bytes) {
@@ -191,9 +191,9 @@ func (q *Queue) publishEach(m moment, l *load, out *outcome) {
 	}
 }
 
-// refuse rejects a message. Under reject-publish-dlx it also dead-letters the message, unless overdue dead letters fill the
-// queue. It returns true (confirm) only if it dead-lettered a message forwarded by another queue, which would otherwise
-// resend the message and create a duplicate dead letter.
+// refuse rejects a message. Under reject-publish-dlx it also dead-letters the message, unless pending dead letters already fill the queue.
+// The result says whether to confirm the message anyway. It is true if the message came from another queue and was dead-lettered here:
+// without a confirm, that queue would resend the message and create a second dead letter.
 func (q *Queue) refuse(m moment, l *load, i uint32) (safe bool) {
 	s, w, size := &q.settings, q.waiting(m), l.sizes.get(i)
 	full := w.messages > 0 && (s.MaxLength.exceeded(w.messages, 0, 1) || s.MaxLengthBytes.exceeded(w.bytes, 0, uint64(size)))
@@ -211,7 +211,7 @@ type load struct {
 	section *Section
 	done    bool
 
-	ownersRead bool // owners are read on their own: see readOwners
+	ownersRead bool // readOwners has run; owners are decoded separately from the other attributes
 	owners     column[uint64]
 
 	ttls       column[uint64]
@@ -251,10 +251,10 @@ func (l *load) read() *load {
 			break
 		}
 		m, err := p.message(l.section.First + i)
-		if err != nil { // Verify keeps such batches out of the log, and the message could never be delivered
+		if err != nil { // skip an unreadable message; Verify normally keeps such batches out of the log
 			continue
 		}
-		ttls[i] = uint64(m.TTL + 1) // NoTTL is 0
+		ttls[i] = uint64(m.TTL + 1) // add 1 so that NoTTL (-1) is stored as 0
 		priorities[i] = m.encodedPriority()
 		sizes[i] = uint32(len(m.Body))
 		if l.stamps != nil {
@@ -264,7 +264,7 @@ func (l *load) read() *load {
 			dues[i] = uint64(m.Extensions.dueTag())
 		}
 		if m.flags&hasPassed != 0 {
-			passed[i] = max(m.Hops, 1) // a delayed message has no hop count
+			passed[i] = max(m.Hops, 1) // 0 would mean "not forwarded", so a delayed message (0 hops) counts as 1
 		}
 	}
 	l.ttls, l.priorities, l.sizes = newColumn(ttls), newColumn(priorities), newColumn(sizes)

@@ -46,7 +46,7 @@ const (
 	hasHops       = 64
 	hasExtensions = 128
 
-	inheritedFlags = hasTTL | hasPriority | hasMoves | hasExtensions // a section has these if one of its messages does
+	inheritedFlags = hasTTL | hasPriority | hasMoves | hasExtensions // flags that a section inherits from any of its messages
 	hasStamps      = 4                                               // only in the flags of a section
 	hasDueTimes    = 8                                               // only in the flags of a section, from level 3
 	hasChecks      = 32                                              // only in the flags of a section, from level 3

@@ -200,7 +200,7 @@ func TestABacklogCostsLittleMemory(t *testing.T) {
 		name  string
 		n     int
 		size  int
-		spoil bool // every other message settled
+		spoil bool // settle every second message, to fragment the backlog
 		limit float64
 	}{
 		{"ten million in batches of a hundred", 10_000_000, 100, false, 1},

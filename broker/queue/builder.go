@@ -16,8 +16,8 @@ type Builder struct {
 	ids      []ID   // the queue IDs of all sections, concatenated
 	sections []draft
 	placed   []place       // in arrival order
-	latest   map[ID]uint32 // the last section that holds the queue; filled once there are two sections
-	arrivals []uint32      // arrival index by ordinal, for the last sealed batch
+	latest   map[ID]uint32 // each queue's most recent section; empty until the batch has two sections
+	arrivals []uint32      // for the last sealed batch, maps each ordinal to the order in which Add saw it
 	expect   int           // initial capacity of the next buffer
 }
 
@@ -44,13 +44,13 @@ const (
 // retains neither argument. It panics if the batch would exceed MaxBatchBytes or if m fails Validate.
 func (b *Builder) Add(to []ID, m *Message) {
 	if len(to) == 0 {
-		panic("queue: message for no queue") // the message would be confirmed but lost
+		panic("queue: message for no queue") // continuing would confirm a message that is stored nowhere
 	}
 	size := messageOverhead + len(m.Exchange) + len(m.RoutingKey) + m.PayloadSize()
 	flags := messageFlags(m)
 	if flags&hasExtensions != 0 {
 		if err := m.Validate(); err != nil {
-			panic("queue: " + err.Error()) // the message would be confirmed but unreadable
+			panic("queue: " + err.Error()) // continuing would confirm a message that cannot be read back
 		}
 		size += 5 + maxStampBytes + m.DuplicateCheck.size()
 	}
@@ -154,7 +154,7 @@ func (b *Builder) section(to []ID) uint32 {
 	b.ids = append(b.ids, to...)
 	b.sections = append(b.sections, draft{from: from, to: len(b.ids)})
 	switch section {
-	case 0: // a batch for one set of queues needs no index
+	case 0: // b.latest is not needed while the batch has only one section
 	case 1:
 		if b.latest == nil {
 			b.latest = make(map[ID]uint32)
@@ -169,7 +169,7 @@ func (b *Builder) section(to []ID) uint32 {
 
 // joinable finds a section that has exactly the given queues and is the latest section for each of them.
 func (b *Builder) joinable(to []ID) (uint32, bool) {
-	if len(b.sections) == 1 { // no index yet; the same queues in another order are rare, and a new section is also correct
+	if len(b.sections) == 1 { // b.latest is not built yet; a match is rare here, and a new section is always correct
 		return 0, false
 	}
 	section, ok := b.latest[to[0]]
@@ -228,7 +228,7 @@ func (b *Builder) AddEncoded(to []ID, encoded []byte) error {
 	return nil
 }
 
-// asPublished returns the message with the fields that only the publish path uses.
+// asPublished returns the message, including the fields that ReadMessage omits, such as the stamp and the duplicate check.
 func (raw *rawMessage) asPublished() Message {
 	m := raw.toMessage()
 	m.Moves, m.Passed = raw.flags&hasMoves != 0, raw.flags&hasPassed != 0

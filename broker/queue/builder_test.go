@@ -19,7 +19,7 @@ func TestBuilderAllocatesEachBodyOnce(t *testing.T) {
 			}
 		}
 		const batches = 10
-		build(2) // the builder learns the size of a batch
+		build(2) // warm up, so that the builder sizes its next buffer correctly
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		build(batches)

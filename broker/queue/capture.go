@@ -11,7 +11,7 @@ import (
 // with the queue, so a long backlog costs little time and memory. It may be read while entries are applied.
 type Capture struct {
 	NextSeq uint64
-	Mark    uint64 // messages up to this one may have been delivered
+	Mark    uint64 // the highest sequence number that may already have been delivered
 	// The number of items yielded by Queued, Scheduled and DeadLetters.
 	QueuedCount, ScheduledCount, DeadLetterCount uint64
 	Bytes                                        uint64 // total body size; may be an estimate, see Queue.Bytes
@@ -32,7 +32,7 @@ type encodedChunk struct {
 	count int
 }
 
-// Capture copies the queue's index. The copy also includes the completed dead letters, which have left the queue.
+// Capture copies the queue's index. It adds the given dead letters, which left the queue while the backup was starting.
 func (q *Queue) Capture(completed []DeadLetter) *Capture {
 	c := &Capture{
 		NextSeq: q.next, Mark: max(q.mark, q.RestoreProgress().delivered), Bytes: q.bytes + q.deadBytes + q.ScheduledBytes(),
@@ -76,7 +76,7 @@ func eachEncoded(chunks []encodedChunk, dead bool, visit func(c *chunk, number u
 		for range encoded.count {
 			var err error
 			if c.runs[0], c.extras[0], err = r.run(&before, dead); err != nil {
-				panic("queue: a captured run is malformed") // only encodeChunks and pack write them
+				panic("queue: a captured run is malformed") // impossible: the bytes come from encodeChunks or pack
 			}
 			before = c.runs[0]
 			for number := before.first; number <= before.last(); number++ {

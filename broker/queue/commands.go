@@ -128,9 +128,9 @@ type Purge struct {
 	Keep    []Range
 }
 
-// Mark reserves messages up to Seq for delivery: they may have been delivered. If Term is set, Mark instead releases the
-// unused part of the reservation: that term's leader has stopped delivering and delivered nothing after Seq. The release is
-// ignored if its log entry has a different term, because another leader may have delivered in between.
+// Mark records that messages up to Seq may have been delivered. A leader raises the mark ahead of its deliveries. If Term is set, Mark
+// instead lowers the mark, because that term's leader has stopped and delivered nothing after Seq. Such a command is ignored if its log
+// entry has a different term, because another leader may have delivered in between.
 type Mark struct {
 	Queue ID
 	Seq   uint64

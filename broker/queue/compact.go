@@ -35,7 +35,7 @@ func Thin(batch []byte, keep []uint32) []byte {
 	trailer := uint32(len(compacted))
 	compacted = binary.LittleEndian.AppendUint32(compacted, uint32(count))
 	compacted = append(compacted, offsets...)
-	compacted = binary.LittleEndian.AppendUint32(compacted, 0) // sections
+	compacted = binary.LittleEndian.AppendUint32(compacted, 0) // section count: a compacted batch has none
 	return binary.LittleEndian.AppendUint32(compacted, trailer)
 }
 

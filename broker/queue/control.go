@@ -156,7 +156,7 @@ func appendRanges(dst []byte, rs []Range) []byte {
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(rs)))
 	last := uint64(0)
 	for _, r := range rs {
-		gap, extent := r.First-last, r.Last-r.First // unordered ranges wrap around, which selects the long form
+		gap, extent := r.First-last, r.Last-r.First // if ranges are out of order, gap underflows and the long form is used
 		if gap < farGap && extent <= 0xffff {
 			dst = binary.LittleEndian.AppendUint16(dst, uint16(gap))
 			dst = binary.LittleEndian.AppendUint16(dst, uint16(extent))
@@ -271,7 +271,7 @@ func (r *reader) command() (Command, error) {
 	case tagLevel:
 		c = Level{Level: uint64(q)}
 		if err := level.Check("a log entry", uint64(q), level.Known); err != nil {
-			return nil, err // later commands may have unknown kinds
+			return nil, err // stop here, because the commands that follow may need the unsupported level
 		}
 	case tagSchedule:
 		c = r.scheduleCommand(q)

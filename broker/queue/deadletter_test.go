@@ -160,7 +160,7 @@ func TestTheDeliveryLimit(t *testing.T) {
 		name     string
 		settings Settings
 		failed   bool
-		survives int // number of requeues
+		survives int // how many requeues the message survives
 	}{
 		{"each return counts in a classic queue", limited(false), false, 2},
 		{"a failed one does too", limited(false), true, 2},

@@ -127,7 +127,7 @@ func (l *load) readArrivals() []arrival {
 	}
 	l.arrivals = make([]arrival, l.section.Count)
 	p, err := openPublish(l.batch)
-	if err != nil { // no leader proposes such a batch, see Verify
+	if err != nil { // not expected: leaders check batches with Verify before proposing them
 		return l.arrivals
 	}
 	var check *DuplicateCheck

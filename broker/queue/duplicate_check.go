@@ -18,9 +18,8 @@ func (w *ExchangeWindow) appliesTo(id ID) bool {
 	return listed || w.Queues == nil
 }
 
-// DuplicateCheck carries deduplication data from routing to a message's queues. It marks the message as a first
-// arrival, even if a queue forwards it, and lists the windows of the deduplicating exchanges on its route. It is
-// immutable.
+// DuplicateCheck lists the windows of the deduplicating exchanges on a message's route, for its queues to check. A message that has one is
+// deduplicated like a new publish, even if another queue forwarded it. A DuplicateCheck is immutable.
 type DuplicateCheck struct {
 	windows []ExchangeWindow
 	encoded []byte
@@ -45,8 +44,8 @@ func NewDuplicateCheck(windows ...ExchangeWindow) *DuplicateCheck {
 
 var neverDuplicate = new(DuplicateCheck)
 
-// NeverDuplicate returns the check for a message moved from another queue. Windows neither drop the message nor record its
-// ID. The check is encoded as an explicit hop count, even if 0. All releases honor that, so no level is required.
+// NeverDuplicate returns the check for a message moved from another queue, which deduplication must neither drop nor record. It is encoded
+// as an explicit hop count, even if 0. Every release exempts such messages, so no cluster level is required.
 func NeverDuplicate() *DuplicateCheck { return neverDuplicate }
 
 // isExtension reports whether a batch stores the check as extensionCheck. The receiver may be nil.

@@ -74,7 +74,7 @@ func TestEveryReadKeepsExtensionsAndHidesTheStamp(t *testing.T) {
 	}
 }
 
-// The edge rebuilds batches that it has not sent yet.
+// The edge uses AddFrom to rebuild unsent batches, so AddFrom must preserve every field of a message.
 func TestAddFromKeepsExtensionsAndStamps(t *testing.T) {
 	var b Builder
 	if err := b.AddFrom(extendedBatch(), func(uint32, *Message) bool { return true }); err != nil {

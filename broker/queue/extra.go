@@ -28,7 +28,7 @@ type death struct {
 	reason  Reason
 	refused bool   // rejected on publish, so never enqueued
 	at      int64  // Unix nanoseconds
-	shift   uint64 // sequence number minus dead letter number
+	shift   uint64 // add this to a dead letter number to get the message's original sequence number
 }
 
 func (d *death) like(e *death) bool { return d == e || (d != nil && e != nil && *d == *e) }
@@ -56,10 +56,10 @@ func (m *Message) encodedPriority() uint16 {
 
 // kinds counts runs by the attributes of their messages.
 type kinds struct {
-	timed  int // with a time to live
-	plain  int // without priorities
-	zero   int // with an explicit priority 0 on every message, which some clients always send
-	ranked int // with other priorities
+	timed  int // runs with a per-message TTL
+	plain  int // runs without priorities
+	zero   int // runs with an explicit priority 0 on every message, which some clients always send
+	ranked int // runs with any other priorities
 }
 
 func (k *kinds) count(x *extra, n int) {
@@ -94,7 +94,7 @@ func (x *extra) like(y *extra) bool {
 func (x *extra) own(base uint64) *extra {
 	o := &extra{base: base, death: x.death, returned: append(column[uint32](nil), x.returned...)}
 	if x.details != nil {
-		d := *x.details // only the failed column is ever modified
+		d := *x.details // a shallow copy is enough, except for d.failed, the only column that changes
 		d.failed = append(column[uint32](nil), d.failed...)
 		o.details = &d
 	}

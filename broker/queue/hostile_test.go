@@ -112,10 +112,10 @@ func TestMalformedBatchAllocationsAreBounded(t *testing.T) {
 		check(name, batch)
 	}
 	for _, batch := range seedBatches() {
-		for n := range len(batch) { // truncated
+		for n := range len(batch) { // truncate the batch at every length
 			check("cut", batch[:n:n])
 		}
-		for i := 2; i < len(batch)-3; i++ { // a false count at every possible offset
+		for i := 2; i < len(batch)-3; i++ { // write a huge count at every offset
 			lie := bytes.Clone(batch)
 			copy(lie[i:], []byte{0xff, 0xff, 0xff, 0xff})
 			check("lie", lie)

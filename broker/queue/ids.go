@@ -28,7 +28,7 @@ type Message struct {
 	Exchange, RoutingKey string
 	Properties           []byte // AMQP property flags and list, as on the wire
 	Body                 []byte
-	Extensions           Extensions // from level 2
+	Extensions           Extensions // requires cluster level 2
 	// Stamp, if set, lets each queue detect duplicates (from level 2). Reading a message never returns its stamp, so a
 	// dead-lettered, moved or replayed copy is not dropped as a duplicate.
 	Stamp *Stamp
@@ -45,8 +45,8 @@ type Message struct {
 	// Broker-internal state, which is not visible to clients.
 	Died  bool  // the broker wrote the x-death header, so further dead-lettering extends it
 	Hops  uint8 // number of times it was dead-lettered, up to MaxHops
-	Moves bool  // a dead letter moving in one node's memory; the source copy is freed on arrival; not stored
-	// Passed marks a dead-lettered or delayed message that its source queue resends until confirmed. The flag is not stored.
+	Moves bool  // a dead letter between in-memory queues of one node; ReadMessage omits this flag
+	// Passed marks a dead-lettered or delayed message that its source queue resends until confirmed. ReadMessage omits this flag.
 	Passed bool
 }
 
@@ -85,7 +85,7 @@ const (
 	Delete         // an operator deleted it
 	Move           // an operator moved it
 	Corrupt        // no replica has an intact copy of it
-	lostInRecovery // see State.Settling
+	lostInRecovery // its log entry was lost in a forced recovery; see State.Settling
 )
 
 func (k SettleKind) String() string {
@@ -137,11 +137,11 @@ func (s Status) String() string {
 // Answer is the result of applying one command.
 type Answer struct {
 	Status Status
-	// Seq is the session's last applied batch (publish).
+	// Seq, for a Publish, is the number of the session's last applied batch.
 	Seq uint64
-	// Refused lists the ordinals that a full queue rejected (publish).
+	// Refused, for a Publish, lists the ordinals of the messages that a full queue rejected.
 	Refused []uint32
-	// Sealed lists, in ascending order, the queues that stored nothing because they are being deleted (publish).
+	// Sealed, for a Publish, lists in ascending order the queues that stored nothing because they are being deleted.
 	Sealed []ID
 	// Count is the number of messages or dead letters that the command affected; see also Requeue and Seal. For an
 	// applied publish, it counts the duplicates that were dropped, once for each queue.

@@ -124,7 +124,7 @@ type Ledger struct {
 	Held    uint64 // ready, unacknowledged and scheduled messages
 	Pending uint64 // dead letters that have not reached their targets
 
-	Counts []uint64 // by Counter; missing ones are zero
+	Counts []uint64 // indexed by Counter; counters beyond the end of the slice are zero
 }
 
 type counts [counterCount]uint64

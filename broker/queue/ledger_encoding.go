@@ -22,7 +22,7 @@ func (q *Queue) restoreLedger(r *reader) {
 	}
 }
 
-// append accepts a nil receiver.
+// append encodes the counters for a snapshot. The receiver may be nil.
 func (c *counts) append(dst []byte) []byte {
 	if c == nil {
 		return append(dst, 0)
@@ -42,7 +42,7 @@ func (c *counts) append(dst []byte) []byte {
 	return dst
 }
 
-// counts returns nil if all counters are zero.
+// counts decodes the ledger counters. It returns nil if all of them are zero.
 func (r *reader) counts() *counts {
 	present := r.uvarint()
 	if present>>counterCount != 0 {

@@ -62,7 +62,7 @@ func TestEachRemovalIsCountedOnceUnderItsReason(t *testing.T) {
 			g.do(Level{level.Fourth}, Configure{1, c.settings})
 			g.publish([]ID{1}, "a", "b", "c")
 			g.do(c.commands...)
-			g.do(c.commands...) // as after a failover
+			g.do(c.commands...) // a failover can repeat commands, which must not be counted twice
 			c.want[CountStored] = 3
 			if got := tallyOf(restored(t, g.state).Queue(1)); !maps.Equal(got, c.want) {
 				t.Errorf("counts are %v, want %v", got, c.want)
@@ -138,7 +138,7 @@ func ledgerState(t testing.TB) *State {
 	return g.state
 }
 
-// BenchmarkLedger stores and acknowledges single messages, which is the worst case: the ledger counts once per batch.
+// BenchmarkLedger uses one message per batch. That is the worst case, because the ledger is updated once per batch.
 func BenchmarkLedger(b *testing.B) {
 	for name, at := range map[string]uint64{"off": level.Third, "on": level.Fourth} {
 		b.Run(name, func(b *testing.B) {

@@ -8,7 +8,7 @@ import (
 // list is an ordered list of runs. It holds either a queue's unsettled messages, by sequence number, or its pending
 // dead letters, by dead letter number.
 type list struct {
-	chunks   []*chunk // no chunk is empty; use at to access a chunk's runs
+	chunks   []*chunk // no chunk is empty; call list.at to unpack a chunk before using its runs
 	opened   *opened  // nil until a chunk is unpacked
 	spare    *chunk   // an empty chunk, kept for reuse
 	messages uint64
@@ -85,15 +85,15 @@ func (l *list) push(r run, x *extra) {
 	l.owned.add(x, r.bytes)
 }
 
-// extend appends a run, merging it into the last run if they are contiguous and have equal attributes. Only runs from
-// the same entry are merged, because the representation of older runs depends on when the replica restarted.
+// extend appends a run, merging it into the last run if they are contiguous and have equal attributes. Runs from earlier entries are never
+// extended: a replica restored from a snapshot may represent them differently, so replicas would diverge.
 func (l *list) extend(r run, x *extra) {
 	if n := len(l.chunks); n > 0 {
 		c := l.at(n - 1)
 		i := len(c.runs) - 1
 		last := &c.runs[i]
 		if last.index == r.index && last.at == r.at && last.ordinal+last.count == r.ordinal && last.first+uint64(last.count) == r.first && x.like(c.extra(i)) {
-			last.count += r.count // none of its messages can be settled yet
+			last.count += r.count // the last run is from this entry, so it has no settled messages yet
 			last.live += r.count
 			last.bytes = clamp32(uint64(last.bytes) + uint64(r.bytes))
 			l.messages += uint64(r.count)

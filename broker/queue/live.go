@@ -28,7 +28,7 @@ func (s *State) LiveEntries(first, last uint64, yield func(index uint64, ordinal
 				byIndex.Pop(&found)
 			}
 		}
-		if !slices.IsSortedFunc(ordinals, compareStrictly) { // queues that share an entry
+		if !slices.IsSortedFunc(ordinals, compareStrictly) { // several queues in one entry can yield repeated or unordered ordinals
 			slices.Sort(ordinals)
 			ordinals = slices.Compact(ordinals)
 		}
@@ -53,7 +53,7 @@ type stretch struct {
 	chunk *chunk
 	index uint64
 
-	schedule *schedule // if set, at is a position in its pages, and list and chunk are nil
+	schedule *schedule // set for scheduled messages; stretch.at then indexes its pages, and list and chunk are nil
 }
 
 // stretches returns a cursor at each queue's first run in [first, last]. Each run of dead letters gets its own cursor,

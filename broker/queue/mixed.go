@@ -123,7 +123,7 @@ func (s *State) eachCarried(c Carried, f func(q *Queue, l *load)) {
 			})
 		}
 	}
-	s.load.open(nil, nil) // a large batch must not outlive its entry
+	s.load.open(nil, nil) // drop the reference to the batch, so that its memory can be freed
 }
 
 // publishCarried publishes the messages of c without enforcing limits, because the caller has already checked them or

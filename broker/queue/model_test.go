@@ -33,13 +33,13 @@ type modelQueue struct {
 	dead         map[uint64]DeadLetter
 	deadMessages map[uint64]modelMessage // the original messages, by dead letter number
 	died         uint64                  // dead letters so far
-	unaccounted  bool                    // Bytes is not exact until the queue is empty
+	unaccounted  bool                    // Queue.Bytes is only an estimate until the queue is next empty
 	producers    map[ProducerID]*modelProducer
 	scheduled    modelSchedule
 	windows      modelWindows
 }
 
-// modelProducer remembers every number that was stored.
+// modelProducer remembers the stamp number of every message that was stored for one producer.
 type modelProducer struct {
 	used   time.Time
 	floor  uint64
@@ -77,7 +77,7 @@ type modelMessage struct {
 	failed   uint32
 	at       time.Time
 	ttl      time.Duration
-	priority *uint8 // nil: none
+	priority *uint8 // nil if the message has no priority
 	modified Modification
 }
 
@@ -407,10 +407,10 @@ type sentMessage struct {
 	to       []ID
 	size     int
 	ttl      time.Duration
-	priority *uint8 // nil: none
+	priority *uint8 // nil if the message has no priority
 	passed   bool
 	stamp    *Stamp
-	due      int64 // 0: none
+	due      int64 // 0 if the message is not scheduled
 	sentID
 }
 
@@ -522,7 +522,7 @@ func (want *modelQueue) checkDead(t rapid.TB, q *Queue) {
 		}
 		for _, got := range page {
 			w := want.dead[numbers[0]]
-			w.Failed = want.item(0, want.deadMessages[numbers[0]]).Failed // depends on the current settings
+			w.Failed = want.item(0, want.deadMessages[numbers[0]]).Failed // recompute Failed, because it depends on the current settings
 			if !got.At.Equal(w.At) || !got.Died.Equal(w.Died) {
 				t.Fatalf("queue %d: dead letter %+v, want %+v", q.ID(), got, w)
 			}

@@ -27,7 +27,7 @@ const (
 	// MaxNotBefore is the latest Modify.NotBefore. It is in the year 2262.
 	MaxNotBefore = math.MaxInt64 / 1_000_000
 
-	hasModifications = 64 // a queue's flag in a snapshot
+	hasModifications = 64 // snapshot flag for a queue that has modified messages
 )
 
 func (Modify) command() {}
@@ -39,7 +39,7 @@ func (Modify) Level() uint64 { return level.Third }
 type Modification struct {
 	Annotations Annotations
 	NotBefore   int64
-	Uncounted   uint32 // requeues that were not failed deliveries, unless the queue is a quorum queue
+	Uncounted   uint32 // requeues to subtract from the failed-delivery count; not used in quorum queues
 
 	dead bool // the message is a pending dead letter
 }
@@ -51,7 +51,7 @@ func (d *Modification) ApplyTo(m *Message) {
 	}
 }
 
-// failures adjusts the failed-delivery count stored in the message's run. The receiver may be nil.
+// failures subtracts d.Uncounted from a message's failed-delivery count. The receiver may be nil.
 func (d *Modification) failures(counted uint32) uint32 {
 	if d == nil {
 		return counted
@@ -106,7 +106,7 @@ func (ms *modifications) settle(r Range, deadLettered bool) {
 		}
 		return
 	}
-	for seq := range ms.bySeq { // the order does not affect the result
+	for seq := range ms.bySeq { // random map order is safe here, because it does not affect the result
 		if r.First <= seq && seq <= r.Last {
 			visit(seq)
 		}

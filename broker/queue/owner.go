@@ -41,7 +41,7 @@ func (l *load) readOwners() column[uint64] {
 	l.ownersRead = true
 	p, err := openPublish(l.batch)
 	if err != nil {
-		return nil // no leader proposes such a batch: see Verify
+		return nil // not expected: leaders check batches with Verify before proposing them
 	}
 	var owners []uint64
 	for i := range l.section.Count {

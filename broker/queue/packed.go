@@ -5,11 +5,11 @@ package queue
 // Packing is transparent: list.at unpacks a chunk before returning it.
 
 var (
-	chunkRuns = 64 // tests use smaller chunks
+	chunkRuns = 64 // maximum runs per chunk; tests lower it
 	newChunks = 16 // number of newest chunks left unpacked, so short queues are never packed
 )
 
-// openChunks is the number of older chunks kept unpacked. Several are needed because reads run ahead of settlements.
+// openChunks is the number of older chunks kept unpacked. One is not enough, because reads and settlements use different chunks.
 const openChunks = 4
 
 // opened is a ring of the most recently unpacked chunks.
@@ -22,14 +22,14 @@ type opened struct {
 type packed struct {
 	runs     []byte
 	size     int
-	first    uint64 // sequence number
+	first    uint64 // sequence number of the first message
 	messages uint64
-	newest   int64 // the latest append time, which may not be the tail's because leaders' clocks differ
+	newest   int64 // the latest append time of any run; leaders' clocks differ, so it may not be tail.at
 	tail     run   // the last run
 }
 
-// at returns chunk i, unpacked. It may pack another chunk, so the runs of a chunk returned earlier must not be used
-// without calling at again.
+// at unpacks and returns chunk i. Doing so may pack another chunk. Before reusing the runs of a chunk from an earlier call, fetch that
+// chunk again with list.at.
 func (l *list) at(i int) *chunk {
 	if c := l.chunks[i]; c.packed == nil {
 		return c
@@ -95,7 +95,7 @@ func (c *chunk) unpack() {
 func (r *reader) packedRun(before *run) run {
 	v, _, err := r.run(before, false)
 	if err != nil {
-		panic("queue: a packed run is malformed") // only pack writes these bytes
+		panic("queue: a packed run is malformed") // impossible: the bytes come from chunk.pack
 	}
 	return v
 }

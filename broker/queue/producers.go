@@ -24,7 +24,7 @@ const (
 type producers struct {
 	byID    map[ProducerID]*lru.Element
 	order   lru.List // *producer elements, least recently used first
-	numbers int      // total across all producers
+	numbers int      // count of stamp numbers kept across all producers
 }
 
 // producer records which messages of one producer a queue has stored.
@@ -72,7 +72,7 @@ func (t *producers) record(s *Stamp) {
 }
 
 func (t *producers) forgetLowest(p *producer, n int) {
-	const spare = 16 // capacity that is not worth releasing
+	const spare = 16 // this much unused slice capacity is not worth releasing
 	p.numbers = slices.Delete(p.numbers, 0, n)
 	t.numbers -= n
 	if cap(p.numbers) > sparseness*len(p.numbers)+spare {

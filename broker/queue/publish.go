@@ -12,7 +12,7 @@ import (
 type publishBatch struct {
 	batch    []byte
 	trailer  int    // where the messages end
-	offsets  []byte // u32 each, by ordinal
+	offsets  []byte // each message's offset as a u32, indexed by ordinal
 	sections reader // positioned at the section count
 }
 
@@ -188,7 +188,7 @@ func (m *rawMessage) decodeStamp() *Stamp {
 	if m.stamp == nil {
 		return nil
 	}
-	s, _ := parseStamp(m.stamp) // parse has checked it
+	s, _ := parseStamp(m.stamp) // cannot fail: rawMessage.parse has validated the stamp
 	return &s
 }
 
@@ -294,7 +294,7 @@ func (p *publishBatch) verifySection(s Section) (int, error) {
 		body   uint64
 		flags  byte
 		check  *DuplicateCheck
-		before = 0 // within a section messages keep the order of arrival
+		before = 0 // end of the previous message; offsets within a section must ascend
 	)
 	for i := range s.Count {
 		m, err := p.message(s.First + i)

@@ -23,7 +23,7 @@ type Queue struct {
 	deadBytes uint64 // total body size of the dead letters; may be an estimate, see Bytes
 	died      uint64 // the number of the last dead letter, pending or not
 
-	producers *producers // nil if there are none
+	producers *producers // deduplication table for stamped messages; nil if empty
 	windows   *windows   // nil unless it has deduplicated by message ID
 	tx        *txHold    // nil unless a prepared transaction concerns the queue
 	schedule  *schedule  // nil if no message was ever scheduled
@@ -34,9 +34,9 @@ type Queue struct {
 	counts   *counts // ledger counters; nil while all are zero
 
 	place           int    // 1-based index in State.holding, or 0 if absent
-	touched         uint64 // State.applies when the queue was last touched
-	deadLetterApply uint64 // the last Apply that dead-lettered messages
-	fresh           uint64 // number of the first dead letter created by that Apply
+	touched         uint64 // identifies the last Apply call that reported this queue as touched; see State.applies
+	deadLetterApply uint64 // identifies the last Apply call that dead-lettered messages
+	fresh           uint64 // number of the first dead letter created during deadLetterApply
 }
 
 func newQueue(id ID) *Queue { return &Queue{id: id, next: 1} }
@@ -131,8 +131,8 @@ func (q *Queue) item(it *Item, c *chunk, i int, seq uint64) {
 	}
 }
 
-// failures returns a message's failed-delivery count. details.failed counts only the requeues that differ from the queue
-// type's default: failed requeues in a quorum queue, and interrupted deliveries in other queues.
+// failures returns a message's failed-delivery count. In a quorum queue, details.failed holds that count. In other queues, requeues are
+// failures by default, so details.failed counts the exceptions (interrupted deliveries), which are subtracted.
 func (q *Queue) failures(x *extra, o uint32) uint32 {
 	if q.settings.Quorum {
 		return x.detail().failed.get(o)
@@ -180,7 +180,7 @@ func clamp32(v uint64) uint32 { return uint32(min(v, math.MaxUint32)) }
 
 // requeue increments the requeue count of the unsettled messages in r.
 func (q *Queue) requeue(r Range, failed bool) (n uint64) {
-	failed = failed && q.settings.Quorum // in other queue types every requeue counts as a failure
+	failed = failed && q.settings.Quorum // other queue types derive failures from the requeue count; see Queue.failures
 	q.runsIn(r, func(c *chunk, i int, first, last uint64) { n += c.requeue(i, first, last, failed) })
 	return n
 }

@@ -19,7 +19,7 @@ type script struct {
 	model   *model
 	builder Builder
 	index   uint64
-	now     time.Time // about when the next entry is appended
+	now     time.Time // approximate timestamp of the next entry
 }
 
 func (s *script) queue() ID { return ID(rapid.IntRange(1, 4).Draw(s.t, "queue")) }
@@ -115,7 +115,7 @@ func (s *script) command() Command {
 	case 10:
 		return Purge{Queue: id, Through: s.number(id, "through"), Keep: s.ranges(id)}
 	case 11:
-		if id == 3 { // a publish would re-create it without its limit
+		if id == 3 { // never delete queue 3, because a publish would re-create it without its byte limit
 			return Unseal{Queue: id}
 		}
 		return Forget{Queue: id}

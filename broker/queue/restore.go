@@ -20,7 +20,7 @@ type Restore struct {
 	// rejects publishes until the restore completes, so that new messages cannot take those numbers.
 	Next  uint64
 	Last  bool          // the restore is complete with this command
-	Spans []RestoreSpan // cover the section, in order
+	Spans []RestoreSpan // together they describe every message of the batch, in order
 
 	messages Carried
 }
@@ -69,7 +69,7 @@ func (q *Queue) RestoreProgress() RestoreProgress {
 	return *q.restored
 }
 
-// rejectsPublishes reports whether a restore needs the queue's next sequence numbers. The receiver may be nil.
+// rejectsPublishes reports whether a restore that preserves sequence numbers is in progress. The receiver may be nil.
 func (p *RestoreProgress) rejectsPublishes() bool { return p != nil && p.Numbered && !p.Complete }
 
 // acceptsRestore reports whether c may start a new restore. No other restore may be in progress, and sequence numbers can be
@@ -114,7 +114,7 @@ func (s *State) restoreBackup(m moment, c Restore) Answer {
 		if n > 0 {
 			s.load.open(c.messages.batch, &c.messages.Sections[0])
 			q.loadSpans(m, &c, s.load.read())
-			s.load.open(nil, nil) // a large batch must not outlive its entry
+			s.load.open(nil, nil) // drop the reference to the batch, so that its memory can be freed
 		}
 		if c.Last {
 			q.next = max(q.next, c.Next)
@@ -136,7 +136,7 @@ func (q *Queue) loadSpans(m moment, c *Restore, l *load) {
 			q.loadDeadLetters(m, span, l, i, j)
 			q.account(m, span.Reason.deadLettered(), uint64(span.Count))
 		case span.Due != 0:
-			q.next = max(q.next, c.Next) // a scheduled message may be released before the restore completes
+			q.next = max(q.next, c.Next) // if released mid-restore, these messages must not take the backup's numbers
 			for k := i; k < j; k++ {
 				q.addScheduled(m, l, k, dueTag(l.dues.get(k)).withDue(span.Due))
 			}

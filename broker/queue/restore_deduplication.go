@@ -13,7 +13,7 @@ import (
 type RestoreDeduplication struct {
 	Queue        ID
 	Backup, From uint64
-	Window       WindowPart // may be zero; its IDs become the oldest of their window
+	Window       WindowPart // may be empty; its IDs are inserted at the oldest end of the queue's window
 	Stamps       []StoredStamp
 }
 
@@ -52,8 +52,8 @@ func (s *State) restoreDeduplication(m moment, c RestoreDeduplication) Answer {
 	})
 }
 
-// loadWindow adds the newest IDs of a part that fit. They never displace the IDs of messages that were published
-// during the restore.
+// loadWindow adds as many of the part's IDs as fit in the window, preferring the newest. They never displace the IDs of messages that were
+// published during the restore.
 func (q *Queue) loadWindow(m moment, part *WindowPart) {
 	if len(part.Entries) == 0 {
 		return
@@ -80,7 +80,7 @@ func (q *Queue) loadWindow(m moment, part *WindowPart) {
 	q.windows.ids += uint64(n)
 }
 
-// prepend inserts entries before the oldest one. It replaces the first block, which a snapshot may share.
+// prepend inserts entries at the oldest end. It copies the first block instead of modifying it, because a snapshot may share it.
 func (w *window) prepend(entries []byte) {
 	var oldest []byte
 	var later [][]byte
@@ -88,12 +88,12 @@ func (w *window) prepend(entries []byte) {
 		oldest, later = w.blocks[0][int(w.first-w.base)*entryBytes:], w.blocks[1:]
 	}
 	padding := 0
-	if len(later) > 0 { // only the last block may be short
+	if len(later) > 0 { // pad the front, because every block but the last must be full
 		padding = (blockBytes - (len(entries)+len(oldest))%blockBytes) % blockBytes
 	}
 	var front [][]byte
 	for block := range slices.Chunk(slices.Concat(make([]byte, padding), entries, oldest), blockBytes) {
-		front = append(front, slices.Clone(block)) // so that each block can be freed on its own
+		front = append(front, slices.Clone(block)) // copy, so that each block can be garbage collected separately
 	}
 	w.blocks = slices.Replace(w.blocks, 0, len(w.blocks)-len(later), front...)
 	if w.newest == nil {

@@ -15,7 +15,7 @@ type run struct {
 	ordinal uint32 // the first message's ordinal in its batch
 	count   uint32 // number of messages, including settled ones
 	live    uint32 // number of unsettled messages
-	bytes   uint32 // body size of the unsettled messages; a proportional estimate once any is settled
+	bytes   uint32 // body size of the unsettled messages; estimated pro rata once the run is partly settled
 }
 
 func (r *run) last() uint64 { return r.first + uint64(r.count) - 1 }
@@ -148,7 +148,7 @@ type removed struct {
 // settle settles [first, last] in the runs starting at i. It removes runs that become empty and updates the list's
 // counts. It returns false if it reached a run after last.
 func (c *chunk) settle(i int, first, last uint64, total *removed, of *list) (more bool) {
-	kept := i // runs[kept:i] are gone
+	kept := i // runs[kept:i] is the gap left by removed runs
 	more = true
 	for ; i < len(c.runs); i++ {
 		r := &c.runs[i]

@@ -13,7 +13,7 @@ import (
 // search skips most pages.
 type schedule struct {
 	pages    []schedulePage // no page is empty
-	last     uint64         // the last number assigned; numbers are never reused, so an empty schedule is kept
+	last     uint64         // the last number assigned; kept even while the schedule is empty, to prevent reuse
 	messages uint64
 	bytes    uint64 // total body size
 	owners   *list  // the messages that have an Owner, by number; nil if there are none
@@ -40,7 +40,7 @@ type schedulePage struct {
 	shared   bool // a snapshot may be reading the records, so they are copied before they change
 }
 
-var schedulePageRecords = 256 // tests lower it
+var schedulePageRecords = 256 // maximum records per page; a variable so that tests can lower it
 
 // ScheduleKey orders scheduled messages: by due time, and then in the order in which they were published.
 type ScheduleKey struct {
@@ -68,7 +68,7 @@ func (s *schedule) push(r scheduledRecord) {
 		s.pages = append(s.pages, schedulePage{earliest: r.key()})
 	}
 	p := &s.pages[len(s.pages)-1]
-	p.records = append(p.records, r) // a snapshot does not read beyond the length that it saw
+	p.records = append(p.records, r) // safe on a shared page: a snapshot reads only the records it started with
 	if r.key().before(p.earliest) {
 		p.earliest = r.key()
 	}
@@ -193,7 +193,7 @@ func (q *Queue) addScheduled(m moment, l *load, k uint32, tag dueTag) {
 		q.schedule = new(schedule)
 	}
 	s := q.schedule
-	s.last = max(s.last, q.next-withoutEpoch(q.next)) + 1 // in the queue's recovery epoch
+	s.last = max(s.last, q.next-withoutEpoch(q.next)) + 1 // like q.next, the number has the recovery epoch in its high bits
 	s.push(scheduledRecord{number: s.last, index: m.index, tag: tag, ordinal: l.section.First + k, size: l.sizes.get(k)})
 	s.recordOwner(m, l.section.First+k, l.sizes.get(k), l.readOwners().get(k))
 }

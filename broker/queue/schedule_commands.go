@@ -6,9 +6,9 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// Release appends scheduled messages to their queue's tail, and removes them from its schedule. It comes in a mixed
-// batch that has a copy of each message, because a queue's list must be in the order of the log. A message is skipped
-// if it is no longer scheduled, or not due by the entry's time. The answer's Count is how many were appended.
+// Release moves scheduled messages to their queue's tail. A queue's messages must be in log order, so each message is written to the log
+// again, in the same mixed batch as this command. A message is skipped if it is no longer scheduled, or is not due at the entry's
+// timestamp. Answer.Count is the number of messages appended.
 type Release struct{ Copies }
 
 // Redelay replaces messages in the queue of a delayed message exchange with copies that have another TTL. Numbers are
@@ -171,7 +171,7 @@ func (c Redelay) applyTo(q *Queue, m moment, l *load) uint64 {
 	})
 }
 
-// replace calls remove for each original, and appends its copy if it was found. A mismatched section changes nothing.
+// replace appends the copy of each message for which remove returns true. It does nothing if the batch section does not match c.
 func (c Copies) replace(q *Queue, m moment, l *load, remove func(number uint64, size uint32) bool) (n uint64) {
 	if uint64(c.Section) >= uint64(len(c.messages.Sections)) {
 		return 0
@@ -181,9 +181,9 @@ func (c Copies) replace(q *Queue, m moment, l *load, remove func(number uint64, 
 		return 0
 	}
 	l.open(c.messages.batch, section)
-	defer l.open(nil, nil) // a large batch must not outlive its entry
+	defer l.open(nil, nil) // drop the reference to the batch, so that its memory can be freed
 	l.read()
-	found := make([]bool, len(c.Numbers)) // remove all originals first, so that no number can refer to a new copy
+	found := make([]bool, len(c.Numbers)) // remove before appending, or c.Numbers could match a newly appended copy
 	for i, number := range c.Numbers {
 		found[i] = remove(number, l.sizes.get(uint32(i)))
 		if found[i] {

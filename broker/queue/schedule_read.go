@@ -93,7 +93,7 @@ func (q *Queue) EarliestScheduled(after ScheduleKey, dueBy int64, limit int) []S
 
 // Earliest selects the N earliest of any number of scheduled messages, using O(N) memory.
 type Earliest struct {
-	after, bound ScheduleKey // both exclusive
+	after, bound ScheduleKey // only keys strictly between these two are selected
 	limit        int
 	items        []ScheduledItem
 }

@@ -53,7 +53,7 @@ func TestMemoryOfScheduledMessages(t *testing.T) {
 	before := heap()
 	s := scheduledState(t, n)
 	q := s.Queue(1)
-	for _, most := range []float64{36, 56} { // in the second round, half of the messages have been removed
+	for _, most := range []float64{36, 56} { // limits in bytes per message, before and after removing half of the messages
 		each := (heap() - before) / float64(q.Scheduled())
 		t.Logf("%d scheduled messages take %.1f bytes each", q.Scheduled(), each)
 		if each > most {

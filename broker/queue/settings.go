@@ -41,7 +41,7 @@ type Settings struct {
 	DefaultPriority uint8 // for messages without a priority
 	DeliveryLimit   Limit // failed deliveries that a message survives
 	Retry           Retry // which requeued messages are delayed
-	RetryMin        Limit // the minimum delay in milliseconds, multiplied by the number of failed deliveries
+	RetryMin        Limit // milliseconds; the delay is RetryMin times the number of failed deliveries (at least 1)
 	RetryMax        Limit // the maximum delay in milliseconds
 	SingleActive    bool
 	ConsumerTimeout Limit // milliseconds
@@ -63,8 +63,8 @@ type Settings struct {
 	// Paused stops deliveries from the queue. Only the leader reads it.
 	Paused bool
 
-	GroupKey      GroupKey      // from level 3
-	Deduplication Deduplication // configures the queue's own window, from level 3
+	GroupKey      GroupKey      // requires cluster level 3
+	Deduplication Deduplication // the queue's own deduplication window; requires cluster level 3
 
 	unknown string // well-formed encoded fields written by newer versions
 }
@@ -271,7 +271,7 @@ func appendLimit(dst []byte, tag byte, v Limit) []byte {
 func (r *reader) settings() Settings {
 	vhost := r.take(uint64(r.u32()))
 	s := Settings{Name: string(r.take(uint64(r.u32())))}
-	if string(vhost) != r.vhost { // a batch or snapshot names few vhosts and many queues
+	if string(vhost) != r.vhost { // most queues share a vhost, so reuse the previous string to save an allocation
 		r.vhost = string(vhost)
 	}
 	s.VHost = r.vhost

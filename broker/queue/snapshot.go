@@ -244,8 +244,8 @@ func (d *death) append(dst []byte, r *run) []byte {
 	return binary.AppendUvarint(dst, r.first+d.shift)
 }
 
-// appendColumn encodes the column's values for unsettled messages only. The values of settled messages depend on when
-// the replica restarted.
+// appendColumn encodes the column's values for unsettled messages only. Values of settled messages are left out to keep snapshots equal
+// across replicas: a replica that restarted from a snapshot no longer has them.
 func appendColumn[T number](dst []byte, flags *byte, flag byte, c column[T], r *run, x *extra) []byte {
 	if len(c) == 0 {
 		return dst
@@ -441,7 +441,7 @@ func (r *reader) run(before *run, dead bool) (run, *extra, error) {
 	case r.bad, flags > allRunFlags, v.count == 0, v.first < before.end(),
 		v.first > highest-uint64(v.count),
 		uint64(v.ordinal)+uint64(v.count) > math.MaxUint32,
-		!dead && v.index < before.index, // dead letters are not in log order
+		!dead && v.index < before.index, // entry indexes must not decrease, except among dead letters
 		!dead && sameEntry && uint64(v.ordinal) < uint64(before.ordinal)+uint64(before.count):
 		return run{}, nil, malformed("run")
 	}

@@ -14,8 +14,8 @@ type Frozen struct {
 	parts [][]byte // the encoded queues, parallel to ids; nil until encoded
 	next  int      // all queues before this index are encoded
 
-	schedules map[ID]*schedule // frozen when the queue is encoded; encoded later by Parts
-	windows   map[ID][][]byte  // shared with the state, which never modifies them
+	schedules map[ID]*schedule // immutable copies, taken when each queue is encoded; Parts encodes them later
+	windows   map[ID][][]byte  // encoded deduplication windows; the bytes are immutable and shared with the state
 }
 
 // Freeze starts a copy-on-write snapshot of the current state. The previous snapshot must have ended.

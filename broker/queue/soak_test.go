@@ -31,7 +31,7 @@ type history struct {
 	settled  []bool
 	returned []uint32
 	failed   []uint32
-	dead     []DeadLetter // ascending, without times
+	dead     []DeadLetter // sorted by number; the timestamps are not set
 	died     uint64
 }
 

@@ -28,7 +28,7 @@ type State struct {
 
 	snapshot *Frozen // the snapshot that is being encoded, or nil
 
-	applies uint64 // number of Apply calls, used to deduplicate touched; not replicated
+	applies uint64 // number of Apply calls; lets each call list a touched queue only once; not replicated
 	touched []ID
 	load    load // attributes of the section being applied
 }
@@ -149,7 +149,7 @@ func (s *State) apply(m moment, c Command) Answer {
 	case Mark:
 		return s.on(c.Queue, func(q *Queue) uint64 { q.markTo(m, c); return 0 })
 	default:
-		panic(fmt.Sprintf("queue: command of unknown kind %T", c)) // a replica that skipped it would diverge
+		panic(fmt.Sprintf("queue: command of unknown kind %T", c)) // skipping the command would make this replica diverge
 	}
 }
 
@@ -190,12 +190,12 @@ func (s *State) publish(m moment, c Publish) Answer {
 	}
 	switch {
 	case c.Seq == 0 || c.Seq > p.seq+1:
-		return Answer{Status: Gap, Seq: p.seq} // a newer epoch takes effect only with its first batch
+		return Answer{Status: Gap, Seq: p.seq} // p is not saved: a new session epoch takes effect only with batch 1
 	case c.Seq <= p.seq:
 		refused, sealed := p.refusedOf(c.Seq)
 		return Answer{Status: Repeated, Seq: p.seq, Refused: refused, Sealed: sealed}
 	}
-	s.level = max(s.level, c.Level()) // a snapshot must record the level that its contents require
+	s.level = max(s.level, c.Level()) // raise the level, so that snapshots record the level this batch needs
 	var out outcome
 	var sealed []ID
 	if c.Refuse {
@@ -219,16 +219,16 @@ func (s *State) publish(m moment, c Publish) Answer {
 				s.touch(q)
 			}
 		}
-		if s.load.owners != nil { // no section flag indicates owners
+		if s.load.owners != nil { // owners need level 3, but c.Level misses them because they have no section flag
 			s.level = max(s.level, level.Third)
 		}
-		if len(out.refused) > before && len(c.Sections[i].Queues) > 1 { // a message is rejected if any of its queues rejects it
+		if len(out.refused) > before && len(c.Sections[i].Queues) > 1 { // several queues may have refused the same message; list it once
 			slices.Sort(out.refused[before:])
 			out.refused = append(out.refused[:before], slices.Compact(out.refused[before:])...)
 		}
 	}
-	s.load.open(nil, nil) // a large batch must not outlive its entry
-	slices.Sort(sealed)   // sections may share queues
+	s.load.open(nil, nil) // drop the reference to the batch, so that its memory can be freed
+	slices.Sort(sealed)   // a queue can be listed more than once if it is in several sections
 	sealed = slices.Compact(sealed)
 	p.advance(c.Seq, out.refused, sealed)
 	if s.level >= level.Trial {
@@ -269,7 +269,7 @@ func (s *State) settle(m moment, q *Queue, c Settle) uint64 {
 	var total removed
 	why := c.Kind.reason()
 	died := q.died
-	if why != 0 { // an acknowledgement also removes a locked message whose body was lost; see Settling
+	if why != 0 { // skip messages locked by a transaction; acks do not, so Settling can remove lost ones
 		c.Ranges = q.tx.unlocked(c.Ranges)
 	}
 	for _, r := range c.Ranges {
@@ -315,7 +315,7 @@ func (s *State) seal(q *Queue, c Seal) (n uint64) {
 	for r := range between(c.Held, q.next-1) {
 		n += q.live(r)
 	}
-	if prepared, _ := q.tx.reserved(); c.IfEmpty { // prepared messages may belong to an already committed transaction
+	if prepared, _ := q.tx.reserved(); c.IfEmpty { // count prepared messages too: their transaction may have committed
 		n += prepared
 	}
 	if c.IfEmpty && s.level >= level.Fourth {
@@ -338,7 +338,7 @@ func (s *State) unseal(q *Queue) uint64 {
 
 func (s *State) purge(m moment, q *Queue, c Purge) uint64 {
 	as := DiscardedPurged
-	if q.settings.Stream { // clients cannot purge a stream
+	if q.settings.Stream { // clients cannot purge a stream, so this Purge comes from retention
 		as = DiscardedRetention
 	}
 	var total removed

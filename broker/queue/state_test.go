@@ -71,7 +71,7 @@ func TestMarkIsLoweredOnlyInItsOwnTerm(t *testing.T) {
 	}{
 		{3, Mark{Queue: 1, Seq: 4096}, 4096},
 		{3, Mark{Queue: 1, Seq: 100}, 4096},
-		{4, Mark{Queue: 1, Seq: 100, Term: 3}, 4096}, // there may have been another leader since
+		{4, Mark{Queue: 1, Seq: 100, Term: 3}, 4096}, // ignored: another leader may have delivered since term 3
 		{4, Mark{Queue: 1, Seq: 100, Term: 5}, 4096},
 		{4, Mark{Queue: 1, Seq: 100, Term: 4}, 100},
 		{4, Mark{Queue: 1, Seq: 200, Term: 4}, 100},

@@ -4,7 +4,7 @@ import "time"
 
 // Head is the oldest segment of a stream. As in RabbitMQ, retention removes whole segments.
 type Head struct {
-	Last   uint64    // its last message
+	Last   uint64    // sequence number of the segment's last message
 	Bytes  uint64    // total body size
 	Newest time.Time // when the last of its entries was appended
 }
@@ -25,7 +25,7 @@ func (q *Queue) Head(bytes uint64) (h Head, ok bool) {
 		for i := range c.runs {
 			r := &c.runs[i]
 			h.Last, h.Bytes = r.last(), h.Bytes+uint64(r.bytes)
-			if at := time.Unix(0, r.at); at.After(h.Newest) { // entry times need not ascend
+			if at := time.Unix(0, r.at); at.After(h.Newest) { // leaders' clocks differ, so the last entry may not be the newest
 				h.Newest = at
 			}
 			runs++

@@ -49,10 +49,10 @@ func TestStreamHeadReturnsOldestCompleteSegment(t *testing.T) {
 	if _, ok := q.Head(0); ok || q.First() != 1 {
 		t.Error("an empty stream has a head")
 	}
-	g.publish(q1, "aaaa", "bbbb") // 1, 2
-	g.publish(q1, "cccc")         // 3
+	g.publish(q1, "aaaa", "bbbb") // messages 1 and 2
+	g.publish(q1, "cccc")         // message 3
 	at := g.now
-	g.publish(q1, "dddd") // 4
+	g.publish(q1, "dddd") // message 4
 	for _, c := range []struct {
 		bytes uint64
 		last  uint64

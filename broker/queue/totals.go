@@ -9,7 +9,7 @@ type Totals struct {
 
 	Scheduled, ScheduledBytes uint64 // not part of Messages and Bytes
 
-	DeduplicationIDs uint64 // in all windows
+	DeduplicationIDs uint64 // message IDs in all deduplication windows
 }
 
 func (t *Totals) add(q *Queue) {

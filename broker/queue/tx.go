@@ -25,7 +25,7 @@ func (a TxID) compare(b TxID) int {
 
 // TxTarget is the log that holds a part: a queue group, or the transient queues of a process.
 type TxTarget struct {
-	Group uint64 // 0: transient
+	Group uint64 // the queue group, or 0 for transient queues
 	Home  string // ServerID of the node with the transient queues
 	Epoch uint64 // process epoch of that node
 }
@@ -95,7 +95,7 @@ type TxSettlement struct {
 	Queue    ID
 	Outcome  TxOutcome
 	Returned uint32 // the requeue count that the messages were delivered with
-	Bytes    uint64 // as in Settle
+	Bytes    uint64 // total body size, as in Settle.Bytes
 	Ranges   []Range
 }
 

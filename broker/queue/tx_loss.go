@@ -18,8 +18,8 @@ func (s TxStep) aborts() bool {
 	return loses || s == TxAbort
 }
 
-// countLostPart counts the messages of a lost part as stored and discarded, because its primary may have committed.
-// It does nothing for an ordinary abort.
+// countLostPart records the messages of a lost prepared part in the ledger, as stored and then discarded. The transaction may already have
+// committed on its primary, so the loss must be visible. It does nothing for an ordinary abort.
 func (s *State) countLostPart(m moment, c Tx) {
 	as, loses := c.Step.lossCounter()
 	p := s.txs.prepared[c.ID]

@@ -155,7 +155,7 @@ func (m *txModel) commit(p *modelPart, index uint64, at time.Time) {
 		for _, id := range sm.to {
 			if q := m.queues[id]; q != nil {
 				overflow := q.settings.Overflow
-				q.settings.Overflow = DropHead // refuses nothing
+				q.settings.Overflow = DropHead // switch temporarily, so that the length limit does not refuse the message
 				q.take(sm, Ref{index, uint32(ordinal)}, at)
 				q.settings.Overflow = overflow
 			}
@@ -368,8 +368,8 @@ func TestReplicasAgreeOnTransactions(t *testing.T) {
 	})
 }
 
-// otherCommand generates a level 1 command. It lets the state compute body sizes, because some of the command's messages may
-// be locked.
+// otherCommand generates a non-transactional level 1 command. It supplies no body sizes, because the state may skip messages that a
+// transaction has locked.
 func (s *script) otherCommand() Command {
 	for {
 		switch c := s.command().(type) {

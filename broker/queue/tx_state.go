@@ -18,13 +18,13 @@ type transactions struct {
 	// decisions lists the participants of committed transactions, until all of them have applied their parts. A
 	// participant that finds no decision aborts its part.
 	decisions map[TxID][]TxTarget
-	holds     map[ID]*txHold // derived from prepared; a hold outlives a deleted queue
+	holds     map[ID]*txHold // reservations of the prepared parts, by queue; kept even if the queue is deleted
 }
 
 // coordinator remembers the results of one process's recent transactions, so that a repeated step has no effect.
 type coordinator struct {
 	epoch   uint64
-	floor   uint64     // lower numbers are forgotten
+	floor   uint64     // results of transactions numbered below this have been dropped
 	records []txRecord // ascending, none below floor
 }
 
@@ -163,7 +163,7 @@ func (s *State) applyPart(m moment, id TxID, settlements []TxSettlement, message
 	for i := range settlements {
 		t := &settlements[i]
 		s.apply(m, t.command())
-		if q := s.queues[t.Queue]; q != nil { // until the next Held command
+		if q := s.queues[t.Queue]; q != nil { // lower the unacknowledged totals now, without waiting for a Held command
 			for _, r := range t.Ranges {
 				q.heldMessages -= min(q.heldMessages, r.Last-r.First+1)
 			}
@@ -262,14 +262,14 @@ func (s *State) newPreparedPart(index uint64, c Tx) *PreparedPart {
 	if len(p.Sections) > 0 {
 		s.load.open(c.Messages.batch, &c.Messages.Sections[0])
 		p.Owner = Owner(s.load.readOwners().get(0))
-		s.load.open(nil, nil) // a large batch must not outlive its entry
+		s.load.open(nil, nil) // drop the reference to the batch, so that its memory can be freed
 	}
 	return p
 }
 
 // txHold tracks the reservations of prepared parts in one queue. Its methods accept a nil receiver.
 type txHold struct {
-	messages, bytes uint64   // reserved
+	messages, bytes uint64   // queue capacity reserved for prepared messages
 	locks           []txLock // ascending and disjoint
 }
 
@@ -315,7 +315,7 @@ func (h *txHold) unlocked(ranges []Range) []Range {
 			if l.First > r.First {
 				free = append(free, Range{r.First, l.First - 1})
 			}
-			r.First = l.Last + 1 // cannot overflow, because l.Last <= highest
+			r.First = l.Last + 1 // cannot overflow, because sequence numbers are at most math.MaxInt64
 		}
 		if r.First <= r.Last {
 			free = append(free, r)

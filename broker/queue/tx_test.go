@@ -85,7 +85,7 @@ func FuzzTransactions(f *testing.F) {
 			t.Fatalf("% x\ncame back as\n% x", command, again)
 		}
 		if len(c.Settlements) > 0 && s.Totals().Messages > 1<<16 {
-			return // checking takes time for each message
+			return // too slow for fuzzing: settlements are checked message by message
 		}
 		if a, _ := s.Apply(decoded(t, highest, time.Unix(1, 0), EncodeMixed(messages, c))); a[0].Tx.Status == 0 {
 			t.Fatalf("%+v has no result", c)
@@ -120,7 +120,7 @@ func TestPreparedMessagesCountTowardTheirOwner(t *testing.T) {
 	}
 }
 
-// The primary may already have committed the transaction, including the acknowledgement of the consumed message.
+// The transaction may already have committed on its primary, so deleting the queue as empty would lose the prepared messages.
 func TestAQueueWithPreparedMessagesIsNotEmpty(t *testing.T) {
 	s := preparedState(t)
 	seal := Seal{Queue: 1, IfEmpty: true, Held: []Range{{1, 1}}}

@@ -110,7 +110,7 @@ func (w *window) add(id messageID, now int64) {
 
 func (w *window) push(entry []byte) {
 	switch n := len(w.blocks); {
-	case n == 0: // grows on demand, because many windows stay small
+	case n == 0: // the first block is not preallocated, because many windows stay small
 		w.blocks = append(w.blocks, nil)
 	case len(w.blocks[n-1]) == blockBytes:
 		w.blocks = append(w.blocks, make([]byte, 0, blockBytes))
@@ -141,7 +141,7 @@ func (w *window) trim(now int64) (removed uint64) {
 	for ; removed < TrimLimit && w.len() > 0 && w.expired(w.first, now); removed++ {
 		w.removeOldest()
 	}
-	// A Go map does not shrink. Copying it is quick only when little is left.
+	// A Go map never shrinks, so copy it to free memory. Wait until few entries remain, which keeps the copy quick.
 	if n := len(w.newest); w.peak > blockEntries && n <= min(w.peak/8, 16*TrimLimit) {
 		smaller := make(map[digest]uint32, n)
 		maps.Copy(smaller, w.newest)

@@ -14,7 +14,7 @@ import (
 type windows struct {
 	list    []*window // ascending by exchange; none is empty
 	ids     uint64    // entries of all windows
-	dropped uint64    // duplicates, since the queue was created
+	dropped uint64    // number of duplicates dropped since the queue was created
 }
 
 func (ws *windows) search(exchange uint64) (int, bool) {

@@ -16,8 +16,8 @@ var modelWindow = Deduplication{TTL: DefaultDeduplicationTTL, Size: 8}
 
 // sentID holds a message's deduplication attributes.
 type sentID struct {
-	id       string // "": none
-	longer   bool   // it has a TTL of its own
+	id       string // "" if the message has no deduplication ID
+	longer   bool   // the message overrides the window's TTL
 	exchange uint64 // the exchange whose window applies to queues 1 and 3; 0: none
 
 	windows []uint64 // the windows that apply in the current queue

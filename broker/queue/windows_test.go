@@ -107,7 +107,7 @@ func TestMessageHeaderOverridesDeduplicationTTL(t *testing.T) {
 	p.expect("long short plain", "short")
 	p.now = p.now.Add(time.Minute)
 	p.expect("long plain", "plain")
-	p.now = p.now.Add(59 * time.Second) // expiring the first entry for the ID "plain" must not remove the second
+	p.now = p.now.Add(59 * time.Second) // "plain" was recorded twice; the newer record must outlive the older
 	p.expect("long plain", "long")
 }
 
@@ -157,7 +157,7 @@ func TestMessagesFromOtherQueuesAreNotDeduplicated(t *testing.T) {
 
 func TestIDsThatArriveBeforeConfigureAreRemembered(t *testing.T) {
 	p := newIDPublisher(t, Level{level.Third})
-	p.expect("a a", "a a") // the queue may turn out not to deduplicate
+	p.expect("a a", "a a") // nothing is dropped before Configure says that the queue deduplicates
 	p.apply(windowOf(time.Minute, 10))
 	p.expect("a b", "b")
 

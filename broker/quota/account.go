@@ -23,7 +23,7 @@ type account struct {
 	// waiters holds the rate-limited publishes in arrival order. Only the first waiter polls the token buckets. Each
 	// connection has at most one waiting publish, so connections take turns.
 	waiters     []chan struct{}
-	peakWaiters int // since measuredAt
+	peakWaiters int // the most publishes that waited at once since measuredAt
 	storage     storage
 	roomChanged chan struct{} // nil while no publish waits for storage
 }
@@ -33,7 +33,7 @@ func (a *account) setLimits(l limits, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for k := range rates {
-		if l[k] != a.limits[k] { // forgives the debt, which may be large compared with the new rate
+		if l[k] != a.limits[k] { // clear a negative token balance, which could take very long to repay at the new rate
 			a.buckets[k] = bucket{share: float64(max(l[k], 0)), filledAt: now}
 		}
 	}

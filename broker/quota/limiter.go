@@ -45,7 +45,7 @@ func (l *Limiter) Set(t Tenant, configured map[string]int64) {
 	defer l.mu.Unlock()
 	a := l.accounts[t]
 	switch {
-	case a == nil && want == unlimited, a != nil && a.limits == want: // only Set writes a.limits
+	case a == nil && want == unlimited, a != nil && a.limits == want: // reading a.limits needs no a.mu, because only Set writes it
 		return
 	case a == nil:
 		a = &account{tenant: t, limits: unlimited, measuredAt: now}

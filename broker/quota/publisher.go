@@ -5,7 +5,7 @@ import "time"
 // Publisher admits one connection's publishes. It is not safe for concurrent use. The zero value has no quotas.
 type Publisher struct {
 	limiter *Limiter
-	tenants [2]Tenant // user first, so that a throttled user does not block others in the virtual host
+	tenants [2]Tenant // user, then vhost, so that a throttled user does not hold up the vhost's wait queue
 
 	version  uint64
 	accounts [2]*account // nil for a tenant without quotas

@@ -22,7 +22,7 @@ import (
 const (
 	// Interval is the time between two reports of a node.
 	Interval = 200 * time.Millisecond
-	// reportTTL is how long a silent node keeps its share of the rates.
+	// reportTTL is how long a node keeps its share of each rate quota after its last report.
 	reportTTL = time.Second
 )
 
@@ -40,7 +40,7 @@ func (t Tenant) Scope() string {
 	return "vhost"
 }
 
-// kind is one of a tenant's quotas. The rates come first.
+// kind identifies one of a tenant's quotas. The rate quotas have the lowest values.
 type kind int
 
 const (
@@ -79,7 +79,7 @@ type Cause struct {
 	Full bool
 }
 
-// maxNameInReason keeps a reason below 256 bytes.
+// maxNameInReason limits the length of the tenant's name in Cause.Reason, which must fit in 255 bytes.
 const maxNameInReason = 128
 
 func newCause(t Tenant, k kind, limit int64, full bool) *Cause {
@@ -113,8 +113,8 @@ type Demand struct{ Messages, Bytes RateDemand }
 // RateDemand is a node's usage of one rate quota.
 type RateDemand struct {
 	PerSecond float64
-	// Waiting is 0 if the node's share was enough. Otherwise it is the number of connections that compete for the
-	// share, and at least 1.
+	// Waiting is 0 if the node's share of the rate quota was enough. Otherwise it is the number of connections that compete for that share,
+	// and at least 1.
 	Waiting uint32
 }
 

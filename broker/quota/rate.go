@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	// burst limits the tokens that an idle bucket accumulates.
+	// burst is a token bucket's capacity, expressed as the time that it takes to fill.
 	burst = 100 * time.Millisecond
-	// minWait is the shortest wait for tokens. Messages then pass in small groups, which share a log entry and a sync.
+	// minWait is the shortest wait for tokens. Several messages are then admitted together, and share one log entry and fsync.
 	minWait = 10 * time.Millisecond
-	// maxWait keeps the wait for a very large debt from overflowing.
+	// maxWait caps the wait for tokens, so that a very large deficit cannot overflow a time.Duration.
 	maxWait = time.Minute
-	// saturation is the fraction of its share above which a node is assumed to need a larger share.
+	// A node that uses at least this fraction of its share of a rate quota is assumed to need a larger share.
 	saturation = 0.9
 	// negligible is the threshold below which a rate is reported as 0.
 	negligible = 0.01
@@ -26,8 +26,8 @@ type bucket struct {
 	tokens   float64
 	filledAt time.Time
 
-	// Demand is measured as the refill tokens that the bucket absorbs, so a debt counts as demand until it is repaid.
-	offered, absorbed float64 // since the last measurement
+	// Demand is measured by how many refill tokens fit into the bucket. Repaying a debt therefore counts as demand.
+	offered, absorbed float64 // refill tokens generated, and those that fit, since the last measurement
 	demand            RateDemand
 }
 

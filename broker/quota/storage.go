@@ -13,7 +13,7 @@ type storage struct {
 	reported uint64 // bytes reported by all leaders
 	nodes    uint64 // number of nodes that may be admitting messages
 	recent   [recentIntervals]uint64
-	ticks    int // since the quota was set, up to warmupTicks
+	ticks    int // ticks since the quota was set, capped at warmupTicks
 }
 
 func (s *storage) tick() {

@@ -20,7 +20,7 @@ func IDOf(h *backup.Header) uint64 { return max(binary.BigEndian.Uint64(h.ID[:])
 type Name struct {
 	VHost    string `json:"vhost"`
 	Name     string `json:"name"`
-	Exchange bool   `json:"exchange,omitempty"` // names an exchange, whose messages are in its hidden queue
+	Exchange bool   `json:"exchange,omitempty"` // the name refers to an exchange that stores messages in a hidden queue
 }
 
 // NameOf returns the name of a backup's queue.
@@ -76,7 +76,7 @@ type State string
 const (
 	Missing  State = "missing"
 	Empty    State = "empty"
-	Occupied State = "occupied" // has other messages, used offsets, a different type, or an unfinished restore of another backup
+	Occupied State = "occupied" // the queue has other messages, used offsets, another type or another unfinished restore
 	Partial  State = "partial"  // the restore has begun
 	Complete State = "complete"
 	Failed   State = "failed"
@@ -86,7 +86,7 @@ const (
 type Status struct {
 	Name
 	State  State  `json:"state"`
-	Loaded uint64 `json:"loaded"` // messages of the backup, including those of earlier attempts
+	Loaded uint64 `json:"loaded"` // messages loaded from the backup so far, including by earlier attempts
 	// Reason explains the state Occupied or Failed. With Complete, it is a warning.
 	Reason string `json:"reason,omitempty"`
 }

@@ -49,8 +49,8 @@ func shovelsOf(t *topology.Topology) map[workerstate.Key]topology.Parameter {
 	return shovels
 }
 
-// Checkpoints returns the checkpoints of one virtual host, or of all if vhost is empty. Do not call it after capturing the
-// queues, or a restored shovel would skip messages that are missing from its destination's backup.
+// Checkpoints returns the checkpoints of one virtual host, or of all if vhost is empty. Call it before capturing the queues. A later
+// checkpoint could cover messages that the destination's backup lacks, and the restored shovel would skip them.
 func (l *Links) Checkpoints(vhost string) (list []*backup.Checkpoint) {
 	l.Workers.Read(func(s *workerstate.State) {
 		for r := range s.Records() {
@@ -98,7 +98,7 @@ type checkpointLoader struct {
 	overwrite bool
 
 	shovels   map[workerstate.Key]topology.Parameter // nil until the first checkpoint
-	revisions map[workerstate.Key]uint64             // covers all defined links
+	revisions map[workerstate.Key]uint64             // the revision of every defined shovel and federation link
 	pending   []*backup.Checkpoint
 	counts    Counts
 }
@@ -189,7 +189,7 @@ func (l *checkpointLoader) plan(s *workerstate.State) (batch []workerstate.Comma
 		case len(r.Checkpoint) > 0 && !l.overwrite:
 			l.counts.Kept++
 			return true
-		default: // the highest Sequence fences the current assignment, and the next one starts from this checkpoint
+		default: // the maximum Sequence stops the running link from overwriting this checkpoint
 			batch = append(batch,
 				workerstate.Command{Action: workerstate.Save, Key: c.Key, Assignment: r.Owner, Sequence: math.MaxUint64, Checkpoint: c.Data},
 				workerstate.Command{Action: workerstate.Restart, Key: c.Key})

@@ -57,7 +57,7 @@ func (s *Service) Load(ctx context.Context, file io.Reader, overwrite bool) (rep
 			err = mqtt.addSession(ctx, record)
 		case *backup.Checkpoint:
 			err = links.add(ctx, record)
-		} // a message or a deduplication record here belongs to a queue that is complete or has failed
+		} // other records are skipped: their queue is already complete or has failed
 		switch {
 		case err == io.EOF:
 			return report, links.flush(ctx)
@@ -165,9 +165,9 @@ type batcher struct {
 	done      bool
 	windows   windowMapper
 	session   queue.ID  // the queue, if it belongs to an MQTT session
-	converter Converter // set with session
+	converter Converter // set only for an MQTT session's queue
 
-	queuedBytes uint64 // size of the bodies read in the state Queued
+	queuedBytes uint64 // total body size of the backup.Queued messages read so far
 }
 
 func (b *batcher) next() ([]byte, error) {
@@ -177,13 +177,13 @@ func (b *batcher) next() ([]byte, error) {
 	for ; b.left > 0 && b.builder.Bytes() < batchBytes; b.left-- {
 		record, err := b.reader.Next()
 		m, ok := record.(*backup.Message)
-		if !ok { // the Reader checks the counts, so this is an error other than io.EOF
+		if !ok { // err is not nil or io.EOF here, because the Reader verifies the message count
 			return nil, fmt.Errorf("read the queue's messages: %w", err)
 		}
 		if m.State == backup.Queued {
 			b.queuedBytes += uint64(len(m.Body))
 		}
-		if b.converter != nil && !m.Died { // a dead letter was addressed to another session
+		if b.converter != nil && !m.Died { // do not readdress dead letters, which were meant for another session
 			m.Extensions = b.converter.Readdress(m.Extensions, b.session)
 		}
 		if b.skip > 0 {

@@ -14,7 +14,7 @@ const (
 	mqttRecords = 1024
 	mqttBytes   = 4 << 20
 
-	exchangeBytes = 24 // per unfinished QoS 2 exchange
+	exchangeBytes = 24 // bytes counted for each unfinished QoS 2 handshake
 )
 
 // mqttLoader submits MQTT records in groups, so that they share commits.
@@ -23,7 +23,7 @@ type mqttLoader struct {
 	backup    uint64
 	overwrite bool
 
-	records, bytes int // in flight
+	records, bytes int // submitted but not finished yet
 	pending        sync.WaitGroup
 
 	mu                 sync.Mutex
@@ -52,8 +52,8 @@ func (l *mqttLoader) addSession(ctx context.Context, s *backup.Session) error {
 	return nil
 }
 
-// attachOutbound ties a session's in-flight outbound MQTT exchanges to its queue. If the queue's sequence numbers differ from
-// the backup's, the exchanges would refer to the wrong messages, so they are dropped and the messages resent.
+// attachOutbound links a session's in-flight MQTT deliveries to its queue. If the queue's sequence numbers differ from the backup's, the
+// in-flight state would refer to the wrong messages, so it is dropped and the messages are resent.
 func (l *mqttLoader) attachOutbound(ctx context.Context, s *backup.Session) error {
 	x := s.Exchanges
 	if len(x.Released)+len(x.Pinned) == 0 {

@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// rawNames holds the names of a request or report that JSON would alter because they are not UTF-8. The key is the
-// position in the list of queues, and the value is the virtual host and the name.
+// rawNames carries the queue names that are not valid UTF-8, which JSON strings would corrupt. The key is the queue's position in a Request
+// or Report, and the value is the virtual host and the name.
 type rawNames map[int][2][]byte
 
 func (raw rawNames) add(at int, n Name) {

@@ -28,7 +28,7 @@ func (s *Service) nextSeq(want Queue, have leader.RestoreStatus, backup uint64) 
 		return want.NextSeq
 	}
 	unused := have.NextSeq <= 1 && have.Stored == 0
-	// Older leaders do not report Numbered. Once a restore has begun, requesting numbers already in use is harmless.
+	// Below level 4, the leader may not report Numbered, so assume it is set. A wrong guess is harmless once the restore has begun.
 	if unused || (have.Backup == backup && (have.Numbered || s.requireLevel(level.Fourth) != nil)) {
 		return want.SessionNextSeq
 	}
@@ -48,7 +48,7 @@ func (s *Service) numberedQueue(ctx context.Context, name Name, backup uint64) (
 	return q.ID, nil
 }
 
-// progress is zero for a queue that its group has not created yet.
+// progress returns a queue's restore status, or the zero value if its group has not created the queue yet.
 func (s *Service) progress(ctx context.Context, id queue.ID) (leader.RestoreStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

@@ -55,7 +55,7 @@ type Service struct {
 func (s *Service) Check(ctx context.Context, r Request) (Report, error) {
 	report, err := s.each(ctx, r, func(want Queue) (Status, error) {
 		switch q, err := s.findReplicated(want); {
-		case errors.Is(err, errOtherType): // the definitions do not show this for an exclusive queue
+		case errors.Is(err, errOtherType): // report it here: the definitions do not reveal a conflicting exclusive queue
 			return Status{State: Occupied, Reason: otherType}, nil
 		case err != nil:
 			return Status{State: Missing}, nil
@@ -110,14 +110,14 @@ func (s *Service) Begin(ctx context.Context, r Request) (Report, error) {
 		if err != nil {
 			return Status{}, err
 		}
-		if want.Paused && !want.Exchange { // pause first, because a retried restore skips completed queues
+		if want.Paused && !want.Exchange { // pause before the restore can complete, because a retry skips completed queues
 			if _, err := s.Definitions.Apply(ctx, topology.PauseQueue{VHost: q.VHost, Name: q.Name, Paused: true}); err != nil {
 				return Status{}, err
 			}
 		}
 		first := queue.Restore{Queue: q.ID, Backup: r.Backup, Next: cmp.Or(want.NextSeq, want.SessionNextSeq), Last: want.Records() == 0}
 		err = s.begin(ctx, first)
-		if errors.Is(err, leader.ErrRestoreRefused) && want.SessionNextSeq != 0 { // see numbers.go
+		if errors.Is(err, leader.ErrRestoreRefused) && want.SessionNextSeq != 0 { // retry without the backup's sequence numbers; see numbers.go
 			first.Next = want.NextSeq
 			err = s.begin(ctx, first)
 		}
@@ -229,7 +229,7 @@ func (s *Service) settings(q *topology.Queue) (settings queue.Settings) {
 }
 
 func statusOf(have leader.RestoreStatus, backup uint64, want Queue) Status {
-	loaded := min(have.Loaded, want.Messages) // the rest are deduplication records
+	loaded := min(have.Loaded, want.Messages) // have.Loaded also counts deduplication records, which follow the messages
 	switch {
 	case have.Backup == backup && have.Complete:
 		return Status{State: Complete, Loaded: loaded}

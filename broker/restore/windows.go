@@ -13,12 +13,12 @@ import (
 type windowMapper struct {
 	definitions core.Definitions
 	queue       *topology.Queue
-	unmatched   int // IDs that have no window here
+	unmatched   int // number of message IDs whose window does not exist in this cluster
 }
 
-// partOf returns the zero part if the cluster has no such window.
+// partOf converts a backed-up window for this cluster. It returns the zero value if the cluster has no matching window.
 func (m *windowMapper) partOf(w *backup.Window) queue.WindowPart {
-	if w.ExchangeSerial != 0 && w.Exchange == "" { // the source cluster was about to remove it
+	if w.ExchangeSerial != 0 && w.Exchange == "" { // a leftover window that the source cluster was about to remove
 		return queue.WindowPart{}
 	}
 	part := queue.WindowPart{Entries: w.Entries}

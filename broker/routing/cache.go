@@ -11,7 +11,7 @@ import (
 // A Cache is cleared when it exceeds either limit.
 const (
 	maxCachedRoutes = 512
-	maxCachedQueues = 16 << 10 // in all results together
+	maxCachedQueues = 16 << 10 // total queue IDs across all cached routes
 )
 
 // admitEvery makes the cache store only every Nth miss. Frequent routes are still cached soon, and one-off keys cost

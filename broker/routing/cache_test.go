@@ -110,7 +110,7 @@ func TestCacheCopiesBorrowedStrings(t *testing.T) {
 	for range admitEvery {
 		c.Route(borrowed[:10], borrowed[10:], nil, nil)
 	}
-	f.bind("amq.direct", "q", "other", nil) // recomputing the route must not retain the string either
+	f.bind("amq.direct", "q", "other", nil) // invalidate the route; recomputing it must not retain the borrowed string
 	c.Route(borrowed[:10], borrowed[10:], nil, nil)
 	copy(buffer, "xxxxxxxxxxxxx")
 	if _, ok := c.routes[routeKey{"amq.direct", "key"}]; !ok {

@@ -53,7 +53,7 @@ func TestExchangeDeduplicationAppliesToDestinationQueues(t *testing.T) {
 		"x": {"a b", "x:*"}, "front": {"a b", "x:*"}, "fallback": {"a b", "x:*"}, "detour": {"a", ""},
 		"mixed": {"a b", "x:b"}, "series": {"a b c", "series:*, x:a b"}, "direct": {"c", "direct:*"},
 	} {
-		for range 2 * admitEvery { // later results come from the cache
+		for range 2 * admitEvery { // repeat often enough to get cached results too
 			r := cache.Route(exchange, "key", nil, nil)
 			if got := [2]string{f.names(r.Queues), f.windows(r)}; got != want {
 				t.Fatalf("%s: %q, want %q", exchange, got, want)

@@ -8,7 +8,7 @@ type federationUpstream struct {
 	fanout
 	maxHops        int64
 	cluster, vhost string
-	named          bool // links of RabbitMQ before 3.8.9 do not name the downstream
+	named          bool // the link named its downstream, which RabbitMQ before 3.8.9 does not do
 }
 
 func newFederationUpstream(def *topology.Exchange) *federationUpstream {

@@ -14,7 +14,7 @@ import (
 //
 // Destinations are ordered by binding serial, which is the same on every node.
 type ring struct {
-	header, property string // the value to hash; the routing key if both are empty
+	header, property string // which header or property to hash; if both are empty, the routing key is hashed
 	bindings         []ringBinding
 	ends             []ringEnd
 }
@@ -104,7 +104,7 @@ func hashValue(v any) uint64 {
 	case []byte:
 		return hashString(string(v))
 	}
-	b := topology.Binding{Arguments: topology.Arguments{"": canonical(v)}} // Identity gives a canonical encoding
+	b := topology.Binding{Arguments: topology.Arguments{"": canonical(v)}} // wrap v in a Binding to reuse the canonical encoding of Binding.Identity
 	return hashString(b.Identity())
 }
 

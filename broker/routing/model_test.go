@@ -208,14 +208,14 @@ func FuzzTopic(f *testing.F) {
 	f.Add("a.#\n#.a.*\n*.#.#", "a.b.a")
 	f.Add("#.a.#\n#", "a.a.a.a")
 	f.Fuzz(func(t *testing.T, patterns, key string) {
-		if len(patterns) > 60 || len(key) > 24 { // the reference takes exponential time
+		if len(patterns) > 60 || len(key) > 24 { // keep inputs small, because the reference matcher takes exponential time
 			return
 		}
 		fix := newFixture(t)
 		var want []string
 		list := slices.DeleteFunc(strings.Split(patterns, "\n"), func(pattern string) bool {
 			hashes := slices.DeleteFunc(strings.Split(pattern, "."), func(word string) bool { return word != "#" })
-			return len(hashes) > 2 // such bindings are rejected
+			return len(hashes) > 2 // a binding key may have at most two # wildcards
 		})
 		for i, pattern := range list {
 			name := fmt.Sprint("q", i)

@@ -42,8 +42,8 @@ func (t *Table) Exchange(vhost, name string) *topology.Exchange {
 	return nil
 }
 
-// route routes from x and appends to out.Queues. It returns the result's dependencies other than the routing key and
-// exchange generations.
+// route routes a message from exchange x and appends its queues to out.Queues. It returns the inputs that affected the result but that a
+// Cache cannot track, such as headers or randomness.
 func (t *Table) route(v *vhost, x *exchange, r *request, out *Result) dependence {
 	out.Exchange = x.definition
 	if x.matcher == nil && len(r.also) == 0 { // fast path for the default exchange
@@ -76,7 +76,7 @@ type dependence uint8
 const (
 	onHeaders dependence = 1 << iota
 	onProperties
-	onQueueNames // the default exchange, whose implicit bindings change without a new generation
+	onQueueNames // the set of queues, which the default exchange uses but its generation does not track
 	onChance     // randomness or leader placement
 )
 
@@ -89,7 +89,7 @@ type walk struct {
 
 	queues    []queue.ID // the result is queues[from:]
 	from      int
-	lists     int         // visits that added queues; more than one can produce duplicates
+	lists     int         // number of queue lists appended; with more than one, the result may have duplicates
 	arrivals  int         // destinations visited, including duplicates
 	path      []*exchange // the exchanges reached, in order
 	seen      map[*exchange]struct{}
@@ -100,7 +100,7 @@ type walk struct {
 	topic topicScratch
 }
 
-// walks keeps the scratch space of walks; nothing in it outlives a walk.
+// walks pools walk values to reuse their buffers. Those buffers must not be referenced after the walk ends.
 var walks = sync.Pool{New: func() any { return new(walk) }}
 
 func (w *walk) run(v *vhost, x *exchange) {

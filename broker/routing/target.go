@@ -16,7 +16,7 @@ type target struct {
 type targets struct {
 	queues    []queue.ID // sorted; new queues have the highest ids, so that adding is cheap
 	exchanges []*exchange
-	more      map[target]int // bindings beyond the first
+	more      map[target]int // for a destination with several bindings, the number of bindings minus 1
 }
 
 func (t *targets) add(to target) {

@@ -179,8 +179,8 @@ func (t *topic) matchKey(w *walk, key string) {
 	}
 }
 
-// enter activates n, which has only one parent, and its # child. The # matches all remaining words, so its bindings
-// match immediately.
+// enter adds n and its # child to the set of reachable nodes. n has only one parent, so it needs no duplicate check. The # matches all
+// remaining words, so its bindings match immediately.
 func (s *topicScratch) enter(n *node, w *walk) {
 	s.next = append(s.next, n)
 	h := n.hash

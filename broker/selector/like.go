@@ -13,8 +13,8 @@ type Pattern interface{ Match(s string) bool }
 
 // The elements of a LIKE pattern that are not literal.
 const (
-	anyOne  rune = -1 // _
-	anyMany rune = -2 // %
+	anyOne  rune = -1 // the _ wildcard
+	anyMany rune = -2 // the % wildcard
 )
 
 // CompileLike compiles a LIKE pattern, in which _ matches one byte and % any number of bytes. As in RabbitMQ, neither
@@ -74,12 +74,12 @@ func wildcard(c rune) rune {
 // step per 64 elements.
 type wildcards struct {
 	characters bool     // the input is UTF-8, and wildcards match line feeds
-	last       int      // the bit of a complete match
+	last       int      // index of the state bit that means the whole pattern has matched
 	loops      []uint64 // bits of the elements that are followed by %
 	// rows holds one bit set of len(loops) words per distinct literal, marking the pattern elements that match the literal.
 	// Row 0 is for any other input.
 	rows  []uint64
-	ascii [utf8.RuneSelf]uint16 // the row of each literal
+	ascii [utf8.RuneSelf]uint16 // maps each ASCII character to its row in rows
 	other map[rune]uint16
 }
 

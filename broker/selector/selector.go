@@ -60,7 +60,7 @@ type Or struct{ Left, Right Expr }
 
 func (e Or) eval(s scope) value { return logical(e.Left, e.Right, s, isTrue, isFalse) }
 
-// logical implements AND and OR. It returns decisive if either operand equals decisive, and neutral if both equal neutral.
+// logical implements AND (decisive is false, neutral is true) and OR (the reverse), with three-valued logic.
 func logical(left, right Expr, s scope, decisive, neutral value) value {
 	l := left.eval(s)
 	if l == decisive {
@@ -77,7 +77,7 @@ type IsNull struct{ Operand Expr }
 
 func (e IsNull) eval(s scope) value { return boolean(e.Operand.eval(s) == null) }
 
-// Comparison is the set of outcomes for which a Compare is true.
+// Comparison is a comparison operator, represented as the set of orderings (less, equal, greater) for which it is true.
 type Comparison uint8
 
 // The comparison operators.

@@ -105,7 +105,7 @@ func TestMatchingDoesNotAllocate(t *testing.T) {
 func TestCharacterLikeAgreesWithARegularExpression(t *testing.T) {
 	translate := strings.NewReplacer("é%", "%", "éé", "é", "é_", "_", "%", ".*", "_", ".")
 	rapid.Check(t, func(t *rapid.T) {
-		// Patterns of up to 200 elements need several words of state.
+		// Use up to 200 elements, so that the matcher's bit set spans several 64-bit words.
 		elements := rapid.SliceOfN(rapid.SampledFrom([]string{"%", "_", "a", "a", "ü", "\n", "é%", "éé", "é_"}), 0, 6).Draw(t, "elements")
 		text := strings.Repeat(strings.Join(elements, ""), rapid.SampledFrom([]int{1, 11, 33}).Draw(t, "repeats"))
 		like, err := CompileCharacterLike(text, 'é')

@@ -13,7 +13,7 @@ func (e StrictCompare) eval(s scope) value {
 	return compareStrictly(s, e.Op, e.Left.eval(s), e.Right.eval(s))
 }
 
-// bytesPerStep is how many bytes of two strings one step compares.
+// bytesPerStep is how many bytes of a string comparison count as one unit of work; see Fields.Matches.
 const bytesPerStep = 16
 
 func compareStrictly(s scope, op Comparison, l, r value) value {

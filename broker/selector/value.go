@@ -101,7 +101,7 @@ func compare(a, b value) int {
 	return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.integer, b.integer), cmp.Compare(a.float, b.float), cmp.Compare(a.text, b.text))
 }
 
-// compareExactly also distinguishes numbers that are equal after rounding n to a float.
+// compareExactly compares an integer with a float, without the rounding error of converting n to a float.
 func compareExactly(n int64, f float64) int {
 	switch {
 	case float64(n) != f:

@@ -80,7 +80,7 @@ func annotations(pairs ...string) []byte {
 }
 
 func TestTheBareMessagePassesByteForByte(t *testing.T) {
-	// Re-encoding would change this symbolic descriptor and this non-minimal string encoding.
+	// The message has a symbolic descriptor and a non-minimal string encoding, so any re-encoding would change its bytes.
 	bare := slices.Concat([]byte("\x00\xa3\x14amqp:properties:list\xc0\x07\x01\xb1\x00\x00\x00\x01i"), section(wire10.CodeValue, wire10.Decimal32{1}))
 	footer := section(wire10.CodeFooter, wire10.Map{})
 	m, err := rewritten(t, keys{"dest-add-forward-headers": true},

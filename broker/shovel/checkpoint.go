@@ -19,12 +19,12 @@ const checkpointPrefix = "{"
 type checkpoint struct {
 	Remaining   *int64   `json:"remaining,omitempty"`    // messages left for src-delete-after; nil until known
 	Revision    uint64   `json:"revision,omitempty"`     // the parameter revision that Remaining belongs to
-	QueueLength bool     `json:"queue_length,omitempty"` // Remaining began as the source's length
+	QueueLength bool     `json:"queue_length,omitempty"` // Remaining was initialized from the source queue's length
 	Position    position `json:"position,omitzero"`
 }
 
-// usesJSON reports whether a JSON checkpoint is safe for all nodes. Older releases read checkpoints only for
-// src-delete-after.
+// usesJSON reports whether the checkpoint can be saved as JSON, which releases before level 4 cannot parse. They read checkpoints only for
+// shovels with src-delete-after, so JSON is always safe for other shovels.
 func (d *Definition) usesJSON(clusterLevel uint64) bool {
 	return d.deleteAfter == never || clusterLevel >= level.Fourth
 }
@@ -46,7 +46,7 @@ func (d *Definition) loadCheckpoint(stored []byte) (c checkpoint, err error) {
 	if c.Position.Source != d.sourceFingerprint() {
 		c.Position = position{}
 	}
-	// A stream does not get shorter, so measuring it again would count the messages that are already forwarded.
+	// Keep the remaining count for a stream. Reading does not shorten it, so measuring again would recount forwarded messages.
 	continuesStream := c.QueueLength && d.deleteAfter == queueLength && c.Position.State == atOffset
 	if c.Revision != d.revision && !continuesStream {
 		c.Remaining = nil

@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/broker/internal/origin"
 )
 
-// rereadTimeout limits the wait for a stream to redeliver the last forwarded message. A stream that ends before that offset
-// delivers nothing.
+// rereadTimeout limits the wait for a stream to redeliver the last forwarded message. If the stream was replaced by a shorter one, that
+// offset does not exist and nothing arrives.
 const rereadTimeout = 30 * time.Second
 
 var errStreamReplaced = errors.New("the stream is not the one that the shovel read before; it will be read from its beginning")
@@ -24,7 +24,7 @@ var errStreamReplaced = errors.New("the stream is not the one that the shovel re
 type subscription struct {
 	forward.Source
 	origin   origin.Origin
-	reported bool // origin is valid
+	reported bool // the origin field is valid, so it is known whether the source is a stream
 	isStream bool // known to be a stream; an offset header alone does not prove that
 }
 
@@ -34,16 +34,16 @@ type subscribe func(ctx context.Context, start any, prefetch int, noAck bool) (s
 // cursor tracks an attempt's position in a stream, because streams do not record acknowledgements. The cursor wraps the
 // source and never advances past an unacknowledged message.
 type cursor struct {
-	now func() time.Time // the cluster time, because another node may continue from the position
+	now func() time.Time // cluster time, not local time, because another node may resume from a saved timestamp
 
 	subscribe  subscribe
-	configured any // the start that an atTime position is relative to; nil in the first attempt
+	configured any // the configured x-stream-offset, for resuming in state atTime; nil in the first attempt
 	logger     *slog.Logger
 
 	// Set by open.
 	subscription
 	noAck   bool
-	checked bool // the first delivery matched the position; used only by Receive
+	checked bool // receiveFirst has been called; used only by Receive
 
 	mu      sync.Mutex
 	head    mark             // position after the last delivery
@@ -101,7 +101,7 @@ func (c *cursor) open(ctx context.Context, prefetch int, noAck bool) (_ forward.
 		*at = position{Source: at.Source, State: inQueue}
 		return c.Source, nil
 	case !c.reported && at.Stream != "":
-		at.Stream = "" // the source node runs an older release, so identify the stream by digest
+		at.Stream = "" // an older source node reports no identity; use the last message's digest instead
 	case c.reported && (at.State == inQueue || (at.Stream != "" && at.Stream != c.origin.Stream)):
 		c.logger.Warn("shovel's source was replaced by a new stream; reading it from its beginning")
 		*at = at.rewound()
@@ -161,7 +161,7 @@ func (c *cursor) receiveFirst(ctx context.Context) ([]forward.Message, error) {
 			"saved_offset", at.Next, "offset", offset)
 	case offset != at.Next-1 || digest != at.Digest:
 		return nil, c.rewind()
-	case c.isStream: // in an ordinary queue this could be an identical message, which must be forwarded
+	case c.isStream: // skip the reread message; in an ordinary queue it could be a new, identical one
 		if err == nil && !c.noAck {
 			err = c.Source.Ack([]uint64{messages[0].Tag})
 		}

@@ -29,7 +29,7 @@ const (
 
 // Definition is a validated shovel parameter.
 type Definition struct {
-	// Warnings name the keys that have no effect in this combination, and report a shovel that loops.
+	// Warnings describe keys that have no effect in this definition, and a shovel that publishes to its own source queue.
 	Warnings []string
 
 	revision uint64 // the parameter's revision
@@ -199,7 +199,7 @@ func (d *Definition) parseDestination(f *fields) {
 	}
 }
 
-// sticky reports whether the shovel should stay on its node, because it can miss messages during a move.
+// sticky reports whether the shovel could miss messages while moving to another node, and so should stay where it is.
 func (d *Definition) sticky() bool {
 	return d.hasTemporaryQueue() || d.ackMode != forward.OnConfirm
 }

@@ -90,7 +90,7 @@ func TestDeleteAfterTakesWholeNumbersInAnyNotation(t *testing.T) {
 }
 
 func TestRewriteChangesOnlyConfiguredFields(t *testing.T) {
-	// Headers out of order and with a duplicate, which decoding and encoding would not preserve.
+	// These headers are unsorted and have a duplicate key, so decoding and re-encoding them would change the bytes.
 	const headers = "\x00\x00\x00\x0c\x01zt\x01\x01at\x00\x01zt\x00"
 	for _, c := range []struct {
 		keys                      keys

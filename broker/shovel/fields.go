@@ -49,7 +49,7 @@ func (f *fields) err() error {
 	return errors.New(strings.Join(f.problems, "\n"))
 }
 
-// show formats a value for an error. It hides anything that could hold a misplaced URI.
+// show formats a value for an error. It hides anything that could contain a URI, because URIs may include passwords.
 func show(value any) string {
 	switch v := value.(type) {
 	case []any:
@@ -162,7 +162,7 @@ func (f *fields) integer(key string, limit int64) (int64, bool) {
 	return int64(n), ok
 }
 
-// object accepts an empty list too, which is how Erlang programs write an empty object.
+// object returns a key's value as a JSON object. It also accepts [], which is how Erlang programs write an empty object.
 func (f *fields) object(key string) map[string]any {
 	value, given := f.take(key)
 	object, ok := value.(map[string]any)

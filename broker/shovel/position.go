@@ -17,14 +17,14 @@ import (
 
 const (
 	streamOffset = "x-stream-offset"
-	// sinceMargin covers the time that a request takes to reach the source.
+	// sinceMargin makes a time-based stream offset start earlier, to allow for the time that the request takes to reach the source.
 	sinceMargin = 5 * time.Second
 )
 
 // The values of position.State. They are persisted in checkpoints.
 const (
 	atTime   = "time"   // not yet known whether the source is a stream
-	atOffset = "offset" // the source is a stream, or its messages look as if it were
+	atOffset = "offset" // the source is a stream, or at least its messages carry stream offsets
 	inQueue  = "queue"  // the source is not a stream
 )
 
@@ -32,8 +32,8 @@ const (
 type position struct {
 	Source string `json:"source"` // see sourceFingerprint
 	State  string `json:"state"`
-	Since  int64  `json:"since,omitempty"`  // atTime: the shovel's first start, in Unix seconds
-	Next   int64  `json:"next,omitempty"`   // atOffset: all earlier messages are forwarded
+	Since  int64  `json:"since,omitempty"`  // in state atTime, when the shovel first started, in Unix seconds
+	Next   int64  `json:"next,omitempty"`   // in state atOffset, the offset of the first message not yet forwarded
 	Stream string `json:"stream,omitempty"` // the stream's identity, if the source reports it
 	Digest uint64 `json:"digest,omitempty"` // digest of the message before Next; 0: unknown
 }
@@ -41,7 +41,7 @@ type position struct {
 // rewound returns a position at the start of the source stream, without the saved stream identity.
 func (p position) rewound() position { return position{Source: p.Source, State: atOffset} }
 
-// rereads reports whether the stream can be recognized only by reading the last forwarded message again.
+// rereads reports whether the last forwarded message must be read again, to verify that the source is still the same stream.
 func (p position) rereads() bool { return p.Stream == "" && p.Digest != 0 }
 
 // start returns the value for x-stream-offset, or nil if the configured one applies.
@@ -59,7 +59,7 @@ func (p position) start(configured any, now time.Time) any {
 	if !isAge && text != "next" && text != "last" {
 		return nil
 	}
-	// Unlike a timestamp, an interval does not depend on the source's clock agreeing with this one.
+	// Send a relative age such as "30s" instead of a timestamp, so that clock skew at the source does not matter.
 	return fmt.Sprintf("%ds", max(now.Unix()-p.Since, 0)+int64(age/time.Second+sinceMargin/time.Second))
 }
 
@@ -71,8 +71,8 @@ func (d *Definition) configuredStart() any {
 	return "next"
 }
 
-// sourceFingerprint summarizes the settings that invalidate the saved position if they change. It excludes hosts, because a
-// cluster has many, and the stream's identity shows whether another host serves the same stream.
+// sourceFingerprint summarizes the settings that invalidate the saved position if they change. Host names are left out, because any node of
+// a cluster serves the same stream. A switch to a different stream is detected by its identity.
 func (d *Definition) sourceFingerprint() string {
 	e := &d.source
 	if d.hasTemporaryQueue() {
@@ -102,7 +102,7 @@ func locate(m *forward.Message) (offset int64, digest uint64, ok bool) {
 		value, _ := view.Header(streamOffset)
 		offset, ok = topology.Integer(value)
 	}
-	if !ok || offset+1 <= 0 { // in an ordinary queue, a publisher can set any value
+	if !ok || offset+1 <= 0 { // reject invalid offsets: in an ordinary queue, the header comes from the publisher
 		return 0, 0, false
 	}
 	return offset, uint64(len(content)+1)<<32 | uint64(crc32.ChecksumIEEE(content)), true

@@ -34,7 +34,7 @@ type progress struct {
 	conn   *amqpclient.Conn
 	queue  string
 
-	remaining int64 // messages left when the attempt began, or a sentinel: never, or queueLength until measured
+	remaining int64 // messages left when the attempt began, or one of the constants never and queueLength
 
 	emptySince time.Time // zero unless the queue was empty at the last check
 	emptyAcked int64     // ack count at emptySince
@@ -114,14 +114,14 @@ func (p *progress) save(ctx context.Context, acked int64) error {
 		return p.saveCheckpoint(ctx, nil, at.position)
 	}
 	if p.cursor.isStream {
-		acked = at.passed // the next attempt counts the later messages again
+		acked = at.passed // count only up to the saved position, because the next attempt resumes from there
 	}
 	return p.saveCheckpoint(ctx, new(max(0, p.remaining-acked)), at.position)
 }
 
 func (p *progress) savePeriodically(ctx context.Context, prefetch int64) {
 	for ctx.Err() == nil {
-		// Each delivery beyond the prefetch count proves that the source has received an acknowledgement.
+		// The last prefetch acks may still be in transit. Earlier acks have arrived, or the source would have stopped delivering.
 		acked, wait := max(0, p.acked()-prefetch), ackDurableAfter
 		if p.deleteAfter != queueLength {
 			wait = countSaveInterval
@@ -144,8 +144,8 @@ func (p *progress) warnIfUnsaved(ctx context.Context, err error) {
 	}
 }
 
-// queueIsEmpty reports whether the source queue has nothing more to deliver. If the queue has another consumer, a true result
-// is delayed: that consumer may be a failed attempt whose deliveries are about to be requeued.
+// queueIsEmpty reports whether the source queue has nothing more to deliver. If the queue has another consumer, the queue must first stay
+// empty for a while. That consumer may belong to a failed attempt, whose deliveries will be requeued.
 func (p *progress) queueIsEmpty(ctx context.Context) (bool, error) {
 	queue, err := forward.EnsureQueue(ctx, p.conn, p.queue, false, nil)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/worker"
 )
 
-// disconnectTimeout is short, because the acknowledgements are already safe when the source connection is closed.
+// disconnectTimeout limits the wait for the source connection to close. It is short, because no acks are at risk by then.
 const disconnectTimeout = 200 * time.Millisecond
 
 // Provider runs shovels for the worker supervisor.

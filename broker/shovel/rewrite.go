@@ -40,7 +40,7 @@ func parseProperties(f *fields) (properties []property) {
 				continue
 			}
 			if _, err := strconv.ParseUint(*s, 10, 63); err != nil && flag == wire.HasExpiration {
-				f.wrongType(name, "a number of milliseconds in a string", *s) // every broker would refuse the messages
+				f.wrongType(name, "a number of milliseconds in a string", *s) // brokers reject messages with an invalid expiration
 			}
 			properties = append(properties, property{flag, append([]byte{byte(len(*s))}, *s...)})
 		}
@@ -96,7 +96,7 @@ func (a *attempt) withHeaders(properties []byte) ([]byte, error) {
 	if properties, err = pieces.Join(nil); err != nil {
 		return nil, err
 	}
-	_, err = wire.ViewProperties(properties) // x-shovelled may have outgrown the limit for arrays
+	_, err = wire.ViewProperties(properties) // validate, because the x-shovelled array may now have too many entries
 	return properties, err
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// newSubscription parses the origin that a Warren source reports. On a broker without streams, the source is known to
-// be a queue.
+// newSubscription parses the report in which a Warren source says whether it is a stream, and which one. A broker without streams needs no
+// report, because its source must be an ordinary queue.
 func newSubscription(source forward.Source, report string, hasStreams bool) subscription {
 	o, reported := origin.Parse(report)
 	return subscription{Source: source, origin: o, reported: reported || !hasStreams, isStream: o.Stream != ""}

@@ -106,7 +106,7 @@ func (h *History) Averages(column int, r Range) Averages {
 	span := int64(r.Count-1) * r.Step
 	oldest := h.at(r.Last-span, column)
 	var a Averages
-	sum, counted := 0.0, 0 // starting at the newest sample
+	sum, counted := 0.0, 0 // sum and number of the samples so far, going from newest to oldest
 	if i := slices.Index(h.changed, column); i >= 0 {
 		for row := len(h.times) - 1; row >= 0 && h.times[row] > r.Last-span; row-- {
 			v := h.values[row*len(h.changed)+i]

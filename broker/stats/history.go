@@ -173,7 +173,7 @@ func (h *History) quiet(since int64) bool {
 	return len(h.times) == 0 || h.times[len(h.times)-1] <= since
 }
 
-// Without returns the fraction of the rate window, ending at second, during which a column was 0.
+// Without returns the fraction of time for which a column was 0, over the RateWindow that ends at the given second.
 func (h *History) Without(column int, second int64) float64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()

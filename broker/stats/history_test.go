@@ -15,7 +15,7 @@ func TestHistoryReturnsRecordedValues(t *testing.T) {
 	var noted [seconds][width]uint64
 	row := make([]uint64, width)
 	for s := range noted {
-		for range 2 { // the last row of a second wins
+		for range 2 { // add two rows in the same second; the later one must replace the earlier
 			if c := rng.IntN(3 * width); c < width && s > 10*c {
 				row[c] += uint64(rng.IntN(9))
 			}
@@ -100,7 +100,6 @@ func TestRates(t *testing.T) {
 	}
 }
 
-// Averages must agree with the samples for as long as they are reported to be valid.
 func TestAveragesMatchTheSamples(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	schema := make(Schema, 3) // the last column never changes

@@ -40,7 +40,7 @@ type Node struct {
 	Releases  Releases
 	Unsent    Unsent
 
-	DroppedAnnotations atomic.Uint64 // modified outcomes whose annotations did not fit in the queue
+	DroppedAnnotations atomic.Uint64 // AMQP 1.0 "modified" outcomes whose annotations exceeded the queue's limit
 }
 
 // AddChurn adds count to the counter for c.

@@ -11,7 +11,7 @@ type Protocol struct {
 
 	Sizes       Sizes        // sizes of published messages
 	Connections atomic.Int64 // open connections
-	Publishers  atomic.Int64 // open channels, or connections without channels, that have published
+	Publishers  atomic.Int64 // open channels that have published; connections, if the protocol has no channels
 	Consumers   atomic.Int64 // queue consumers
 	Subscribers atomic.Int64 // MQTT connections that have at least one subscription
 }

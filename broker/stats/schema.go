@@ -21,7 +21,7 @@ type Schema []Column
 type Column struct {
 	Name   string
 	Family Family
-	Falls  bool // a gauge, not a counter
+	Falls  bool // the value can decrease: it is a gauge, not a counter
 }
 
 // MessageSchema lists the fields of message_stats; see Tally.Row.
@@ -74,7 +74,7 @@ func AppendQueueRow(row []uint64, ready, unacked, deadLetters uint64, t *Tally) 
 // ChurnSchema lists the fields of churn_rates, indexed by Churn.
 var ChurnSchema = func() (s Schema) {
 	for _, name := range churnNames {
-		s = append(s, Column{Name: name, Family: Lengths}) // as in RabbitMQ
+		s = append(s, Column{Name: name, Family: Lengths}) // RabbitMQ also selects churn samples with lengths_age
 	}
 	return s
 }()

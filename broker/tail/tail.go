@@ -1,5 +1,5 @@
-// Package tail keeps the most recent lines of a log in one contiguous buffer. If each line were
-// allocated separately among short-lived garbage, the lines would pin megabytes of nearly empty pages.
+// Package tail keeps the most recent lines of a log in one contiguous buffer. Separately allocated lines would be scattered over the heap,
+// and would keep megabytes of otherwise empty pages from being freed.
 package tail
 
 import "bytes"
@@ -37,7 +37,7 @@ func (l *Lines) Newest(most int) [][]byte {
 	lines := make([][]byte, min(l.n, most))
 	end := len(l.text)
 	for i := len(lines) - 1; i >= 0; i-- {
-		end-- // the line feed
+		end-- // skip the line feed
 		from := l.first + bytes.LastIndexByte(l.text[l.first:end], '\n') + 1
 		lines[i] = l.text[from:end]
 		end = from

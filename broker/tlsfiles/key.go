@@ -147,7 +147,7 @@ func decryptPKCS8(der []byte, password string) ([]byte, error) {
 	return decryptCBC(block, iv, key.Data)
 }
 
-// parameters checks that the algorithm identifier equals supported, and decodes the algorithm's parameters.
+// parameters checks that a names the supported algorithm, and decodes its parameters into the last argument.
 func parameters(a pkix.AlgorithmIdentifier, supported asn1.ObjectIdentifier, to any) error {
 	if !a.Algorithm.Equal(supported) {
 		return fmt.Errorf("the private key is encrypted with algorithm %v; only %v is supported", a.Algorithm, supported)
@@ -162,7 +162,7 @@ func unmarshal(der []byte, to any) error {
 	return nil
 }
 
-// decryptCBC decrypts data and removes the padding. Invalid padding reveals most wrong passwords.
+// decryptCBC decrypts data and removes the padding. A wrong password usually shows up as invalid padding.
 func decryptCBC(block cipher.Block, iv, data []byte) ([]byte, error) {
 	size := block.BlockSize()
 	if len(iv) != size || len(data) == 0 || len(data)%size != 0 {

@@ -16,7 +16,7 @@ type source struct {
 	files Files
 
 	mu     sync.Mutex
-	seen   [3]stamp // Cert, Key and CA at the last load attempt
+	seen   [3]stamp // versions of the Cert, Key and CA files at the last load attempt
 	config *tls.Config
 }
 
@@ -104,7 +104,7 @@ func (s *source) load() error {
 // checkDepth rejects a client certificate with too many intermediate CAs.
 func (f *Files) checkDepth(state tls.ConnectionState) error {
 	for _, chain := range state.VerifiedChains {
-		if len(chain)-2 <= *f.Depth { // excluding the leaf and the root
+		if len(chain)-2 <= *f.Depth { // subtract the leaf and the root to count the intermediate CAs
 			return nil
 		}
 	}

@@ -56,7 +56,7 @@ func (t *Topics[V]) Delete(topic string) {
 	}
 }
 
-// From iterates in order over the topics that are not less than from.
+// From iterates over the topics in order, starting at the given topic or the first one after it.
 func (t *Topics[V]) From(from string) iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
 		if t.tree != nil {
@@ -91,7 +91,7 @@ func (t *Topics[V]) Match(filter, from string, limit int, visit func(V)) (next s
 // skip is called with a topic that does not match filter. It returns a lower bound for the next matching topic.
 func skip(filter, topic string) string {
 	if isSystem(topic) && startsWithWildcard(filter) {
-		return "%" // the next byte after "$"
+		return "%" // skip all topics that start with "$"; "%" is the next byte value
 	}
 	start := 0 // offset of the current topic level
 	for want := range strings.SplitSeq(filter, "/") {
@@ -100,7 +100,7 @@ func skip(filter, topic string) string {
 		}
 		level, _, _ := strings.Cut(topic[start:], "/")
 		if want != "+" && want != level {
-			// Under this parent, only target and its descendants can match.
+			// Among the topics with the prefix topic[:start], only target and its descendants can match.
 			switch target := topic[:start] + want; {
 			case topic < target:
 				return target
@@ -115,5 +115,5 @@ func skip(filter, topic string) string {
 	if start == 0 {
 		return pastEnd
 	}
-	return topic[:start-1] + "0" // "0" is the next byte after "/"
+	return topic[:start-1] + "0" // skip the parent's whole subtree; "0" is the next byte after "/"
 }

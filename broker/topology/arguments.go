@@ -123,7 +123,7 @@ func checkQueueArguments(q *Queue, at uint64) error {
 	return nil
 }
 
-// belongsToAType reports whether RabbitMQ 4.2 knows an argument. RabbitMQ accepts unknown arguments on any queue type.
+// belongsToAType reports whether RabbitMQ 4.2 defines an argument for some queue type. It allows all others on any queue.
 func belongsToAType(name string) bool {
 	return slices.Contains(typeArguments[classic], name) || slices.Contains(typeArguments[quorum], name) || slices.Contains(typeArguments[stream], name)
 }
@@ -154,7 +154,7 @@ func invalidArgument(name string, r resource, fault string) error {
 	return refuse(ErrPreconditionFailed, "invalid arg '%s' for %v: %s", name, r, fault)
 }
 
-// checkNameArgument is RabbitMQ's early check of an argument that names an exchange.
+// checkNameArgument validates an argument that names an exchange. RabbitMQ checks this before the other arguments.
 func checkNameArgument(name string, args Arguments, r resource) error {
 	v, ok := args[name]
 	if _, isString := v.(string); ok && !isString {

@@ -125,7 +125,7 @@ func (v *vhost) removeBindings(bs bindings, changes []Change) ([]string, []Chang
 		unlink(v.from, b.Source, identity)
 		unlink(v.to, b.end(), b.Source+"\x00"+identity)
 		changes = append(changes, v.bindingChange(BindingRemoved, b))
-		if len(sources) == 0 || sources[len(sources)-1] != b.Source { // keys group by source
+		if len(sources) == 0 || sources[len(sources)-1] != b.Source { // bindings are sorted by source, so duplicates are adjacent
 			sources = append(sources, b.Source)
 		}
 	}

@@ -112,7 +112,7 @@ func TestMainReturnsTheRequestedChange(t *testing.T) {
 	top := New()
 	for _, tt := range []struct {
 		command Command
-		want    string // "": nothing changed
+		want    string // the main change, or "" if nothing changed
 	}{
 		{durable("q", nil), "+q q"},
 		{durable("q", nil), ""},
@@ -120,10 +120,10 @@ func TestMainReturnsTheRequestedChange(t *testing.T) {
 		{DeclareExchange{Exchange: Exchange{VHost: "/", Name: "d", Type: "x-delayed-message", Durable: true, Arguments: Arguments{"x-delayed-type": "direct"}}, Group: 1}, "+x d"},
 		{bindQueue("x", "q", "k", nil), "+b x>q"},
 		{bindQueue("x", "q", "k", nil), ""},
-		{Unbind(bindQueue("x", "q", "k", nil)), "-b x>q"}, // also deletes the exchange
+		{Unbind(bindQueue("x", "q", "k", nil)), "-b x>q"}, // also removes the auto-delete exchange x
 		{exchange("y", Direct), "+x y"},
 		{bindQueue("y", "q", "k", nil), "+b y>q"},
-		{DeleteQueue{VHost: "/", Name: "q"}, "-q q"}, // with its binding
+		{DeleteQueue{VHost: "/", Name: "q"}, "-q q"}, // also removes the queue's binding
 		{DeleteQueue{VHost: "/", Name: "q"}, ""},
 		{DeleteExchange{VHost: "/", Name: "d"}, "-x d"},
 		{DeleteExchange{VHost: "/", Name: "d"}, ""},

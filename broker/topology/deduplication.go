@@ -50,8 +50,8 @@ func (x *Exchange) asksForDeduplication() bool {
 	return on || x.RoutingType() == Deduplicating
 }
 
-// exchangeDeduplication computes Exchange.Deduplication. A policy cannot make an ordinary exchange deduplicate,
-// because policies for queues often apply to all objects.
+// exchangeDeduplication computes Exchange.Deduplication. A policy cannot make an ordinary exchange deduplicate, because a policy meant for
+// queues often has apply-to=all and would match exchanges by accident.
 func (v *vhost) exchangeDeduplication(x *Exchange) queue.Deduplication {
 	if !x.asksForDeduplication() {
 		return queue.Deduplication{}
@@ -80,8 +80,8 @@ func (t *Topology) DeduplicatingExchanges() map[uint64]bool {
 	return serials
 }
 
-// checkDeduplication refuses invalid deduplication arguments of a new queue or exchange. They are not checked if the
-// declaration does not ask for deduplication, because earlier levels accept any value.
+// checkDeduplication validates the deduplication arguments of a new queue or exchange, but only if the declaration asks for deduplication.
+// Earlier levels accepted any value, and other declarations must keep working after an upgrade.
 func checkDeduplication(args Arguments, byType bool, r resource, at uint64) error {
 	_, named := args[policy.MessageDeduplication]
 	on, source := policy.DeduplicationSwitch(args, nil, nil)
@@ -127,7 +127,7 @@ func checkExchangeDeduplicationEquivalent(old, declared *Exchange) error {
 	if !old.sinceLevel3 {
 		return nil
 	}
-	current := Arguments{policy.MessageDeduplication: old.asksForDeduplication()} // the exchange type may imply the argument
+	current := Arguments{policy.MessageDeduplication: old.asksForDeduplication()} // the exchange type can enable deduplication without the argument
 	maps.Copy(current, old.Arguments)
 	if name := policy.DeduplicationDifference(current, declared.Arguments); name != "" {
 		return checkArgumentEquivalent(name, exchangeNamed(old.VHost, old.Name), old.Arguments, declared.Arguments)

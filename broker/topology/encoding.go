@@ -264,7 +264,7 @@ func (r *reader) policy() policy.Policy {
 
 // The methods below omit the vhost name. The caller writes it once, beforehand.
 
-// An exchange has two flags, which share one byte: this one and flagSinceLevel3.
+// flagInternal shares an exchange's flags byte with flagSinceLevel3.
 const flagInternal = 1
 
 func (w *writer) exchange(x *Exchange) {
@@ -272,7 +272,7 @@ func (w *writer) exchange(x *Exchange) {
 	w.string(x.Type)
 	w.bool(x.Durable)
 	w.bool(x.AutoDelete)
-	var flags byte // below level 3, a boolean
+	var flags byte // below level 3 this is 0 or 1, which older releases read as a boolean
 	if x.Internal {
 		flags |= flagInternal
 	}
@@ -324,7 +324,7 @@ func (r *reader) queue(vhost string) Queue {
 	return q
 }
 
-// The flags of a queue share one byte. Below level 3 only flagAutoDelete is set, so the byte is a boolean.
+// The flags of a queue share one byte. Below level 3 only flagAutoDelete is used, so older releases can read it as a boolean.
 const (
 	flagAutoDelete = 1 << iota
 	flagPaused

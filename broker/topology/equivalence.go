@@ -21,9 +21,8 @@ var typeArguments = map[string][]string{
 	stream: {"x-max-length-bytes", queueType, "x-max-age", segmentSize, "x-initial-cluster-size", "x-queue-leader-locator"},
 }
 
-// comparedArguments lists the arguments that must match when q is redeclared at the given cluster level. Unlike RabbitMQ,
-// Warren lets classic and quorum queues use each other's arguments. The other type's arguments are compared only if q was
-// created with them.
+// comparedArguments lists the arguments that must match when q is redeclared at the given cluster level. Unlike RabbitMQ, Warren allows
+// quorum queue arguments on a classic queue, and the reverse. Such arguments are compared only if q was created with them.
 func comparedArguments(q *Queue, at uint64) []string {
 	lacks := func(name string) bool {
 		_, has := q.Arguments[name]
@@ -45,7 +44,7 @@ func comparedArguments(q *Queue, at uint64) []string {
 	return names
 }
 
-// knownArguments are the queue arguments that Revise considers and that level 1 compares, in this order.
+// knownArguments are the queue arguments that Revise considers. At level 1, a redeclaration compares them in this order.
 var knownArguments = [...]string{
 	"x-expires", "x-message-ttl", deadLetterExchange, "x-dead-letter-routing-key", "x-max-length",
 	"x-max-length-bytes", "x-max-priority", "x-overflow", "x-queue-mode", "x-queue-version",
@@ -56,7 +55,7 @@ var knownArguments = [...]string{
 	"x-max-age", segmentSize, filterSize, "x-initial-cluster-size",
 }
 
-// optionalAtLevel1 are the arguments that level 1 compares only if the queue was created with them.
+// optionalAtLevel1 are the arguments that a redeclaration at level 1 compares only if the queue was created with them.
 var optionalAtLevel1 = map[string][]string{
 	quorum: {"x-max-priority", "x-queue-mode", "x-queue-version", "x-queue-master-locator", "x-max-age", segmentSize, filterSize, "x-initial-cluster-size"},
 	classic: {
@@ -91,7 +90,7 @@ func checkArgumentEquivalent(name string, r resource, current, declared Argument
 	}
 }
 
-// typed formats an argument value for the error reported when only one of two declarations has the argument.
+// typed formats a value and its type, for the error about an argument that only one of two declarations has.
 func typed(v any, present bool) string {
 	if !present {
 		return "none"

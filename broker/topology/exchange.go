@@ -92,7 +92,7 @@ func CheckExchangeDeletion(vhost, name string) error {
 
 // addHidden creates the hidden queue of an exchange that stores messages.
 func (t *Topology) addHidden(v *vhost, x *Exchange, group uint64, changes []Change) []Change {
-	x.DelayQueue, x.HistoryQueue = 0, 0 // ignore values from the command
+	x.DelayQueue, x.HistoryQueue = 0, 0 // the IDs are assigned here, so ignore any that the command supplied
 	if !x.KeepsMessages() {
 		return changes
 	}
@@ -110,7 +110,7 @@ func (t *Topology) addHidden(v *vhost, x *Exchange, group uint64, changes []Chan
 
 // hiddenQueue returns the hidden queue of x, or nil if it has none.
 func (t *Topology) hiddenQueue(x *Exchange) *Queue {
-	return t.byID[x.DelayQueue|x.HistoryQueue] // at most one is nonzero, and no queue has ID 0
+	return t.byID[x.DelayQueue|x.HistoryQueue] // at most one ID is set; if neither is, ID 0 finds no queue
 }
 
 // CheckExchangeEquivalent compares an existing exchange with its redeclaration.
@@ -188,8 +188,8 @@ func (t *Topology) autoDelete(v *vhost, names []string, changes []Change) []Chan
 	return changes
 }
 
-// dropVolatile does not cascade to durable auto-delete exchanges, because a restart, not a client, removed their
-// bindings.
+// dropVolatile applies DropVolatile. Durable auto-delete exchanges survive even if they lose their last binding, because a restart removed
+// the binding, not a client.
 func (t *Topology) dropVolatile(c DropVolatile) (Result, error) {
 	var changes []Change
 	for _, name := range t.VHosts() {

@@ -18,8 +18,8 @@ const (
 	LocalRandom    = "x-local-random"
 	RecentHistory  = "x-recent-history"
 	Delayed        = "x-delayed-message"
-	JMSTopic       = "x-jms-topic"             // from level 2
-	Deduplicating  = "x-message-deduplication" // from level 3
+	JMSTopic       = "x-jms-topic"             // requires cluster level 2
+	Deduplicating  = "x-message-deduplication" // requires cluster level 3
 )
 
 // ExchangeTypes lists the types by name.
@@ -86,7 +86,7 @@ func checkExchangeArguments(x *Exchange) error {
 		if err := checkExchangeType(inner); err != nil {
 			return err
 		}
-		if inner == Delayed || inner == RecentHistory || inner == FederationUpstream { // the first two keep messages themselves
+		if inner == Delayed || inner == RecentHistory || inner == FederationUpstream { // Delayed and RecentHistory would need a second hidden queue
 			return refuse(ErrPreconditionFailed, "Invalid argument, '%s' can't be used for 'x-delayed-type'", inner)
 		}
 		kind = inner

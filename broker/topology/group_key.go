@@ -31,8 +31,8 @@ func checkGroupKeyEquivalent(old, declared *Queue) error {
 	return checkArgumentEquivalent(policy.GroupKeyArgument, queueNamed(old.VHost, old.Name), old.Arguments, declared.Arguments)
 }
 
-// revisableGroupKey returns x-group-key if a redeclaration may change it. An invalid value never replaces the stored value,
-// so such a redeclaration fails the equivalence check.
+// revisableGroupKey returns the name x-group-key if a redeclaration may change that argument. It returns nil if the new value is invalid,
+// so the stored value stays and the redeclaration fails the equivalence check.
 func revisableGroupKey(declared *Queue, at uint64) []string {
 	if v := declared.Arguments[policy.GroupKeyArgument]; at < level.Third || (v != nil && checkGroupKey(declared, at) != nil) {
 		return nil

@@ -16,7 +16,7 @@ func TestGroupKeyDeclarations(t *testing.T) {
 	for i, step := range []struct {
 		command Command
 		refused bool
-		want    queue.GroupKey // for the queue q
+		want    queue.GroupKey // the effective group key of queue "q"
 	}{
 		{durable("plain", nil), false, ""},
 		{durable("q", groupedBy("header:")), true, ""},

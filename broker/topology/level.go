@@ -6,9 +6,8 @@ import "github.com/warrenmq/warren/broker/level"
 // New and RestoreTopology return a Topology at level.Known.
 func (t *Topology) Level() uint64 { return t.level }
 
-// SetLevel selects the rules for the commands that follow. The level is not part of the snapshot:
-// the owner stores it, and all replicas must set it at the same log entry.
-// SetLevel returns the changes that the new rules make to existing definitions.
+// SetLevel selects the rules for the commands that follow. The level is not part of the snapshot, so the caller must persist it, and all
+// replicas must set it at the same log entry. SetLevel returns the changes that the new rules make to existing definitions.
 func (t *Topology) SetLevel(n uint64) (changes []Change) {
 	rematch := (t.level < level.Second) != (n < level.Second) // level 2 changes how policy patterns match
 	third := t.level < level.Third && n >= level.Third

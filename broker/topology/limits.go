@@ -75,7 +75,7 @@ func (t *Topology) CheckQueueReplacement(q *Queue, limits Limits) error {
 	return t.checkQueueCount(v, q.Name, limits.Queues, 1)
 }
 
-// checkQueueCount checks that the limits allow one more queue in v, assuming the given number are deleted first.
+// checkQueueCount checks that the limits allow one more queue in v, after subtracting the given number of deleted queues.
 func (t *Topology) checkQueueCount(v *vhost, name string, clusterMax uint64, deleted int) error {
 	if IsReplyQueue(name) {
 		return nil

@@ -13,7 +13,7 @@ func TestVHostLimits(t *testing.T) {
 	if _, err := top.Apply(durable("c", nil)); !errors.Is(err, ErrPreconditionFailed) || err.Error() != text {
 		t.Errorf("one queue too many: %v", err)
 	}
-	must(t, top, durable("b", nil)) // already exists
+	must(t, top, durable("b", nil)) // redeclaring an existing queue succeeds even at the limit
 	if top.Limits("/")[MaxConnections] != 7 {
 		t.Errorf("limits %v", top.Limits("/"))
 	}
@@ -28,7 +28,7 @@ func TestClusterLimits(t *testing.T) {
 	top := New()
 	limits := Limits{VHosts: 2, Queues: 3, Exchanges: 15}
 	must(t, top, limits.Attach(DeclareVHost{VHost: VHost{Name: "v"}}), limits.Attach(durable("a", nil)),
-		limits.Attach(ofType("late", Delayed, Arguments{"x-delayed-type": Fanout})), // its queue is hidden
+		limits.Attach(ofType("late", Delayed, Arguments{"x-delayed-type": Fanout})), // its hidden queue does not count toward the limit
 		limits.Attach(DeclareQueue{ServerNamed: true, Queue: Queue{VHost: "/", Name: "amq.rabbitmq.reply-to.1", Exclusive: true, Owner: "c"}}),
 		limits.Attach(DeclareQueue{Queue: Queue{VHost: "v", Name: "b", Durable: true}}), limits.Attach(durable("c", nil)))
 	tooMany := func(c Command, text string) {
@@ -50,7 +50,7 @@ func TestClusterLimits(t *testing.T) {
 	tooMany(DeclareExchange{Exchange: Exchange{VHost: "v", Name: "x", Type: Fanout}},
 		"cannot declare exchange 'x' in vhost 'v': exchange limit of 15 is reached")
 	must(t, top, limits.Attach(DeclareVHost{VHost: VHost{Name: "v"}}), limits.Attach(durable("c", nil)),
-		limits.Attach(ofType("late", Delayed, Arguments{"x-delayed-type": Fanout}))) // these already exist
+		limits.Attach(ofType("late", Delayed, Arguments{"x-delayed-type": Fanout}))) // redeclarations succeed even at the limit
 	must(t, top, SetVHostLimits{VHost: "v", Limits: map[string]int64{MaxQueues: 1}})
 	tooMany(DeclareQueue{Queue: Queue{VHost: "v", Name: "d", Durable: true}}, "cannot declare queue 'd': queue limit in vhost 'v' (1) is reached")
 	must(t, top, DeleteQueue{VHost: "/", Name: "a"}, limits.Attach(durable("d", nil)),

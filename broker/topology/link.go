@@ -23,8 +23,8 @@ type Pause uint8
 // Pause reasons. The values are persisted and must not change.
 const (
 	NotPaused        Pause = iota
-	PausedByOperator       // with PauseLink
-	PausedByImport         // with SetPausedParameter
+	PausedByOperator       // set by the PauseLink command
+	PausedByImport         // set by the SetPausedParameter command
 	PausedByUpgrade        // the parameter was created below level 3, where it was ignored
 )
 
@@ -41,8 +41,8 @@ type PauseLink struct {
 	Paused                 bool
 }
 
-// SetPausedParameter is SetParameter for a shovel or federation upstream that must not start. If the parameter
-// already has this value, nothing changes, so repeating an import does not undo a resume.
+// SetPausedParameter is like SetParameter, but leaves the shovel or federation upstream paused. If the parameter already has this value,
+// nothing changes, so a repeated import does not pause a link that an operator has resumed.
 type SetPausedParameter struct{ Parameter Parameter }
 
 func (PauseLink) command()          {}
@@ -63,7 +63,7 @@ func (t *Topology) Link(vhost, component, name string) (Link, bool) {
 	return t.link(key), true
 }
 
-// link returns the state of an existing parameter. Only parameters from before level 3 have no entry.
+// link returns the state of an existing parameter. One created before level 3 may be missing from t.links, and is then paused.
 func (t *Topology) link(key parameterKey) Link {
 	if l, ok := t.links[key]; ok {
 		return l

@@ -58,7 +58,7 @@ func (t *Topology) orderBindings(c OrderBindings) (Result, error) {
 	}
 	slices.Sort(serials)
 	v := t.vhosts[c.VHost]
-	var removed, added []Change // all removals come first, because routing finds a binding by its serial number
+	var removed, added []Change // report removals first: routing finds bindings by serial, and serials are swapped here
 	for i, old := range stored {
 		if old.Serial == serials[i] {
 			continue

@@ -137,7 +137,7 @@ func (t *Topology) clearPolicy(c ClearPolicy) (Result, error) {
 	}
 	r := v.policies.rules(c.Operator)
 	if r.byName[c.Name] == nil {
-		return Result{}, refuse(ErrNotFound, "Parameter does not exist") // RabbitMQ keeps policies as parameters
+		return Result{}, refuse(ErrNotFound, "Parameter does not exist") // RabbitMQ's text: it stores policies as parameters
 	}
 	delete(r.byName, c.Name)
 	return Result{Changes: t.policiesChanged(v)}, nil

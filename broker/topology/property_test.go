@@ -171,7 +171,7 @@ func TestReplicasAgree(t *testing.T) {
 			if (len(ra.Changes) > 0) == bytes.Equal(before, snapshot) {
 				t.Fatalf("seed %d, command %d, %+v: state and changes disagree: %q", s, i, c, formatChanges(ra.Changes))
 			}
-			if i%97 == 0 { // a restart in the middle changes nothing
+			if i%97 == 0 { // restore from a snapshot now and then, which must not change the state
 				if b, err = RestoreTopology(snapshot); err != nil {
 					t.Fatalf("seed %d, command %d: restore: %v", s, i, err)
 				}
@@ -259,7 +259,7 @@ func FuzzDecodeCommand(f *testing.F) {
 			t.Fatalf("% x is %+v, which came back as %+v, %v", in, c, again, err)
 		}
 		top := New()
-		top.Apply(c) // may refuse, must not panic
+		top.Apply(c) // Apply may return an error, but must not panic
 		if _, err := RestoreTopology(top.AppendSnapshot(nil)); err != nil {
 			t.Fatalf("the snapshot after %+v: %v", c, err)
 		}

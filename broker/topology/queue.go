@@ -44,7 +44,7 @@ func (t *Topology) declareQueue(c DeclareQueue) (Result, error) {
 func (t *Topology) Complete(q *Queue) {
 	_, prefixed := q.Arguments[namePrefix]
 	kind, typed := q.Arguments[queueType]
-	none := typed && (kind == "" || kind == "undefined") // clients send these to mean no type
+	none := typed && (kind == "" || kind == "undefined") // some clients send these values to mean that no type is specified
 	if v := t.vhosts[q.VHost]; v != nil && (!typed || none) {
 		if kind = v.def.DefaultQueueType; (kind == quorum || kind == stream) && (!q.Durable || q.Exclusive || q.AutoDelete) {
 			kind = "" // fall back to classic, as RabbitMQ does

@@ -18,7 +18,7 @@ var fixedArguments = []string{
 func Revise(old, declared *Queue) (*Queue, error) { return revise(old, declared, level.Known) }
 
 func revise(old, declared *Queue, at uint64) (*Queue, error) {
-	now, same := *old, *declared // the second copy is for comparing the immutable properties
+	now, same := *old, *declared // "now" is the result; "same" is compared with it to detect forbidden changes
 	now.Arguments, same.Arguments = make(Arguments), make(Arguments)
 	maps.Copy(now.Arguments, old.Arguments)
 	maps.Copy(same.Arguments, declared.Arguments)

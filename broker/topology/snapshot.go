@@ -132,7 +132,7 @@ func (t *Topology) restoreQueues(v *vhost, r *reader) {
 	}
 }
 
-// owns reports whether a hidden queue and its exchange refer to each other.
+// owns reports whether the hidden queue q and the exchange that it names refer to each other.
 func (v *vhost) owns(q *Queue) bool {
 	if q.Delays != "" {
 		x := v.exchanges[q.Delays]

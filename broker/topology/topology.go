@@ -35,15 +35,15 @@ type Topology struct {
 
 	parameters   map[parameterKey]Parameter
 	links        map[parameterKey]Link // shovels and upstreams that were set, paused or resumed at level 3
-	linkRevision uint64                // the last Link.Revision
+	linkRevision uint64                // the most recently assigned Link.Revision
 
 	lastID queue.ID
 	serial uint64 // last serial given to an exchange or binding
 
-	level     uint64 // stored by the owner: see SetLevel
+	level     uint64 // the cluster level; not in snapshots, see SetLevel
 	revisions uint64 // not replicated; see Revisions
 
-	appliedIndex uint64 // set by the owner: see SetAppliedIndex
+	appliedIndex uint64 // the last applied log index; not in snapshots, see SetAppliedIndex
 }
 
 // New returns the definitions of a new cluster: the vhost "/" with its predeclared exchanges.
@@ -104,7 +104,7 @@ const (
 	VHostChanged    // a vhost's metadata or limits changed
 	PoliciesChanged // followed by the resulting queue and exchange changes
 	QueueChanged    // the queue's settings or arguments changed
-	ExchangeChanged // the exchange's alternate exchange changed; Exchange is the new definition
+	ExchangeChanged // a policy changed the alternate exchange or deduplication; Exchange is the new value
 	ParametersChanged
 )
 
@@ -166,7 +166,7 @@ func (t *Topology) Apply(c Command) (Result, error) {
 	case Unbind:
 		return t.unbind(c)
 	default:
-		panic(fmt.Sprintf("topology: command of unknown kind %T", c)) // a replica that skipped it would diverge
+		panic(fmt.Sprintf("topology: command of unknown kind %T", c)) // skipping the command would make this replica diverge
 	}
 }
 

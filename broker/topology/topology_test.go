@@ -343,7 +343,7 @@ func TestNoOpCommandsSucceed(t *testing.T) {
 	}
 }
 
-// RabbitMQ 4.3 validates the retry settings only in policies.
+// RabbitMQ 4.3 validates the retry settings in policies but not in queue arguments, so invalid arguments are accepted.
 func TestRetryArgumentsAreNotValidated(t *testing.T) {
 	must(t, New(), durable("q", Arguments{"x-queue-type": "quorum", "x-delivery-limit": "many", "x-delayed-retry-type": "often", "x-delayed-retry-min": int32(-1), "x-delayed-retry-max": true}))
 }

@@ -38,7 +38,7 @@ type Exchange struct {
 
 	// Serial is assigned by Apply. It increases with every new exchange and binding.
 	Serial uint64
-	// Apply also creates the hidden queue of an exchange that stores messages.
+	// IDs of the hidden queues in which some exchange types store messages. Apply creates them along with the exchange.
 	DelayQueue   queue.ID // x-delayed-message: messages that are not due yet
 	HistoryQueue queue.ID // x-recent-history: the last messages, for new bindings
 
@@ -66,10 +66,10 @@ type Queue struct {
 	Exclusive   bool
 	AutoDelete  bool
 	Arguments   Arguments
-	Group       uint64 // replicated: its queue group
-	Home        string // transient: ServerID of its node; "" if replicated
-	HomeEpoch   uint64 // transient: that node's epoch at the declaration
-	Owner       string // exclusive: unique id of the owning connection
+	Group       uint64 // the queue group of a replicated queue
+	Home        string // ServerID of the node that holds a transient queue; "" if replicated
+	HomeEpoch   uint64 // the Home node's process epoch when the transient queue was declared
+	Owner       string // unique ID of the connection that owns an exclusive queue
 	User        string // the declaring user; "" if unknown
 	Paused      bool   // delivers nothing; only PauseQueue changes it
 

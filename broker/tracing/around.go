@@ -49,7 +49,7 @@ func (p publisher) Publish(ctx context.Context, to []queue.ID, m *queue.Message,
 	w := &waiting{t: p.t, next: r.Confirms, span: beginPublish(from, to, m)}
 	r.Confirms = w
 	err := p.next.Publish(ctx, to, m, r)
-	if err != nil { // w will not be called
+	if err != nil { // no confirm follows a failed Publish, so end the span here
 		p.t.end(w.span, err)
 	}
 	return err

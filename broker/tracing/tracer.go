@@ -34,7 +34,7 @@ const (
 	spansMax = 8192
 	// batchMax is the maximum number of spans per export.
 	batchMax = 512
-	// every is the longest time that a span waits for its batch to fill.
+	// every is the export interval: the longest time that a span waits for its batch to fill.
 	every = time.Second
 	// exportTime is the timeout for one export.
 	exportTime = 5 * time.Second

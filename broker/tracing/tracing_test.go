@@ -87,7 +87,7 @@ func TestSpansJoinTheTraceOfTheirMessage(t *testing.T) {
 	}
 	publish("", nil)                // no trace context
 	publish(sampled[:53]+"00", nil) // not sampled
-	publish(sampled, nil)           // confirmed below
+	publish(sampled, nil)           // traced; the test confirms this publish below
 	b.refuse = errors.New("too late")
 	publish(sampled, b.refuse)
 	for _, r := range b.receipts[:3] {

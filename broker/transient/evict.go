@@ -25,7 +25,7 @@ func (l *Log) oldest() (entries []liveEntry) {
 		size += uint64(len(l.batches[index])) + entryBytes
 		return size < want
 	})
-	if size < want { // settled messages take most of the memory
+	if size < want { // settled messages take most of the memory, so free those instead of spilling
 		l.sweep()
 		return nil
 	}

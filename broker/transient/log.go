@@ -1,22 +1,20 @@
-// Package transient holds the queues that live on one node: non-durable and exclusive ones. They
-// use the same state machine and engine as replicated queues, over a log that is a map of batches.
-// As in RabbitMQ, they end with their node.
+// Package transient holds the queues that live on one node: non-durable and exclusive ones. They use the same state machine and
+// engine as replicated queues, over a log that is a map of batches. As in RabbitMQ, they are lost when their node stops.
 //
-// Memory holds only live messages, including dead-lettered ones that have not reached their
-// targets, and it is limited. When half of it is in use, a Spiller moves the oldest messages to
-// disk. The limit is therefore reached only while the disk is slower than the publishers, full or
-// failing. Publishes then wait in order until there is room.
+// Memory holds only live messages, including dead-lettered ones that have not reached their targets, and it is limited. When half
+// of it is in use, a Spiller moves the oldest messages to disk. The limit is therefore reached only while the disk is slower than
+// the publishers, full or failing. Publishes then wait in order until there is room.
 //
-// Dead-lettered messages from transient queues never wait, because their own memory may be what
-// they would wait for. They are refused instead and stay in their source queue:
+// Dead-lettered messages from transient queues never wait, because they may themselves occupy the memory that they would wait
+// for. If they do not fit, they are refused and stay in their source queue:
 //
-//   - A message that stays on this node frees as much memory as it takes, unless it goes to several
-//     queues. It is accepted up to twice the limit.
-//   - A message from another node is accepted up to the limit. If refused, it keeps counting on
-//     that node until the publishers there wait too.
-//   - Each time that a message was dead-lettered raises both bounds by one step. Otherwise, full
-//     nodes whose queues dead-letter into each other would refuse each other forever. The messages
-//     that fill a step either move on into the next one, or wait for a consumer.
+//   - A message that stays on this node frees as much memory as it takes, unless it goes to several queues. It is accepted up to
+//     twice the limit.
+//   - A message from another node is accepted up to the limit. If refused, it keeps using memory on its source node, which
+//     eventually blocks the publishers there too.
+//   - Both bounds rise by limit/stepParts for each time that the message has been dead-lettered. Otherwise, full nodes whose
+//     queues dead-letter into each other would refuse each other forever. A message that uses this headroom either waits for a
+//     consumer, or is dead-lettered again and gets more headroom.
 package transient
 
 import (
@@ -30,14 +28,14 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// sweepBytes is the number of bytes that must be appended or settled to justify another sweep.
+// sweepBytes is how many bytes must be appended or settled to justify another sweep, which frees settled messages.
 const sweepBytes = 4 << 20
 
 // sweepRest throttles sweeps that would free little memory. Under memory pressure, the pause before such a sweep is sweepRest
 // times the duration of the previous sweep.
 const sweepRest = 8
 
-// stepParts sets the headroom for dead letters from in-memory queues: each hop may exceed the limit by limit/stepParts.
+// stepParts sets the headroom above the memory limit: a dead letter gets one step of limit/stepParts for each hop it has made.
 const stepParts = 16
 
 // entryBytes is the approximate memory overhead per entry.
@@ -45,24 +43,24 @@ const entryBytes = 128
 
 // Log is a group's log in memory. It implements leader.Log.
 type Log struct {
-	Clock leader.TimeSource // for entry times; set it before the first proposal
+	Clock leader.TimeSource // supplies entry timestamps; set it before the first proposal
 
 	onApply func(touched []queue.ID)
 	limit   uint64 // memory limit in bytes, above which publishes wait
 	reader  queue.MessageReader
 
 	spiller *Spiller      // nil: all messages stay in memory
-	spilled atomic.Uint64 // the live messages of all entries up to this one are on disk; written under mu
+	spilled atomic.Uint64 // entry index up to which all live messages are on disk; written under mu
 
 	mu      sync.Mutex
 	state   *queue.State
 	batches map[uint64][]byte // by entry index
 	index   uint64
 	kept    uint64    // bytes in batches, including entryBytes for each
-	moved   uint64    // bytes appended and bytes settled since the last sweep, as far as known
+	moved   uint64    // bytes appended plus bytes settled since the last sweep; unknown sizes count as 0
 	live    uint64    // messages queued at the last sweep, plus those appended since
 	settled uint64    // messages settled since the last sweep
-	rested  time.Time // earliest time for a low-yield sweep
+	rested  time.Time // before this time, sweeps that would free little memory are skipped
 
 	proposing        sync.Mutex // keeps responses in proposal order; guards the fields below
 	waiting          []proposal // publishes waiting for memory, in order; each edge has only a few in flight
@@ -118,7 +116,7 @@ func (l *Log) Propose(batch []byte, done func([]queue.Answer, error)) {
 	l.admit()
 }
 
-// admit applies waiting proposals while they fit. The caller holds proposing.
+// admit applies waiting proposals while they fit in memory. The caller holds the proposing mutex.
 func (l *Log) admit() {
 	for len(l.waiting) > 0 && l.fits(0, len(l.waiting[0].batch)) {
 		next := l.waiting[0]
@@ -128,8 +126,8 @@ func (l *Log) admit() {
 	l.scheduleRecheck()
 }
 
-// scheduleRecheck sets a timer to retry the waiting publishes, so that they can use reclaimable memory even if there was too
-// little to trigger a sweep. The caller holds proposing.
+// scheduleRecheck sets a timer to retry the waiting publishes. A sweep that would free little memory is postponed, so without the timer
+// they might never get that memory. The caller holds the proposing mutex.
 func (l *Log) scheduleRecheck() {
 	l.mu.Lock()
 	settled, rested := l.settled, l.rested
@@ -146,14 +144,14 @@ func (l *Log) scheduleRecheck() {
 	})
 }
 
-// run applies a proposal. The caller holds proposing.
+// run applies a proposal. The caller holds the proposing mutex.
 func (l *Log) run(p proposal) {
 	answers, touched := l.apply(p.batch, p.commands)
 	l.onApply(touched)
 	p.done(answers, nil)
 }
 
-// fits reports whether a batch fits within the limit plus the given steps of headroom. A batch of any size fits in a
+// fits reports whether a batch fits within the memory limit plus headroom of steps*limit/stepParts. A batch of any size fits in a
 // half-empty log, so that large batches do not starve.
 func (l *Log) fits(steps uint8, size int) bool {
 	l.mu.Lock()
@@ -204,7 +202,7 @@ func (l *Log) apply(batch []byte, commands []queue.Command) ([]queue.Answer, []q
 	answers, touched := l.state.Apply(queue.Entry{Index: l.index, AppendedAt: l.Clock.Now(), Commands: commands})
 	carried := queue.CarriedMessages(commands)
 	l.live += carried
-	l.settled += carried // they replace messages of an earlier entry, or they may not have been stored
+	l.settled += carried // assume each leaves garbage: it replaces an older copy or may not have been stored
 	if carried > 0 || stored(commands, answers) {
 		l.batches[l.index] = batch
 		l.kept += uint64(len(batch)) + entryBytes
@@ -213,7 +211,7 @@ func (l *Log) apply(batch []byte, commands []queue.Command) ([]queue.Answer, []q
 	for i, c := range commands {
 		l.count(c, answers[i])
 	}
-	l.settled += returned - min(l.returned(commands), returned) // responses do not count messages removed by the delivery limit
+	l.settled += returned - min(l.returned(commands), returned) // add messages removed by the delivery limit, which Answer.Count omits
 	l.maybeSweep(0)
 	if l.spiller != nil && l.filling() {
 		l.spiller.signal()
@@ -221,7 +219,7 @@ func (l *Log) apply(batch []byte, commands []queue.Command) ([]queue.Answer, []q
 	return append([]queue.Answer(nil), answers...), append([]queue.ID(nil), touched...)
 }
 
-// returned counts the messages in the queues that the Requeue commands target.
+// returned sums the current lengths of the queues named by Requeue commands.
 func (l *Log) returned(commands []queue.Command) (n uint64) {
 	for _, c := range commands {
 		if c, ok := c.(queue.Requeue); ok {
@@ -248,14 +246,14 @@ func (l *Log) count(c queue.Command, a queue.Answer) {
 				}
 			}
 		}
-		l.settled += uint64(len(a.Refused)) + a.Count // duplicates were not stored either
+		l.settled += uint64(len(a.Refused)) + a.Count // refused messages and duplicates (a.Count) can be reclaimed at once
 	case queue.Settle:
 		l.settled += a.Count
 		if c.Bytes != queue.UnknownBytes {
 			l.moved += c.Bytes
 		}
 	case queue.Tx:
-		l.settled += 1 + a.Count // an abort may have dropped prepared messages
+		l.settled += 1 + a.Count // +1 for any prepared messages that an abort dropped, which Count omits
 	case queue.Purge, queue.DeadLettered, queue.CancelScheduled, queue.DropDeadLetters, queue.DropScheduled:
 		l.settled += a.Count
 	case queue.Forget:
@@ -302,8 +300,8 @@ func (l *Log) Encoded(ref queue.Ref) ([]byte, error) {
 	return nil, fmt.Errorf("transient queues: no entry %d", ref.Index)
 }
 
-// HasRoom reports whether a transaction may add a batch now. Transactions retry instead of queuing, so they get one step of
-// headroom above the limit. Otherwise the waiting publishes could take all freed memory.
+// HasRoom reports whether a transaction may add a batch now. Transactions retry instead of queuing for memory, so queued publishes could
+// take all freed memory and starve them. They may therefore exceed the limit by limit/stepParts.
 func (l *Log) HasRoom(bytes int) bool { return l.fits(1, bytes) }
 
 // Locked calls f with the state locked, so that no batch is applied concurrently.

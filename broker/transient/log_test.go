@@ -89,7 +89,7 @@ func TestUnackedMessageDoesNotPinOthers(t *testing.T) {
 	w.publish([]queue.ID{q1}, []byte("stuck"), body, body)
 	w.ack(q1, 2, 3)
 	next := uint64(4)
-	for range 2_000 { // 32 MiB
+	for range 2_000 { // 32 MiB in total
 		w.publish([]queue.ID{q1}, body, body)
 		w.ack(q1, next, next+1)
 		next += 2
@@ -105,7 +105,7 @@ func TestUnackedMessageDoesNotPinOthers(t *testing.T) {
 // A consumed, expired, purged or deleted backlog frees its memory without further publishes.
 func TestRemovedBacklogFreesItsMemory(t *testing.T) {
 	body := bytes.Repeat([]byte("x"), 8<<10)
-	const n = 4_000 // 32 MiB
+	const n = 4_000 // 32 MiB in total
 	for name, end := range map[string]func(*writer){
 		"consumed": func(w *writer) {
 			for seq := uint64(1); seq <= n; seq++ {
@@ -175,7 +175,7 @@ func TestDroppedMessagesFreeMemory(t *testing.T) {
 			log := NewLog(1<<20, func([]queue.ID) {})
 			w := &writer{t: t, log: log}
 			w.control(queue.Configure{Queue: q1, Settings: c.settings})
-			for range 15 { // the most that fit in the log
+			for range 15 { // just enough to fill the log
 				w.publish([]queue.ID{q1}, bytes.Repeat([]byte("x"), 64<<10))
 			}
 			w.control(c.end)
@@ -184,13 +184,13 @@ func TestDroppedMessagesFreeMemory(t *testing.T) {
 	}
 }
 
-// Dead letters hold their memory until their targets store them. Publishing them must not wait for that memory.
+// Dead letters hold their memory until their targets store them, so making them wait for free memory would deadlock.
 func TestDeadLettersCanMoveWithinAFullLog(t *testing.T) {
 	log := NewLog(1<<20, func([]queue.ID) {})
 	w := &writer{t: t, log: log}
 	w.control(queue.Configure{Queue: q1, Settings: queue.Settings{Name: "q", DeadLetters: true}}, queue.Configure{Queue: q2})
 	body := bytes.Repeat([]byte("x"), 64<<10)
-	const n = 15 // the most that fit in the log
+	const n = 15 // just enough to fill the log
 	answered := 0
 	seqs := map[bool]uint64{}
 	publish := func(to queue.ID, text string, moves bool) {
@@ -303,7 +303,7 @@ func TestPublishesWaitForMemory(t *testing.T) {
 	w := &writer{t: t, log: log}
 	w.control(queue.Configure{Queue: q1})
 	body := bytes.Repeat([]byte("x"), 64<<10)
-	const batches = 64 // 4 MiB
+	const batches = 64 // 4 MiB in total
 	answered := 0
 	for i := range uint64(batches) {
 		var b queue.Builder

@@ -79,7 +79,7 @@ func (s *Spiller) Run(ctx context.Context) error {
 	for {
 		wake := s.wake
 		if s.stalled.Load() {
-			wake = nil // retry at the next check, not for every publish
+			wake = nil // after a failed spill, retry on the timer instead of on every publish
 		}
 		select {
 		case <-ctx.Done():

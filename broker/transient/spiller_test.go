@@ -262,7 +262,7 @@ func TestOtherQueuesWorkDuringASlowWrite(t *testing.T) {
 		s.publish([]queue.ID{q2}, []byte("reply"))
 		s.expect(q2, 1, []byte("reply"))
 		s.expect(q1, 1, numbered(1, 64<<10))
-		s.ack(q1, 1, 2) // settled while they are being written
+		s.ack(q1, 1, 2) // settle two messages while the write of their spill file hangs
 		close(hang)
 		synctest.Wait()
 		if s.disk.written == 0 {

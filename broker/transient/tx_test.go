@@ -23,7 +23,7 @@ func TestAPreparedPartIsFinishedAfterItWasSpilled(t *testing.T) {
 		ref := queue.Ref{Index: s.log.lastIndex()}
 		s.fill(200, 10<<10)
 		s.ack(q1, 1, 200)
-		settle(10 * checkEvery) // the spiller reclaims everything else
+		settle(10 * checkEvery) // give the spiller time to reclaim everything but the prepared message
 		if _, fromDisk, err := s.log.Message(ref); !fromDisk || err != nil {
 			t.Fatalf("the prepared message is on disk: %v, %v", fromDisk, err)
 		}

@@ -41,7 +41,7 @@ func TestHotPathDoesNotAllocate(t *testing.T) {
 	data := bytes.Repeat(published(t, fullProperties, 1000), 100)
 	r := NewReader(&loop{data: data}, 131064)
 	in, publish, header := new(Interner), new(BasicPublish), new(ContentHeader)
-	for range 1000 { // until the buffer has grown
+	for range 1000 { // warm up, so that the read buffer reaches its final size
 		readPublished(t, r, in, publish, header)
 	}
 	noAllocs(t, "reading a publish", func() { readPublished(t, r, in, publish, header) })

@@ -67,7 +67,7 @@ func AppendContent(dst []byte, channel uint16, frameMax uint32, classID uint16, 
 
 	start := len(dst)
 	dst = beginFrame(dst, FrameHeader, channel)
-	dst = appendLong(dst, uint32(classID)<<16) // and weight 0
+	dst = appendLong(dst, uint32(classID)<<16) // the class ID, followed by the 16-bit weight, which is always 0
 	dst = appendLonglong(dst, uint64(len(body)))
 	dst = endFrame(append(dst, properties...), start)
 	for len(body) > 0 {

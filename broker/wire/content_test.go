@@ -65,7 +65,7 @@ func TestPropertiesInEveryCombination(t *testing.T) {
 		if headers, err := v.HeaderTable(); err != nil || !reflect.DeepEqual(headers, want.Headers) {
 			t.Fatalf("headers %v, %v; want %v", headers, err, want.Headers)
 		}
-		want.Present = 0 // nonzero values imply the same flags
+		want.Present = 0 // without Present, the encoder must derive the same flags from the nonzero values
 		if again := mustProperties(t, want); !bytes.Equal(again, raw) {
 			t.Fatalf("without flags: %x, want %x", again, raw)
 		}
@@ -155,7 +155,7 @@ func TestAppendContent(t *testing.T) {
 	tests := []struct {
 		body     int
 		frameMax uint32
-		frames   []int // body frames' payloads
+		frames   []int // expected payload size of each body frame
 	}{
 		{0, 8192, nil},
 		{1, 8192, []int{1}},
@@ -163,7 +163,7 @@ func TestAppendContent(t *testing.T) {
 		{8185, 8192, []int{8184, 1}},
 		{20000, 8192, []int{8184, 8184, 3632}},
 		{200_000, 0, []int{200_000}},
-		{5000, 1, []int{4088, 912}}, // frame-max is at least 4096
+		{5000, 1, []int{4088, 912}}, // a frame-max of 1 is raised to the minimum of 4096
 	}
 	for _, tt := range tests {
 		t.Run(fmt.Sprintf("%d octets at frame-max %d", tt.body, tt.frameMax), func(t *testing.T) {

@@ -91,7 +91,7 @@ func (d *decoder) messageKey() string {
 
 func (d *decoder) longOctets() []byte {
 	n := d.long()
-	if uint64(n) > uint64(len(d.b)) { // check before converting n to int
+	if uint64(n) > uint64(len(d.b)) { // compare as uint64, because n may overflow a 32-bit int
 		d.fail(errShort)
 		return nil
 	}

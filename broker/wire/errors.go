@@ -13,7 +13,7 @@ const replyTextMax = 255
 type Error struct {
 	Code     uint16
 	Text     string // the explanation, without the code's name
-	ClassID  uint16 // the offending method, 0 and 0 when there is none
+	ClassID  uint16 // identifies the offending method; both IDs are 0 if there is none
 	MethodID uint16
 	Cause    error // for the log; never sent
 }
@@ -38,8 +38,8 @@ func (e *Error) ReplyText() string {
 	return cutReplyText(validText(text))
 }
 
-// validText converts invalid UTF-8 bytes from Latin-1, as RabbitMQ does. A reply text can quote an argument or a routing key
-// with arbitrary bytes, but clients decode the text as UTF-8.
+// validText makes text valid UTF-8 by reading each invalid byte as Latin-1, as RabbitMQ does. A reply text can quote an argument or a
+// routing key with arbitrary bytes, but clients decode the text as UTF-8.
 func validText(text string) string {
 	if utf8.ValidString(text) {
 		return text

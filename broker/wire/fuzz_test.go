@@ -170,7 +170,7 @@ func FuzzParseHeader(f *testing.F) {
 		checkAccepted(t, h.Properties)
 		var p Properties
 		checkAllocations(t, len(in), func() { p, err = ParseProperties(h.Properties) })
-		if err != nil { // valid headers that would take too much memory
+		if err != nil { // even valid headers are rejected if decoding them would take too much memory
 			return
 		}
 		again, err := ParseProperties(mustProperties(t, p))

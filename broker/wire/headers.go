@@ -11,7 +11,7 @@ var brokerHeaders = [...]string{
 	"x-acquired-count", "x-delivery-count", "x-stream-offset",
 }
 
-// How much memory a decoded table may take beyond four times its encoded size.
+// A decoded table may take four times its encoded size in memory, plus one of these allowances in bytes.
 const (
 	tableSlack = 62 << 10
 	// acceptedSlack is enough to decode any headers that fit in a default-size frame. The broker accepts a message without
@@ -19,7 +19,7 @@ const (
 	acceptedSlack = 8 << 20
 )
 
-// countEntries counts the entries of a table that scan has checked, and the distinct brokerHeaders among them.
+// countEntries returns the number of entries in a validated table, and how many distinct brokerHeaders are among them.
 func countEntries(b []byte) (all, ofBroker int) {
 	var s scan
 	var seen [len(brokerHeaders)]bool
@@ -75,7 +75,7 @@ func checkWrittenHeaders(table []byte, n int) error {
 // ExceedsTableEntries reports whether there are more than TableEntriesMax headers, counting those that the
 // broker adds. Nodes at level 1 cannot decode the properties of such a message.
 func (v *PropertyView) ExceedsTableEntries() bool {
-	const entryMin = 2 // an empty name and a void value
+	const entryMin = 2 // size of the smallest entry: an empty name and a void value
 	if len(v.Headers) <= entryMin*TableEntriesMax {
 		return false
 	}

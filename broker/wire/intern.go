@@ -23,7 +23,7 @@ func (in *Interner) String(b []byte) string {
 		in.slots = make([]string, internSlots)
 	}
 	slot := &in.slots[internHash(b)%internSlots]
-	if *slot != string(b) { // compared without a copy
+	if *slot != string(b) { // the compiler does not allocate for string(b) in a comparison
 		*slot = string(b)
 	}
 	return *slot

@@ -13,9 +13,9 @@ type PropertyPieces struct {
 	Expiration []byte // with its length prefix; nil if absent
 
 	flags      PropertyFlags
-	before     []byte // content type and encoding
-	between    []byte // delivery mode to correlation id
-	trailing   []byte // message id to cluster id
+	before     []byte // the encoded content-type and content-encoding properties
+	between    []byte // the encoded properties from delivery-mode through correlation-id
+	trailing   []byte // the encoded properties from message-id through cluster-id
 	hadHeaders bool   // a headers table was present, even if empty
 }
 

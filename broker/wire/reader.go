@@ -9,8 +9,8 @@ import (
 const (
 	readBufferMin = 4 << 10  // for a new or idle connection
 	readBufferMax = 64 << 10 // for a busy connection; exceeded only to fit a larger frame
-	quietReads    = 16       // an empty buffer is halved after this many reads that fill under a quarter
-	emptyReadsMax = 100      // reads without data or error that are tolerated
+	quietReads    = 16       // the buffer is halved, once empty, after this many reads that use under 25% of it
+	emptyReadsMax = 100      // give up after this many reads that return neither data nor an error
 
 	// frameSizeFudge is the tolerance above frame-max. RabbitMQ allows it because clients often forget the frame
 	// overhead.
@@ -60,7 +60,7 @@ func (r *Reader) ReadFrame() (Frame, error) {
 	h := r.buf[r.start:]
 	f := Frame{Type: h[0], Channel: binary.BigEndian.Uint16(h[1:])}
 	size := binary.BigEndian.Uint32(h[3:])
-	if uint64(size) > uint64(r.payloadMax)+frameSizeFudge { // check before growing the buffer
+	if uint64(size) > uint64(r.payloadMax)+frameSizeFudge { // reject an oversized frame before the buffer grows to hold it
 		return Frame{}, frameFault(FrameError, f.Type, nil, fmt.Sprintf("{frame_too_large,%d,%d}", size, r.payloadMax))
 	}
 	whole := frameHeaderSize + int(size) + 1
@@ -128,7 +128,7 @@ func (r *Reader) fill(n int) error {
 			r.quiet = 0
 		}
 		switch {
-		case r.end-r.start >= n: // the next read will repeat any error
+		case r.end-r.start >= n: // enough bytes have arrived; ignore err, which the next read will return again
 		case err == io.EOF && r.end > r.start:
 			return io.ErrUnexpectedEOF
 		case err != nil:

@@ -42,7 +42,7 @@ func parseEntries(b []byte) (Table, error) {
 	return s.build(b, tableSlack)
 }
 
-// build decodes the entries that s has checked and counted.
+// build decodes the table entries in b, which the receiver must already have validated and counted.
 func (s *scan) build(b []byte, slack int) (Table, error) {
 	if err := s.checkCost(len(b), slack); err != nil {
 		return nil, err
@@ -51,8 +51,8 @@ func (s *scan) build(b []byte, slack int) (Table, error) {
 	return build.table(len(b)), nil
 }
 
-// checkCost rejects values that take far more memory than their encoding. A small table can take a few bytes on the
-// wire and 300 in memory.
+// checkCost rejects values that take far more memory than their encoding. For example, a nested table of a few bytes on the wire takes
+// about 300 bytes as a Go map.
 func (s *scan) checkCost(size, slack int) error {
 	if s.cost+len(s.counts)*12+size > 4*size+slack {
 		return errTableCost
@@ -85,7 +85,7 @@ func LookupTable(b []byte, key string) (any, bool) {
 	return nil, false
 }
 
-// parseValue decodes one table value. The argument whole is the encoded size of all the table's entries.
+// parseValue decodes one table value. The second argument is the encoded size of the whole table, which sets the memory limit.
 func parseValue(b []byte, whole int) (any, bool) {
 	s := scan{counting: true}
 	if _, err := s.value(b, 1); err != nil || s.checkCost(whole, acceptedSlack) != nil {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// For each table shape, measures the most expensive table that is accepted in a default-size frame. The estimate from
-// scan must cover the real memory use.
+// For each table shape, the test builds the accepted table that takes the most memory and fits in a default-size frame. The decoder's
+// estimate (scan.cost) must be at least the real memory use.
 func TestTableMemory(t *testing.T) {
 	const frame = 128 << 10
 	key := func(i int) []byte { return binary.BigEndian.AppendUint16([]byte{2}, uint16(i)) }
@@ -29,7 +29,7 @@ func TestTableMemory(t *testing.T) {
 	}
 	for name, value := range shapes {
 		t.Run(name, func(t *testing.T) {
-			build := func(n int) []byte { // n values, in tables of the maximum size
+			build := func(n int) []byte { // encodes n values, split over tables of the maximum size
 				var outer []byte
 				for from := 0; from < n; from += TableEntriesMax {
 					var inner []byte

@@ -11,7 +11,7 @@ import (
 // Bounds of a field table.
 const (
 	TableDepthMax   = 32             // nesting depth of tables and arrays, including the outermost
-	TableEntriesMax = 1024           // per table; message headers may also have brokerHeaders
+	TableEntriesMax = 1024           // per table; in message headers, brokerHeaders do not count toward this limit
 	ArrayEntriesMax = math.MaxUint16 // per array; CC may hold thousands of keys
 )
 
@@ -28,7 +28,7 @@ type scan struct {
 	signing  bool // rewrite the type tag L to l; see SignLongs
 	counting bool
 	counts   []uint16
-	cost     int // octets of memory, estimated
+	cost     int // estimated memory of the decoded values, in bytes
 }
 
 // fixedSize returns the size of a fixed-width type. It returns 0 for variable-length, void and unknown types.
@@ -129,7 +129,7 @@ func (s *scan) value(b []byte, depth int) (int, error) {
 	case 'S':
 		s.cost += boxCost
 	case 'x':
-		s.cost += boxCost + 8 + len(content)*5/4 // the allocator rounds up
+		s.cost += boxCost + 8 + len(content)*5/4 // add 25% because the allocator rounds sizes up
 	case 'F':
 		err = s.table(content, depth+1)
 	case 'A':

@@ -43,7 +43,7 @@ func FuzzSplitTable(f *testing.F) {
 	})
 }
 func TestLongsAreSigned(t *testing.T) {
-	const value = "\x00\x00\x00\x4c\x4c\x4c\x4c\x4c" // 0x4c is 'L', but here it is data
+	const value = "\x00\x00\x00\x4c\x4c\x4c\x4c\x4c" // 0x4c is 'L'; these data bytes must not be mistaken for that type tag
 	table := func(kind string) []byte {
 		entries := "\x01a" + kind + value + "\x01LS\x00\x00\x00\x01L" + "\x01fF\x00\x00\x00\x0b\x01L" + kind + value + "\x01rA\x00\x00\x00\x09" + kind + value
 		return append([]byte{0, 0, 0, byte(len(entries))}, entries...)

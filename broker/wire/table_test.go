@@ -59,7 +59,7 @@ func TestTableDialect(t *testing.T) {
 	tests := []struct {
 		name string
 		hex  string
-		want Table // nil: refused
+		want Table // nil if the input must be rejected
 	}{
 		{"L is signed, 64 bits too", "0000000b016b4cffffffffffffffff", Table{"k": int64(-1)}},
 		{"any octet but 0 is true", "00000004016b7402", Table{"k": true}},
@@ -156,7 +156,7 @@ func TestOversizedTablesAreRejected(t *testing.T) {
 		}
 		return appendBytes(nil, b)
 	}
-	var tables []byte // many small tables in one array: 9 octets each, 336 in memory
+	var tables []byte // many small tables in one array; each takes 9 bytes on the wire and 336 in memory
 	for range 1000 {
 		tables = append(tables, 'F', 0, 0, 0, 3, 1, 'k', 'V')
 	}

@@ -12,7 +12,7 @@ type composite struct {
 	mark       int
 	count      int
 	keptCount  int // number of fields through the last non-null field
-	keptLength int // len(b) at that field
+	keptLength int // len(b) just after the last non-null field
 }
 
 func beginComposite(dst []byte, code uint64) composite {
@@ -31,7 +31,7 @@ func (w *composite) put(b []byte) {
 	w.b = b
 }
 
-// has returns present. It writes a null for an absent field; the caller writes a present field.
+// has writes a null if the field is absent. Otherwise it returns true, and the caller must write the field.
 func (w *composite) has(present bool) bool {
 	if !present {
 		w.put(AppendNull(w.b))
@@ -161,7 +161,7 @@ func (f *fields) must(name string) *fields {
 	return f
 }
 
-// check records a decoding error if the field r is present but ok is false.
+// check records a decoding error if a non-null field r is not what the caller wanted (ok is false).
 func (f *fields) check(r Raw, ok bool, want string) {
 	if r != nil && !ok && f.err == nil {
 		f.fail(DecodeError, "field %d of %s is not a valid %s (its type is %s)", f.index, Name(f.code), want, r.Type())

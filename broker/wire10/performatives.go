@@ -125,7 +125,7 @@ type Attach struct {
 	ReceiverSettleMode                       ReceiverSettleMode
 	Source                                   *Source
 	Target                                   *Target
-	Coordinator                              *Coordinator // takes the place of Target
+	Coordinator                              *Coordinator // set instead of Target on a link to a transaction coordinator
 	Unsettled                                Map
 	IncompleteUnsettled                      bool
 	InitialDeliveryCount                     Optional[uint32]
@@ -228,7 +228,7 @@ func (f *fields) flow() Flow {
 	}
 }
 
-// Transfer carries a message or a part of one. Its encoded size does not depend on More.
+// Transfer carries a message or a part of one. Its encoded size is the same whether or not the More flag is set.
 type Transfer struct {
 	Handle                     uint32
 	DeliveryID                 Optional[uint32]

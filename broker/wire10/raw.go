@@ -2,8 +2,8 @@ package wire10
 
 import "math"
 
-// Raw is one encoded value with its constructor. An empty Raw is null. Only Decode
-// allocates. An accessor reports false for another type or for malformed bytes.
+// Raw is one encoded value with its constructor. An empty Raw is null. Of its methods, only Decode allocates. Accessors such as Int return
+// false if the value has a different type or is malformed.
 type Raw []byte
 
 // Split validates the first value in b, with all that it contains, and returns it

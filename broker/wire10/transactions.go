@@ -26,8 +26,7 @@ func (d Discharge) Append(dst []byte) []byte {
 	return w.end()
 }
 
-// DecodeControl decodes the body value of a message to a coordinator, and returns
-// a *Declare or a *Discharge.
+// DecodeControl decodes the body of a message that was sent to a transaction coordinator. It returns a *Declare or a *Discharge.
 func DecodeControl(value Raw) (any, error) {
 	value, _, err := Split(value)
 	if err != nil {

@@ -5,8 +5,8 @@ import "fmt"
 const (
 	// MaxDepth is how deeply lists, maps, arrays and described values may nest.
 	MaxDepth = 64
-	// MaxElements is the maximum number of values that one decoding call may allocate. The number is also capped at
-	// len(input)+256, because an array of zero-width elements can declare any count. Reading in place has no limit.
+	// MaxElements is the maximum number of values that one decoding call may allocate. A second cap, len(input)+256, stops a tiny array of
+	// zero-width elements from declaring a huge count. Neither cap applies to reading values in place through Raw.
 	MaxElements = 65536
 )
 
@@ -53,7 +53,7 @@ func (m Map) Get(key string) (any, bool) {
 // Array is a sequence of values of one type.
 type Array struct {
 	Type       Type // the element type; never TypeDescribed
-	Descriptor any  // describes every item, or nil
+	Descriptor any  // the descriptor that all items share; nil if there is none
 	Items      []any
 }
 

@@ -24,7 +24,7 @@ func hasCondition(err error, condition Symbol) bool {
 	return ok && e.Condition == condition
 }
 
-// encodings has every format code.
+// encodings has a test case for every format code.
 var encodings = map[string]any{
 	"40": nil, "41": true, "42": false, "5601": true, "5600": false,
 	"50ff": uint8(255), "600102": uint16(258), "43": uint32(0), "52ff": uint32(255), "7000000100": uint32(256),

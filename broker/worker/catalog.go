@@ -27,7 +27,7 @@ type catalog struct {
 	definitions Definitions
 	providers   map[Kind]Provider
 	outdated    atomic.Bool
-	inUse       atomic.Bool // a shovel or upstream existed after the last parameter change
+	inUse       atomic.Bool // whether any shovel or federation upstream exists; updated when parameters change
 
 	mu      sync.Mutex
 	workers map[Key]*defined // replaced, never modified

@@ -166,7 +166,7 @@ func pause(paused bool) topology.PauseLink {
 	return topology.PauseLink{VHost: "/", Component: topology.ShovelComponent, Name: key.Name, Paused: paused}
 }
 
-// assignTo simulates the meta leader, with p as the only eligible process. It releases only the other process's assignments.
+// assignTo simulates the meta leader assigning all workers to p. The supervisor under test must release its own assignments.
 func (f *fixture) assignTo(p workerstate.Process) {
 	f.t.Helper()
 	wanted := f.wanted()

@@ -43,7 +43,7 @@ func (h *Handle) Running() {
 	}
 }
 
-// CleanedUp tells the supervisor that a deleted worker has removed its Spec.Leftovers, or that they are still needed.
+// CleanedUp tells the supervisor not to warn about a deleted worker's Spec.Leftovers: they were removed or are still needed.
 func (h *Handle) CleanedUp() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

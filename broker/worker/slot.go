@@ -116,7 +116,7 @@ func (sl *slot) try(ctx context.Context, r *run) (ranFor time.Duration, err erro
 	h.running = func() { sl.setRunning(h) }
 	var record workerstate.Record
 	sl.s.cfg.Store.Read(func(s *workerstate.State) { record, _ = s.Record(r.Key) })
-	if record.Owner != r.assignment { // the checkpoint may belong to a later assignment
+	if record.Owner != r.assignment { // reassigned: do not use the new assignment's checkpoint; wait to be stopped
 		<-ctx.Done()
 		return 0, context.Cause(ctx)
 	}
@@ -146,7 +146,7 @@ func (sl *slot) call(ctx context.Context, r *run, h *Handle) (err error) {
 	defer cancel() // stops any goroutines left behind by a panic
 	defer func() {
 		if v := recover(); v != nil {
-			// The panic value is not logged, because it could contain a URI.
+			// The panic value is not logged, because it could contain a URI with credentials.
 			sl.logger.Error("shovel or federation link panicked", "type", fmt.Sprintf("%T", v), "stack", string(debug.Stack()))
 			err = errors.New("internal error; see the node's log")
 		}
@@ -161,7 +161,7 @@ func (sl *slot) call(ctx context.Context, r *run, h *Handle) (err error) {
 func (sl *slot) finish(ctx context.Context, r *run) {
 	c := workerstate.Command{Action: workerstate.Finish, Key: r.Key, Assignment: r.assignment, Revision: r.Revision, Parameter: r.Parameter}
 	for {
-		// Ignore cancellation: without this command, the next run could repeat the job. The store has its own timeout.
+		// Record the completion even if ctx is canceled, or the next run could repeat the job. Apply has its own timeout.
 		accepted, err := sl.s.cfg.Store.Apply(context.WithoutCancel(ctx), []workerstate.Command{c})
 		if err == nil {
 			if accepted[0] {
@@ -234,7 +234,7 @@ func (sl *slot) report() Report {
 	sl.mu.Lock()
 	attempt, earlier := sl.attempt, sl.forwarded
 	r := Report{Key: sl.defined.Key, Generation: sl.assignment.Generation, State: sl.state, Reason: sl.reason, Since: sl.since, Failures: sl.failures}
-	sl.mu.Unlock() // avoid deadlock: the provider may lock in Stats and hold that lock when calling Running
+	sl.mu.Unlock() // unlock first: Stats may need a provider lock whose holder is waiting for sl.mu in Running
 	if attempt != nil {
 		r.Stats = attempt.Stats()
 	}

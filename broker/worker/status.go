@@ -15,7 +15,7 @@ type State string
 const (
 	Starting State = "starting" // connecting for the first time, or waiting for a node
 	Running  State = "running"
-	Failed   State = "failed" // until an attempt is Running again
+	Failed   State = "failed" // an attempt failed, and no retry has reached Running yet
 	Paused   State = "paused"
 )
 
@@ -25,7 +25,7 @@ type Stats struct {
 	Pending   uint64         // received and not yet settled
 	Blocked   string         // "", "flow" or "blocked"
 	Failure   string         // set while reconnecting within an attempt; the worker is shown as Failed with this reason
-	Details   map[string]any // other changing fields of the status; they are sent between nodes as JSON
+	Details   map[string]any // additional status fields that change at run time; sent between nodes as JSON
 }
 
 // Report is the status of one worker on its node. Nodes exchange it as JSON, so its field names must not change.
@@ -139,7 +139,7 @@ func (s *Supervisor) status(d *defined, r *workerstate.Record, reports map[uint6
 		status.Reason = reasonHandover
 	case !reported:
 		status.Reason = reasonNoReport
-	case report.State != Paused: // a Paused report is stale: its node has not seen the resume yet
+	case report.State != Paused: // ignore a Paused report: the worker was resumed, but its node does not know yet
 		status.State, status.Reason = report.State, report.Reason
 	}
 	return status

@@ -79,7 +79,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 		_, wanted := s.catalog.current()
 		return wanted
 	})
-	// Workers save their last checkpoints after ctx has ended.
+	// The batcher must outlive ctx, because workers save their last checkpoints while they are stopping.
 	sending, stopSending := context.WithCancel(context.WithoutCancel(ctx))
 	var sender sync.WaitGroup
 	sender.Go(func() { s.batcher.run(sending) })
@@ -133,8 +133,8 @@ func (s *Supervisor) verify() bool {
 // reconcile starts and stops workers to match the assignments and the definitions. It reports whether any worker
 // should run on this node.
 func (s *Supervisor) reconcile() (active bool) {
-	// A lease covers only the reads made after it was checked. The definitions are read last, so that they are at least
-	// as new as the assignments.
+	// This first read only decides whether a lease is needed. The data is read again after s.verify, because a lease covers only later
+	// reads. The definitions are read after the assignments, so that they are at least as new.
 	records := s.ownRecords()
 	workers, _ := s.catalog.current()
 	for key, r := range records {
@@ -174,7 +174,7 @@ func (s *Supervisor) reconcile() (active bool) {
 	return active
 }
 
-// ownRecords returns the records that name this process.
+// ownRecords returns the records that list this process as a current or stopping owner.
 func (s *Supervisor) ownRecords() map[Key]workerstate.Record {
 	records := make(map[Key]workerstate.Record)
 	own := func(a workerstate.Assignment) bool { return a.Process == s.cfg.Self }
@@ -188,7 +188,7 @@ func (s *Supervisor) ownRecords() map[Key]workerstate.Record {
 	return records
 }
 
-// stopCause returns why a slot's run must stop, or nil. r is the zero value if the record does not name this process.
+// stopCause returns why a slot's run must stop, or nil. r is zero if the worker's record no longer lists this process.
 func (s *Supervisor) stopCause(slot *slot, r *workerstate.Record, d *defined, owned bool) error {
 	run := slot.run
 	switch {
@@ -306,7 +306,7 @@ func (s *Supervisor) Restart(ctx context.Context, key Key) error {
 	case d.Pause != topology.NotPaused:
 		return ErrNotRunnable
 	}
-	// The command is refused only if the worker has no assignment yet, and then it is about to start anyway.
+	// Ignore a refusal: it only means that the worker has no assignment yet, and so is about to start anyway.
 	_, err := s.cfg.Store.Apply(ctx, []workerstate.Command{{Action: workerstate.Restart, Key: key}})
 	return err
 }

@@ -84,7 +84,7 @@ func TestANodeWithoutALeaseStopsItsWorkers(t *testing.T) {
 		f.define(set("s", "first"))
 		f.assignTo(self)
 		f.noLease.Store(true)
-		f.wait(3 * time.Second) // an election
+		f.wait(3 * time.Second) // a brief loss of the lease, as during an election, must not stop the worker
 		f.noLease.Store(false)
 		f.wait(time.Minute)
 		f.expect("start")

@@ -78,7 +78,7 @@ type Spec struct {
 	KeepCheckpoint bool
 	// KeepCheckpointPrefix, if set, is like KeepCheckpoint, but keeps only a checkpoint with this prefix.
 	KeepCheckpointPrefix string
-	// Sticky is for a worker that can miss messages when it stops. It is not moved merely to balance the nodes.
+	// Sticky prevents moving the worker merely to balance the nodes. Set it if the worker can miss messages while stopped.
 	Sticky bool
 	// Leftovers describes the worker's resources on another broker. It contains no secrets. The supervisor includes it in a
 	// warning if the worker is deleted without calling Handle.CleanedUp, for example while paused.

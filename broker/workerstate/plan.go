@@ -11,7 +11,7 @@ type Wanted struct {
 	Revision       uint64
 	KeepCheckpoint bool
 	Sticky         bool // not moved merely to balance the nodes
-	Runnable       bool // neither paused nor malformed, so its owner keeps renewing its lease
+	Runnable       bool // neither paused nor malformed; a node with such a worker keeps renewing its metadata lease
 
 	KeepCheckpointPrefix string // if set, like KeepCheckpoint, but only for checkpoints with this prefix
 }
@@ -28,7 +28,7 @@ type Cluster struct {
 	Keeps func(Process) bool
 	// Stopped reports whether an earlier assignment has certainly stopped, even though it was not released.
 	Stopped func(Assignment) bool
-	// Balance allows moving workers until the nodes' counts of each kind differ by at most one.
+	// Balance allows moving workers until, for each kind, the number of workers per node differs by at most one.
 	Balance bool
 }
 

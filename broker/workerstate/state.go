@@ -32,7 +32,7 @@ const (
 	Federation Kind = "federation"
 )
 
-// Component returns the component of the parameters that define workers of this kind.
+// Component returns the runtime parameter component under which workers of this kind are defined.
 func (k Kind) Component() string {
 	if k == Shovel {
 		return topology.ShovelComponent
@@ -72,7 +72,7 @@ type Record struct {
 	Removed    bool         // the worker is no longer defined; the record is deleted when Stopping is empty
 	Checkpoint []byte
 
-	// The last save, or the generation that reset the checkpoint. Older saves are refused.
+	// These identify the last save or reset of the checkpoint. A save with an older generation and sequence is refused.
 	savedGeneration, savedSequence uint64
 }
 
@@ -140,9 +140,9 @@ type Command struct {
 
 // Result is the outcome of a batch of commands.
 type Result struct {
-	Accepted   []bool            // by command; a refused command changes nothing
+	Accepted   []bool            // one element per command; a refused command changes nothing
 	Reassigned bool              // an owner or a Stopping list changed
-	Changes    []topology.Change // caused by Finish
+	Changes    []topology.Change // changes that Finish commands made to the definitions
 }
 
 // Apply applies a batch of commands in order.

@@ -112,7 +112,7 @@ func TestPlanSpreadsMovesAndRemovesWorkers(t *testing.T) {
 		cluster := Cluster{Eligible: step.eligible, Balance: step.balance,
 			Keeps: func(p Process) bool { return slices.Contains(step.eligible, p) }, Stopped: func(Assignment) bool { return true }}
 		assigned := 0
-		for range 2 { // the second round releases
+		for range 2 { // the first round reassigns the workers, and the second releases their old assignments
 			batch := s.Plan(step.wanted, cluster)
 			s.Apply(nil, batch)
 			assigned += len(slices.DeleteFunc(batch, func(c Command) bool { return c.Action != Assign }))

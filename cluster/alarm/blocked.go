@@ -2,9 +2,9 @@ package alarm
 
 import "github.com/warrenmq/warren/broker/queue"
 
-// Blocked reports whether a publish to these queues must wait, and why. changed is closed when the caller
-// should check again. That happens within a second, because a queue may move to a node without an alarm. While
-// no node has an alarm, Blocked costs one atomic load.
+// Blocked reports whether a publish to these queues must wait, and why. The returned channel is closed when the caller should check again.
+// That happens at least once a second, in case a queue has moved to a node without an alarm. While no node has an alarm, Blocked costs one
+// atomic load.
 func (a *Alarms) Blocked(to []queue.ID) (reason string, changed <-chan struct{}, blocked bool) {
 	s := a.alarmed.Load()
 	if s == nil {

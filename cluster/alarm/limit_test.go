@@ -7,7 +7,7 @@ func TestLimitsAreParsed(t *testing.T) {
 		name, text string
 		parse      func(string) (Limit, error)
 		want       Limit
-		total, of  uint64 // of is the expected result of Of(total)
+		total, of  uint64 // the argument of Limit.Of and its expected result
 	}{
 		{"a fraction", "0.4", ParseWatermark, Limit{Relative: true, Fraction: 0.4}, 1000, 400},
 		{"all of it", "1", ParseWatermark, Limit{Relative: true, Fraction: 1}, 1000, 1000},

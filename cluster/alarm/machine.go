@@ -119,8 +119,8 @@ func (m *Machine) machineMemory() (uint64, error) {
 	return 0, errNoTotal
 }
 
-// cgroupLimit returns the lowest memory limit of the process's cgroups (v1 and v2). In a container, the cgroup path may refer
-// to the host's hierarchy although only the container's is mounted. The root cgroup's limit then applies.
+// cgroupLimit returns the lowest memory limit of the process's cgroups (v1 and v2). In a container, /proc may report a host cgroup path
+// that is not mounted. The limit is then found at the root of the mount, which is the container's own cgroup.
 func (m *Machine) cgroupLimit() uint64 {
 	limit := uint64(math.MaxUint64)
 	groups, err := fs.ReadFile(m.Root, "proc/self/cgroup")

@@ -156,7 +156,7 @@ func TestAlarmsOnAMajorityOfReplicasBlockAQueue(t *testing.T) {
 			}
 		}
 		check(nil)
-		a.Heard("a", Disk) // a leads queue 2 and hosts queue 3
+		a.Heard("a", Disk) // node "a" leads queue 2 and hosts queue 3
 		check(map[queue.ID]string{2: "low on disk", 3: "low on disk"})
 		a.Heard("b", Memory) // now two of three replicas have an alarm
 		check(map[queue.ID]string{1: "low on disk & memory", 2: "low on disk & memory", 3: "low on disk", 5: "low on disk & memory"})
@@ -225,7 +225,7 @@ func TestLimitsCanBeChanged(t *testing.T) {
 			{"as much as memory", func() { a.SetDiskFreeLimit(Limit{Relative: true, Fraction: 1}) }, ""},
 		} {
 			step.set()
-			synctest.Wait() // at once, not with the next measurement
+			synctest.Wait() // no time passes: the new limit must apply before the next periodic measurement
 			if got := reason(a, 1); got != step.want {
 				t.Errorf("%s: %q, want %q", step.name, got, step.want)
 			}

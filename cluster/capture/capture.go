@@ -74,9 +74,9 @@ func (s *Service) Register(r grpc.ServiceRegistrar) { pb.RegisterBackupServer(r,
 // source is a started capture of one group, on this node or another.
 type source interface {
 	cut() (messages, bytes uint64, err error)
-	// step performs one step of a consistent cut. The final step is used instead of the cut method.
+	// step performs one step of Service.Cut. The last step copies the queues, so the cut method is not called.
 	step(*pb.BackupCaptureRequest) (*pb.BackupCaptureReply, error)
-	// read emits one unnamed section for each queue, in order.
+	// read emits a backup section for each queue, in order. The caller fills in the queue names.
 	read(queues []queue.ID, emit func(backup.Record) error) error
 	close()
 }
@@ -85,7 +85,7 @@ type source interface {
 type Capture struct {
 	service    *Service
 	cancel     context.CancelFunc
-	needsSteps bool // requires the step protocol, which older nodes lack
+	needsSteps bool // the replicas must support the steps of Service.Cut, which older nodes do not
 
 	mu              sync.Mutex // guards the fields below until Service.Capture returns
 	sources         map[uint64]source

@@ -23,7 +23,7 @@ const (
 	shortAttempts = 3
 	// maxAttempts limits the attempts at a cut, not counting those that fail with errDeletedQueue.
 	maxAttempts = 6
-	// retryPeriod is how long a cut is retried. It exceeds the 30 s that dead letters can outlive a deleted queue.
+	// retryPeriod is how long a cut is retried. A deleted queue's pending dead letters can block a cut for 30 s, so it is longer.
 	retryPeriod = 45 * time.Second
 	maxBackoff  = 2 * time.Second
 )
@@ -115,7 +115,7 @@ func (a *attempt) run(ctx context.Context) error {
 	if err := a.start(ctx); err != nil {
 		return err
 	}
-	timeout := time.AfterFunc(stepTimeout, a.capture.cancel) // the pauses have expired by then
+	timeout := time.AfterFunc(stepTimeout, a.capture.cancel) // give up, because the leaders' pauses will have expired
 	err := a.finishTransactions()
 	if err == nil {
 		err = a.cut(ctx)
@@ -161,7 +161,7 @@ func (a *attempt) finishTransactions() error {
 	if len(states.decided()) == 0 {
 		return a.check(states)
 	}
-	for { // the first replies can lack a part that was prepared and decided before the last group paused
+	for { // query again: a group may have prepared a now-decided transaction after its first reply
 		states, err = a.step(pb.BackupStep_INSPECT, nil)
 		if err == nil {
 			err = a.check(states)
@@ -222,8 +222,8 @@ func (a *attempt) step(kind pb.BackupStep_Kind, queues map[uint64][]*topology.Qu
 	return all, err
 }
 
-// check returns an error if the groups' states cannot be backed up. A transaction's primary group keeps the commit decision
-// until all parts are applied, so a transaction is partly applied exactly when it has both a decision and a prepared part.
+// check returns an error if the groups' states cannot be backed up, for example because a transaction is partly applied. That is the case
+// exactly when its primary group stores a commit decision while some group's part is still only prepared.
 func (a *attempt) check(states replies) error {
 	decided, split := states.decided(), false
 	for _, state := range states {

@@ -21,7 +21,7 @@ type scriptedNode struct {
 	pb.UnimplementedBackupServer
 	olderReplica, olderLeader bool
 	paused                    replies // each group's state once proposals are paused
-	failedCuts                int     // failed cuts of group 1
+	failedCuts                int     // number of times that the cut step of group 1 will fail
 }
 
 func (n *scriptedNode) Capture(stream pb.Backup_CaptureServer) error {

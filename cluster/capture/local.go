@@ -44,7 +44,7 @@ type localSource struct {
 	cancel context.CancelCauseFunc
 	ended  chan struct{}
 
-	pausedFor atomic.Uint64 // the backup for which the leader may be paused, or 0
+	pausedFor atomic.Uint64 // ID of the backup that may have paused the group's leader, or 0
 
 	copies map[queue.ID]*queue.Capture
 	cutAt  time.Time
@@ -137,7 +137,7 @@ func (src *localSource) cut() (messages, bytes uint64, err error) {
 		src.copies, err = src.capture.Cut()
 		src.cutAt = time.Now()
 	}
-	if src.ctx.Err() != nil { // dead letters are no longer recorded
+	if src.ctx.Err() != nil { // the capture was released, so the copies may lack dead letters
 		return 0, 0, context.Cause(src.ctx)
 	}
 	messages, bytes = src.size()

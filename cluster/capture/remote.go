@@ -16,7 +16,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// replyTimeout bounds the wait for one reply of another node. That node reports its own timeouts first.
+// replyTimeout bounds the wait for one reply from another node. It exceeds that node's timeouts, so that its errors arrive first.
 const replyTimeout = time.Minute
 
 // remoteSource is a capture of a replica on another node. That node keeps the capture while the stream is open.
@@ -89,7 +89,7 @@ func fromStatus(err error) error {
 func (src *remoteSource) call(request *pb.BackupCaptureRequest) (*pb.BackupCaptureReply, error) {
 	timeout := time.AfterFunc(replyTimeout, src.cancel)
 	if request != nil {
-		if err := src.stream.Send(request); err != nil && err != io.EOF { // after EOF, Recv has the reason
+		if err := src.stream.Send(request); err != nil && err != io.EOF { // if Send returns EOF, Recv returns the actual error
 			timeout.Stop()
 			return nil, fromStatus(err)
 		}
@@ -225,7 +225,7 @@ func replyAndReceive(stream pb.Backup_CaptureServer, reply *pb.BackupCaptureRepl
 type replyWriter struct{ stream pb.Backup_CaptureServer }
 
 func (w replyWriter) Write(p []byte) (int, error) {
-	if err := w.stream.Send(&pb.BackupCaptureReply{Data: bytes.Clone(p)}); err != nil { // gRPC may keep the message
+	if err := w.stream.Send(&pb.BackupCaptureReply{Data: bytes.Clone(p)}); err != nil { // copy p, because gRPC may still use it after Send returns
 		return 0, err
 	}
 	return len(p), nil

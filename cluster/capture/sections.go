@@ -92,7 +92,7 @@ func messagesOf(q *queue.Capture) iter.Seq2[location, *backup.Message] {
 type entryReader struct {
 	payload    func(index uint64) ([]byte, error)
 	messages   queue.MessageReader
-	prefetched map[uint64][]byte // entries, compacted to the messages of the queues that were prefetched
+	prefetched map[uint64][]byte // log entries by index, reduced to the messages of the prefetched queues
 	index      uint64            // log index of batch; 0 if there is none
 	batch      []byte
 }

@@ -36,7 +36,7 @@ func (src *localSource) step(request *pb.BackupCaptureRequest) (*pb.BackupCaptur
 	src.pausedFor.Store(0)
 	reply.Messages, reply.Bytes = src.size()
 	err = src.capture.UnchangedThrough(barrier.Index)
-	if src.ctx.Err() != nil { // changes are no longer observed
+	if src.ctx.Err() != nil { // the capture was released, so UnchangedThrough may have missed a change
 		return nil, context.Cause(src.ctx)
 	}
 	return reply, err
@@ -83,7 +83,7 @@ func leaderBarrier(ctx context.Context, g *group.Group, step *pb.BackupStep, for
 	if step.GetKind() == pb.BackupStep_CUT {
 		g.Pauses().Resume(step.Backup)
 	}
-	if err == nil && forFollower { // Raft sends the commit index with the next entry
+	if err == nil && forFollower { // append another barrier: its entry carries the new commit index to the follower
 		_, err = g.ReadIndex(ctx, false)
 	}
 	return &pb.BackupReadIndexReply{Index: index, SupportsSteps: true}, err

@@ -30,11 +30,11 @@ type attachment struct {
 	over           bool // the home node is gone, so new subscriptions fail
 	subs           map[uint64]*subscription
 	work           []*subscription // subscriptions with requests to send
-	urgent         bool            // a pending request should not wait for a Settled event
+	urgent         bool            // send the pending requests now, without waiting for earlier settlements to commit
 	number         uint64          // number of the last settlement
 	unsettled      []leader.Settle // sent or about to be sent, and not committed; ordered by number
 	rests          bool            // acknowledgements are being batched; see settleRest
-	returns        bool            // work includes a requeue or a rejection, whose message another consumer may be waiting for
+	returns        bool            // a requeue or rejection is unsent, and another consumer may be waiting for that message
 	link           *consumeLink
 	pendingCancels map[uint64]struct{} // released consumers whose cancellation the engine has not confirmed
 	term           uint64              // highest term seen from a leader
@@ -171,10 +171,10 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 	}
 }
 
-// resumption returns the first requests for a new link: the unacknowledged messages, and all outcomes that no leader has
-// confirmed. Resending an outcome is idempotent, because it identifies specific deliveries (leader.Span). Outcomes of type
-// Unseen are not resent, because the log does not count them and a client may have received the message since. Such a message
-// becomes ready again because no Resume lists it. The caller holds mu.
+// resumption returns the first requests for a new link: Resume requests that list the unacknowledged messages, and all outcomes that no
+// leader has confirmed. Resending an outcome is safe, because it identifies one delivery by its requeue count. The exception is Unseen
+// (never reached a client): it leaves that count unchanged, so a resend could match a later delivery. Unseen outcomes are dropped, and the
+// leader requeues their messages because no Resume lists them. The caller holds mu.
 func (a *attachment) resumption() []leader.Request {
 	a.unsettled = slices.DeleteFunc(a.unsettled, func(u leader.Settle) bool { return u.Answer == leader.Unseen })
 	a.progressed()
@@ -201,7 +201,7 @@ func (a *attachment) resumption() []leader.Request {
 		case s.state == subscribing:
 			after = append(after, s.startRequest())
 			continue
-		case s.state == getting: // a message that an earlier Get took but never delivered is requeued first
+		case s.state == getting: // retry Get after the Resume, which requeues any message that the first Get took
 			after = append(after, s.startRequest())
 		case s.state == cancelling:
 			after = append(after, leader.Cancel{Sub: id})
@@ -209,7 +209,7 @@ func (a *attachment) resumption() []leader.Request {
 		requests = append(requests, leader.Resume{
 			Sub: id, Queue: s.queue, Consumer: consumer, Cancelled: s.state != consuming, Held: a.unackedBy(s),
 			Get: s.sink == nil, Active: s.active && s.state == consuming})
-		a.queue(s, true) // its release may be pending
+		a.queue(s, true) // schedule a flush, in case s is waiting to be released
 	}
 	for _, settle := range a.unsettled {
 		requests = append(requests, settle)

@@ -24,7 +24,7 @@ type waiter struct {
 	since    time.Time
 	mayFail  bool
 	over     chan struct{} // closed when the waiter is admitted or times out
-	timedOut bool          // set before over is closed
+	timedOut bool          // set before the channel above is closed
 }
 
 // fits reports whether n more bytes can be admitted. The caller holds mu.

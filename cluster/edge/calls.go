@@ -113,7 +113,7 @@ func (e *Edge) retryCall(ctx context.Context, t Target, id queue.ID, r *pb.CallR
 	}
 }
 
-// callCounting is like call, for a request whose response counts removed messages. interrupted means that an earlier
+// callCounting is like Edge.call, for a request whose response counts removed messages. The interrupted result is true if an earlier
 // attempt may have removed messages that the count omits.
 func (e *Edge) callCounting(ctx context.Context, id queue.ID, r *pb.CallRequest) (_ *pb.CallReply, interrupted bool, _ error) {
 	t, ok := e.target(id)

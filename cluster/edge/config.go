@@ -21,10 +21,9 @@ type Target struct {
 	Group uint64 // 0 for transient queues
 	Home  string // ServerID of a transient queue's node
 	Epoch uint64 // epoch of the process on Home that holds the queue
-	// Moves and Hops are used only for publishing. Dead letters from transient queues get separate sessions, because they
-	// must not wait for memory behind other publishes. Moves is set for dead letters that stay in this node's memory. For
-	// dead letters sent to another node, Hops is the number of times they have been dead-lettered. The receiving node rejects
-	// them if it is out of memory.
+	// Moves and Hops select separate publishing sessions for dead letters from transient queues. Forwarding these frees memory, so they
+	// must not be stuck behind publishes that are waiting for memory. Moves is set if the destination is on this node. Otherwise, Hops is
+	// the number of times that the message has been dead-lettered, and the receiving node rejects the message if it is out of memory.
 	Moves bool
 	Hops  uint8
 }
@@ -91,7 +90,7 @@ type Edge struct {
 
 	mu          sync.RWMutex
 	targets     map[queue.ID]Target
-	forgets     uint64 // counts the invalidations of targets
+	forgets     uint64 // incremented whenever cached targets are dropped
 	sessions    map[Target]*session
 	attachments map[Target]*attachment
 	ctx         context.Context // Run's context; nil before Run

@@ -87,8 +87,8 @@ func (a *attachment) connectRemote(ctx context.Context, node string) (*consumeLi
 			m, err := stream.Recv()
 			if err != nil {
 				if status.Code(err) == codes.Unavailable {
-					// The connection broke. The leader may conclude that this process has exited, and then it does not
-					// wait for the lease to expire.
+					// The connection broke, so the leader may assume that this process has exited and redeliver its messages before the
+					// lease expires. Stop relying on the lease now.
 					lease.Revoke()
 				}
 				return

@@ -15,7 +15,7 @@ func (e *Edge) homeGone(t Target) bool {
 	return t.Group == 0 && home != e.cfg.Self && !e.cfg.HomeAlive(home)
 }
 
-// endGone closes the sessions and attachments whose home process has exited. They cannot detect this while idle.
+// endGone closes the sessions and attachments of transient queues whose process has exited. Idle ones would never notice.
 func (e *Edge) endGone() {
 	var sessions []*session
 	var attachments []*attachment
@@ -43,7 +43,7 @@ func (e *Edge) endGone() {
 	}
 }
 
-// end permanently abandons s. If its home node turns out to be alive, a new session is created.
+// end permanently abandons s. If the node that hosts its transient queues turns out to be alive, a new session is created.
 func (s *session) end() {
 	e := s.e
 	e.mu.Lock()

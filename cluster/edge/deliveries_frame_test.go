@@ -42,7 +42,7 @@ func TestDeliveriesFrameMatchesGeneratedCode(t *testing.T) {
 	for _, sizes := range [][]int{{}, {0}, {12}, {copiedBodyBytes}, {large}, {large, large}, {large, 0}, {2000, large, 2000, 2 << 20, 1}} {
 		ev := deliveriesOfSizes(sizes...)
 		frame := frameDeliveries(math.MaxUint64, ev).MarshalFrame()
-		frameDeliveries(1, deliveriesOfSizes(sizes...)).MarshalFrame().Free() // must not get the same pooled buffer
+		frameDeliveries(1, deliveriesOfSizes(sizes...)).MarshalFrame().Free() // must not overwrite the first frame's buffer
 		var got pb.ConsumeEvent
 		if err := proto.Unmarshal(frame.Materialize(), &got); err != nil || !proto.Equal(&got, generatedEvent(math.MaxUint64, ev)) {
 			t.Errorf("bodies of %d bytes: the generated code decodes another message, error %v", sizes, err)

@@ -8,10 +8,10 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// demandTimeout replaces tryTimeout for AwaitDemand.
+// demandTimeout limits one attempt of AwaitDemand, which may block on the leader for leader.DemandWait.
 const demandTimeout = leader.DemandWait + tryTimeout
 
-// AwaitDemand calls leader.Engine.AwaitDemand on the queue's leader. It needs level 3.
+// AwaitDemand calls leader.Engine.AwaitDemand on the queue's leader. It needs cluster level 3.
 func (e *Edge) AwaitDemand(ctx context.Context, id queue.ID, known bool) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, demandTimeout)
 	defer cancel()

@@ -12,9 +12,9 @@ type drainRequest struct {
 	done       func(leader.Drained)
 }
 
-// Drain calls done once the consumer has used its message credit or no more messages are available, after all preceding
-// deliveries. Unused credit is revoked unless keepCredit is set. The callback follows the rules of Deliveries. It runs once,
-// even across leader changes, and never after deliveries have ended. Drain needs level 3.
+// Drain calls done once the consumer has used its message credit or no more messages are available, after all preceding deliveries. Unused
+// credit is revoked unless keepCredit is set. Like Deliveries.Deliver, the callback must not block. It runs once, even across leader
+// changes, and never after deliveries have ended. Drain needs cluster level 3.
 func (h *Subscription) Drain(keepCredit bool, done func(leader.Drained)) {
 	s := h.s
 	s.a.mu.Lock()
@@ -25,8 +25,8 @@ func (h *Subscription) Drain(keepCredit bool, done func(leader.Drained)) {
 	}
 }
 
-// WatchActive calls changed whenever a single active consumer election changes the result of Active. The callback
-// follows the rules of Deliveries.
+// WatchActive registers a callback for when this consumer becomes, or stops being, the single active consumer. As with Deliveries.Deliver,
+// calls are made one at a time and must not block.
 func (h *Subscription) WatchActive(changed func(active bool)) {
 	h.s.a.mu.Lock()
 	defer h.s.a.mu.Unlock()

@@ -92,7 +92,7 @@ func TestAwaitCapacity(t *testing.T) {
 		r.edge.cfg.UnconfirmedBytes = 1500
 		r.stop()
 		to, m := []queue.ID{rigQueue}, queue.Message{Body: make([]byte, 1000), TTL: queue.NoTTL}
-		for _, want := range []bool{true, false} { // an admitted message does not wait
+		for _, want := range []bool{true, false} { // the second publish exceeds the limit, but Admitted keeps it from blocking
 			if r.edge.HasCapacity(to, &m) != want {
 				t.Fatalf("HasCapacity is not %v", want)
 			}

@@ -49,8 +49,8 @@ func (d *pendingDeletions) countUnstored(r confirm.Receipt, n int) {
 	}
 }
 
-// completeDeletedParts completes the refused parts of moved messages whose queues no longer exist, and removes their
-// receipts from the batch. Such a refusal must not fail a message that another target has stored.
+// completeDeletedParts handles moved messages that a group refused because their destination queues were deleted. It completes their
+// receipts as not stored and removes them from the batch, so that the move still succeeds if another group stored the message.
 func (e *Edge) completeDeletedParts(f *flight, refused []int) {
 	defined := func(id queue.ID) bool { _, ok := e.cfg.Locate(id); return ok }
 	for _, i := range refused {

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 )
 
-// Messages dead-lettered from a transient queue do not wait behind publishes that need the memory that they would free.
-// Those from a replicated queue do wait.
+// Dead-lettering from a transient queue frees memory, so those messages bypass publishes that are waiting for memory. Dead letters from a
+// replicated queue do wait.
 func TestTransientDeadLettersBypassBlockedPublishes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}

@@ -74,7 +74,7 @@ func (d *pendingDeletions) gone(id queue.ID) {
 	var over []*deferredConfirms
 	for _, b := range d.queues[id] {
 		if b.left == 0 {
-			continue // already refused because of another queue
+			continue // already rejected, because the deletion of another destination queue timed out
 		}
 		for _, r := range b.receipts {
 			d.countUnstored(r, 1)
@@ -136,8 +136,8 @@ func (e *Edge) checkDeletions() {
 	}
 }
 
-// awaitDeletion defers the confirms of messages refused by sealed queues until those queues are deleted, and removes their
-// receipts from the batch. The refused slice holds arrival numbers in ascending order.
+// awaitDeletion defers the confirms of messages refused by sealed queues until those queues are deleted, and removes their receipts from
+// the batch. The refused argument holds ascending indexes into f.receipts.
 func (e *Edge) awaitDeletion(f *flight, sealed []queue.ID, refused []int) {
 	commands, err := queue.Decode(f.batch)
 	if err != nil {
@@ -177,7 +177,7 @@ func (e *Edge) deferConfirms(b *deferredConfirms, queues []queue.ID) {
 		complete(b.receipts, nil, ErrRefused)
 		return
 	}
-	for _, id := range queues { // Forget may already have been called
+	for _, id := range queues { // catch deletions that finished before b was registered
 		if _, defined := e.cfg.Locate(id); !defined {
 			e.deletions.gone(id)
 		}

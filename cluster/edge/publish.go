@@ -25,7 +25,7 @@ func (e *Edge) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r c
 	if err := m.Validate(); err != nil {
 		return err
 	}
-	// A confirm makes the source queue drop a moved or dead-lettered message, whereas a rejection makes it reroute.
+	// Confirm a moved or dead-lettered message only if it is stored: its source queue drops it on a confirm, but reroutes it on a nack.
 	r.MustStore = r.MustStore || m.Passed || m.DuplicateCheck == queue.NeverDuplicate()
 	if len(to) == 1 {
 		t, ok := e.target(to[0])
@@ -46,7 +46,7 @@ func (e *Edge) publishToSeveral(ctx context.Context, to []queue.ID, m *queue.Mes
 		moved = &movedMessage{receipt: r, deletions: &e.deletions, queues: uint64(len(to))}
 		r.Confirms = moved
 	}
-	r.MustStore = false // no single queue has to store it
+	r.MustStore = false // one storing queue is enough, and movedMessage checks that
 	targets := make([]Target, 0, 16)
 	targetOf := make([]int, 0, 64) // for each queue, an index into targets, or -1 if the queue was deleted
 	for _, id := range to {
@@ -110,8 +110,8 @@ func (e *Edge) onward(t *Target, m *queue.Message) *queue.Message {
 	return &on
 }
 
-// complete notifies a batch's receipts of their outcomes. refused holds arrival numbers in ascending order. Consecutive
-// tags of one channel are reported in one call.
+// complete notifies a batch's receipts of their outcomes. The refused argument holds ascending indexes into receipts. Consecutive tags of
+// one channel are reported in one call.
 func complete(receipts []confirm.Receipt, refused []int, err error) {
 	tags := make([]uint64, min(len(receipts), 256))
 	n := 0

@@ -26,11 +26,11 @@ func (e *Edge) expirePublishes() {
 	}
 }
 
-// failTimedOut fails messages that arrived before the given time, if the target has had no reachable leader since then. It
-// affects only messages whose publisher can be notified. Unsent messages are dropped, so republishing them creates no
-// duplicates. Sent messages may have been stored, so they stay in flight. Publishes waiting for budget also fail, because
-// messages that cannot time out may hold the whole budget. Nothing times out while a leader is reachable, because the leader
-// may itself be waiting for space.
+// failTimedOut fails messages that arrived before the given time, if the target has had no reachable leader since then. A reachable leader
+// causes no timeout, because it may just be waiting for free space. Only messages whose publisher can be notified fail. Unsent ones are
+// dropped, so republishing them creates no duplicates. Sent ones are reported as failed but stay in flight, because they may have been
+// stored. Publishes that are blocked on the session's byte budget fail too, because messages that cannot time out might never free that
+// budget.
 func (s *session) failTimedOut(before time.Time) {
 	s.mu.Lock()
 	if !s.busy() || !s.unserved(before) {
@@ -78,7 +78,7 @@ func (s *session) drop(before time.Time, failed []confirm.Receipt) (_ []confirm.
 	}
 	later := slices.Clone(s.sealed[first:])
 	clear(s.sealed[first:])                                      // let the dropped batches be garbage collected
-	s.sealed, s.seq = s.sealed[:first], s.seq-uint64(len(later)) // their sequence numbers were never sent
+	s.sealed, s.seq = s.sealed[:first], s.seq-uint64(len(later)) // these batches were never sent, so reuse their sequence numbers
 	for _, f := range later {
 		if !f.begun.After(before) && f.mayFail() {
 			var freed int

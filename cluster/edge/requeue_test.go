@@ -58,7 +58,7 @@ func returnAtRandom(t *testing.T, seed int64) {
 		default:
 			change()
 		}
-		if rng.Intn(3) > 0 { // otherwise the next step overlaps with this one
+		if rng.Intn(3) > 0 { // sometimes skip the check, so that the next step races with this one
 			c.take()
 		}
 	}

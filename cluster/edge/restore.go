@@ -21,7 +21,7 @@ const (
 	restoreTimeout = time.Minute
 )
 
-// RestoreStatus returns the restore status of a queue from its leader. It needs level 3.
+// RestoreStatus returns the restore status of a queue from its leader. It needs cluster level 3.
 func (e *Edge) RestoreStatus(ctx context.Context, id queue.ID) (leader.RestoreStatus, error) {
 	r, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_RestoreStatus{RestoreStatus: true}})
 	s := r.GetRestoreStatus()
@@ -95,7 +95,7 @@ func (r *restorer) attempt(ctx context.Context, t Target) (retry bool, err error
 		return true, err
 	}
 	defer link.close()
-	// A node that fails silently breaks no connection, and a send to it can block.
+	// Close the link if the leader changes. A silently failed leader leaves the connection open, so a send could block.
 	watching, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer repeat(watching, followEvery, func() {
@@ -114,7 +114,7 @@ func (r *restorer) attempt(ctx context.Context, t Target) (retry bool, err error
 			}
 			sent++
 		case r.ended == nil && len(r.flights) < restoreFlights && r.bytes < restoreBytes:
-			timeout.Stop() // next may wait for its input, or for an alarm to clear
+			timeout.Stop() // do not time the read, which may wait for input or for a resource alarm to clear
 			r.read()
 			timeout.Reset(restoreTimeout)
 		case len(r.flights) == 0 && r.ended == io.EOF:

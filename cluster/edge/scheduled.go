@@ -10,7 +10,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// ListScheduled lists a queue's scheduled messages at its leader. It needs level 3.
+// ListScheduled lists a queue's scheduled messages at its leader. It needs cluster level 3.
 func (e *Edge) ListScheduled(ctx context.Context, id queue.ID, q leader.ScheduleQuery) (page leader.SchedulePage, err error) {
 	r, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_ListScheduled{ListScheduled: &pb.ListScheduledCall{
 		AfterDue: q.After.Due, AfterNumber: q.After.Number, Limit: uint32(q.Limit), Bytes: uint32(q.Bytes),

@@ -31,7 +31,7 @@ type flight struct {
 	batch    []byte
 	receipts []confirm.Receipt
 	bytes    int       // taken from the budget
-	arrival  []int     // maps ordinals to arrival numbers; nil if they are equal
+	arrival  []int     // maps a message's position in the batch to its index in receipts; nil if they are equal
 	begun    time.Time // when its first message came
 	sent     time.Time // when it was first sent
 }
@@ -62,15 +62,15 @@ type session struct {
 func newSession(e *Edge, t Target) *session {
 	id := e.cfg.Session
 	if t.Group == 0 {
-		// Use a distinct session ID per home process. A restarted home node keeps its address, so batches sent to its old
-		// process could otherwise use up this session's sequence numbers. So could the batches of an abandoned session whose
-		// home node turns out to be alive.
+		// Transient queues need a new session ID when their node restarts (t.Epoch) or a session is abandoned (e.over). Batches of the
+		// earlier session can still reach that node. With the same ID, they would use up sequence numbers, and this session's batches would
+		// be dropped as duplicates.
 		id.Incarnation ^= (t.Epoch<<32 + e.over) * mix
 	}
 	if t.Moves {
 		id.Incarnation = ^id.Incarnation
 	}
-	id.Incarnation ^= uint64(t.Hops) << 56 // these bits do not collide with any epoch
+	id.Incarnation ^= uint64(t.Hops) << 56 // use the top byte, so that the ID differs from those of other epochs
 	return &session{e: e, target: t, id: id, budget: budget{limit: e.cfg.UnconfirmedBytes}, wake: make(chan struct{}, 1)}
 }
 
@@ -209,7 +209,7 @@ func (s *session) waitForWork(ctx context.Context) bool {
 		s.mu.Lock()
 		work := s.busy()
 		if !work {
-			s.link, s.disconnectedAt = idleLink, time.Time{} // makes add wake the session
+			s.link, s.disconnectedAt = idleLink, time.Time{} // s.add wakes the session only if it has a link
 		}
 		s.mu.Unlock()
 		if work {
@@ -233,7 +233,7 @@ func (s *session) moved(node string) {
 	}
 }
 
-// idleLink is the placeholder link of an idle session. It makes add wake the session.
+// idleLink is the placeholder link of an idle session, because session.add wakes only a session that has a link.
 var idleLink = &publishLink{}
 
 // use resends the unconfirmed batches over link, and then sends new ones until it breaks. It reports whether any
@@ -252,7 +252,7 @@ func (s *session) use(ctx context.Context, link *publishLink) bool {
 		s.mu.Lock()
 		s.link = nil
 		if s.disconnectedAt.IsZero() || time.Since(began) >= s.e.cfg.PublishTimeout {
-			s.disconnectedAt = time.Now() // restart the timeout: a leader connected this long may have been waiting for space
+			s.disconnectedAt = time.Now() // start the publish timeout now, so that waiting on a connected leader does not count
 		}
 		s.mu.Unlock()
 	}()
@@ -342,7 +342,7 @@ func (s *session) restartAfterRecovery(link *publishLink, seq uint64) {
 	}
 }
 
-// refused turns ordinals into arrival numbers.
+// refused converts the batch positions of refused messages to indexes into f.receipts.
 func (f *flight) refused(ordinals []uint32) []int {
 	if len(ordinals) == 0 {
 		return nil
@@ -355,7 +355,7 @@ func (f *flight) refused(ordinals []uint32) []int {
 	return list
 }
 
-// arrived is the arrival number of the message with this ordinal.
+// arrived converts a message's position in the batch to its index in f.receipts.
 func (f *flight) arrived(ordinal uint32) int {
 	if f.arrival != nil {
 		return f.arrival[ordinal]

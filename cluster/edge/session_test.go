@@ -264,7 +264,7 @@ func TestLargeMessageIsNotStarved(t *testing.T) {
 		var streams sync.WaitGroup
 		defer streams.Wait()
 		defer cancel()
-		for range 4 { // each always has a message in flight
+		for range 4 { // four publishers, each of which always has a small message in flight
 			streams.Go(func() {
 				for ctx.Err() == nil && b.acquire(ctx, 100, false) == nil {
 					streams.Go(func() { time.Sleep(10 * time.Millisecond); b.release(100) })

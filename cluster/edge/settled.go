@@ -54,7 +54,7 @@ func (a *attachment) progressing() <-chan struct{} {
 	return a.progress
 }
 
-// progressed wakes the goroutines that wait on progressing. The caller holds mu.
+// progressed closes the channel that a.progressing returned, which wakes its waiters. The caller holds mu.
 func (a *attachment) progressed() {
 	if a.progress != nil {
 		close(a.progress)

@@ -30,7 +30,7 @@ type subscription struct {
 	state     subState
 	messages  int               // credit left
 	bytes     int64             // credit left
-	unacked   map[uint64]uint32 // leader.Delivery.Returned by sequence number
+	unacked   map[uint64]uint32 // requeue count of each unacknowledged message, by sequence number
 	next      uint64            // next message for a stream consumer or browser; 0 if not known yet
 	active    bool              // false while another consumer is the single active consumer
 	queued    bool
@@ -86,8 +86,8 @@ func (e *Edge) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, si
 	}
 }
 
-// Get fetches one message from a queue. got.OK is false if none is ready. Unless noAck is set, the caller must settle
-// the message through held.
+// Get fetches one message from a queue. got.OK is false if none is ready. Unless noAck is set, the caller must settle the message through
+// the returned Subscription.
 func (e *Edge) Get(ctx context.Context, id queue.ID, noAck bool) (got leader.Got, held *Subscription, err error) {
 	s, err := e.begin(id, leader.Consumer{NoAck: noAck}, nil, getting)
 	if err != nil {
@@ -213,9 +213,8 @@ func (h *Subscription) Release(held leader.Answer) {
 	s.release(held)
 }
 
-// Released waits until the leader has confirmed Release and so stopped delivering to the subscription. It also returns when
-// the link breaks, because a leader does not deliver to an edge known to be disconnected, and the next link starts by
-// reporting the release.
+// Released waits until the leader has confirmed Release and stopped delivering to the subscription. It also returns if the link breaks.
+// That is safe, because a leader stops delivering to a disconnected edge, and the edge reports the release as soon as it reconnects.
 func (h *Subscription) Released(ctx context.Context) error {
 	a := h.s.a
 	for {
@@ -265,7 +264,7 @@ func (s *subscription) recordOutcomes(kind leader.Answer, ranges []queue.Range) 
 		s.a.releasing++
 	}
 	s.a.returns = s.a.returns || kind.Basic() != leader.Ack
-	// The last acknowledgement of a canceled consumer may free a message group for the consumer that replaces it.
+	// Send a canceled consumer's last acknowledgement at once, because another consumer may be waiting for its message group.
 	last := s.state == holding && len(s.unacked) == 0
 	s.a.queue(s, last || (s.a.returns && s.a.rests))
 }
@@ -299,7 +298,7 @@ func (s *subscription) flush(requests []leader.Request) []leader.Request {
 		}
 	}
 	requests = s.flushCancel(requests)
-	if len(s.outcomes[leader.Unseen]) > 0 { // send after the Cancel, because Unseen messages are redeliverable at once
+	if len(s.outcomes[leader.Unseen]) > 0 { // after the Cancel, or the leader could redeliver these messages to s
 		requests = append(requests, s.newSettle(leader.Unseen))
 	}
 	if c := s.credit; c.Messages != 0 || c.Bytes != 0 {
@@ -356,8 +355,8 @@ func (s *subscription) startRequest() leader.Request {
 	return leader.Subscribe{Sub: s.id, Queue: s.queue, Consumer: s.takeCredit()}
 }
 
-// takeCredit returns the consumer with its current credit, for a request that supersedes any unsent credit. Negative message
-// credit would mean unlimited there, so it is deferred to the next Credit request. The caller holds a.mu.
+// takeCredit returns the consumer's settings and current credit for a Subscribe or Resume, and clears the unsent credit. Those requests
+// treat negative message credit as unlimited, so a deficit is left for the next Credit request. The caller holds a.mu.
 func (s *subscription) takeCredit() leader.Consumer {
 	s.clearPendingCredit()
 	c := s.consumer

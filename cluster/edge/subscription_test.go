@@ -140,7 +140,7 @@ func TestConsumersResumeAtTheNextLeader(t *testing.T) {
 		s.Credit(1, 0)
 		r.lead()
 		time.Sleep(time.Second)
-		wantBodies(t, "at the next leader", h.take(), "3*") // covered by the Mark, so it may have been delivered before
+		wantBodies(t, "at the next leader", h.take(), "3*") // flagged redelivered (*): the old leader might have sent it
 		s.Settle(leader.Requeue, one(got[1].Seq))
 		s.Credit(1, 0)
 		time.Sleep(time.Second)
@@ -278,7 +278,7 @@ func TestRedeliveredUnseenMessageStaysWithItsConsumer(t *testing.T) {
 		got := h.take()
 		wantBodies(t, "within the credit", got, "1", "2")
 		log.hold(true)
-		s.Settle(leader.Ack, one(got[1].Seq)) // blocks the commit notifications of later settlements
+		s.Settle(leader.Ack, one(got[1].Seq)) // its result is withheld, so the next settlement stays unconfirmed too
 		s.Settle(leader.Unseen, one(got[0].Seq))
 		s.Credit(1, 0)
 		wantBodies(t, "redelivered after 2", h.take(), "1*")
@@ -419,7 +419,7 @@ func TestReleasedWaitsForTheLeader(t *testing.T) {
 	})
 }
 
-// The next leader learns of the release before it delivers anything.
+// Released need not wait while there is no leader, because the next leader learns of the release before it delivers anything.
 func TestReleasedDoesNotWaitForALostLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)

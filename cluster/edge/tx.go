@@ -74,8 +74,8 @@ func (e *Edge) commitWithRetries(ctx context.Context, messages []queue.Routed, h
 		case !ok, abort.Reason == queue.TxQueueDeleted && publishesTo(messages, abort.Queue):
 			return err
 		case abort.Reason == queue.TxQueueDeleted && (len(messages) == 0 || heldUntilDeleted(ctx, held, abort.Queue)):
-			// Settling a deleted queue's messages has no effect. A transaction that also publishes is refused if
-			// another consumer may have committed the same messages before the deletion.
+			// Retry without the deleted queue's settlements, which would have no effect. If the transaction also publishes, this is safe
+			// only if no other consumer could have processed the same messages before the deletion.
 			held = slices.DeleteFunc(slices.Clone(held), func(h heldDelivery) bool { return h.Queue == abort.Queue })
 			continue
 		case abort.Reason == queue.TxQueueDeleting && time.Since(began) < deletionTimeout:

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// A prepared part's messages are written to the log twice, and must keep the fields that publishing depends on.
+// Committing a prepared transaction rewrites its messages to the log. Their deduplication and scheduling fields must survive.
 func TestPreparedMessagesAreDeduplicatedAndScheduled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTxRig(t)

@@ -15,8 +15,8 @@ type heldDelivery struct {
 	s *subscription
 }
 
-// heldDeliveries adds the requeue counts to a transaction's settlements, omitting stream settlements, which are no-ops. If a
-// subscription no longer holds a message, the message was delivered twice and the other delivery was settled.
+// heldDeliveries adds the requeue counts to a transaction's settlements, omitting stream settlements, which are no-ops. It fails if a
+// subscription no longer holds a message, which means that a second delivery of that message was already settled.
 func heldDeliveries(settlements []Settlement) (held []heldDelivery, err error) {
 	for _, t := range settlements {
 		if s := t.Subscription.s; !s.reads() {
@@ -52,8 +52,8 @@ func (s *subscription) appendHeld(held []heldDelivery, t Settlement) ([]heldDeli
 	return held, nil
 }
 
-// forget removes committed deliveries from their subscription. A requeued message may already have been redelivered to the
-// subscription, with a higher requeue count.
+// forget removes the deliveries that a transaction settled from their subscription. It keeps those with a different requeue count, which
+// are new deliveries of messages that the transaction requeued.
 func (h heldDelivery) forget() {
 	s := h.s
 	s.a.mu.Lock()
@@ -101,7 +101,7 @@ func publishesTo(messages []queue.Routed, id queue.ID) bool {
 type txPart struct {
 	target      Target
 	builder     queue.Builder
-	messages    []byte // sealed; nil if there are none
+	messages    []byte // the encoded publish batch; nil if the part has no messages
 	settlements []queue.TxSettlement
 	controlSize int // an upper bound for the encoded settlements
 }
@@ -168,9 +168,9 @@ func (e *Edge) split(messages []queue.Routed, held []heldDelivery) ([]*txPart, e
 	return e.primaryFirst(parts), nil
 }
 
-// primaryFirst makes the largest replicated part the primary by moving it to the front, because the primary's messages are
-// written once and all others twice. If all parts are transient, it adds an empty replicated part, so that the commit
-// decision survives node failures.
+// primaryFirst moves the largest replicated part to the front, which makes it the primary. This saves I/O: the primary's messages are
+// written to the log once, and those of other parts twice. If all parts are transient, an empty replicated part becomes the primary, so
+// that the commit decision survives node failures.
 func (e *Edge) primaryFirst(parts []*txPart) []*txPart {
 	weight := func(p *txPart) int {
 		if p.target.Group == 0 {

@@ -77,7 +77,7 @@ func (e *Edge) sendStep(ctx context.Context, node string, r *pb.TransactionStepR
 	return pb.NewTransactionsClient(conn).Step(ctx, r)
 }
 
-// repeat calls f periodically until ctx is done. Until the first call, it uses only a timer, which stop() releases.
+// repeat calls f periodically until ctx is done. The returned function cancels it, but only before the first call of f.
 func repeat(ctx context.Context, interval time.Duration, f func()) (stop func() bool) {
 	return time.AfterFunc(interval, func() {
 		ticker := time.NewTicker(interval)

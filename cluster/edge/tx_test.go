@@ -46,7 +46,7 @@ type txRig struct {
 	ctx     context.Context
 	running sync.WaitGroup
 	groups  [4]*txGroup
-	peers   *Edge // the edge of the node with the leaders
+	peers   *Edge // the edge of the node that leads all groups
 	fault   func(step int) txFault
 
 	mu     sync.Mutex
@@ -119,7 +119,7 @@ func (r *txRig) restartClient() {
 	e := r.newEdge(epoch)
 	var ctx context.Context
 	ctx, r.crash = context.WithCancel(r.ctx)
-	e.ctx, r.client = ctx, e // as Run does, but before the first call
+	e.ctx, r.client = ctx, e // set e.ctx here instead of in Run, so that the edge is usable at once
 	r.running.Go(func() {
 		e.follow(ctx)
 		e.mu.Lock()
@@ -152,7 +152,7 @@ func (r *txRig) lead(id uint64) {
 			r.t.Errorf("group %d: %v", id, err)
 		}
 		g.set(nil)
-		g.order <- struct{}{} // a new leader has applied all that its predecessor proposed
+		g.order <- struct{}{} // wait for the batch in flight, as a new Raft leader would
 		<-g.order
 	}
 }
@@ -460,7 +460,7 @@ func TestTransactionsAndDeletedQueues(t *testing.T) {
 		r.fill(txInput, "a")
 		resumed, _ := r.take(r.edge(), leader.Ack, txLeft)
 		r.inject(func(step int) txFault { return map[int]txFault{0: stepLost}[step] })
-		r.fill(txInput, "b") // under the next leader
+		r.fill(txInput, "b") // the injected fault changes the leader during this call
 		held, _ := r.take(r.edge(), leader.Ack, txLocal)
 		must(t, r.peers.ForgetQueue(r.ctx, txInput, Target{Group: 1}))
 		if err := r.edge().Commit(r.ctx, held); err != nil {

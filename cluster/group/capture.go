@@ -36,7 +36,7 @@ func (g *Group) ReadIndex(ctx context.Context, forFollower bool) (uint64, error)
 		return 0, err
 	}
 	index := g.fsm.position()
-	if forFollower { // Raft sends the commit index with the next entry
+	if forFollower { // append another barrier: its entry carries the new commit index to the followers
 		return index, g.barrier(ctx)
 	}
 	return index, nil
@@ -60,8 +60,8 @@ func (g *Group) AwaitApplied(ctx context.Context, index uint64) error {
 	return g.await(ctx, func() bool { return g.fsm.last >= index })
 }
 
-// AwaitTransactions returns when every transaction that is prepared now has been applied or aborted. Such a
-// transaction may be committed already.
+// AwaitTransactions returns when every transaction that is now prepared in this group has been applied or aborted. Another group may
+// already have committed such a transaction, so a backup must not miss this group's part.
 func (g *Group) AwaitTransactions(ctx context.Context) error {
 	var prepared []*queue.PreparedPart
 	g.Locked(func(s *queue.State) { prepared = slices.Collect(s.PreparedParts()) })
@@ -100,8 +100,8 @@ type Capture struct {
 	hold  *log.Hold
 
 	// The remaining fields are guarded by the state's lock.
-	state     *queue.State                    // restoring a snapshot replaces the state and skips entries
-	waiting   map[queue.ID][]queue.DeadLetter // the queues that are not cut yet
+	state     *queue.State                    // the state at the start; kept to detect that a snapshot restore replaced it
+	waiting   map[queue.ID][]queue.DeadLetter // recorded dead letters of each queue that is not copied yet
 	recorded  int
 	changedAt uint64 // the first entry that was applied after Mark, or 0
 }

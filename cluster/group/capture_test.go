@@ -16,7 +16,7 @@ func TestFollowerCaptureIncludesDeadLettersForwardedMeanwhile(t *testing.T) {
 		leader := awaitLeading(t, ps)
 		follower := without(ps, leader)[0]
 		catchUp := func() {
-			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond) // far less than Raft's CommitTimeout
+			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond) // expires before Raft's periodic commit index update
 			defer cancel()
 			index, err := leader.group.ReadIndex(ctx, true)
 			if err = errors.Join(err, follower.group.AwaitApplied(ctx, index)); err != nil {

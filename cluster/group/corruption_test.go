@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// A flipped bit anywhere in a node's log is detected, at the latest when it is read. No wrong data is returned, and the
-// replica is rebuilt automatically. With some seeds the flips hit only void data, and no rebuild is needed.
+// A flipped bit anywhere in a node's log is detected, at the latest when it is read. No wrong data is returned, and the replica is rebuilt
+// automatically. With some seeds the flips hit only obsolete data, and no rebuild is needed.
 func TestFlippedBitIsRepairedFromOtherReplicas(t *testing.T) {
 	rebuilt := 0
 	for seed := range uint64(16) {
@@ -242,7 +242,7 @@ func TestCorruptEntryIsNeverApplied(t *testing.T) {
 				if broken.group == nil {
 					t.Fatal("the replica was corrupt at its start")
 				}
-				flipBody(t, w.disks[broken.id]) // Raft has read the log, and rereads it to apply it once there is a majority
+				flipBody(t, w.disks[broken.id]) // startup has passed, so the corruption is found only when the entry is read to be applied
 				ps = []*process{broken}
 				for _, p := range rest {
 					ps = append(ps, w.start(p.id, three...))

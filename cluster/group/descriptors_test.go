@@ -22,7 +22,7 @@ func TestReplicasWaitForADescriptor(t *testing.T) {
 		}
 		w.cache, w.files = 1<<10, 1 // every read must open a file
 		w.disks[short.id].snapshots.clear()
-		w.prefer(short.id) // it may become leader, but must step down soon
+		w.prefer(short.id) // if this node becomes leader, it cannot read its log and must step down
 		short = w.start(short.id, three...)
 		disk := w.disks[short.id].fs
 		disk.FailOpens(syscall.EMFILE)
@@ -91,7 +91,7 @@ func TestDescriptorShortageDoesNotMarkAReplicaCorrupt(t *testing.T) {
 	})
 }
 
-// If Raft cannot open the newest snapshot, it falls back to an older one, and then misses the entries released since.
+// Raft falls back to an older snapshot if it cannot open the newest. That must not happen, because the log between them is gone.
 func TestDescriptorShortageDoesNotRestoreAnOlderSnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
@@ -108,7 +108,7 @@ func TestDescriptorShortageDoesNotRestoreAnOlderSnapshot(t *testing.T) {
 		snapshotStore.mu.Lock()
 		snapshotStore.opened = 0
 		snapshotStore.refuse = func(opened int) error {
-			if opened == 2 { // the first open succeeded
+			if opened == 2 {
 				return syscall.EMFILE
 			}
 			return nil

@@ -9,10 +9,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// fail handles a failed snapshot write. A disk failure ends Run, as it does for the log, so that the process exits
-// and other nodes take over. A full disk does not, because space may become free again.
+// fail handles a failed snapshot write. A disk failure ends Run, so that the process exits and other nodes take over, as after a failed log
+// write. A full disk is ignored, because space may become free again.
 func (h *Host) fail(group uint64, err error) {
-	if !errors.Is(err, syscall.EIO) && !errors.Is(err, syscall.EROFS) { // a failed file system is remounted read-only
+	if !errors.Is(err, syscall.EIO) && !errors.Is(err, syscall.EROFS) { // EROFS: the kernel remounts a failed disk read-only
 		return
 	}
 	h.stopForDisk(fmt.Errorf("group %d: write snapshot: %w", group, err))

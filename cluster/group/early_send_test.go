@@ -107,7 +107,7 @@ func TestFailedLeaderWriteDoesNotMakeReplicasDiverge(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		next := awaitLeading(t, ps)
-		mustPropose(t, next, numbered(2)) // as the publishing session does
+		mustPropose(t, next, numbered(2)) // resend the batch, as a publishing session would
 		mustPropose(t, next, numbered(3))
 		awaitEqual(t, ps)
 		if got := bodies(t, next); !slices.Equal(got, []uint64{1, 2, 3}) {
@@ -116,7 +116,7 @@ func TestFailedLeaderWriteDoesNotMakeReplicasDiverge(t *testing.T) {
 	})
 }
 
-// Early sends interleave with bursts and with Raft's empty requests in every order.
+// Entries sent before the leader's own sync (SendEarly) may interleave in any order with bursts and empty AppendEntries requests.
 func TestEarlySendsMixWithOtherRequests(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		disks, a, followers := startWithSlowDisks(t)

@@ -138,7 +138,7 @@ func TestAForgottenMemberIsRemovedFirst(t *testing.T) {
 	})
 }
 
-// The target replica set may have been chosen before one of its nodes was known to be dead.
+// A move must not remove a live voter while the target replicas lack a majority, as when one died after the target was chosen.
 func TestVoterStaysIfTheOthersLackAMajority(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

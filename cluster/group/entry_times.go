@@ -16,8 +16,8 @@ type entryTimes struct {
 	ledTerm uint64 // the latest term in which this replica stored entries as the leader
 }
 
-// stamp sets the time on the entries that this replica created as leader. It identifies them by term, because a shutdown
-// changes Raft's state while the main loop may still be storing proposals.
+// stamp sets the time on the entries that this replica created as leader. It remembers the term in which it led, because during a shutdown
+// r.State() no longer reports Leader while Raft may still be storing proposals.
 func (t *entryTimes) stamp(r *raft.Raft, clock leader.TimeSource, entries []*raft.Log) {
 	term := r.CurrentTerm()
 	if r.State() == raft.Leader {

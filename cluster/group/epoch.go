@@ -115,8 +115,8 @@ func (g *Group) beginEpoch(epoch Life, snapshots raft.SnapshotStore) error {
 	return g.host.enterEpoch(g.stable, epoch)
 }
 
-// lostSettled is a placeholder index for settlement entries that were lost with the other replicas and will never arrive.
-// They settled messages whose bodies this replica has compacted, or never received with a snapshot.
+// lostSettled is stored under keySettledBy after a forced recovery. It means that this replica may list messages whose bodies were already
+// compacted away, and that the entries that settled those messages were lost with the other replicas.
 const lostSettled = math.MaxInt64
 
 // settleLost redoes the lost settlements (see lostSettled) when the recovery source first becomes leader.
@@ -142,9 +142,8 @@ func (g *Group) settleLost(ctx context.Context) error {
 	return g.stable.SetUint64(keySettledBy, 0)
 }
 
-// authorizeWipe gets permission to delete a replica's data from the group's leader in the current epoch. Until the
-// recovery source has started that epoch, the data of other replicas may still be needed. isSource means that this
-// replica is the recovery source and must be kept.
+// authorizeWipe asks the group's leader in the current recovery epoch for permission to delete a replica's data. Until that leader exists,
+// the recovery may have to be repeated from this data. The isSource result is true if this replica is the recovery source and must be kept.
 func (h *Host) authorizeWipe(ctx context.Context, id uint64, stable raft.StableStore, corrupt bool) (isSource bool, err error) {
 	epoch, stale, err := h.isStale(id, stable)
 	switch {

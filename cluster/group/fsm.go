@@ -42,7 +42,7 @@ type fsm struct {
 // restart. The missing bodies are never read, because only a leader reads messages, and a leader has applied all committed
 // entries, including those settlements.
 type awaited struct {
-	settledBy uint64   // no live body may be missing once this entry is applied
+	settledBy uint64   // log index by which all messages with missing bodies must be settled
 	entries   []uint64 // ascending
 }
 
@@ -133,8 +133,7 @@ func (f *fsm) stop(cause error) {
 	}
 }
 
-// checkAwaited verifies that the awaited entries are settled, once the log is applied up to settledBy. The caller
-// holds mu.
+// checkAwaited verifies that the messages with missing bodies are settled, once settledBy is applied. The caller holds mu.
 func (f *fsm) checkAwaited() error {
 	if f.halted != nil || f.awaited.settledBy == 0 || f.last < f.awaited.settledBy {
 		return nil
@@ -226,8 +225,8 @@ func (f *fsm) live(index uint64) (found bool) {
 	return found
 }
 
-// LiveEntries implements log.Live. Every entry that is not applied yet counts as live, because bodies arrive before the
-// snapshot that they belong to.
+// LiveEntries implements log.Live. Entries that are not applied yet count as live. A resynchronizing replica receives message bodies before
+// the snapshot that refers to them, and compaction must not drop them in between.
 func (f *fsm) LiveEntries(first, last uint64, yield func(index uint64, ordinals []uint32) bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -253,7 +252,7 @@ const (
 
 var errSnapshot = errors.New("unreadable snapshot")
 
-// Snapshot freezes the runs and counters, which are small. Persist encodes them while entries continue to be applied.
+// Snapshot takes a copy-on-write view of the state, which is small. Persist encodes it while entries continue to be applied.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -341,7 +340,7 @@ type snapshot struct {
 	at     mark
 }
 
-// Persist writes the snapshot and sets how many entries Raft keeps. Raft reads that setting right afterward.
+// Persist writes the snapshot, and then sets how many trailing entries Raft keeps in the log truncation that follows.
 func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 	for more := true; more; {
 		s.fsm.locked(func(*queue.State) { more = s.frozen.Encode(snapshotPart) })

@@ -63,12 +63,12 @@ type Group struct {
 
 	reader queue.MessageReader
 
-	level atomic.Uint64 // a lower bound of the state's level; see raiseFor
+	level atomic.Uint64 // the group's state has at least this cluster level; see raiseFor
 
-	proposing sync.Mutex     // keeps proposals in the order of their futures
+	proposing sync.Mutex     // ensures that proposals are queued in the order in which Raft received them
 	stopping  bool           // no further calls to Raft are allowed
 	ended     bool           // results are no longer delivered
-	proposals chan *proposal // pointers keep the buffer small; it becomes resident memory on a leader
+	proposals chan *proposal // holds pointers to save memory, because a leader eventually touches the whole buffer
 	calls     sync.WaitGroup // calls to Raft that have not completed
 	closed    chan struct{}
 	pauses    Pauses
@@ -184,7 +184,7 @@ func (p *proposal) settle() {
 		switch r := p.future.Response().(type) {
 		case []queue.Answer:
 			p.done(r, nil)
-		case error: // committed, but only the other replicas apply it
+		case error: // the batch is committed, but this replica has halted and did not apply it
 			p.done(nil, fmt.Errorf("%w: %w", leader.ErrUnavailable, r))
 		default:
 			panic(fmt.Sprintf("group: unexpected state machine response of type %T", r))
@@ -232,7 +232,7 @@ type Status struct {
 	Term     uint64
 	Last     uint64
 	Applied  uint64
-	Level    uint64   // the level that the group's log has enabled
+	Level    uint64   // the cluster level that the group's log has enabled
 	Replicas []string // voters
 	Learners []string // non-voters
 }
@@ -357,8 +357,8 @@ func (g *Group) stop() error {
 	if retire != nil {
 		retire()
 	}
-	// A leader that cannot read its log would stay leader as long as its followers receive heartbeats, but could never
-	// commit the entries that they lack.
+	// Disconnect if the log is corrupt. Otherwise heartbeats would keep this replica the leader, although it cannot send its followers the
+	// entries that they lack, and the pending calls would never complete.
 	if _, err := g.entries.LastIndex(); errors.Is(err, log.ErrCorrupt) || (g.repairer != nil && len(g.repairer.records.CorruptRecords()) > 0) {
 		g.closeTransport()
 	}
@@ -366,7 +366,7 @@ func (g *Group) stop() error {
 	g.proposing.Lock()
 	g.stopping = true
 	g.proposing.Unlock()
-	g.calls.Wait() // a leader without a majority steps down within its lease, which completes the calls
+	g.calls.Wait() // returns even without a majority: the leader then steps down, which fails the calls
 	down := g.raft.Shutdown()
 	g.closeTransport() // abort requests to peers, or Shutdown would wait for them
 	err := down.Error()

@@ -149,7 +149,7 @@ func TestKillingAllReplicasLosesNothing(t *testing.T) {
 		w := newWorld(t)
 		w.limits.Entries = 512
 		ps, l := w.startWithQueue()
-		for i := uint64(1); i <= 1500; i++ { // more than a snapshot's threshold
+		for i := uint64(1); i <= 1500; i++ { // enough entries to trigger a snapshot
 			mustPropose(t, l, numbered(i))
 			if i%100 == 0 {
 				time.Sleep(2 * time.Second)
@@ -189,7 +189,7 @@ func TestDeadLettersSurviveKillingAllReplicas(t *testing.T) {
 		mustPropose(t, l, numbered(1))
 		mustPropose(t, l, numbered(2))
 		all := []queue.Range{{First: 1, Last: 600}}
-		for i := uint64(3); i <= 600; i++ { // more than a snapshot's threshold
+		for i := uint64(3); i <= 600; i++ { // enough entries to trigger a snapshot
 			mustPropose(t, l, numbered(i))
 		}
 		mustPropose(t, l, queue.EncodeCommands(
@@ -392,7 +392,7 @@ func TestReplicaRetiredDuringShutdownIsStopped(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
 		awaitLeading(t, []*process{p})
-		synctest.Wait() // the leader's goroutines read host.ctx without the lock when they start
+		synctest.Wait() // let the leader's goroutines read host.ctx (without the lock) before it is replaced
 		p.host.mu.Lock()
 		ended, end := context.WithCancel(p.host.ctx)
 		end()

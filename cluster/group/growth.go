@@ -13,8 +13,8 @@ import (
 type growth struct {
 	limits SnapshotLimits
 	due    chan struct{} // signals that a snapshot is due
-	// cut is called after each snapshot. Entries up to index may be dropped even if a follower lags. Entries up to atLeast
-	// must be dropped regardless of followers. A value of 0 keeps all entries.
+	// cut truncates the log after each snapshot. Entries up to index are dropped, unless a follower that is being sent a snapshot needs
+	// them. Entries up to atLeast are dropped even then. A value of 0 keeps all entries.
 	cut func(index, atLeast uint64)
 
 	mu               sync.Mutex
@@ -40,10 +40,10 @@ const (
 	entryBytes = 64 // approximate overhead of an entry
 	// idleTime is how long a group must apply nothing to count as idle.
 	idleTime = 10 * time.Second
-	// marksKept is the number of marks per SnapshotLimits.Trailing bytes.
+	// marksKept is how many log positions are sampled per SnapshotLimits.Trailing bytes of log.
 	marksKept = 32
-	// stateShare is the number of snapshot bytes that cost as much as replaying one entry at startup. It makes
-	// snapshots of a large state less frequent.
+	// stateShare makes snapshots of a large state less frequent: the entry count that triggers a snapshot is at least the last snapshot's
+	// size divided by stateShare. At startup, loading this many bytes costs as much as replaying one entry.
 	stateShare = 256
 )
 
@@ -97,7 +97,7 @@ func (g *growth) logUnneeded() bool {
 	return g.empty && g.end.bytes-g.cleared >= max(g.limits.TrailingEmpty, int64(g.size))
 }
 
-// checkIdle requests a snapshot if the group has stayed idle, so that its applied entry count still equals entries.
+// checkIdle requests a snapshot if the group has stayed idle. The argument is the entry count when the check was scheduled.
 func (g *growth) checkIdle(entries uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -167,7 +167,7 @@ func (g *growth) behind(index uint64) int64 {
 	if index >= g.end.index || g.end.entries == 0 {
 		return 0
 	}
-	from := mark{index: g.end.index - g.end.entries} // counting began at or before this index
+	from := mark{index: g.end.index - g.end.entries} // fallback: the estimated position at which byte counting began
 	if n := sort.Search(len(g.marks), func(i int) bool { return g.marks[i].index > index }); n > 0 {
 		from = g.marks[n-1]
 	}

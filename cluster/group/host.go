@@ -35,7 +35,7 @@ type Entries interface {
 	SyncAdopted() error
 	// Adopted reports whether the log holds ingested Bodies.
 	Adopted() bool
-	// SetLive sets the source that reports which released entries are still needed.
+	// SetLive sets what compaction queries to learn which entries are still needed after Raft has truncated them.
 	SetLive(log.Live)
 	// Hold keeps entries readable for a backup.
 	Hold() *log.Hold
@@ -73,8 +73,8 @@ type Config struct {
 	Stable    func(group uint64) (raft.StableStore, error)
 	Snapshots func(group uint64) (raft.SnapshotStore, error)
 	Transport func(group uint64) Transport
-	// Lead runs while this node leads a group: the log is applied up to the
-	// start of term. It must return soon after ctx ends.
+	// Lead runs while this node leads a group. It is called once all entries from earlier terms are applied, and must return soon after ctx
+	// ends.
 	Lead func(ctx context.Context, g *Group, term uint64)
 	// Resign, if set, is called before a leadership transfer. Entries logged before Resign returns reach the next leader. The
 	// returned function is called if this node remains the leader.
@@ -472,7 +472,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		if leader, ok := o.Data.(raft.LeaderObservation); ok && leader.LeaderID != "" {
 			g.elections.recordLeader(o.Raft.CurrentTerm(), time.Now())
 		}
-		return false // the observer has no channel to send to
+		return false // filter out every observation, because the observer's channel is nil
 	}))
 	g.entries.SetLive(g.fsm)
 	return g, nil

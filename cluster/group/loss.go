@@ -23,16 +23,16 @@ func (r *repairer) requestLoss(ctx context.Context, record *log.CorruptRecord) e
 	l := loss{record.Index(), make(chan error, 1)}
 	select {
 	case r.losses <- l:
-		return <-l.done // the next attempt finds that the record is no longer needed
-	case <-time.After(repairRetry): // this node does not serve the group now
+		return <-l.done // on success, the next repair attempt finds no live messages in the record
+	case <-time.After(repairRetry): // Group.serve is not running on this node
 		return errNoCopy
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// serve runs Config.Lead until ctx ends. It interrupts Lead to remove lost messages, because an engine expects to be
-// the only source of removals.
+// serve runs Config.Lead until ctx ends. To remove messages that were lost to corruption, it stops and restarts Lead, because the queue
+// engine assumes that nothing else removes messages while it runs.
 func (g *Group) serve(ctx context.Context, term uint64) {
 	var losses <-chan loss
 	if g.repairer != nil {
@@ -50,7 +50,7 @@ func (g *Group) serve(ctx context.Context, term uint64) {
 			stop()
 			return
 		case l := <-losses:
-			g.host.cfg.Resign(ctx, g.id) // so that undelivered messages are not flagged as redelivered
+			g.host.cfg.Resign(ctx, g.id) // keeps the next engine from flagging undelivered messages as redelivered
 			stop()
 			<-stopped
 			l.done <- g.lose(ctx, l.index)

@@ -84,8 +84,8 @@ func (g *Group) requestTransfer(to string) {
 	}
 }
 
-// transferCandidates returns the nodes to try when moving leadership to the preferred node. It returns either the preferred
-// node itself, or other followers that can retry the transfer once they are leader.
+// transferCandidates returns the nodes to try when moving leadership to the preferred node, normally just that node. If a transfer to it
+// has timed out, the result is the caught-up followers, any of which can retry the transfer as the next leader.
 func (g *Group) transferCandidates(preferred string) []string {
 	term := g.raft.CurrentTerm()
 	if g.transfers.mayTry(term, preferred) || g.transfers.refused(term, preferred) {
@@ -168,7 +168,7 @@ func (g *Group) Move(ctx context.Context, target, gone []string) error {
 	if waits {
 		return ErrMoving
 	}
-	silent := slices.DeleteFunc(slices.Clone(s.Replicas), g.responsive) // remove these first, while the responsive voters still provide a majority
+	silent := slices.DeleteFunc(slices.Clone(s.Replicas), g.responsive) // unresponsive voters are removed first, to keep a live majority
 	for _, id := range slices.Concat(s.Learners, silent, s.Replicas) {
 		switch {
 		case slices.Contains(target, id):
@@ -198,9 +198,9 @@ type voterRemoval struct {
 	since time.Time
 }
 
-// hasMajorityWithout reports whether a majority of the voters other than id have responded both recently and since id's
-// removal became pending. A removed voter loses its vote as soon as the change is appended, so no leader can be elected until
-// the remaining voters can form a majority.
+// hasMajorityWithout reports whether a majority of the voters other than id have responded both recently and since id's removal became
+// pending. A voter loses its vote as soon as its removal is appended, so removing it without such a majority would leave the group unable
+// to elect a leader.
 func (g *Group) hasMajorityWithout(id string, s *Status) bool {
 	if g.pendingRemoval.id != id || g.pendingRemoval.term != s.Term {
 		g.pendingRemoval = voterRemoval{id, s.Term, time.Now()}

@@ -17,7 +17,7 @@ type Pauses struct {
 
 	// The remaining fields are guarded by group.proposing.
 	decisions, proposals pause
-	delayed              []delayedProposal // fewer than maxProposals
+	delayed              []delayedProposal // proposals held back by the pause; always fewer than maxProposals
 	suspended            int               // number of leadership transfers in progress
 }
 
@@ -129,7 +129,7 @@ func (ps *Pauses) submitDelayedLocked() {
 		d.at = time.Now() // exclude the pause from the log's latency
 		if d.term == g.raft.CurrentTerm() && !g.steppedDown() {
 			d.pending.ApplyFuture = g.submit(d.batch)
-		} else { // the proposal may depend on state that another leader has since changed
+		} else { // leadership changed during the pause, so the proposal may be based on stale state
 			d.pending.ApplyFuture = refusedFuture{}
 		}
 		close(d.pending.submitted)

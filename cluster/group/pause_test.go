@@ -66,7 +66,7 @@ func TestAFollowerNoticesThatAPauseHasEndedEarly(t *testing.T) {
 			time.Sleep(time.Duration(n) * 2 * time.Second)
 			index := catchUp()
 			leader.group.Pauses().Resume(1)
-			catchUp() // entries after the barrier do not count
+			catchUp() // applies entries after index, which UnchangedThrough must ignore
 			if err := c.UnchangedThrough(index); !errors.Is(err, want) {
 				t.Errorf("after %d s: %v, want %v", 2*n, err, want)
 			}

@@ -21,7 +21,7 @@ type raftLog struct {
 	times entryTimes
 	raft  atomic.Pointer[raft.Raft] // nil while Raft starts
 	lost  atomic.Pointer[error]     // why the replica was cut off
-	cut   sync.Once                 // blocks all readers until the replica is cut off, so that no substitute no-op is sent
+	cut   sync.Once                 // makes readers wait until the replica is isolated, so that no peer gets the fake no-op
 }
 
 // readPause delays a failed read. During a leadership transfer, Raft would otherwise retry in a busy loop until the
@@ -83,8 +83,8 @@ func (l *raftLog) readRepaired(index uint64, entry *raft.Log, err error) error {
 	return nil
 }
 
-// retryRead retries a read until a file descriptor is available, if Raft would panic without the entry. It gives up if the
-// replica is stopping or is the leader. A leader's replica is instead reopened as soon as possible.
+// retryRead retries a read until a file descriptor is available, if Raft would panic without the entry. If the replica is stopping, or is a
+// leader that has waited too long, it is isolated and Raft gets a no-op instead. A leader is then reopened.
 func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 	r := l.raft.Load()
 	if r == nil {
@@ -115,9 +115,9 @@ func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 	return nil
 }
 
-// DeleteRange releases a prefix of the log or truncates a suffix. After installing a snapshot that covers only part of the
-// log, Raft deletes the whole log but still relies on the suffix. In that case DeleteRange deletes nothing and reopens the
-// replica. Group.prepare then keeps the entries that are consistent with the snapshot.
+// DeleteRange releases a prefix of the log or truncates a suffix. After installing a snapshot that ends before the log does, Raft asks to
+// delete the whole log, yet still expects the entries after the snapshot. In that case DeleteRange deletes nothing and reopens the replica.
+// Group.prepare then keeps the entries that are consistent with the snapshot.
 func (l *raftLog) DeleteRange(first, last uint64) error {
 	if r := l.raft.Load(); r != nil && first <= r.AppliedIndex() && r.AppliedIndex() < last {
 		l.group.closeTransport()

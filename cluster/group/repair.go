@@ -47,7 +47,7 @@ type repairer struct {
 
 	mu            sync.Mutex
 	failed        map[*log.CorruptRecord]string // why each record's last repair failed; readers do not wait for these records
-	reconstructed map[uint64]raft.Log           // by index, until they are applied; see repair_start.go
+	reconstructed map[uint64]raft.Log           // stand-ins for corrupt entries, by index, kept until applied; see prepareEntry
 }
 
 // newRepairer returns nil if the host or the log is not set up for repairs.
@@ -187,7 +187,7 @@ func (r *repairer) repair(ctx context.Context, record *log.CorruptRecord) error 
 		return found.waiting()
 	}
 	r.fail(record, errNoCopy)
-	if g.raft.State() != raft.Leader { // the request for a copy made the leader verify its own record
+	if g.raft.State() != raft.Leader { // the leader handles the loss: asking it for a copy made it detect its own corruption
 		return nil
 	}
 	return r.requestLoss(ctx, record)
@@ -277,7 +277,7 @@ func (r *repairer) replace(record *log.CorruptRecord, live []uint32, found searc
 			continue
 		}
 		if err == nil {
-			err = record.Replace(c.payload) // a backup in progress may need more than the live messages
+			err = record.Replace(c.payload) // try the full copy first, because a running backup may need settled messages
 		}
 		if errors.Is(err, log.ErrCopyDiffers) {
 			err = record.Replace(queue.Thin(c.payload, live))
@@ -299,7 +299,7 @@ func (r *repairer) resynchronize(found search, cause error) error {
 	}
 	g := r.group
 	responded := func(node string) bool { return slices.Contains(found.responded, node) }
-	// With two voters, the remaining voter cannot win an election, and only a leader can remove the closed replica.
+	// Never discard one of two voters: the other could not win an election alone, and resynchronizing requires a leader.
 	if len(g.Status().Replicas) <= 2 || !g.host.Spares(g.id, responded) {
 		return fmt.Errorf("%w; %w", cause, errAwaitsResync)
 	}

@@ -46,7 +46,7 @@ func (s repairServer) Entry(request *pb.RepairEntryRequest, stream pb.Repair_Ent
 	}
 	leader, _ := s.host.Leader(request.Group)
 	if errors.Is(err, raft.ErrLogNotFound) && leader == "" {
-		// Treat a log that ends before the entry like a corrupt copy. An empty log is different: it may follow a snapshot.
+		// Report a log that ends before the entry as a corrupt copy. Do not report an empty log: a snapshot may cover the entry.
 		last, err := entries.LastIndex()
 		if err != nil {
 			return err

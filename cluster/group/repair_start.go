@@ -57,10 +57,10 @@ func replayRange(entries Entries, snapshots raft.SnapshotStore) (snapshot raft.S
 	return snapshot, max(first, snapshot.Index, 1), last, errors.Join(errList, errFirst, errLast)
 }
 
-// prepareEntry makes a corrupt entry available to Raft. Skipping it is not possible, because later entries refer to
-// messages by their sequence numbers. If all copies are corrupt, a reconstruction is applied. The record itself stays
-// corrupt, so its messages are never served, and are removed once the group has a leader. The exception is a follower
-// that lacks the entry: Raft may send it the reconstruction, and the other replicas then repair from that copy.
+// prepareEntry makes a corrupt entry available to Raft. Skipping it would shift the sequence numbers that later entries refer to. If all
+// copies are corrupt, Raft gets a best guess (CorruptRecord.Reconstruct). The stored record stays corrupt, so its messages are not served,
+// and are removed once the group has a leader. There is one exception: Raft may send the guess to a follower that lacks the entry, and the
+// other replicas then repair their records from that follower's copy.
 func (r *repairer) prepareEntry(ctx context.Context, record *log.CorruptRecord, forced bool) error {
 	found := r.restore(ctx, record, nil)
 	switch {

@@ -36,7 +36,7 @@ func repairWorld(t *testing.T, w *world, ids ...string) (ps []*process, l *proce
 			b.Add([]queue.ID{theQueue}, &queue.Message{Body: markedBody(m), TTL: queue.NoTTL})
 		}
 		mustPropose(t, l, b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, n))
-		awaitEqual(t, ps) // one write per entry on every replica, because a corrupt last write is cut off as torn
+		awaitEqual(t, ps) // write each entry separately: corruption in the last write is mistaken for a torn write
 	}
 	awaitEqual(t, ps)
 	time.Sleep(time.Second)
@@ -169,7 +169,7 @@ func TestUnrepairableRecordLosesOnlyItsOwnMessages(t *testing.T) {
 		for name, stop := range map[string]func(*process){"running": nil, "stopped": (*process).stop, "crashed": crash} {
 			for _, n := range []uint64{3, 9} {
 				if name == "crashed" && n == 9 {
-					n = 7 // after a power cut, corruption of the last write looks like a torn write
+					n = 7 // avoid the last entry: after a crash, corruption there is mistaken for a torn write
 				}
 				t.Run(fmt.Sprint(len(ids), name, n), func(t *testing.T) {
 					bubble(t, func(t *testing.T) { loseOneRecord(t, ids, stop, n) })
@@ -275,7 +275,7 @@ func TestForcedRecoveryKeepsReadableEntriesOfClosedReplica(t *testing.T) {
 			}
 			corruptMessage(t, ps[0], 7, 0xff)
 			p := w.start(ids[0], ids...)
-			if i == 2 { // marked for deletion
+			if i == 2 { // in this case, the replica is already marked to be discarded
 				w.check(p.host.Rebuild(theGroup, errFlipped))
 			}
 			c, err := p.host.ClosedReplica(t.Context(), p.id, theGroup)

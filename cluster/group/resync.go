@@ -114,7 +114,7 @@ func (h *Host) Discard(id uint64) error {
 	case gone:
 		return nil
 	case opening:
-		return errOpening // the replica may be wanted again by the time it is open
+		return errOpening // the caller must decide again later, because the replica may be wanted by then
 	}
 	if !open {
 		empty, err := h.empty(id)

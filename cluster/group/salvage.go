@@ -12,9 +12,9 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A replica that was closed as corrupt must not vote, but most of its data may be readable. Forced recovery starts a new
-// epoch, where earlier votes do not matter, so the recovery can use the replica's snapshot and its log up to the first entry
-// that cannot be applied.
+// A replica that was closed as corrupt must not vote, but most of its data may be readable. It can still be the source of a forced
+// recovery, because votes from before the new recovery epoch do not matter. The recovery uses the replica's snapshot, and its log up to the
+// first entry that cannot be applied.
 
 // ClosedReplica asks a node, possibly this one, how much of its corrupt replica of a group is still readable.
 func (h *Host) ClosedReplica(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error) {

@@ -83,7 +83,7 @@ func crashWhileShrinking(t *testing.T, step string, both bool) {
 	}
 	leaver.kill()
 	if both {
-		time.AfterFunc(time.Millisecond, func() { close(resume) }) // after the disk is gone
+		time.AfterFunc(time.Millisecond, func() { close(resume) }) // resume only after kill has crashed the disk
 		survivor.kill()
 		survivor = w.start(survivor.id, two...)
 	} else {

@@ -35,9 +35,9 @@ type liveEntry struct {
 	ordinals []uint32
 }
 
-// Send sends the bodies of the entries that currently have unsettled messages. Omitting messages settled since the snapshot
-// is safe, because the receiver cannot lead or read messages until it has applied those settlements. Send also omits entries
-// whose settlement this replica is still awaiting, because committing that settlement may require the receiver.
+// Send sends the bodies of the entries that currently have unsettled messages. Omitting messages settled since the snapshot is safe,
+// because the receiver cannot read messages until it has applied those settlements. Send also skips compacted bodies whose settlement is
+// not applied here yet. Waiting for it could deadlock, because the commit may need the receiver.
 func (b *snapshotPayload) Send(serverID string, have, through uint64, to func(index, term uint64, payload []byte) error) (settledBy uint64, err error) {
 	g := b.group
 	g.holds.begin(serverID, through)
@@ -70,8 +70,8 @@ func (b *snapshotPayload) send(e liveEntry, to func(index, term uint64, payload 
 	return to(e.index, term, queue.Thin(payload, e.ordinals))
 }
 
-// Receive starts to ingest a snapshot payload. It resumes the previous transfer only if that came from the same
-// leader, because another leader may not know yet that the omitted messages are settled.
+// Receive starts to ingest a snapshot payload. It resumes an interrupted transfer only in the same term. The old leader skipped the
+// messages that it knew were settled, but a new leader may still count them as unsettled and have to send them.
 func (b *snapshotPayload) Receive(term uint64) peer.BodySink {
 	b.mu.Lock()
 	defer b.mu.Unlock()

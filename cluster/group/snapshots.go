@@ -44,7 +44,7 @@ const (
 	// holdTime is how long the entries after a snapshot are kept for a follower that received the snapshot but went silent
 	// before catching up.
 	holdTime = 30 * time.Second
-	// holdSlack allows for entries that are appended after the retention is computed and before Raft applies it.
+	// holdSlack is how many extra entries are kept. Raft counts retention from the end of the log, which grows in the meantime.
 	holdSlack = 256
 )
 
@@ -129,7 +129,7 @@ func (h *holds) end(serverID string, sent bool) {
 	h.byServer[serverID] = s
 }
 
-// lowest returns the highest index that no follower needs. The natural argument is the truncation point without holds.
+// lowest returns the index up to which the log may be truncated: at most the given index, less if a snapshot receiver needs it.
 func (h *holds) lowest(natural uint64, progress func(string) (uint64, time.Time)) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()

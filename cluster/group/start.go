@@ -24,10 +24,10 @@ func (g *Group) start(conf *raft.Config, snapshots raft.SnapshotStore) (err erro
 		cause, _ := p.(error)
 		switch failed := taken.failed.Load(); {
 		case p == nil && err == nil:
-		case failed != nil: // Raft fell back to a snapshot that predates the start of the log
+		case failed != nil: // report why a snapshot could not be opened, not the Raft failure that followed
 			err = wrapCorruption(*failed)
 		case log.NoDescriptor(cause):
-			err = cause // the data is intact, and Raft has started no goroutine yet
+			err = cause // safe to retry: the data is intact, and Raft has started no goroutine yet
 		case p != nil:
 			err = fmt.Errorf("%w: %v", errCorruptReplica, p)
 		case errors.Is(g.fsm.restoreErr, level.ErrUnknown):
@@ -75,15 +75,15 @@ func (h *Host) raftConfig(g *Group) *raft.Config {
 	conf.HeartbeatTimeout = h.cfg.HeartbeatTimeout
 	conf.ElectionTimeout = h.cfg.HeartbeatTimeout
 	conf.LeaderLeaseTimeout = h.cfg.HeartbeatTimeout
-	// The commit index is sent with the next entries. Without new entries, followers do not need it urgently, and a
-	// shorter timeout would make every idle group send more messages.
+	// CommitTimeout is how often an idle leader sends the commit index, which otherwise travels with new entries. Followers do not need it
+	// urgently, and a shorter timeout would make every idle group send more messages.
 	conf.CommitTimeout = 2 * h.cfg.HeartbeatTimeout
 	conf.MaxAppendEntries = maxAppendEntries // each is a batch of up to 256 KiB
 	conf.BatchApplyCh = true
 	conf.SnapshotInterval = never // the group triggers its own snapshots
 	conf.SnapshotThreshold = math.MaxUint64
-	conf.TrailingLogs = math.MaxUint64 // until the first snapshot
-	conf.ShutdownOnRemove = false      // the host stops groups
+	conf.TrailingLogs = math.MaxUint64 // keep the whole log; each snapshot then sets the limit
+	conf.ShutdownOnRemove = false      // only the Host shuts Raft down
 	conf.NoLegacyTelemetry = true
 	conf.NotifyCh = g.changes
 	conf.Logger = peer.RaftLogger(g.logger)

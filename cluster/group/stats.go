@@ -81,7 +81,7 @@ func (g *Group) Lacks(last uint64) (bytes int64, since time.Time) {
 	first, err := g.entries.FirstIndex()
 	var next raft.Log
 	if err == nil {
-		err = g.entries.GetLog(max(first, last+1), &next) // released entries are even older
+		err = g.entries.GetLog(max(first, last+1), &next) // if the first missing entry is truncated, use the oldest one left
 	}
 	if err != nil {
 		g.logger.Debug("cannot determine the age of a log entry", "index", last+1, "error", err)

@@ -37,7 +37,7 @@ func (g *Group) steppedDown() bool {
 // submit passes a batch to Raft, blocking while Raft's queue is full. If the transport steps down during that wait, submit
 // returns so that the caller can switch to the new leader. The caller holds proposing.
 func (g *Group) submit(batch []byte) raft.ApplyFuture {
-	if len(g.proposals) < maxAppendEntries/2 { // the other half is for barriers
+	if len(g.proposals) < maxAppendEntries/2 { // cannot block: Raft's queue has room, even if barriers fill the other half
 		return g.raft.ApplyLog(raft.Log{Data: batch}, proposeTimeout)
 	}
 	var ended <-chan struct{}
@@ -52,7 +52,7 @@ func (g *Group) submit(batch []byte) raft.ApplyFuture {
 	select {
 	case <-f.submitted:
 	case <-ended:
-		if !g.steppedDown() { // later proposals are still accepted, and must not overtake this one
+		if !g.steppedDown() { // without a step-down, keep waiting, or a later proposal could overtake this one
 			<-f.submitted
 		}
 	}

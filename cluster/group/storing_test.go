@@ -85,7 +85,7 @@ func TestMembershipChangeThatWasNotStoredHasNoEffect(t *testing.T) {
 	}
 }
 
-// Without the stored entry, the leader of a two-node group would act as the only voter and commit alone.
+// Raft acts on a voter's removal even if storing it fails. The leader of a two-node group must not then commit alone.
 func TestFailedVoterRemovalDoesNotLetLeaderCommitAlone(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -129,7 +129,7 @@ func TestFollowerAppliesMembershipChangeOnlyOnceStored(t *testing.T) {
 	})
 }
 
-// Raft keeps the old end of the log in memory when the entries that replace a conflict are not stored.
+// If Raft truncates conflicting entries and then fails to store the new ones, its in-memory last index is wrong.
 func TestFailedAppendAfterTruncationReopensTheReplica(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

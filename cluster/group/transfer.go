@@ -98,7 +98,7 @@ func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 			if !eligible || (onlyCaughtUp && !g.follows(to)) {
 				continue
 			}
-			allowPauses := g.pauses.suspend() // the engine must commit its last acknowledgements
+			allowPauses := g.pauses.suspend() // a backup pause would keep Resign from committing the last acknowledgements
 			stay := g.host.cfg.Resign(ctx, g.id)
 			err := g.transferTo(to)
 			allowPauses()
@@ -133,7 +133,7 @@ func (g *Group) transferTo(to string) error {
 	if err == nil || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		return err
 	}
-	if time.Since(began) < g.host.cfg.HeartbeatTimeout { // equal to Raft's election timeout
+	if time.Since(began) < g.host.cfg.HeartbeatTimeout { // a failure before the election timeout means a refusal
 		g.transfers.fail(term, to, time.Now().Add(refusedPause))
 	} else {
 		g.transfers.timedOut(term, to, g.raft.LastIndex())

@@ -11,7 +11,7 @@ import (
 // An interrupted transfer resumes where it ended. The group keeps its leader and term and commits meanwhile.
 func TestInterruptedSnapshotTransferResumes(t *testing.T) {
 	interruptTransfer(t, []int{200, 400}, func(w *world, follower, _ *process) {
-		cut(w.network, follower)    // from both nodes, or the third would relay the transfer
+		cut(w.network, follower)    // isolate it fully, or the other follower would relay the transfer
 		time.Sleep(8 * time.Second) // until the silent connection times out
 		w.network.HealAll()
 	})

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// The transfer to the preferred node times out. The only other follower is drained, so a transfer to it cannot start a
-// new term. The transfer is retried once the preferred node has caught up.
+// A leadership transfer to the preferred node times out. The only other follower is in maintenance mode, so it cannot take over and retry.
+// The leader must retry in the same term, once the preferred node has caught up.
 func TestTimedOutTransferIsRetriedInTheSameTerm(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

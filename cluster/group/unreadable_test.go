@@ -164,7 +164,7 @@ func TestAReplicaIsClosedBeforeItIsWiped(t *testing.T) {
 		time.Sleep(time.Second)
 		h := broken.host
 		h.mu.Lock()
-		for id, l := range h.discarding { // as Run does
+		for id, l := range h.discarding { // resume the pending discards, as Host.Run does
 			h.runDiscard(id, l)
 		}
 		h.mu.Unlock()

@@ -69,8 +69,8 @@ func BenchmarkBacklog(b *testing.B) {
 	l.mustEnd(b)
 }
 
-// BenchmarkChurn appends entries, 99% of which are settled immediately. It runs once without a Live, and once with
-// compaction in the background.
+// BenchmarkChurn appends entries, 99% of which are settled immediately. It runs once without compaction, and once with compaction in the
+// background.
 func BenchmarkChurn(b *testing.B) {
 	for _, reclaim := range []bool{false, true} {
 		b.Run(fmt.Sprintf("reclaim=%t", reclaim), func(b *testing.B) {

@@ -34,7 +34,7 @@ func TestCacheMemoryMatchesItsBudget(t *testing.T) {
 		if _, ok := c.get(cacheKey{last % 12, last / 12, false}); !ok && last%10 != 0 {
 			t.Errorf("entries of %d bytes: the newest is not there", size)
 		}
-		for i := range count { // most are already evicted
+		for i := range count {
 			c.remove(i%12, false, i/12, i/12)
 		}
 		if len(c.slots) > 0 {

@@ -29,8 +29,8 @@ type compaction struct {
 
 // move describes how a compaction changes a group's extents.
 type move struct {
-	spanned uint64 // entries up to this index are now in spans; later ones are unchanged
-	gone    uint64 // no entries remain up to this index
+	spanned uint64 // entries up to this index may now have gaps (spans); later ones are unchanged
+	gone    uint64 // all entries up to this index were removed
 }
 
 // compact copies the live data of consecutive segments to a new segment, which replaces them. If it returns ErrNoSpace,
@@ -115,7 +115,7 @@ func (w *compaction) write(ctx context.Context) error {
 	w.out.end = w.pos
 	w.out.lost = w.segs[0].lost // a segment with lost data is always compacted alone
 	w.out.left, w.out.sealed = w.out.lost, !w.out.lost
-	if w.out.sealed { // without a footer, every start detects the loss again
+	if w.out.sealed { // a segment with lost data gets no footer, so that every start rescans it and finds the loss
 		record, trailer := w.out.footer(w.out.index, w.pos)
 		w.buf = append(append(w.buf, record...), trailer...)
 		w.pos += int64(len(record) + len(trailer))
@@ -205,7 +205,7 @@ func (w *compaction) span(ctx context.Context, g *Group, s step, released uint64
 	for i := range left {
 		c := &left[i]
 		if c.index > released {
-			gap(c.index - 1) // void entries are omitted; a later truncate record accounts for them
+			gap(c.index - 1) // omit truncated entries; replaying the later truncate record would discard them anyway
 			next = c.index + 1
 		}
 		if err := w.entry(ctx, g, c); err != nil {

@@ -17,7 +17,7 @@ const (
 	compactDelay    = 500 * time.Millisecond
 	compactRecheck  = 10 * time.Second
 	livenessShare   = 50              // the compactor spends about 1/50 of its time computing liveness
-	compactMaxPause = 2 * time.Second // overrides livenessShare: space must be freed as fast as it is used
+	compactMaxPause = 2 * time.Second // caps the pause that livenessShare imposes, so that compaction keeps up with writes
 
 	// A segment is compacted when its live fraction is below mostlyDead. Compaction is postponed while the live data is still
 	// shrinking, because there may soon be nothing to copy. When less than half of the entire log is live, the threshold is
@@ -37,7 +37,7 @@ type compactor struct {
 	l        *Log
 	pulse    *watchdog.Pulse
 	pace     pace
-	spare    File // the compactionName file, preallocated so that a full disk can be compacted; may be nil
+	spare    File // output file for the next compaction, preallocated in case the disk fills up; may be nil
 	diskFull bool // only compactions that need no free space are run
 	deferred bool // this pass skipped a segment whose live data is still shrinking
 	swept    int  // position at which the next pass resumes recounting segments
@@ -158,7 +158,7 @@ type candidate struct {
 	rewritten  bool // compacted in this pass
 }
 
-// computeLiveness estimates the live data in each segment. The segment that is being written is pinned.
+// computeLiveness estimates the live data in each segment. The active segment is marked as pinned, so it is not compacted.
 func (r *compactor) computeLiveness() []candidate {
 	l := r.l
 	l.mu.Lock()
@@ -212,7 +212,7 @@ func (r *compactor) selectForCount(segments []*segment, counts counts) map[*segm
 	from := r.swept
 	for n := range segments {
 		i := (from + n) % len(segments)
-		j := segments[i].liveness // only this goroutine writes it
+		j := segments[i].liveness // no lock needed: only this goroutine writes the field
 		switch {
 		case !j.counted || j.last.pinned || j.last.kept != counts.of(segments[i]).kept:
 			asked[segments[i]] = true
@@ -233,7 +233,7 @@ func (r *compactor) measureAll(ctx context.Context, candidates []candidate) ([]c
 		if c.pinned || c.rewritten || c.need == 0 || ctx.Err() != nil {
 			continue
 		}
-		if j := c.liveness; j.known && !j.live.fewer(c.count) { // liveness is written by this goroutine alone
+		if j := c.liveness; j.known && !j.live.fewer(c.count) { // no lock needed: only this goroutine writes c.liveness
 			continue
 		}
 		measured++
@@ -290,7 +290,7 @@ func (r *compactor) choose(all []candidate) (from, to int) {
 		if c.pinned || c.rewritten || smallGain || noSpace {
 			return false
 		}
-		shrinking := c.need > 0 && time.Since(c.liveness.fell) < patience // only this goroutine writes liveness.fell
+		shrinking := c.need > 0 && time.Since(c.liveness.fell) < patience // no lock needed: only this goroutine writes c.liveness
 		r.deferred = r.deferred || shrinking
 		return !shrinking
 	}

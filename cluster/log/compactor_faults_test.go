@@ -52,7 +52,7 @@ func TestCompactionFreesSpaceOnAFullDisk(t *testing.T) {
 		for n := last - 10; n > 0; n-- {
 			live.set(n)
 		}
-		live.set(5, 0) // a stuck message
+		live.set(5, 0) // one message stays unsettled
 		for i := uint64(1); i < 40; i++ {
 			if err := l.Group(1).DeleteRange(1, i*5); err != nil { // must work on a full disk too
 				t.Fatalf("release to %d: %v", i*5, err)
@@ -88,7 +88,7 @@ func TestDiskFailureDuringCompactionStopsTheLog(t *testing.T) {
 				}
 			}
 			must(t, l.Group(1).DeleteRange(1, 290))
-			time.Sleep(time.Minute) // let the writer write its mark record
+			time.Sleep(time.Minute) // let the writer finish, so that the injected failure hits the compactor
 			l.Group(1).SetLive(live)
 			disk.Slow(time.Millisecond)
 			time.Sleep(500*time.Millisecond + time.Duration(n)*100*time.Microsecond)

@@ -113,7 +113,7 @@ func (s *liveSet) settle(rng *rand.Rand) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for index, ordinals := range s.live {
-		if rng.IntN(40) > 0 || (index%50 == 7 && rng.IntN(20) > 0) { // some are stuck
+		if rng.IntN(40) > 0 || (index%50 == 7 && rng.IntN(20) > 0) { // 1 entry in 50 stays unsettled much longer
 			continue
 		}
 		at := rng.IntN(len(ordinals))
@@ -149,7 +149,7 @@ func (s *liveSet) check(g *log.Group, e *raft.Log) error {
 	return nil
 }
 
-// only removes the truncated entries from the set. A real state machine would never have applied them.
+// only keeps the given entries in the set and drops the truncated rest, which a real state machine would never have applied.
 func (s *liveSet) only(acked []*raft.Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -195,7 +195,7 @@ func (m *model) install(g *log.Group) error {
 	return nil
 }
 
-// again replaces each entry with the committed entry of the same index, if there is one.
+// again substitutes entries in es: if a snapshot has already committed an entry at the same index, that entry is used.
 func (m *model) again(es []*raft.Log) {
 	for i, e := range es {
 		if c := m.committed[e.Index]; c != nil {

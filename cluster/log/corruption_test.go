@@ -116,7 +116,7 @@ func TestFlippedBitsAreFound(t *testing.T) {
 			b := peek(t, disk, name)
 			at := rng.Int64N(int64(len(b)))
 			if rng.IntN(3) == 0 {
-				at = max(0, int64(len(b))-1-rng.Int64N(1200)) // the footer
+				at = max(0, int64(len(b))-1-rng.Int64N(1200)) // pick an offset in the footer
 			}
 			flip(t, disk, name, at, rng.IntN(8))
 			w.check(t, disk, name+": flip", at)
@@ -285,7 +285,7 @@ func TestTornTailIsWiped(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
 	store(t, l.Log, 1, entries(1, 1, 2, 1, 1000))
-	store(t, l.Log, 1, entries(1, 3, 6, 1, 1000)) // one write
+	store(t, l.Log, 1, entries(1, 3, 6, 1, 1000)) // these entries share one disk write
 	l.mustEnd(t)
 	name := dir + "/0000000000000001.seg"
 	b := peek(t, disk, name)
@@ -320,7 +320,7 @@ func TestCorruptionAtTheEndOfASegmentThatIsNotYetSealed(t *testing.T) {
 		}
 		name := dir + "/0000000000000001.seg"
 		for _, at := range []int{10, 500, 1000} {
-			disk := disk.Clone() // before the preallocator seals the segment
+			disk := disk.Clone() // copy the disk before the segment is sealed in the background
 			b := peek(t, disk, name)
 			record := strings.Index(string(b), string(content((last-1)%2+1, last/2, 1, 1000))) - 56
 			if record < 0 {

@@ -63,13 +63,13 @@ func (m *model) step(l *log.Log) error {
 		m.live.settle(m.rng)
 	}
 	switch p := m.rng.IntN(20); {
-	case p == 0 && len(visible) > 1: // conflict
+	case p == 0 && len(visible) > 1: // truncate the end, as after a Raft conflict
 		cut := visible[m.rng.IntN(len(visible)-1)+1].Index
 		m.term++
 		return m.do(operation{name: fmt.Sprintf("cut from %d", cut), apply: func(m *model) {
 			m.acked = m.acked[:len(m.acked)-int(m.last()-cut+1)]
 		}}, func() error { return g.DeleteRange(cut, m.last()) })
-	case p == 1 && len(visible) > 1: // snapshot
+	case p == 1 && len(visible) > 1: // release the beginning, as after a snapshot
 		to := visible[m.rng.IntN(len(visible)-1)].Index
 		from := m.first
 		return m.do(operation{name: fmt.Sprintf("release to %d", to), apply: func(m *model) { m.first = to + 1 }},

@@ -38,7 +38,7 @@ func (f failingFile) ReadAt(b []byte, off int64) (int, error) {
 func TestCorruptionInDroppedDataIsIgnored(t *testing.T) {
 	w := writeGroups(t, 150, 700)
 	var l *running
-	var fail atomic.Bool // the log's own goroutines also read segments
+	var fail atomic.Bool // atomic, because the log's own goroutines also read segments
 	cfg := small
 	cfg.OnCorrupt = func(group uint64, err error) { t.Errorf("group %d: %v", group, err) }
 	l = start(t, failing{w.disk, func(string) error {

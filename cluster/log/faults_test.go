@@ -189,7 +189,7 @@ func TestFullDiskAfterSnapshotRejectsAppendsUntilSpaceIsFreed(t *testing.T) {
 	}
 }
 
-// Like a snapshot, a conflict at the first entry deletes the whole log, but the replacement entries must be stored.
+// A conflict at the first entry deletes the whole log, as a snapshot does. Here, though, failing to store the next entries is fatal.
 func TestFullDiskAfterAConflictWithTheFirstEntryStopsTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
@@ -238,7 +238,7 @@ func TestRecoveredTailIsSyncedBeforeItIsServed(t *testing.T) {
 			r := open(t, disk, dir, small)
 			want := entries(1, 1, 8, 1, 3000)
 			wantLog(t, r, 1, want)
-			disk = disk.Crash() // Run was never called
+			disk = disk.Crash() // Run was never called, so Open itself must have synced the entries
 			r.Close()
 			l = start(t, disk, dir, small)
 			wantLog(t, l.Log, 1, want)

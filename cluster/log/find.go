@@ -14,7 +14,7 @@ type found struct {
 	seg  *segment
 	scan *scan // nil if the segment is sealed
 
-	prev, prevEnd uint64 // from the begin record, if that is intact
+	prev, prevEnd uint64 // the previous segment's number and synced length, if the begin record is intact
 }
 
 // find loads the segments in order. It reads the footers of sealed segments and the records of the others.
@@ -72,8 +72,8 @@ func (l *Log) loadRepaired(s *segment) (found, error) {
 	return load(l.fs, l.dir, s.number, s.generation)
 }
 
-// blank reports whether a segment was preallocated but never written to. The first write would have started in the page
-// after the header. An all-zero header does not count as blank: it suggests that more than the header is lost.
+// blank reports whether a segment was preallocated but never written to, that is, whether the page after its header is all zeros. If the
+// header is all zeros too, the result is false, because the disk has probably lost both pages.
 func (l *Log) blank(s *segment) bool {
 	zeros := func(from, to int64) bool {
 		return l.walk(s, from, min(to, s.size), func(_ File, b []byte, _ int64) error {

@@ -214,7 +214,7 @@ func (s *segment) loadFooter(f File, size int64) (bool, error) {
 	}
 	b := make([]byte, min(size-blockBytes, directoryGuess))
 	err := readFull(f, b, size-int64(len(b)))
-	if unreadable(err) { // the bad sector may lie before the directory
+	if unreadable(err) { // retry with only the trailer, because the bad sector may be outside the footer's directory
 		b = b[len(b)-trailerBytes:]
 		err = readFull(f, b, size-trailerBytes)
 	}

@@ -22,15 +22,15 @@ type Group struct {
 	log *Log
 	id  uint64
 
-	tail         bounds // writer only: the bounds including staged requests
-	short        bool   // writer only: truncated, and not appended to since
+	tail         bounds // owned by the writer: the index range, including writes that are not synced yet
+	short        bool   // owned by the writer: the log was truncated, and nothing was appended since
 	possibleLoss error  // recovery only: corruption that may have destroyed all the group's entries; nil after a drop
 
 	mu       sync.RWMutex
 	bounds            // the durable entries
 	extents  []extent // locations of all entries, including released ones; ascending and disjoint
 	ingested []extent // locations of snapshot payloads, in record order
-	held     bool     // bodies were ingested, and Raft has not written since
+	held     bool     // compaction is paused: a snapshot payload was ingested, and Raft has not written since
 	corrupt  error
 	changed  uint64 // counts truncates and drops
 	live     Live   // nil until SetLive
@@ -73,7 +73,7 @@ func (b *bounds) apply(k kind, index uint64) {
 type extent struct {
 	seg         *segment
 	first, last uint64
-	span        bool // there may be gaps
+	span        bool // compaction may have removed entries within the range
 }
 
 // IsMonotonic tells Raft that entries follow each other without gaps.

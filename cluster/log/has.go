@@ -19,7 +19,7 @@ func (g *Group) Has(index uint64) bool {
 		g.log.warnNoDescriptor(err) // keep trying: false would tell the caller that the entry is lost
 		select {
 		case <-g.log.ended:
-			return true // stopping the log does not lose the entry
+			return true // the log is stopping, and false would wrongly report the entry as lost
 		case <-time.After(descriptorRetry):
 		}
 	}

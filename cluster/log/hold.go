@@ -30,7 +30,7 @@ type Hold struct {
 	limit  int64 // end of the segment's records
 	base   int64 // offset of window
 	window []byte
-	// An index may have both an entry and an ingested body, and Group.body compares them.
+	// Buffers for a Raft entry and an ingested body. Group.body needs both at once if an index has both.
 	own, ingested []byte
 }
 
@@ -95,7 +95,7 @@ func (h *Hold) fetch(p location) (e raft.Log, fromDisk bool, err error) {
 	e, err = h.read(p)
 	l.activity.reads.End()
 	if err != nil {
-		h.at = location{} // the offsets may come from a footer that has been repaired since
+		h.at = location{} // drop the cached offsets, which may have come from a corrupt footer
 	}
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) && !errors.Is(err, errGone) {
 		err = fmt.Errorf("group %d entry %d: %w", p.group.id, p.index, err)

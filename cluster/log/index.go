@@ -19,8 +19,8 @@ type groupIndex struct {
 	bytes    uint64 // size of the group's entries, including record heads
 }
 
-// event is a run of consecutive entries, a span with its surviving entries, or a record that voids or releases entries.
-// A later event overrides an earlier one. All ingested bodies of a segment form one event.
+// event is one item in a group's index of a segment: a run of consecutive entries, a span (a range with gaps from compaction), a truncate,
+// release or drop record, or all of the ingested bodies. A later event overrides an earlier one.
 type event struct {
 	kind    kind // kindEntry means a run
 	first   uint64
@@ -252,7 +252,7 @@ func (e *event) readPairs(f File, seed uint32, at, count int) ([]pair, error) {
 	return pairs, nil
 }
 
-// appendPair appends a pair with a checksum. Corruption must be detected, because a missing pair means that its entry
+// appendPair appends a pair with a checksum. Without the checksum, a lookup would miss a corrupt pair and wrongly conclude that its entry
 // was compacted.
 func appendPair(b []byte, p pair, seed uint32) []byte {
 	at := len(b)

@@ -29,13 +29,12 @@ func (g *Group) bodyAgain(index uint64, fetch fetchFunc) (e raft.Log, fromDisk b
 	return e, fromDisk, err
 }
 
-// epochShift is the bit position of the recovery epoch within a term. Forced recovery starts a new epoch from the data that
-// the group has in this log.
+// epochShift is the bit position of the recovery epoch within a Raft term. Each forced recovery of a group starts a new epoch.
 const epochShift = 32
 
-// body reads the newest ingested body for index, falling back to the Raft entry. This is safe because a Raft entry with the
-// same term has the same content, and one with a different term was never committed. The exception is an entry from a later
-// recovery epoch, which takes precedence because the ingested body's snapshot was never restored.
+// body reads the newest body that a snapshot payload supplied for index, or else the Raft entry. Preferring the payload is safe: a Raft
+// entry with the same term has the same content, and one with another term was never committed. However, an entry from a later recovery
+// epoch wins, because the body is then left over from a snapshot that was never restored.
 func (g *Group) body(index uint64, fetch fetchFunc) (e raft.Log, fromDisk bool, err error) {
 	ingested, ingestedDisk, err := g.ingestedBody(index, fetch)
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
@@ -48,7 +47,7 @@ func (g *Group) body(index uint64, fetch fetchFunc) (e raft.Log, fromDisk bool, 
 		own, ownDisk, errOwn = fetch(p)
 	}
 	if errOwn != nil && !errors.Is(errOwn, raft.ErrLogNotFound) {
-		return raft.Log{}, false, errOwn // the unreadable entry may belong to a later epoch
+		return raft.Log{}, false, errOwn // do not use the ingested body: the unreadable entry might override it
 	}
 	if err == nil && (errOwn != nil || own.Term>>epochShift <= ingested.Term>>epochShift) {
 		return ingested, ingestedDisk, nil

@@ -148,8 +148,8 @@ func TestIngestedBodiesAreDurableAfterSync(t *testing.T) {
 	}
 }
 
-// When Raft deletes a log with an uncommitted tail, the tail counts as released although the state machine has not reached
-// those indexes. Bodies ingested for them must be kept until Raft appends again.
+// When Raft deletes a whole log, even its uncommitted indexes become eligible for compaction. Snapshot bodies ingested at those indexes
+// look dead until the state machine is restored, so they must be kept until Raft appends again.
 func TestIngestedBodiesStayUntilRaftAppendsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1), dir, small)

@@ -38,7 +38,7 @@ type RangeReport struct {
 type GroupReport struct {
 	ID             uint64
 	Released, Last uint64 // Raft sees the entries in (Released, Last]
-	Kept           uint64 // released entries that the footers still list: live or not compacted yet
+	Kept           uint64 // entries that Raft has released but that are still on disk
 	Bytes          uint64 // size of its entries in all segments, including void ones
 	Adopted        uint64 // number of bodies ingested from snapshots
 	Corrupt        string

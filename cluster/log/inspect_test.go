@@ -48,7 +48,7 @@ func TestInspectDescribesADirectory(t *testing.T) {
 			t.Fatalf("%+v", r)
 		}
 		first := r.Segments[0]
-		if first.First != 1 || first.Generation == 0 || !first.Sealed { // the number of segments that it replaces depends on timing
+		if first.First != 1 || first.Generation == 0 || !first.Sealed {
 			t.Fatalf("%+v", first)
 		}
 		if !slices.ContainsFunc(r.Segments, func(s log.SegmentReport) bool { return s.Through > s.First }) {
@@ -81,7 +81,7 @@ func TestInspectFindsCorruption(t *testing.T) {
 				continue
 			}
 			broken := disk.Clone()
-			flip(t, broken, dir+"/"+name, 9000, 2) // within the entries
+			flip(t, broken, dir+"/"+name, 9000, 2) // offset 9000 lies inside an entry
 			r, err := log.Inspect(broken, dir, true)
 			if err != nil || len(r.Damage) == 0 {
 				t.Fatalf("%s: %v, %+v", name, err, r)

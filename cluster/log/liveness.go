@@ -16,8 +16,8 @@ const (
 	queryMaxOrdinals = 16 << 10
 	queryMaxEntries  = 4 << 10
 
-	// sweepMax limits the live entries that one pass recounts in previously counted segments. The next pass resumes
-	// where it stopped. Segments with newly released entries are always counted.
+	// sweepMax limits how many live entries one compactor pass counts in segments that were counted before. The next pass continues with
+	// the remaining segments. Segments with newly released entries are always counted.
 	sweepMax = 64 << 10
 
 	measuresMax = 64 // segments measured in one pass
@@ -28,7 +28,7 @@ const (
 type liveness struct {
 	known bool
 	need  int64 // estimated live bytes
-	live  count // the count at the time of that estimate
+	live  count // live entries and messages when the bytes were estimated
 
 	counted bool
 	last    count     // the most recent count
@@ -249,7 +249,7 @@ func (v *view) survivors(segs []*segment, files []File) ([]survivor, error) {
 	if n := len(bodies); n > 0 && bodies[n-1].index > v.released {
 		return nil, errPinned
 	}
-	oldest := slices.Concat(own[:min(1, len(own))], bodies[:min(1, len(bodies))]) // filterLive overwrites its input
+	oldest := slices.Concat(own[:min(1, len(own))], bodies[:min(1, len(bodies))]) // copy now, because filterLive overwrites its input
 	live := append(v.filterLive(own), v.filterLive(bodies)...)
 	// A Hold taken after this check is safe: it protects only live entries, and all live entries were just selected.
 	if slices.ContainsFunc(oldest, v.group.isHeld) {

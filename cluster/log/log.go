@@ -24,8 +24,8 @@ type Config struct {
 	ReadAheadBytes int           // read size for sequential readers; default 1 MiB
 	OpenFiles      int           // sealed segments kept open for reading; default 128
 	StallTimeout   time.Duration // Run fails if a write or sync takes longer; default 60 s
-	ReclaimBytes   int64         // approximate bytes per second that compaction reads and writes; 64 MiB
-	ScrubBytes     int64         // approximate bytes per second that the scrubber reads; 4 MiB; negative: off
+	ReclaimBytes   int64         // approximate bytes per second that compaction reads and writes; default 64 MiB
+	ScrubBytes     int64         // approximate bytes per second that the scrubber reads; default 4 MiB; negative: off
 	Logger         *slog.Logger
 
 	// Thin compacts a batch. It returns a payload that retains the messages with the given ordinals, which are in ascending

@@ -68,13 +68,13 @@ func TestRangesAreDeleted(t *testing.T) {
 	a := entries(7, 1, 100, 1, 2000)
 	store(t, l.Log, 7, a)
 	check(a)
-	del(61, 100) // conflict
+	del(61, 100) // truncate the end, as after a Raft conflict
 	check(a[:60])
 	b := entries(7, 61, 70, 2, 2000)
 	store(t, l.Log, 7, b)
 	a = append(a[:60:60], b...)
 	check(a)
-	del(1, 20) // snapshot
+	del(1, 20) // release the beginning, as after a snapshot
 	check(a[20:])
 	for _, e := range a {
 		if p, _, err := l.Group(7).Payload(e.Index); err != nil || string(p) != string(e.Data) {
@@ -93,7 +93,7 @@ func TestRangesAreDeleted(t *testing.T) {
 	store(t, l.Log, 7, c) // continues after the snapshot
 	check(c)
 	del(201, 210)
-	d := entries(7, 190, 195, 4, 500) // the whole log conflicted
+	d := entries(7, 190, 195, 4, 500) // lower indexes, as if the deleted log had conflicted with the leader's
 	store(t, l.Log, 7, d)
 	check(d)
 	if p, _, err := l.Group(7).Payload(201); err != raft.ErrLogNotFound {

@@ -25,8 +25,8 @@ func (p *mergedSteps) add(e event) {
 	}
 }
 
-// tail returns the last step and the trailing span, which is either the last step itself or the preceding span if the last
-// step releases part of that span. Extending the span does not change the meaning of such a release.
+// tail returns the last step, and the span that new entries may extend, or nil. That span is either the last step, or is followed only by a
+// release that ends at or before the span's end. Extending the span does not affect such a release.
 func (p mergedSteps) tail() (last, span *step) {
 	n := len(p)
 	if n == 0 {
@@ -52,7 +52,7 @@ func (p *mergedSteps) span(first, last uint64) {
 
 func (p *mergedSteps) release(index uint64) {
 	if last, _ := p.tail(); last != nil && last.kind == kindRelease {
-		last.first = max(last.first, index) // mergedSteps.head may have moved a later release to the front
+		last.first = max(last.first, index) // keep the higher index: mergedSteps.head may already have released more
 		return
 	}
 	*p = append(*p, step{kind: kindRelease, first: index})

@@ -160,7 +160,7 @@ func FuzzProgram(f *testing.F) {
 
 func TestMergedStepsStayShort(t *testing.T) {
 	var p mergedSteps
-	for i := range uint64(10_000) { // years of compactions
+	for i := range uint64(10_000) {
 		p.add(event{kind: kindEntry, first: i*100 + 1, last: i*100 + 100})
 		p.add(event{kind: kindRelease, first: i*100 + 50})
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	firstRead    = 4 << 10 // enough for a head and a small body
+	firstRead    = 4 << 10 // size of a record's first read: enough for its header and a small body
 	aheadEntries = 256
 
 	readBuffersMax = 16
@@ -136,11 +136,11 @@ func (s *segment) places(f File, p location, n int) ([]pair, int64, error) {
 	e, next, ok := s.event(p)
 	var places []pair
 	var err error
-	if ok && !sealed { // the offsets are in memory and may still grow
+	if ok && !sealed { // an unsealed segment's offsets are in memory and still change, so read them under the lock
 		places, err = e.places(nil, s.seed, p.index, next, n)
 	}
 	s.mu.RUnlock()
-	if !ok { // voided since the lookup
+	if !ok { // the entry was truncated or dropped since the lookup
 		return nil, 0, raft.ErrLogNotFound
 	}
 	if sealed {
@@ -235,10 +235,10 @@ func (l *Log) reportCorruption(p location, err error) error {
 	return err
 }
 
-// reportBackgroundCorruption is like reportCorruption, for the scrubber and the compactor. It marks the group corrupt only if
-// the group can tolerate losing this replica. Otherwise the replica keeps serving its intact entries until a reader needs the
-// corrupt entry, or until the corruption is found again while the other replicas are healthy. Compaction of the segment is
-// postponed.
+// reportBackgroundCorruption is like reportCorruption, for the scrubber and the compactor. It marks the group corrupt only if the group can
+// tolerate losing this replica. Otherwise the replica keeps serving its intact entries, and compaction of the segment is postponed. The
+// group is then marked later, when a reader needs the corrupt entry or when the corruption is found again while the other replicas are
+// healthy.
 func (l *Log) reportBackgroundCorruption(p location, err error) error {
 	if !errors.Is(err, ErrCorrupt) || p.group.check() != nil || l.cfg.Spare(p.group.id) {
 		return l.reportCorruption(p, err)

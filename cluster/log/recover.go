@@ -10,7 +10,7 @@ import (
 type recovered struct {
 	tail  *segment   // the last segment with records
 	end   int64      // offset at which the records of tail end
-	open  bool       // tail can be appended to
+	open  bool       // the writer can keep appending to the tail segment
 	next  uint64     // number for a new segment
 	spare *segment   // an empty preallocated segment
 	seal  []*segment // finished segments that still need sealing
@@ -20,7 +20,7 @@ func (r *recovered) initialize(w *writer, k *preallocator) {
 	k.next, k.spare, k.queue = r.next, r.spare, r.seal
 	w.seg, w.pos, w.synced, w.start = r.tail, r.end, r.end, r.end
 	if r.open {
-		w.file = r.tail.handle.file // acquired by open
+		w.file = r.tail.handle.file // recovery has already acquired the file
 	}
 }
 
@@ -150,8 +150,8 @@ func (l *Log) settle(all []found, i int) error {
 	return nil
 }
 
-// precedes applies the next segment's begin record, which says where the valid records of f end. Unreadable pages after
-// that offset affect no group.
+// precedes takes the end of f's valid records from the begin record of the next segment. Unreadable pages beyond that end hold no valid
+// records, so they do not count as corruption.
 func (f *found) precedes(next *found) {
 	if next.prev == f.seg.number {
 		f.scan.synced = max(f.scan.synced, int64(min(next.prevEnd, maxFileBytes)))
@@ -264,7 +264,7 @@ func (l *Log) replay(f found) {
 				f.seg.index.group(it.group).ingest(it.index, uint32(it.at), it.size)
 			} else if n := len(g.extents); n > 0 && g.extents[n-1].span && g.extents[n-1].seg == f.seg && it.index <= g.extents[n-1].last {
 				f.seg.index.group(it.group).entry(it.index, uint32(it.at), it.size)
-				continue // a surviving entry of a span
+				continue // no replay needed: the preceding span record already covers this index
 			} else {
 				f.seg.index.group(it.group).entry(it.index, uint32(it.at), it.size)
 			}
@@ -317,8 +317,8 @@ func (g *Group) replay(seg *segment, k kind, first, last uint64) {
 	g.appendedLocked(seg, first, last-first+1)
 }
 
-// markAllCorrupt marks all groups known so far corrupt, because the owner of the lost records is unknown. A dropped group
-// that appears empty may have had new entries among the lost records, so it is suspect until replay finds its first entry or
+// markAllCorrupt handles lost records whose group is unknown, by marking every group that has data as corrupt. A group that is empty after
+// a drop may also have had new entries among those records. Replay marks it corrupt later, unless its next record starts at index 1 or is
 // another drop.
 func (l *Log) markAllCorrupt(err error) {
 	l.unattributed = errors.Join(l.unattributed, err)

@@ -244,7 +244,7 @@ func (l *Log) isolateScanned(all []found) {
 		for _, it := range f.scan.items {
 			if l.isolates(it) {
 				p := location{group: l.groups[it.group], index: it.index, seg: f.seg, ingested: it.kind == kindIngested}
-				_ = l.isolate(p, fmt.Errorf("%w in segment %d: %w", errBodyChecksum, f.seg.number, ErrCorrupt)) // every read verifies it again
+				_ = l.isolate(p, fmt.Errorf("%w in segment %d: %w", errBodyChecksum, f.seg.number, ErrCorrupt)) // on failure, the next read detects the corruption again
 			}
 		}
 	}

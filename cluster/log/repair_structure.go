@@ -79,8 +79,8 @@ func (s *segment) structurePatches(f File, withFooter bool) (patches []patch, er
 	}
 }
 
-// footerPatches computes the footer from the records. The checksum in the stored head proves that the result is what
-// was originally written.
+// footerPatches recomputes the footer from the records, and returns patches for the parts that differ on disk. It returns none unless the
+// recomputed footer matches the checksum in the stored record head.
 func (s *segment) footerPatches(f File, x index, end int64, stored head) (patches []patch, err error) {
 	record, trailer := s.footer(x, end)
 	if h, _ := parseHead(record, s.seed); h != stored {

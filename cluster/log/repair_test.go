@@ -23,7 +23,7 @@ func TestFlippedBitAffectsAtMostOneRecord(t *testing.T) {
 		name, disk := w.segments[rng.IntN(len(w.segments))], w.disk.Clone()
 		b, _ := disk.Peek(name)
 		size := int64(len(bytes.TrimRight(b, "\x00")))
-		at := size - 1 - rng.Int64N([]int64{size, size, 2500, 100}[rng.IntN(4)]) // records, offsets, directory
+		at := size - 1 - rng.Int64N([]int64{size, size, 2500, 100}[rng.IntN(4)]) // favor the footer at the end of the file
 		flip(t, disk, name, at, rng.IntN(8))
 		l, repaired := open(t, disk, dir, repairing), 0
 		for id, want := range w.want {
@@ -73,7 +73,7 @@ func flipInEntry(t *testing.T, disk *memfs.FS, index uint64) {
 	}
 }
 
-// A log opened without RepairRecords stands in for an older release, because it reads files the same way.
+// Older releases must be able to read repaired files. A log opened without RepairRecords simulates such a release.
 func TestBackgroundReadsFindCorruptRecordsAndRepairsKeepTheFormat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
@@ -123,7 +123,7 @@ func TestBackgroundReadsFindCorruptRecordsAndRepairsKeepTheFormat(t *testing.T) 
 			t.Fatalf("not compacted: %v", names)
 		}
 		b, _ := disk.Peek(compacted)
-		for back := 1; back < 180; back += 7 { // its footer
+		for back := 1; back < 180; back += 7 { // flip bits throughout the footer
 			clone := disk.Clone()
 			flip(t, clone, compacted, int64(len(b)-back), 2)
 			check(clone, repairing)

@@ -53,14 +53,14 @@ func (r *compactor) remove(segs []*segment, files []File) error {
 	if len(kept)+len(large) == 0 {
 		return nil
 	}
-	if err := r.syncNames(); err != nil { // after a crash, an old name must not point to a truncated or reused file
+	if err := r.syncNames(); err != nil { // sync first, or a crash could restore a segment's name to a truncated or reused file
 		return fmt.Errorf("remove segments: %w", err)
 	}
 	for _, u := range kept {
 		l.used <- u // cannot block: there is capacity, and no other sender
 	}
 	for _, i := range large {
-		if l.files.alone(segs[i]) { // otherwise the whole file is freed when its last reader closes it
+		if l.files.alone(segs[i]) { // do not truncate a file that has readers; the last Close frees it
 			r.shrink(files[i], segs[i].name, segs[i].size)
 		}
 	}
@@ -134,7 +134,7 @@ func (k *preallocator) nextFile(size int64) (name string, f File, err error) {
 				k.l.stats.reused.Add(1)
 				return u.name, f, nil
 			}
-			f.Close() // nothing in it is needed
+			f.Close() // the content is not needed, so ignore errors
 		}
 		if err := fs.Remove(u.name); err != nil { // whatever the problem with this file, a new one may work
 			return "", nil, err

@@ -199,9 +199,9 @@ func scanSegment(f File, seed uint32, size int64) (*scan, error) {
 	return out, nil
 }
 
-// checkUnreadableGap notes whether unreadable pages in the gap [pos, at) may hide records. No intact record starts in the
-// gap, but a hidden record could have proved that data was synced. Zeros at pos rule out hidden records, because records are
-// contiguous and that sector was not written again after the previous record.
+// checkUnreadableGap sets out.blind if unreadable pages may hide synced records in [pos, at), a range in which no intact record starts.
+// Readable zeros at pos rule that out: records are contiguous, so the next record would have started at pos and overwritten those zeros
+// before it was synced.
 func (s *scanner) checkUnreadableGap(out *scan, pos, at int64) error {
 	end := s.missed(pos, at)
 	if end == 0 {
@@ -235,8 +235,8 @@ func (s *scan) add(pos int64, h *head, bodyOK, unread bool) {
 // bound returns the offset up to which data may have been synced. Data missing below it counts as corruption.
 func (s *scan) bound() int64 { return max(s.synced, s.blind) }
 
-// cut drops the torn tail and reports whether there was one. The tail starts at the first bad item at or above the synced
-// offset. Unreadable items are skipped, because such an item may be the last synced record.
+// cut drops the torn tail and reports whether there was one. The tail starts at the first bad item at or above the synced offset. An
+// unreadable item never starts the tail, because it may have been synced and must count as corruption.
 func (s *scan) cut() bool {
 	for i, it := range s.items {
 		if it.state != intact && !it.unread && it.at >= s.bound() {

@@ -24,7 +24,7 @@ const (
 	minSegment     = 64 << 10
 	maxSegment     = 1 << 30
 	maxFileBytes   = 1<<32 - 1 // offsets have 32 bits
-	directoryGuess = 16 << 10  // bytes read with the trailer, which usually include the directory
+	directoryGuess = 16 << 10  // bytes read from the end of a file, usually enough for the footer's directory
 )
 
 var segmentMagic = []byte("WARRENLG")

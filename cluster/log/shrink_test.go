@@ -96,7 +96,7 @@ func TestRemovedSegmentFilesAreReused(t *testing.T) {
 func TestFileIsNotTruncatedDuringARead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l *running
-		var reading atomic.Bool // the log's own goroutines also read segments
+		var reading atomic.Bool // atomic, because the log's own goroutines also read segments
 		disk := failing{memfs.New(1), func(string) error {
 			if !reading.Swap(false) {
 				return nil

@@ -41,7 +41,7 @@ func TestOpenDoesNotReadTheBacklog(t *testing.T) {
 		for i := uint64(1); i <= segments*size/(8<<10); i++ {
 			store(t, l.Log, 1, entries(1, i, i, 1, 8<<10))
 		}
-		synctest.Wait() // all but the last are sealed
+		synctest.Wait() // wait until every segment but the last is sealed
 		l.mustEnd(t)
 		m := &metered{FS: disk}
 		again := open(t, m, dir, cfg)
@@ -77,7 +77,7 @@ func TestABacklogIsReadAhead(t *testing.T) {
 func TestIdleLogFreesItsBuffers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := small
-		cfg.CacheBytes = 1 // everything is read from the disk
+		cfg.CacheBytes = 1 // disable the cache, so that every read goes to the disk
 		l := start(t, memfs.New(1), dir, cfg)
 		store(t, l.Log, 1, entries(1, 1, 10, 1, 100))
 		read := func() {

@@ -23,12 +23,12 @@ type Stats struct {
 	Reused      uint64        // files of removed segments that were reused
 	Judging     time.Duration // how long the last liveness computation took
 	Scrubbed    uint64        // bytes read by the scrubber
-	Damages     uint64        // records and groups found corrupt, by Open or since
+	Damages     uint64        // corrupt records and groups, found during Open or later
 	Full        bool          // no space for a new segment; entries are accepted until the active segment is full
 }
 
-// spareSegments is the number of segments that Needs counts: the preallocated one, one as the target of a compaction,
-// and four for messages that arrive before publishers are blocked.
+// spareSegments is the free disk space that the log needs, in segments: one to preallocate, one for the output of a compaction, and four
+// for messages that arrive before publishers are blocked.
 const spareSegments = 6
 
 // Needs returns the free disk space below which the log may be unable to continue.

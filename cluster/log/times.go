@@ -16,7 +16,7 @@ type Times struct {
 // Add records a duration.
 func (t *Times) Add(d time.Duration) {
 	us := uint64(max(4, d.Microseconds()))
-	shift := bits.Len64(us) - 3 // leaves three bits, the first of them set
+	shift := bits.Len64(us) - 3 // us>>shift is the three most significant bits of us
 	class := 4*shift + int(us>>shift&3)
 	t.classes[min(class, len(t.classes)-1)].Add(1)
 	t.sum.Add(int64(d))
@@ -52,7 +52,7 @@ type Bucket struct {
 	Count uint64
 }
 
-// The buckets go from 128 µs to 16.8 s, each twice the one before.
+// The bucket bounds double from 8<<firstBucket µs (128 µs) to 8<<lastBucket µs (16.8 s).
 const firstBucket, lastBucket = 4, 21
 
 // Histogram returns a snapshot of the counts.

@@ -52,7 +52,7 @@ func TestUnreadableSectorInTheTailAffectsOnlyItsGroup(t *testing.T) {
 			body := placeOf(t, disk, entry(2, 1, 1, 0), 2, 16<<10)
 			spoil(t, disk, body+6<<10)
 			if strings.Contains(name, "without a mark") {
-				must(t, disk.Poke(tailName, make([]byte, 56), body+16<<10)) // erase the mark record
+				must(t, disk.Poke(tailName, make([]byte, 56), body+16<<10)) // erase the record that marks the last write as synced
 			}
 			for boot := range 3 {
 				l = start(t, disk, dir, small)
@@ -98,7 +98,7 @@ func TestUnreadableTailSectorCausesNoSilentLoss(t *testing.T) {
 			l.mustEnd(t)
 			w.check(t, disk, "unreadable sector", at)
 		}
-		for _, first := range []uint64{1, 500} { // resynchronized from the first entry, or from a snapshot
+		for _, first := range []uint64{1, 500} { // 1: resynchronize from the start of the log; 500: from a snapshot
 			l := start(t, disk, dir, small)
 			for g := range w.want {
 				must(t, l.DropGroup(g))
@@ -179,7 +179,7 @@ func TestUnreadableSectorAfterACrashCausesNoSilentLoss(t *testing.T) {
 	}
 }
 
-// The unreadable sector may have held all the entries that a group stored after it was dropped.
+// A group is dropped and then stores new entries. Their loss must be detected even if one unreadable sector holds all of them.
 func TestLossIsDetectedIfUnreadableSectorHidesEntireGroup(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
@@ -204,7 +204,7 @@ func TestLossIsDetectedIfUnreadableSectorHidesEntireGroup(t *testing.T) {
 	}
 }
 
-// A group that restarted from its first entry after the corrupt position has lost nothing.
+// A group that was dropped and re-created has lost nothing if all its new entries lie after the corruption in the file.
 func TestGroupThatStartedAfterTheCorruptionIsIntact(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
@@ -372,7 +372,7 @@ func TestCorruptSegmentIsEventuallyRemoved(t *testing.T) {
 
 // Every start reads the end of each sealed segment. That read also covers the entry just before the footer.
 func TestUnreadableSectorBeforeAFooterAffectsOnlyItsGroup(t *testing.T) {
-	const size = 1200 // large enough that a 512-byte sector from its first half touches no neighbor
+	const size = 1200 // a 512-byte sector that starts in the entry's first half lies entirely within the entry
 	w := writeGroups(t, 150, size)
 	b := peek(t, w.disk, tailName)
 	last := uint64(150)

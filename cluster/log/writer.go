@@ -16,12 +16,12 @@ import (
 const writeMax = 4 << 20
 
 const (
-	// markDelay is the maximum delay from a sync to its mark record, and the minimum interval between mark records.
+	// markDelay is the maximum delay before a sync is recorded on disk (see writer.mark), and the minimum interval between such records.
 	markDelay = 20 * time.Millisecond
 
-	// A sync is slower when it writes to a preallocated block for the first time, because the file system must
-	// record that too. A write of up to smallWrite bytes that reaches such a block fills zeroAhead bytes with
-	// zeros, so that the following syncs only overwrite.
+	// The first write to a preallocated block is slow to sync, because the file system must also update its metadata. So when a write of up
+	// to smallWrite bytes reaches such a block, the writer fills the next zeroAhead bytes with zeros. The following writes then only
+	// overwrite blocks.
 	smallWrite = 16 << 10
 	zeroAhead  = 256 << 10
 )
@@ -38,9 +38,9 @@ type writer struct {
 	file   File
 	pos    int64    // offset of the next record
 	synced int64    // all data below this offset is synced
-	marked bool     // a record on disk carries the current value of synced
+	marked bool     // the offset in the synced field has been recorded on disk
 	filled int64    // every block below this offset was written, at least with zeros
-	ready  *segment // an offered segment that was too small and could not be extended
+	ready  *segment // the next segment from the preallocator; kept here if extending it fails
 
 	start   int64 // offset of the pending write
 	gather  [][]byte
@@ -88,7 +88,7 @@ func (w *writer) run(ctx context.Context) error {
 			return err
 		}
 		clear(w.batch)
-		runtime.Gosched() // let the callers just unblocked queue more, to share the next sync
+		runtime.Gosched() // let the unblocked callers queue new requests, which then share the next sync
 	}
 	return w.finish()
 }
@@ -128,8 +128,8 @@ func (w *writer) stage(ctx context.Context, r *request) error {
 		r.done <- err
 		return nil
 	case err != nil:
-		// Raft assumes that truncated entries still exist until new entries replace them (raft.appendEntries). A node that
-		// cannot store the new entries must therefore stop.
+		// A full disk is fatal right after a truncation, because Raft assumes that the truncated entries still exist until new entries
+		// replace them (raft.appendEntries).
 		return err
 	}
 	if k != 0 {
@@ -194,8 +194,8 @@ func (r *request) plan() (kind, uint64, error) {
 	return 0, 0, fmt.Errorf("group %d: cannot append entry %d after entry %d: %w", r.group.id, first, t.last, ErrOrder)
 }
 
-// controlRoom returns the space in a segment that is reserved for control records. Releases must be recorded even on a
-// full disk, or nothing could ever be compacted.
+// controlRoom returns the space in a segment that is reserved for control records. Even on a full disk, the log must be able to record that
+// entries were released, because compaction depends on those records to free space.
 func controlRoom(size int64) int64 { return min(64<<10, size/16) }
 
 // room ensures that the active segment has space for the given size, switching to the next segment if necessary.
@@ -209,7 +209,7 @@ func (w *writer) room(ctx context.Context, bytes int64, stores bool) error {
 			return nil
 		}
 	}
-	if err := w.commit(); err != nil { // apply the old segment's effects before it is sealed
+	if err := w.commit(); err != nil { // finish the pending write before its segment is sealed
 		return err
 	}
 	if err := w.await(ctx); err != nil {
@@ -339,8 +339,8 @@ func (w *writer) gathered() {
 	w.gather, w.control, w.start = w.gather[:0], w.control[:0], w.pos
 }
 
-// padded returns the staged buffers plus zeros up to a page boundary. Only zeros then follow the last record, and the
-// kernel need not read the page's old content.
+// padded returns the staged buffers plus zeros up to a page boundary. The padding overwrites any stale data right after the last record,
+// and saves the kernel from reading the page's old content.
 func (w *writer) padded() [][]byte {
 	end := w.pos + blockBytes - w.pos%blockBytes
 	if !w.seg.recycled && end > w.filled && w.pos-w.start <= smallWrite {
@@ -428,8 +428,8 @@ func (e *effect) show(seg *segment) {
 	}
 }
 
-// mark writes, without a sync, a record stating that all earlier records are synced. Corruption in the last write is
-// then not mistaken for a torn write.
+// mark writes, without a sync, a record stating that all earlier records are synced. Without this record, the next start would mistake
+// corruption in the last write for a torn write.
 func (w *writer) mark() error {
 	if w.marked || !w.canMark() {
 		return nil

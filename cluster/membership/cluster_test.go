@@ -112,7 +112,6 @@ func (n *node) clusterID() string {
 	return n.cluster
 }
 
-// found sets the node's cluster ID.
 func (n *node) found(cluster string) {
 	n.mu.Lock()
 	n.cluster = cluster

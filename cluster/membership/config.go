@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// label marks Warren's gossip. Traffic without it is dropped, so another program's memberlist on the same port does no
+// label is the memberlist label on Warren's gossip. Traffic without it is dropped, so another program's memberlist on the same port does no
 // harm.
 const label = "warren"
 
@@ -86,7 +86,7 @@ func (c *Config) Validate() error {
 		}
 	}
 	self := c.self()
-	self.ClusterID = strings.Repeat("0", clusterIDBytes) // leave space for the future cluster ID
+	self.ClusterID = strings.Repeat("0", clusterIDBytes) // check that the metadata still fits once the node has a cluster ID
 	if _, err := encodeMeta(self); err != nil {
 		return err
 	}

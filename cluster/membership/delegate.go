@@ -70,8 +70,8 @@ func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 // filters individual members, so NotifyMerge refuses only in these cases:
 //
 //   - None of the other side's members is acceptable.
-//   - The other side has members of another cluster and none of this one. Its new nodes are not meant for this
-//     cluster.
+//   - The other side has members of another cluster and none of this one. Any nodes that it lists without a
+//     cluster ID are joining that other cluster.
 //   - This node is new and a live member has its name. Refusing keeps it from partly joining the cluster.
 //   - The other side knows a newer process of this node.
 func (d *delegate) NotifyMerge(peers []*memberlist.Node) error {

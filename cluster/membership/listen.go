@@ -28,7 +28,7 @@ func (t *socketTransport) StreamCh() <-chan net.Conn { return t.streams }
 
 // Shutdown implements memberlist.Transport.
 func (t *socketTransport) Shutdown() error {
-	defer t.end() // must run last, because Shutdown waits until accepted connections are handed off
+	defer t.end() // keep admitting streams for now: NetTransport.Shutdown blocks until they are all taken
 	return t.NetTransport.Shutdown()
 }
 
@@ -159,8 +159,7 @@ func (m *Membership) advertise(ctx context.Context, bound netip.Addr, port int) 
 	return ip.String(), port, nil
 }
 
-// oneAddr resolves a host to one IP address. It prefers IPv4, which the peers of a dual-stack host most likely have
-// too.
+// oneAddr resolves a host to one IP address. If the host has both kinds, it prefers IPv4, which peers are more likely to support.
 func (m *Membership) oneAddr(ctx context.Context, host string) (netip.Addr, error) {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return ip.Unmap(), nil

@@ -35,8 +35,8 @@ const (
 
 var errNodeName = errors.New("invalid node name")
 
-// nodeName returns a process's gossip name, ServerID#epoch. Each restart creates a new gossip member, which is seen
-// immediately, even at a new address, and does not respond to pings meant for the previous process.
+// nodeName returns a process's gossip name, ServerID#epoch. A restarted process is therefore a new gossip member. Peers see it immediately,
+// even at a new address, and it does not respond to pings meant for the previous process.
 func nodeName(id string, epoch uint64) string {
 	return id + "#" + strconv.FormatUint(epoch, 10)
 }

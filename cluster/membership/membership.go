@@ -37,7 +37,7 @@ type Membership struct {
 	table    *table
 	log      *throttledLog
 	started  chan struct{}
-	announce chan struct{} // capacity 1: the metadata changed
+	announce chan struct{} // signals that this node's metadata has changed; capacity 1
 	list     atomic.Pointer[memberlist.Memberlist]
 	silent   atomic.Bool // send no leave notice; see SkipFarewell
 

@@ -165,7 +165,7 @@ func TestARestartAtAnotherAddressIsSeenAtOnce(t *testing.T) {
 		if got := a.heard(); !slices.Equal(got[len(got)-2:], want) {
 			t.Errorf("alpha heard %q, want %q last", got, want)
 		}
-		time.Sleep(time.Minute) // the first process is forgotten without a further event
+		time.Sleep(time.Minute) // no further event may follow when gossip expires gamma's old process
 		if got := a.heard(); !slices.Equal(got[len(got)-2:], want) {
 			t.Errorf("later alpha heard %q", got)
 		}

@@ -101,7 +101,7 @@ func decodeMeta(b []byte, m *Member) error {
 	return nil
 }
 
-// printable keeps control characters out of logs and listings.
+// printable reports whether s is safe to show in logs and listings. It rejects control characters.
 func printable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) })
 }

@@ -29,7 +29,7 @@ var invalidStreams = map[string][]byte{
 	"dead node, few versions":  gossipMessage(typePushPull, pushPullHeader{Nodes: 1, Join: true}, pushPullNode{Name: "x", State: 2, Vsn: []byte{1, 5, 2}}),
 	"short version list":       gossipMessage(typePushPull, pushPullHeader{Nodes: 1}, pushPullNode{Name: "x", Vsn: []byte{1}}),
 	"oversized user message":   gossipMessage(typeUser, map[string]int64{"UserMsgLen": 1 << 62}),
-	"empty compressed message": gossipMessage(typeCompressed, map[string][]byte{"Buf": {0x01, 0x01}}), // LZW's end code
+	"empty compressed message": gossipMessage(typeCompressed, map[string][]byte{"Buf": {0x01, 0x01}}), // Buf holds only the LZW end code
 }
 
 func keyedNode(t *testing.T, name string, key []byte, seeds ...string) *Membership {

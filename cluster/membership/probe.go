@@ -25,7 +25,7 @@ type Sight struct {
 // Probe asks the node at seed (host or host:port) for its members. Neither node becomes a member of the other's
 // cluster. The errors are written for operators.
 func (m *Membership) Probe(ctx context.Context, seed string) (Sight, error) {
-	port, _ := m.cfg.bindPort() // resolveSeed reports the error if the port is needed
+	port, _ := m.cfg.bindPort() // if this fails and the seed has no port, resolveSeed reports an error
 	addrs, err := m.resolveSeed(ctx, seed)
 	if err != nil {
 		return Sight{}, err
@@ -62,8 +62,8 @@ func probeResult(seed, addr string, members []Member) Sight {
 	return s
 }
 
-// probe exchanges the full state with one address. It uses a separate memberlist whose only member has already
-// left, so the other side has no member to add or refuse.
+// probe exchanges the full state with one address. It uses a temporary memberlist whose only member is marked as having left, so that the
+// remote node does not treat the probe as a join.
 func (m *Membership) probe(ctx context.Context, addr string) ([]Member, error) {
 	if security.RequireLoopback(addr) != nil {
 		if len(m.cfg.Key) == 0 {

@@ -15,7 +15,7 @@ type rejoiner struct {
 	m         *Membership
 	list      *memberlist.Memberlist
 	lastFull  time.Time            // when seeds were last looked up
-	complete  bool                 // no member was missing at that time
+	complete  bool                 // no member was missing at the time lastFull
 	contacted map[string]time.Time // addresses that responded but that no member advertises
 	alone     int                  // consecutive rounds that ended with no other live member
 }

@@ -99,7 +99,7 @@ func (t *table) alive(m Member) {
 	}
 	for id, e := range t.members {
 		if e.member.Name == m.Name && id != m.ID && !e.member.Alive {
-			delete(t.members, id) // a new server has taken this member's name, so the member will not return
+			delete(t.members, id) // m has taken the dead member's name, so the dead member will not return
 		}
 	}
 	m.Alive = true
@@ -135,7 +135,7 @@ func (t *table) gone(id string, epoch uint64) {
 	defer t.mu.Unlock()
 	e := t.members[id]
 	if e == nil || e.member.Epoch != epoch || !e.member.Alive {
-		return // an earlier process, or already known to be gone
+		return // the report is about an earlier process, or the member is already gone
 	}
 	e.member.Alive = false
 	e.gone = time.Now()

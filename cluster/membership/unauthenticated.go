@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// A peer is authenticated only after its whole message has been read. These limits on unauthenticated streams are therefore
-// just high enough for a large cluster.
+// A peer is authenticated only after its whole message has been read, so any client can make this node buffer data. These limits bound that
+// memory, and are just high enough for a large cluster.
 const (
 	maxUnauthenticated      = 64
 	maxUnauthenticatedBytes = 1 << 20

@@ -51,7 +51,7 @@ func (s *state) access(index uint64, c *pb.MetaCommand, eff *effects) error {
 		eff.limited = append(eff.limited, body.SetUserLimits.GetUser())
 		return s.setUserLimits(body.SetUserLimits)
 	default:
-		panic(fmt.Sprintf("meta: log entry %d contains an unknown command type %T", index, body)) // a replica that skipped it would diverge
+		panic(fmt.Sprintf("meta: log entry %d contains an unknown command type %T", index, body)) // skipping the command would make this replica diverge
 	}
 }
 

@@ -56,7 +56,7 @@ func (m *Meta) await(ctx context.Context, prop *proposal) outcome {
 	}
 	m.proposals.abandon(prop)
 	select {
-	case out := <-prop.done: // it completed at the last moment
+	case out := <-prop.done: // the proposal completed just as ctx ended
 		return out
 	default:
 	}

@@ -97,7 +97,7 @@ func TestPinnedLeaderStaysUntilRebalance(t *testing.T) {
 	})
 }
 
-// When many groups lack replicas, only a few move at a time, even if moves are slow. A stuck move lets another start.
+// When many groups lack replicas, only a few move at a time, even if moves are slow. A stuck move does not count toward the limit.
 func TestConcurrentReplicaMovesAreLimited(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)

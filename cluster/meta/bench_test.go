@@ -17,7 +17,7 @@ func BenchmarkDeclare(b *testing.B) {
 			c.startThreeVoters(onDisk(b))
 			m := c.follower().running()
 			var next atomic.Uint64
-			b.SetParallelism(max(1, clients/runtime.GOMAXPROCS(0))) // at least one per CPU core
+			b.SetParallelism(max(1, clients/runtime.GOMAXPROCS(0))) // RunParallel multiplies this value by GOMAXPROCS
 			b.ResetTimer()
 			b.RunParallel(func(p *testing.PB) {
 				for p.Next() {

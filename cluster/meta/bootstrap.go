@@ -54,7 +54,7 @@ func (m *Meta) bind(ctx context.Context) error {
 
 func newClusterID() string {
 	var id [16]byte
-	rand.Read(id[:]) // it never fails
+	rand.Read(id[:]) // crypto/rand.Read never fails
 	return hex.EncodeToString(id[:])
 }
 
@@ -159,7 +159,7 @@ func (m *Meta) candidacy(seen []*pb.MetaStatusResponse) ([]string, bool) {
 	})
 	var others []string
 	for _, s := range seen[:expect-1] {
-		if s.GetName() < m.cfg.Self.Name && !late { // after a long wait, ignore smaller names: those nodes may be configured only to join
+		if s.GetName() < m.cfg.Self.Name && !late { // yield to a smaller name, but not forever: that node may be configured only to join
 			return nil, false
 		}
 		others = append(others, s.GetServerId())

@@ -199,7 +199,7 @@ func (l *bootstrapState) join(clusterID string) error {
 		return fmt.Errorf("this node belongs to cluster %s and cannot join cluster %s", have, clusterID)
 	}
 	next := &pb.MetaLedger{ClusterId: clusterID, Forming: l.stored.GetForming(), Level: l.stored.GetLevel(), Lost: l.stored.GetLost()}
-	if next.Lost { // this may be the wrong cluster, so store the ID only after its leader has demoted this node
+	if next.Lost { // after metadata loss, this may be the wrong cluster; clearLost persists the ID later
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.stored = next

@@ -198,7 +198,7 @@ func TestPromises(t *testing.T) {
 	check("and again", grant("a@1", at(3, 2)))
 	check("no second candidate is", !grant("b@1", at(9, 9)))
 	check("nor an attempt that is over", !grant("a@1", at(3, 1)))
-	if l, err = openBootstrapState(store, 2, level.Known); err != nil { // a restart
+	if l, err = openBootstrapState(store, 2, level.Known); err != nil { // simulate a restart
 		t.Fatal(err)
 	}
 	check("a promise survives a restart", l.promisedTo() == "a@1" && !grant("b@1", at(9, 9)))

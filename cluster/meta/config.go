@@ -81,7 +81,7 @@ type Config struct {
 	Began func()
 
 	Limits     topology.Limits  // limits for definitions created through this node; the same on all nodes
-	MQTTLimits mqttstate.Limits // for the MQTT commands of this node; the same on all nodes
+	MQTTLimits mqttstate.Limits // limits for the MQTT commands that this node proposes; the same on all nodes
 
 	GroupsPerNode int // queue groups of the default size per node; default 4
 	Replicas      int // replicas per queue group; default 3

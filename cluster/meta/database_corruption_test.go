@@ -32,7 +32,7 @@ func TestACorruptPageTreeIsReportedWithoutACrash(t *testing.T) {
 		if intact[page] == 0 {
 			continue // never written
 		}
-		for _, at := range []int{0, 8, 11, 13, 19, 23, 24, 31} { // in the header and the first element
+		for _, at := range []int{0, 8, 11, 13, 19, 23, 24, 31} { // offsets within the page header and the page's first element
 			file := bytes.Clone(intact)
 			file[page+at] ^= 0x20
 			must(t, os.WriteFile(name, file, 0o600))

@@ -136,7 +136,7 @@ func TestNodesComeAndGo(t *testing.T) {
 			}
 			c.awaitPlacement(t, 20, []string{"a", "b", "c", "d"}[:4-i]...)
 		}
-		// New nodes take over the surplus groups of the others.
+		// New nodes take over groups from the nodes that have more than their share.
 		c.addAll(nil, "f", "g")
 		c.awaitPlacement(t, 20, "a", "b", "c", "f", "g")
 	})

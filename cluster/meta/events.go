@@ -46,7 +46,7 @@ func (e *eventSource) prepare(s *state, c *pb.MetaCommand) (applied func()) {
 	r := &e.recorder
 	switch body := c.GetBody().(type) {
 	case *pb.MetaCommand_Topology:
-		if command, err := topology.DecodeCommand(body.Topology); err == nil { // otherwise the command fails
+		if command, err := topology.DecodeCommand(body.Topology); err == nil { // a command that cannot be decoded is rejected and causes no events
 			return e.prepareDefinition(s, command)
 		}
 	case *pb.MetaCommand_PutUser:

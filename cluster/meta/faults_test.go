@@ -72,7 +72,7 @@ func TestCommandsTakeEffectOnceUnderFaults(t *testing.T) {
 			}
 		}
 		c.awaitReady(60 * time.Second)
-		for i := 0; ; i++ { // retry, because the result is lost if the command arrives in a snapshot
+		for i := 0; ; i++ { // retry: Apply fails if the node catches up through a snapshot that includes the command
 			_, err := watched.running().Apply(t.Context(), declare(fmt.Sprint("last", i)))
 			if err == nil {
 				break
@@ -111,7 +111,7 @@ func TestCommandsTakeEffectOnceUnderFaults(t *testing.T) {
 // the names that must exist and those that must not.
 func declareAndDelete(t *testing.T, ctx context.Context, nodes []*simNode, client int, rng *rand.Rand) (kept, gone []string) {
 	for i := 0; ctx.Err() == nil; i++ {
-		time.Sleep(time.Duration(rng.IntN(40)+1) * time.Millisecond) // else virtual time may stand still
+		time.Sleep(time.Duration(rng.IntN(40)+1) * time.Millisecond) // without a sleep, virtual time might never advance
 		m := nodes[rng.IntN(len(nodes))].running()
 		if m == nil {
 			continue
@@ -143,7 +143,7 @@ func snapshotOf(t *testing.T, n *simNode) (b []byte) {
 	n.running().fsm.view(func(s *state) {
 		var err error
 		copied := *s
-		copied.applied = 0 // depends on whether the node saw a configuration entry
+		copied.applied = 0 // ignore the index, which differs if a node has not applied a configuration entry
 		if b, err = copied.snapshot(); err != nil {
 			t.Fatal(err)
 		}

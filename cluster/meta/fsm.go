@@ -23,10 +23,10 @@ const maxSnapshotBytes = 4 << 30
 type fsm struct {
 	committed func(e *pb.MetaEntry, index, term uint64) // called before the entry is applied
 	finish    func(results []commandResult)             // called after the watchers have seen the entry
-	restored  func(applied sessions)                    // called after a snapshot has skipped entries
+	restored  func(applied sessions)                    // called after a snapshot is restored, with its deduplication table
 	reached   func(level uint64) error                  // called with the cluster level, which may be unchanged
 	refused   func(error)                               // called when applying halts; must not block
-	self      mqttstate.Process                         // only evictions from this process are reported
+	self      mqttstate.Process                         // this process; watchers are notified only of evictions of its MQTT connections
 	events    *eventSource
 	progress  progress
 	changed   atomic.Uint64 // index of the last applied command entry
@@ -34,7 +34,7 @@ type fsm struct {
 	logBytes  atomic.Int64  // size of the entries since the last snapshot
 	lastBytes atomic.Int64  // size of the last snapshot
 
-	order      sync.Mutex // watchers are called in the order of the log; taken before mu
+	order      sync.Mutex // keeps calls to watchers in log order; taken before mu
 	watchers   []func([]topology.Change)
 	groups     []func([]GroupInfo)
 	permitted  []func(user string)
@@ -44,7 +44,7 @@ type fsm struct {
 
 	mu     sync.RWMutex
 	state  *state
-	shrunk time.Time // time of the last node removal; the removed node may still hold a lease
+	shrunk time.Time // when a node was last removed; that node's lease may not have expired yet
 	halted error     // accessed only by Raft's FSM goroutine
 }
 

@@ -6,10 +6,9 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A log entry costs two fsyncs and several requests on every node, however few commands it holds. Clients that send one
-// command at a time tend to fall out of step, until every command gets its own entry. So if several clients were active
-// during a commit, the next entry waits briefly for the same number of commands, like PostgreSQL's commit_delay. There is no
-// delay after a commit with fewer than gatherClients commands.
+// A log entry costs two fsyncs and several requests on every node, however few commands it holds. Clients that send one command at a time
+// tend to drift apart, until every command gets its own entry. To keep them batched, the next entry waits briefly for as many commands as
+// were in flight during the last commit, like PostgreSQL's commit_delay. It does not wait if there were fewer than gatherClients.
 const (
 	// gatherWindow is how long after a commit the next entry may wait for more commands.
 	gatherWindow = 5 * time.Millisecond
@@ -39,7 +38,7 @@ func forecastAfter(committed []appendRequest, queued int) forecast {
 // the forecast's count or deadline is reached.
 func (a *appender) gather(first appendRequest, expected forecast) (reqs []appendRequest) {
 	commands, size := 0, 0
-	batches := make(map[string]int) // by origin
+	batches := make(map[string]int) // number of batches from each node
 	for next := first; ; {
 		reqs = append(reqs, next)
 		commands += len(next.batch.GetCommands())
@@ -61,7 +60,7 @@ func (a *appender) gather(first appendRequest, expected forecast) (reqs []append
 
 // next returns a request that is queued or arrives before the deadline.
 func (a *appender) next(deadline time.Time) (req appendRequest, ok bool) {
-	if len(a.queue) > 0 { // the appender is the only receiver
+	if len(a.queue) > 0 { // the receive cannot block, because no other goroutine reads the queue
 		return <-a.queue, true
 	}
 	if wait := time.Until(deadline); wait > 0 {

@@ -16,7 +16,7 @@ func TestGatherWaitsOnlyForConcurrentClients(t *testing.T) {
 		name              string
 		committed, queued int           // counts from the previous commit
 		idle              time.Duration // time since the previous commit
-		arrivals          string        // the origins of batches that follow the first, one per millisecond
+		arrivals          string        // one letter per later batch, naming its origin node; batches arrive 1 ms apart
 		want              int
 		wait              time.Duration
 	}{

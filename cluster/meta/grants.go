@@ -18,8 +18,8 @@ import (
 type grants struct {
 	mu     sync.Mutex
 	term   uint64
-	since  time.Time            // leases of earlier terms were requested before this time
-	latest map[string]time.Time // the latest request of each node
+	since  time.Time            // when tracking began in this term; all leases of earlier terms are older
+	latest map[string]time.Time // when each node last requested a lease
 	seen   map[string]time.Time // like latest, but includes requests whose leases have expired
 }
 
@@ -31,8 +31,8 @@ func (g *grants) begin(term uint64) {
 	}
 }
 
-// record records a node's lease request. Call it before reading the commit index. A request that grants.remaining misses then
-// gets a commit index that covers everything committed before that call.
+// record notes a node's lease request. Call it before reading the commit index for the response. That way, a committed change either finds
+// the lease in grants.remaining and waits for it, or is covered by the commit index that the node receives.
 func (g *grants) record(term uint64, id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -96,8 +96,8 @@ func (m *Meta) watchElections(ctx context.Context, r *raft.Raft) {
 	}
 }
 
-// grantedLeases runs on the leader. It returns the maximum remaining time of the leases granted before index was committed.
-// It need not verify leadership, because every later leader also has that index.
+// grantedLeases runs on the leader. It returns the maximum remaining time of the leases granted before index was committed. It need not
+// verify leadership: a node that gets a lease from a newer leader must apply that index before using the lease.
 func (m *Meta) grantedLeases(index uint64) (*pb.MetaLeasesResponse, error) {
 	r, term, err := m.leaderTerm()
 	if err != nil {

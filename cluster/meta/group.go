@@ -16,10 +16,10 @@ import (
 
 const (
 	heartbeatTimeout     = time.Second
-	leaseTimeout         = time.Second      // followers respond every 400 ms; see peer.link
+	leaseTimeout         = time.Second      // must exceed the 400 ms between heartbeat batches (see peer.link)
 	commitTimeout        = time.Second      // only a fallback, because the commit notice is faster
-	maxAppend            = 64               // entries of up to 256 KiB in one request
-	snapshotPollInterval = time.Second      // short, because entries written between polls grow the database file permanently
+	maxAppend            = 64               // maximum entries per request; an entry holds up to 256 KiB
+	snapshotPollInterval = time.Second      // short, because the database file grows until the next snapshot and never shrinks
 	snapshotRetry        = 10 * time.Second // delay after a failed snapshot, because each failure logs an error
 )
 
@@ -39,7 +39,7 @@ func (m *Meta) openRaft() (*raft.Raft, error) {
 	conf.MaxAppendEntries = maxAppend
 	conf.ShutdownOnRemove = false
 	conf.TrailingLogs = m.cfg.TrailingEntries
-	conf.SnapshotThreshold = 1 << 40 // disabled; Meta.snapshots triggers them by size
+	conf.SnapshotThreshold = 1 << 40 // effectively disabled; Meta.snapshots triggers snapshots by log size
 	conf.SnapshotInterval = time.Hour
 	conf.NoLegacyTelemetry = true
 	conf.Logger = peer.RaftLogger(m.log)
@@ -60,7 +60,7 @@ func (m *Meta) openRaft() (*raft.Raft, error) {
 	stable.Arm()
 	if err != nil {
 		select {
-		case err = <-m.refused: // Raft's own error says only that no snapshot could be loaded
+		case err = <-m.refused: // prefer the FSM's error; Raft's says only that no snapshot could be loaded
 		default:
 			err = errors.Join(err, unreadable(st.Snapshots))
 		}

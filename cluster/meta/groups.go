@@ -21,9 +21,9 @@ func (t *leaderState) groups(ctx context.Context, v view) error {
 		return nil
 	}
 	if v.replacing() {
-		// A replaced server still counts as holding its replicas, while its successor looks empty. Balancing now would move
-		// intact replicas to the successor instead of rebuilding the lost ones. The replaced server's groups are skipped
-		// until it is forgotten, so that the successor becomes their preferred leader.
+		// A node has rejoined with an empty disk, and its old ServerID still counts as holding replicas. Do not balance now: that would
+		// move intact replicas to the empty node instead of rebuilding the lost ones. Also skip the old server's groups until that server
+		// is forgotten, so that the rejoined node becomes their preferred leader.
 		v.groups = slices.DeleteFunc(slices.Clone(v.groups), func(g GroupInfo) bool {
 			return slices.ContainsFunc(g.Target, func(id string) bool { return superseded(v.nodes, id) })
 		})
@@ -41,16 +41,15 @@ const (
 	moveTime = 10 * time.Minute
 	// movePollInterval is how often the nodes that are receiving a replica are polled for their progress.
 	movePollInterval = time.Minute
-	// maxMoveRestarts is how many times a restart of the target node may reset a move. Further resets no longer count as
-	// progress.
+	// maxMoveRestarts is how many times a move may start over, because its target node restarted, and still count as making progress.
 	maxMoveRestarts = 5
 )
 
 // moving reports whether a group's replicas differ from its target and the group has a majority to make the change.
 func (v *view) moving(g GroupInfo) bool { return !g.settled() && v.hasMajority(g) }
 
-// moveProgress tracks one group's move: its replicas and target, how much the new replicas have received, how
-// often that amount went down, and when any of these last changed.
+// moveProgress tracks one group's move: its replicas and target, how much the new replicas have received, how often the transfer started
+// over, and when the move last made progress.
 type moveProgress struct {
 	GroupInfo
 	received uint64
@@ -246,8 +245,8 @@ func (t *leaderState) reassignLeader(ctx context.Context, v view, g GroupInfo, t
 	return t.setTarget(ctx, v, g, v.targetWith(g, to), to)
 }
 
-// targetWith returns target replicas for g that include the new leader. If the new leader has no replica, it replaces a node
-// in the same zone, which preserves the zone spread, or else the current preferred leader.
+// targetWith returns target replicas for g that include the new leader. If the new leader has no replica, it replaces a node in its own
+// zone, to preserve the zone spread. If there is no such node, it replaces the current preferred leader.
 func (v *view) targetWith(g GroupInfo, to string) []string {
 	target := slices.Clone(g.Target)
 	if !slices.Contains(target, to) {
@@ -304,7 +303,7 @@ func (t *leaderState) target(v view, g GroupInfo, nodes []placement.Node) []stri
 		switch {
 		case !slices.ContainsFunc(v.nodes, func(n Node) bool { return n.ID == id }):
 		case t.m.cfg.RebuildAfter > 0 && t.deadFor(id, t.m.cfg.RebuildAfter),
-			!slices.Contains(g.Replicas, id) && t.deadFor(id, t.m.cfg.ReplaceAfter): // it holds no data yet
+			!slices.Contains(g.Replicas, id) && t.deadFor(id, t.m.cfg.ReplaceAfter): // a dead node that has no replica yet can be replaced sooner
 			lost = append(lost, id)
 		default:
 			kept = append(kept, id)
@@ -332,8 +331,8 @@ func (t *leaderState) warnUnderReplicated(group uint64, want, have int) {
 	}
 }
 
-// unevenTime is how long queue leadership must stay unbalanced before groups are swapped. A client may still be
-// declaring its queues, or be about to delete them.
+// unevenTime is how long queue leadership must stay unbalanced before groups are swapped. The delay ignores temporary imbalance, such as
+// while a client is still declaring its queues or is about to delete them.
 const unevenTime = 20 * time.Second
 
 // balance moves one group or replica at a time, and only while no other move is in progress. It evens out leadership,
@@ -364,7 +363,7 @@ func (t *leaderState) balance(ctx context.Context, v view, nodes []placement.Nod
 	return t.setTarget(ctx, v, g, target, g.Preferred)
 }
 
-// even swaps groups between two nodes if one node leads many more queues than the other.
+// even balances queue leadership: if one node leads many more queues than another, the two nodes swap groups.
 func (t *leaderState) even(ctx context.Context, v view, nodes []placement.Node, groups []placement.Group) error {
 	// Groups with a non-default size stay on the node where a client requested them.
 	groups = slices.DeleteFunc(groups, func(g placement.Group) bool { return v.group(g.ID).Size != t.m.cfg.Replicas })

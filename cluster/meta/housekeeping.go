@@ -31,7 +31,7 @@ type leaderState struct {
 	moves           map[uint64]moveProgress // progress of the groups whose replicas are moving
 	polled          time.Time               // when the progress of the moves was last polled
 	uneven          time.Time               // when queue leadership became unbalanced; zero if it is balanced
-	underReplicated map[uint64]int          // the size that a policy requests, for groups that cannot reach it
+	underReplicated map[uint64]int          // requested replica count of each group that has fewer than its policy requests
 	warnedOfOptIns  bool
 	workers         workerTimers
 }
@@ -189,8 +189,8 @@ func (t *leaderState) form(ctx context.Context) error {
 	return err
 }
 
-// transients deletes the transient queues of dead nodes. There is no delay if the process is known to have exited, because
-// its clients will reconnect and redeclare the queues, and publishes to those queues are blocked in the meantime.
+// transients deletes the transient queues of dead nodes. It skips the DropAfter delay if the process is known to have exited: the clients
+// are about to reconnect and redeclare the queues, and publishes to the old queues block until they are deleted.
 func (t *leaderState) transients(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {
@@ -224,7 +224,7 @@ func (t *leaderState) lifetimes(ctx context.Context, v view) error {
 	for _, p := range t.m.alive() {
 		i := slices.IndexFunc(v.nodes, func(n Node) bool { return n.ID == p.GetId() && n.Epoch == p.GetEpoch() })
 		if i < 0 {
-			continue // it has not registered yet
+			continue // the process has not registered yet
 		}
 		if len(met.Processes) == 0 {
 			first = v.nodes[i].Since

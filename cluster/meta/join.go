@@ -36,9 +36,8 @@ func (m *Meta) register(ctx context.Context) error {
 	return m.watchRemoval(ctx)
 }
 
-// watchRemoval returns an error when the cluster has removed this node. A node that was partitioned at the time
-// is not notified, because the others no longer contact it. Without this check it would keep serving stale
-// users and definitions.
+// watchRemoval returns an error once the cluster has removed this node. The node must check for itself: if it was partitioned during its
+// removal, no other node contacts it afterward, and it would keep serving stale users and definitions.
 func (m *Meta) watchRemoval(ctx context.Context) error {
 	for ctx.Err() == nil {
 		wait.Sleep(ctx, waitReport)
@@ -167,7 +166,7 @@ func (m *Meta) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoin
 		return nil, err
 	}
 	if m.bootstrap.standalonePending() && req.GetNode().GetId() != m.cfg.Self.ID {
-		// The recovery would remove a node that registered now, and ban its ServerID.
+		// Refuse for now: the pending recovery removes all other registered nodes and bans their ServerIDs.
 		return nil, errors.New("the cluster is still completing a forced recovery")
 	}
 	if req.GetLost() {

@@ -17,7 +17,7 @@ const (
 	leaseTerm = 900 * time.Millisecond
 	// leaseBound is how long other nodes assume that a lease lasts. It exceeds leaseTerm to allow for clock drift.
 	leaseBound = time.Second
-	// leaseRenewal is the age at which a lease is renewed. The rest of the term allows for a meta leader failover.
+	// leaseRenewal is the age at which a lease is renewed. Renewing early lets the lease outlast a meta leader failover.
 	leaseRenewal = 200 * time.Millisecond
 	// leaseIdle is how long an unused lease is still renewed.
 	leaseIdle = 10 * time.Second
@@ -127,7 +127,7 @@ func (l *Lease) leaderFailed(took time.Duration) {
 	l.unreachable += min(took, offlineAfter/3)
 	if l.unreachable >= offlineAfter {
 		l.signal()
-		l.resume() // only a renewal would notice that the node is online again
+		l.resume() // keep renewing even if the lease is unused, to notice when the node is online again
 	}
 }
 

@@ -55,7 +55,7 @@ func TestLeaseHoldersHaveAllAcknowledgedChanges(t *testing.T) {
 			simulate(t, func(t *testing.T, c *simCluster) {
 				threeNodes(c)
 				c.setLatency(10 * time.Millisecond)
-				defer time.Sleep(time.Second) // lets delayed renewals finish
+				defer time.Sleep(time.Second) // let delayed lease renewals finish before the test ends
 				defer c.setLatency(0)
 				for _, n := range c.list() {
 					defer useLease(t, n)()

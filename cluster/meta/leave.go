@@ -15,7 +15,7 @@ import (
 // ErrStays means that a node cannot leave because the remaining nodes could not continue without it.
 var ErrStays = errors.New("this node cannot leave the cluster")
 
-// ErrParting means that the last step of Leave, the removal itself, did not complete. No group still needs the node.
+// ErrParting means that the last step of Leave, the removal itself, did not complete. The groups no longer depend on the node.
 var ErrParting = errors.New("this node may already have been removed from the cluster")
 
 // leaveRetryTime is how long Leave retries before it returns ErrStays, so that a single slow response does not make Leave
@@ -43,7 +43,7 @@ func (m *Meta) Leave(ctx context.Context) error {
 			return err
 		}
 		well = time.Now()
-		// A leader does not remove itself. A node in maintenance mode soon transfers its leadership.
+		// Wait until another node leads the meta group, because a leader cannot remove itself. Maintenance mode triggers the transfer.
 		if leader := m.Leader(); held == 0 && leader != "" && leader != m.cfg.Self.ID {
 			// Demote this node first. A forgotten node cannot rejoin, so if it crashed while still one of two voters, the
 			// remaining voter would never have a majority again.
@@ -90,7 +90,7 @@ func (m *Meta) moveReplicasAway(ctx context.Context) (held int, err error) {
 		placement.Hold(nodes, slices.DeleteFunc(slices.Clone(targets[i]), func(id string) bool { return slices.Contains(kept, id) }))
 	}
 	for i, g := range groups {
-		// Wait for a move to this node to finish first: the new replica may already be a voter without being reported.
+		// If a replica is still moving to this node, let the move finish: it may already be a voter before g.Replicas lists it.
 		if !slices.Contains(g.Target, self) || !slices.Contains(g.Replicas, self) {
 			continue
 		}

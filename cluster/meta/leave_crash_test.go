@@ -84,7 +84,7 @@ func crashWhileLeaving(t *testing.T, c *simCluster, point int, both bool) {
 		}
 	}
 	log.step.Store(&step)
-	leaver.running().Leave(ctx) // its result is lost with the process
+	leaver.running().Leave(ctx) // ignore the result, because the node crashes during the call
 	<-ctx.Done()
 	if ctx.Err() != context.Canceled {
 		t.Fatal("the step was never reached")

@@ -31,8 +31,8 @@ func tooOld(cluster, known uint64) error {
 // admits returns an error for a process that does not support the cluster level.
 func (s *state) admits(n Node) error { return tooOld(s.level, n.Level) }
 
-// raise enables a level if every registered node supports it. The proposer may have missed the newest registration, so
-// the command can be rejected. A replica that does not support the level therefore halts only if the command succeeds.
+// raise enables a level if every registered node supports it. It checks this again because an older node may have registered since the
+// command was proposed. A replica that does not support the level halts only if this check passes.
 func (s *state) raise(to uint64) (r topology.Result, err error) {
 	if len(s.nodes) == 0 {
 		return r, fmt.Errorf("cluster level %d: %w: no node is registered", to, errLevel)

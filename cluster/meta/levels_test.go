@@ -62,7 +62,7 @@ func TestLevelIsEnabledOnceEveryNodeSupportsIt(t *testing.T) {
 	if n := r.nodes["c@1"]; n.Epoch != 3 || n.Level != 3 {
 		t.Errorf("a refused process was entered: %+v", n)
 	}
-	// A forgotten node does not count.
+	// A forgotten node does not keep the level from rising.
 	for _, name := range []string{"a", "b"} {
 		check(r, r.register(name, 9, 3), nil, 2)
 	}
@@ -139,7 +139,7 @@ func TestARollingUpgradeRaisesTheLevel(t *testing.T) {
 		c.awaitLevel(t, 1)
 		nodes[1].become(2)
 		c.awaitLevel(t, 1)
-		time.Sleep(time.Minute) // two of three nodes are not enough
+		time.Sleep(time.Minute) // the level must not rise while only two of the three nodes are upgraded
 		nodes[0].become(1)      // a downgrade is still allowed
 		c.awaitLevel(t, 1)
 		nodes[2].become(2)

@@ -7,11 +7,11 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A non-durable exchange exists as long as the cluster runs without interruption, that is, as long as a chain of processes
-// with overlapping lifetimes leads from the time of its declaration to a running process.
+// A non-durable exchange exists as long as the cluster runs without interruption, that is, as long as a chain of processes with overlapping
+// lifetimes leads from the time of its declaration to a running process.
 //
-// To track this, each process keeps alive the exchanges whose definition serial is above its Node.Since. Since starts as the
-// serial at registration, and is lowered to the smallest Since among the processes alive at the same time.
+// Each definition has an increasing serial number. A process keeps alive the exchanges whose number is above its Node.Since. Since starts
+// as the latest number at registration, and drops to the smallest Since among the processes alive at the same time.
 
 // overlap records that the processes were alive at the same time.
 func (s *state) overlap(processes []*pb.MetaProcess) {

@@ -15,7 +15,7 @@ import (
 // and is promoted like a new member. It may later vote again in a term in which it voted before the loss; group.VotesLost
 // explains why that is harmless.
 
-// Lose marks empty stores as the replacement of stores that were lost.
+// Lose records in new, empty stores that the node has lost its previous stores.
 func Lose(st Stores) error {
 	if kept, err := Known(st); kept || err != nil {
 		return err
@@ -55,15 +55,15 @@ func (m *Meta) demoteNode(r *raft.Raft, id string) (*pb.MetaJoinResponse, error)
 	switch {
 	case forgotten && id == m.cfg.Self.ID:
 		return &pb.MetaJoinResponse{Forgotten: true}, nil
-	case !known && !forgotten: // its queue group replicas belong to another cluster
+	case !known && !forgotten: // the node has reached the wrong cluster; its queue data belongs to another one
 		return nil, fmt.Errorf("node %s is not a member of this cluster", id)
 	}
-	// Demote even a non-voter: its earlier demotion may be uncommitted, and committing this entry commits both.
+	// Demote the node even if it is already listed as a non-voter, because that earlier demotion may not be committed yet.
 	change := func() raft.Future { return r.DemoteVoter(raft.ServerID(id), 0, enqueueTimeout) }
 	if err := m.calls.do(change); err != nil {
 		return nil, fmt.Errorf("demote node %s to non-voter: %w", id, err)
 	}
-	if forgotten { // a node that is leaving waits for this response
+	if forgotten { // this response tells a leaving node that its removal has succeeded
 		return &pb.MetaJoinResponse{Forgotten: true, Voteless: true}, nil
 	}
 	if n, _ := m.Node(id); n.Drained {

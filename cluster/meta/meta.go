@@ -33,7 +33,7 @@ type Meta struct {
 	grants       grants
 	calls        calls
 	began        time.Time     // when the node began to look for a cluster
-	wake         chan struct{} // housekeeping has something to do
+	wake         chan struct{} // signals that housekeeping should run now
 	formed       chan struct{} // closed when the node belongs to a cluster
 	ready        chan struct{} // closed when the node is registered and up to date
 	raft         atomic.Pointer[raft.Raft]
@@ -216,7 +216,7 @@ func (m *Meta) Leader() string {
 		return ""
 	}
 	if t, ok := m.cfg.Transport.(interface{ Leader() string }); ok {
-		return t.Leader() // stays current while Raft is blocked on a stalled disk
+		return t.Leader() // unlike Raft's value, the transport's stays current during a disk stall
 	}
 	_, id := r.LeaderWithID()
 	return string(id)

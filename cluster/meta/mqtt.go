@@ -42,7 +42,7 @@ func (s *state) applyMQTT(origin *session, c *pb.MetaCommand, eff *effects) (r t
 	outcomes, effects := s.mqtt.Apply(batch, func(name string) bool { return s.topology.VHost(name) != nil })
 	eff.evictions = append(eff.evictions, effects.Evictions...)
 	for _, ref := range effects.Delete {
-		// Skip exclusive queues: the owning connection may be newer than the session being ended.
+		// Keep exclusive queues: they may already belong to a new connection of the same client.
 		if q := s.topology.Queue(ref.VHost, ref.Name); q != nil && !q.Exclusive {
 			deleted, err := s.topology.Apply(topology.DeleteQueue{VHost: ref.VHost, Name: ref.Name})
 			if err != nil {

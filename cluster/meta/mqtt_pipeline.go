@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// maxQueuedMQTT and maxQueuedMQTTBytes limit the send queue. When it is full, all commands are refused except Close and
-	// Abort, which are limited to one per connection.
+	// maxQueuedMQTT and maxQueuedMQTTBytes limit the send queue. When it is full, only Close and Abort commands are accepted. Their number
+	// is bounded anyway, at one per connection.
 	maxQueuedMQTT      = 1 << 17
 	maxQueuedMQTTBytes = 64 << 20
 	// maxMQTTCommandBytes leaves room for the header of the batch.
@@ -35,7 +35,7 @@ var errMQTTStopped = errors.New("this node is shutting down")
 type mqttPipeline struct {
 	m       *Meta
 	process mqttstate.Process
-	wake    chan struct{} // the queue is not empty
+	wake    chan struct{} // signals that requests are queued
 	applied chan appliedMQTT
 
 	mu      sync.Mutex
@@ -48,9 +48,9 @@ type mqttRequest struct {
 	encoded    []byte
 	done       func(mqttstate.Result, error)
 	queued     time.Time
-	retry      bool             // resend until applied; otherwise the session would stay connected forever
+	retry      bool             // resend until applied; a lost Close or Abort would leave its session connected forever
 	everywhere bool             // complete the request only once it is visible on every node
-	abort      *mqttstate.Abort // sent next if the request's outcome is unknown
+	abort      *mqttstate.Abort // for an Open: the Abort to send if the Open's outcome is unknown
 }
 
 // appliedMQTT holds the requests of one batch that wait to become visible, with their outcomes.
@@ -155,7 +155,7 @@ func (p *mqttPipeline) take() []mqttRequest {
 }
 
 func (p *mqttPipeline) send(ctx context.Context, requests []mqttRequest) {
-	if p.m.Level() < level.Second { // an older node must not get the command
+	if p.m.Level() < level.Second { // below this level, some nodes may not understand MQTT commands
 		failAll(requests, mqttstate.ErrUnsupported)
 		return
 	}
@@ -220,7 +220,7 @@ func (p *mqttPipeline) requeue(sent []mqttRequest) (failed []mqttRequest) {
 // slow node does not delay session updates.
 func (p *mqttPipeline) awaitVisibility(ctx context.Context) {
 	for waiting := range p.applied {
-		for range len(p.applied) { // one wait covers all batches so far
+		for range len(p.applied) { // collect all queued batches, so that they share one wait
 			next := <-p.applied
 			waiting = appliedMQTT{next.index, append(waiting.requests, next.requests...), append(waiting.outcomes, next.outcomes...)}
 		}

@@ -17,7 +17,7 @@ type Node struct {
 	Version  string
 	Epoch    uint64 // epoch of the most recently registered process
 	Joined   uint64 // log index of the first registration
-	Since    uint64 // the process keeps alive non-durable exchanges with later serials (lifetime.go)
+	Since    uint64 // the process keeps alive non-durable exchanges with a higher serial number (lifetime.go)
 	Ended    bool   // the process has been unreachable for a long time
 	Drained  bool   // in maintenance mode: it leads no group and accepts no clients
 	Level    uint64 // highest level that the process supports
@@ -58,7 +58,7 @@ type GroupInfo struct {
 	// the replicas that are not listed.
 	Target    []string
 	Preferred string // the node that should lead it
-	Chosen    bool   // an operator has pinned Preferred, until Rebalance or until that node cannot lead
+	Chosen    bool   // Preferred is pinned by an operator, until Rebalance or until that node cannot lead
 	Size      int    // desired number of replicas, if there are enough nodes
 
 	Term, Index uint64 // position of the group's log at its leader's last report

@@ -66,7 +66,7 @@ func (n *notifier) run(ctx context.Context, r *raft.Raft, trans raft.Transport) 
 			return
 		}
 		if r.State() != raft.Leader {
-			continue // only an optimization: followers would reject the message
+			continue // an optimization: followers would reject a deposed leader's notice anyway
 		}
 		conf := r.GetConfiguration()
 		if conf.Error() != nil {

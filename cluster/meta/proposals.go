@@ -135,7 +135,7 @@ func (p *proposals) run(ctx context.Context, send func(context.Context, *pb.Meta
 			return
 		}
 		select {
-		case slots <- struct{}{}: // wait for a slot first, so that more commands accumulate
+		case slots <- struct{}{}: // wait for a send slot before building the batch, so that it collects more commands
 		case <-ctx.Done():
 			return
 		}

@@ -24,12 +24,12 @@ type barriers struct {
 	index uint64 // commit index in the leader's latest response; owned by run
 
 	mu   sync.Mutex
-	next *barrier // not started yet; nil if no caller is waiting
+	next *barrier // the barrier that new callers join; nil if no caller is waiting for it to start
 }
 
 // barrier is one ReadIndex request to the leader.
 type barrier struct {
-	done chan struct{} // closed when err is set
+	done chan struct{} // closed when the barrier completes, after err is set
 	err  error
 }
 
@@ -237,8 +237,8 @@ func (m *Meta) termOf(ctx context.Context, id string) uint64 {
 	return resp.GetTerm()
 }
 
-// lastChange returns the index of the last command entry at or before index. Followers get no commit notice for
-// other entries, so a reader must not wait for those.
+// lastChange returns the index of the last command entry at or before index. A reader should not wait for other entries, such as no-ops:
+// they get no commit notice (notice.go), so followers apply them late.
 func (m *Meta) lastChange(index uint64, e *raft.Log) uint64 {
 	for applied := m.fsm.changed.Load(); index > applied; index-- {
 		if err := m.cfg.Stores.Log.GetLog(index, e); err != nil {

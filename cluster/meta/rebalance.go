@@ -52,8 +52,8 @@ func (m *Meta) SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad, el
 	return leaders, nil
 }
 
-// changeTogether proposes commands in one batch, if they fit, and waits until they are visible on every node. If the meta
-// leader saw only half of a swap, it would assign an extra group to the node that is temporarily one short.
+// changeTogether proposes commands in one batch, if they fit, and waits until they are visible on every node. A swap of two groups must be
+// atomic: after only half of it, the meta leader would see a node with too few groups and assign it another.
 func (m *Meta) changeTogether(ctx context.Context, commands []*pb.MetaCommand) error {
 	if len(commands) == 0 {
 		return nil
@@ -135,9 +135,9 @@ func (p *leaderPlan) leadership(g GroupInfo) (placement.Leadership, bool) {
 	return l, true
 }
 
-// pin marks groups with selected queues as Chosen if automatic balancing (leaderState.even) would undo the plan. That can
-// happen because automatic balancing ignores name patterns, groups of a non-default size, and the groups of unavailable
-// nodes.
+// pin keeps automatic balancing (leaderState.even) from undoing the plan, by marking groups with selected queues as Chosen where necessary.
+// Automatic balancing can disagree with the plan because it ignores queue name patterns, groups of a non-default size, and the groups of
+// unavailable nodes.
 func (p *leaderPlan) pin() {
 	var (
 		infos  []*GroupInfo
@@ -160,7 +160,7 @@ func (p *leaderPlan) pin() {
 				infos[i].Chosen, groups[i].Chosen = true, true
 			}
 		}
-		if !groups[a].Chosen && !groups[b].Chosen { // this swap is harmless, but affects which swap comes next
+		if !groups[a].Chosen && !groups[b].Chosen { // simulate this harmless swap, to find out which swap balancing would make next
 			groups[a].Preferred, groups[b].Preferred = groups[b].Preferred, groups[a].Preferred
 		}
 	}

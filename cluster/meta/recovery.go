@@ -128,7 +128,7 @@ func (m *Meta) considerClosed(ctx context.Context, r Remains, most peer.Replica,
 	defer cancel()
 	for _, id := range nodes {
 		c, err := m.cfg.ClosedReplica(ctx, id, r.Group)
-		if err != nil && status.Code(err) != codes.Unimplemented { // an earlier release cannot recover from a corrupt replica
+		if err != nil && status.Code(err) != codes.Unimplemented { // Unimplemented: the node is too old to recover a corrupt replica, so skip it
 			return r, fmt.Errorf("node %s did not report what is readable of its replica of queue group %d: %w", id, r.Group, err)
 		}
 		if c.Corrupt {
@@ -148,11 +148,10 @@ func longer(a, b peer.Replica) bool {
 // replicaStatus is one node's response to a query about its replica of a group.
 type replicaStatus struct {
 	peer.Replica
-	err error // ErrNotRunning, or codes.NotFound where no replica is open
+	err error // ErrNotRunning if the node is down, codes.NotFound if it has no open replica
 }
 
-// replicaStatuses queries all nodes, because a former replica may not be deleted yet. It yields the responses
-// by ServerID.
+// replicaStatuses queries all nodes, because a node that has left the group may still have data. It yields responses by ServerID.
 func (m *Meta) replicaStatuses(ctx context.Context, g GroupInfo) iter.Seq2[string, replicaStatus] {
 	ctx, cancel := context.WithTimeout(ctx, replicaStatusTimeout)
 	defer cancel()
@@ -210,7 +209,7 @@ func (s *state) forceRecovery(c *pb.MetaRenew) error {
 // recoverLostGroups re-creates a group as empty if all its replicas were on removed nodes and none of its data survives.
 func (t *leaderState) recoverLostGroups(ctx context.Context, v view) error {
 	if slices.ContainsFunc(v.nodes, func(n Node) bool { return !v.alive[n.ID] }) {
-		return nil // the node that is down may have a replica that was not reported yet
+		return nil // a node is down, and it may hold a replica that the meta group does not know about
 	}
 	var errs error
 	for _, g := range v.groups {
@@ -218,7 +217,7 @@ func (t *leaderState) recoverLostGroups(ctx context.Context, v view) error {
 			continue
 		}
 		r, err := t.m.planRecovery(ctx, g)
-		if errors.Is(err, ErrNotLost) || r.Heir != "" { // an operator can recover from a replica that had not become a voter yet
+		if errors.Is(err, ErrNotLost) || r.Heir != "" { // if data survives, such as on a non-voter, leave the recovery to an operator
 			continue
 		}
 		if err == nil {

@@ -27,11 +27,11 @@ func (r replacing) Restore(from io.ReadCloser) error {
 	return nil
 }
 
-// dropReplaced deletes the entries up to the newest snapshot, unless the log matches that snapshot (Raft paper, figure 13).
-// hashicorp/raft always keeps the trailing entries. Some may be uncommitted, and if this node became leader, it would send
-// them to a lagging follower as if they were committed.
+// dropReplaced deletes the entries up to the newest snapshot, unless the log matches that snapshot (Raft paper, figure 13). hashicorp/raft
+// always keeps the trailing entries. Some may be uncommitted, and if this node became leader, it would send them to a lagging follower as
+// if they were committed.
 //
-// If the applied index is not beyond an older snapshot, Raft has fallen back to that snapshot and still needs the log.
+// It deletes nothing if the applied index shows that Raft has fallen back to an older snapshot and therefore still needs the log.
 func dropReplaced(st Stores, applied uint64) error {
 	taken, err := st.Snapshots.List()
 	if err != nil || len(taken) == 0 || (len(taken) > 1 && applied <= taken[1].Index) {

@@ -20,7 +20,7 @@ var (
 	ErrTooMany = fmt.Errorf("a queue group can have at most %d replicas", MaxReplicas)
 	// ErrNoOther means that the group would be left with too few replicas.
 	ErrNoOther = errors.New("no other node is available to take over the replica")
-	// ErrNoExchange means that no group can be swapped in return, so one node would lead more than its share.
+	// ErrNoExchange means that the new leader has no group to give to the old leader, so it would lead more than its share.
 	ErrNoExchange = errors.New("cannot keep leaders balanced: the target node leads no queue group that it can swap with the current leader")
 
 	errChanged = errors.New("the queue group's replicas were changed by a concurrent operation; try again")
@@ -78,7 +78,7 @@ func (m *Meta) RemoveReplica(ctx context.Context, group uint64, name string) err
 	}
 	preferred := g.Preferred
 	if preferred == id {
-		preferred = target[0] // if no swap is possible, balancing spreads the leaders later
+		preferred = target[0] // the fallback if no node can swap a group; balancing evens out the leaders later
 		for _, to := range target {
 			err := m.exchange(ctx, g, to)
 			if err == nil {
@@ -128,8 +128,8 @@ func (m *Meta) Rebalance(ctx context.Context) error {
 	return nil
 }
 
-// exchange compensates g's current preferred leader by giving it one of the destination node's groups. It prefers a group
-// that no operator has pinned.
+// exchange is the other half of moving g's leadership to a destination node: it gives one of that node's groups to g's current preferred
+// leader. It prefers a group that no operator has pinned.
 func (m *Meta) exchange(ctx context.Context, g GroupInfo, to string) error {
 	if _, known := m.Node(g.Preferred); !known {
 		return nil // the preferred node was forgotten

@@ -48,7 +48,7 @@ func TestOperatorsPlaceReplicas(t *testing.T) {
 		if g := now(); len(g.Replicas) != 4 {
 			t.Errorf("one more: %+v", g)
 		}
-		for _, count := range []int{3, 9} { // fewer than the current replicas, and more than the nodes
+		for _, count := range []int{3, 9} { // 3 is below the current replica count, and 9 exceeds the number of nodes
 			before := now().Target
 			if err := m.GrowGroup(t.Context(), group.ID, count); err != nil {
 				t.Fatalf("grow to %d: %v", count, err)

@@ -67,8 +67,8 @@ func (m *Meta) onlyVoter(self raft.ServerID) error {
 	return st.Log.StoreLog(&raft.Log{Index: last + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(alone)})
 }
 
-// lastToKeep returns the last index of the log or of the newest snapshot. It first deletes entries that follow the
-// snapshot but have an earlier term. A leader would have overwritten them, but a sole voter would commit them.
+// lastToKeep returns the last index of the log or of the newest snapshot. It first deletes stale entries that follow the snapshot but have
+// an earlier term. Normally a leader overwrites such entries, but as the sole voter this node would commit them.
 func lastToKeep(st Stores) (uint64, error) {
 	last, err := st.Log.LastIndex()
 	if err != nil {

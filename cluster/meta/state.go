@@ -100,7 +100,7 @@ func (s *state) apply(index uint64, e *pb.MetaEntry, source *eventSource) effect
 	s.applied = index
 	for _, b := range e.GetBatches() {
 		if slices.Contains(s.forgotten, b.GetOrigin()) {
-			continue // the origin's session was deleted, so duplicates cannot be detected
+			continue // skip a forgotten node's batch: without its session, duplicates cannot be detected
 		}
 		rec, ok := s.sessions.enter(b)
 		if !ok {
@@ -201,7 +201,7 @@ func (s *state) define(encoded []byte, eff *effects) (topology.Result, error) {
 
 func (s *state) form(f *pb.MetaForm, eff *effects) (r topology.Result, err error) {
 	if s.clusterID != "" {
-		return r, nil // proposed again by a new leader
+		return r, nil // the cluster is already formed, and a new leader has repeated the command
 	}
 	s.clusterID, s.expect = f.GetClusterId(), int(f.GetExpect())
 	for _, encoded := range f.GetTopology() {
@@ -336,7 +336,7 @@ func (s *state) sortedGroups() []GroupInfo {
 	return sorted(s.groups, func(a, b GroupInfo) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// sorted returns a map's values in sorted order. It allocates only once, because every declaration lists the groups.
+// sorted returns a map's values in sorted order. It allocates only once, because it runs for every queue declaration.
 func sorted[K comparable, V any](from map[K]V, compare func(a, b V) int) []V {
 	list := slices.AppendSeq(make([]V, 0, len(from)), maps.Values(from))
 	slices.SortFunc(list, compare)

@@ -44,10 +44,10 @@ func OpenStores(dir string) (Stores, io.Closer, error) {
 	if err != nil {
 		return Stores{}, nil, fmt.Errorf("open the meta group's store in %s: %w", dir, err)
 	}
-	log.Reserve(filepath.Join(dir, storeName), reservedBytes) // otherwise a write to a full disk stops the process
+	log.Reserve(filepath.Join(dir, storeName), reservedBytes) // preallocate space, because a write that fails on a full disk stops the process
 	taken, err := snapshots.Open(dir)
 	if err == nil {
-		err = files.SyncDir(dir) // the file holds the votes, so it must survive a power failure
+		err = files.SyncDir(dir) // the database holds Raft's votes, so its directory entry must survive a power failure
 	}
 	if err != nil {
 		return Stores{}, nil, errors.Join(fmt.Errorf("open the meta group's store: %w", err), db.Close())
@@ -67,7 +67,7 @@ func check(dir string, db *database) error {
 	}
 	last, err := verifyVotes(db)
 	if err == nil {
-		_, err = verifyEntries(checkedLog{db}, min(intact+1, last), intact) // Raft always reads the last entry
+		_, err = verifyEntries(checkedLog{db}, min(intact+1, last), intact) // check the last entry even if a snapshot covers it, because Raft reads it
 	}
 	if err == nil && corrupt > max(intact, last) {
 		err = fmt.Errorf("snapshot up to entry %d: %w", corrupt, ErrCorrupt)
@@ -166,7 +166,7 @@ func readable(read func() error) (err error) {
 func openDatabase(path string, options *bbolt.Options) (db *database, err error) {
 	if info, err := os.Stat(path); err == nil && info.Size() > 0 {
 		err := stable.CheckMetas(path)
-		if err == nil && !options.ReadOnly { // only a writable open walks all pages
+		if err == nil && !options.ReadOnly { // BoltDB walks all pages, and so may panic, only when it opens a file for writing
 			err = stable.CheckPages(path)
 		}
 		if errors.Is(err, log.ErrCorrupt) {
@@ -183,7 +183,7 @@ func openDatabase(path string, options *bbolt.Options) (db *database, err error)
 	return db, err
 }
 
-func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) } // the library caches the table
+func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) } // cheap, because hash/crc32 caches the table
 
 // checkedLog appends a checksum of the whole entry to each entry's data.
 type checkedLog struct{ raft.LogStore }

@@ -66,7 +66,7 @@ func TestACorruptDatabaseIsNotOpened(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, at := range []int{40, 4096 + 40} { // in each of its two meta pages
+	for _, at := range []int{40, 4096 + 40} { // corrupt each of BoltDB's two meta pages in turn
 		file := bytes.Clone(whole)
 		file[at] ^= 4
 		must(t, os.WriteFile(name, file, 0o600))

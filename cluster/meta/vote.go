@@ -23,13 +23,13 @@ const (
 
 // atomicVotes makes a vote atomic on a store that writes one key per transaction.
 //
-// Raft sets the vote's term and then its candidate. A crash in between would record a vote for the previous candidate in the
-// new term, and Raft would grant that vote again without comparing logs. So keyVoteCandidate stores a record with both the
-// term and the candidate, and reads of either key use that record.
+// Raft sets the vote's term and then its candidate. A crash in between would record a vote for the previous candidate in the new term, and
+// Raft would grant that vote again without comparing logs. So keyVoteCandidate stores a record with both the term and the candidate, and
+// reads of either key use that record.
 //
-// Releases up to level 3 read the two keys directly, so keyVoteTerm is still written. After a downgrade, they interpret the
-// record as an unknown candidate and grant no vote in that term. Their next vote overwrites the record with a plain candidate
-// name, whose term is in keyVoteTerm. A record under a separate key would instead go stale.
+// keyVoteTerm is still written, because releases up to level 3 read both keys directly. After a downgrade, such a release takes the record
+// for an unknown candidate and grants no vote in that term. Its next vote overwrites the record with a plain candidate name, whose term is
+// in keyVoteTerm. If the record had its own key, that vote would leave it stale.
 //
 // Raft reads and writes votes on one goroutine.
 type atomicVotes struct{ raft.StableStore }
@@ -44,7 +44,7 @@ func (s atomicVotes) SetUint64(key []byte, value uint64) error {
 	return s.StableStore.SetUint64(key, value)
 }
 
-// convertBareCandidate rewrites an earlier release's vote as a record, before its term is overwritten.
+// convertBareCandidate converts an earlier release's vote to a vote record. It must run before keyVoteTerm is overwritten.
 func (s atomicVotes) convertBareCandidate() error {
 	value, err := s.StableStore.Get([]byte(keyVoteCandidate))
 	switch {

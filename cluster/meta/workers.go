@@ -18,8 +18,8 @@ import (
 const (
 	// workerFailover is how long gossip must report a node as down before its workers are moved.
 	workerFailover = 2 * time.Second
-	// workerFenceWait is how long a worker's new owner waits for an unreachable old owner. It allows for the old owner to see
-	// the new assignment or fail to renew its lease for FenceAfter, plus time to stop the worker.
+	// workerFenceWait is how long a worker's new owner waits for an unreachable old owner. An owner stops a worker when it sees the new
+	// assignment or has had no lease for FenceAfter. The extra 3 s allow the worker to stop.
 	workerFenceWait = leaseBound + workerstate.FenceAfter + 3*time.Second
 	// workerStopWait is how long a new owner waits for a reachable old owner, which may be cleaning up a remote broker.
 	workerStopWait = 30 * time.Second
@@ -29,8 +29,8 @@ const (
 	// workerLeaseWait is how long a node may go without requesting a lease before its runnable workers are moved. Such a node
 	// looks alive in gossip, but has stopped its workers because of a disk stall or an unreachable leader.
 	workerLeaseWait = 2 * workerstate.FenceAfter
-	// workerExclusion is how long a node gets no workers after exceeding workerLeaseWait, unless it requests a lease. The
-	// exclusion must expire, because a recovered node does not request a lease while it is idle.
+	// workerExclusion is how long a node gets no workers after exceeding workerLeaseWait. A lease request ends the exclusion early, but a
+	// time limit is needed too, because a recovered node that is idle never requests a lease.
 	workerExclusion = 5 * time.Minute
 	// workerBatch is the maximum number of assignment commands that the leader puts in one log entry.
 	workerBatch = 1024
@@ -97,7 +97,7 @@ func (w *WorkerStore) Apply(ctx context.Context, batch []workerstate.Command) ([
 		return nil, err // an older node cannot decode the command
 	}
 	out := w.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Workers{Workers: workerstate.EncodeBatch(batch)}})
-	if out.err == nil && len(out.accepted) != len(batch) { // it was applied as part of a snapshot
+	if out.err == nil && len(out.accepted) != len(batch) { // the results are missing if this node received the batch as part of a snapshot
 		return nil, fmt.Errorf("%w: the result of the change is unknown", ErrUnavailable)
 	}
 	return out.accepted, out.err
@@ -120,7 +120,7 @@ func (t *leaderState) assignWorkers(ctx context.Context, v view) error {
 		return nil
 	}
 	wanted := (*list)()
-	// Run twice: round 1 revokes the assignments of exited processes, and round 2 releases them.
+	// Plan twice, because moving a worker off an exited process takes two steps: revoking the assignment, then releasing it.
 	for range 2 {
 		var batch []workerstate.Command
 		store.Read(func(s *workerstate.State) {
@@ -182,7 +182,7 @@ func (t *leaderState) workerCluster(v view) workerstate.Cluster {
 	excluded := timers.isExcluded
 	if others := slices.DeleteFunc(slices.Clone(eligible), excluded); len(others) > 0 {
 		eligible = others
-	} else { // every node is excluded, so ignore the exclusions: a node may recover
+	} else { // all nodes are excluded; assign workers to them anyway, in case one recovers
 		excluded = func(workerstate.Process) bool { return false }
 	}
 	if !slices.Equal(eligible, timers.eligible) {

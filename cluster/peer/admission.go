@@ -31,7 +31,7 @@ type admission struct {
 	conns     *Conns                                                 // this node's outgoing connections; nil without transports
 
 	mu     sync.Mutex
-	byName map[string]*holder // bounded by the number of nodes, because callers must know the cluster secret
+	byName map[string]*holder // needs no size limit, because only nodes that know the cluster secret get an entry
 }
 
 // holder is the process that currently owns a node name. A second live node cannot take the name.
@@ -93,7 +93,7 @@ func (a *admission) accepted(serverID string) accepted {
 // process, bind closes the earlier process's connections and returns true.
 func (a *admission) bind(in *inbound, caller Caller, process string) (replaced bool, err error) {
 	var stale []*inbound
-	defer func() { // after the unlock
+	defer func() { // close the stale connections only after the mutex is released
 		for _, old := range stale {
 			old.raw.Close()
 		}

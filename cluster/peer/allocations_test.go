@@ -1,6 +1,6 @@
 //go:build !race
 
-// The race detector makes sync.Pool drop buffers at random.
+// These tests cannot run with the race detector, which makes sync.Pool drop buffers at random.
 
 package peer
 

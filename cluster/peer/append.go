@@ -56,7 +56,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, r *raf
 // Raft would wait for the next proposal.
 func (t *Transport) prompt() {
 	if r := t.raft.Load(); r != nil {
-		go r.Barrier(t.all.cfg.CallTimeout) // returns when Raft has accepted it, or after the timeout
+		go r.Barrier(t.all.cfg.CallTimeout) // the goroutine exits once Raft has queued the barrier, or after the timeout
 	}
 }
 
@@ -166,7 +166,7 @@ func (t *Transport) recordResponse(id raft.ServerID, r *raft.AppendEntriesReques
 		}
 		t.acknowledged(r.Term, id, sent, reached)
 	}
-	if !a.Success && a.Term == r.Term && !a.NoRetryBackoff { // Raft sets NoRetryBackoff for a log mismatch
+	if !a.Success && a.Term == r.Term && !a.NoRetryBackoff { // not a log mismatch, for which Raft would have set NoRetryBackoff
 		return fmt.Errorf("node %s returned an error: %w", id, errNotStored)
 	}
 	return nil

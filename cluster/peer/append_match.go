@@ -18,9 +18,9 @@ func (t *Transport) checkTerm(r *raft.AppendEntriesRequest) error {
 	return nil
 }
 
-// commitCompared caps a request's commit index at the request's last entry (Raft paper, figure 2). hashicorp/raft caps it
-// only at the end of the follower's log, which could commit an earlier leader's stale entries beyond the request. Its own
-// requests never end before such entries, but this transport's empty probe to a returning peer can.
+// commitCompared caps a request's commit index at the request's last entry (Raft paper, figure 2). hashicorp/raft caps it only at the end
+// of the follower's log, so it could commit an earlier leader's stale entries that lie beyond the request. That cannot happen with Raft's
+// own requests, but it can with the empty probe that this transport sends to a returning peer.
 func commitCompared(r *raft.AppendEntriesRequest) {
 	r.LeaderCommitIndex = min(r.LeaderCommitIndex, r.PrevLogEntry+uint64(len(r.Entries)))
 }
@@ -35,7 +35,7 @@ func (t *Transport) skipApplied(r *raft.AppendEntriesRequest) {
 	if follower == nil {
 		return
 	}
-	applied := min(follower.AppliedIndex(), follower.LastIndex()) // Raft may have forgotten a snapshot: see InstallSnapshot
+	applied := min(follower.AppliedIndex(), follower.LastIndex()) // LastIndex is lower if Raft has reverted to an older snapshot (see hasSnapshot)
 	if r.PrevLogEntry > applied {
 		return
 	}

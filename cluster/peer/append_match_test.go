@@ -70,7 +70,7 @@ func TestProbeDoesNotCommitUnmatchedEntriesFromEarlierLeader(t *testing.T) {
 	})
 }
 
-// A leader that missed responses resumes from an entry that the follower has released after a snapshot.
+// After missing some responses, a leader resends from an entry that the follower has already compacted into a snapshot.
 func TestLogMatchingSkipsAppliedEntries(t *testing.T) {
 	for _, c := range []struct {
 		name  string

@@ -15,7 +15,7 @@ import (
 // If the VerifyLeader call is skipped, Raft's timers still fire.
 type beatAhead struct {
 	mu   sync.Mutex
-	last time.Time // when the heartbeat that caused the latest request was sent
+	last time.Time // send time of the heartbeat that triggered the latest VerifyLeader call
 }
 
 // request makes Raft queue the next heartbeats to all followers, at most once per batch. sent is the send time of the

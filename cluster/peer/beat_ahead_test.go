@@ -27,7 +27,7 @@ func TestHeartbeatsAreQueuedWithoutRaftsTimers(t *testing.T) {
 		members := cluster(t, memconn.New())
 		leader := awaitLeader(t, members)
 		time.Sleep(5 * time.Second)
-		// Within one instant of virtual time, the main loop may be busy when it is checked.
+		// Poll over several batches, because beatAhead skips a batch if it finds Raft's main loop busy.
 		for _, follower := range without(members, leader) {
 			await(t, "a heartbeat that is queued before Raft's timer fires", time.Minute, func() bool {
 				time.Sleep(tick.Until(beatInterval) + 50*time.Millisecond)

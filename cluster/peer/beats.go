@@ -45,7 +45,7 @@ func (t *Transport) beat(id raft.ServerID, r *raft.AppendEntriesRequest, resp *r
 			return o.err
 		case !o.answer.Known:
 			return fmt.Errorf("%w: group %d, %s", errNotFollowing, t.group, id)
-		case o.answer.Term > r.Term: // Raft would count the response as contact and keep leading
+		case o.answer.Term > r.Term: // return an error, because Raft treats any heartbeat response as contact and keeps leading
 			return fmt.Errorf("%w: group %d, %s", errStaleTerm, t.group, id)
 		}
 		resp.RPCHeader, resp.Term, resp.LastLog, resp.Success = header(string(id)), o.answer.Term, o.answer.LastLog, o.answer.Success
@@ -59,19 +59,18 @@ func (t *Transport) beat(id raft.ServerID, r *raft.AppendEntriesRequest, resp *r
 	case <-timeout.C:
 		return fmt.Errorf("%w: heartbeat for group %d to node %s", errNoResponse, t.group, id)
 	case <-t.ctx.Done():
-		c.link.withdraw(b) // sending this heartbeat would delay the next election
+		c.link.withdraw(b) // a heartbeat from a closed replica would only delay the election of a new leader
 		return ErrTransportClosed
 	}
 }
 
-// serveBeat responds to a heartbeat without waiting for Raft, because the link carries the heartbeats of all groups and this
-// group's main loop may be blocked on its disk.
+// serveBeat responds to a heartbeat without waiting for Raft, because the link carries the heartbeats of all groups and this group's main
+// loop may be blocked on its disk.
 //
-// It does not use hashicorp/raft's heartbeat handler. That handler changes the term and the state concurrently with the main
-// loop, which may then store a proposal under another leader's term. Checking the term first would not help: the main loop
-// can start an election right after the check. So only the main loop processes heartbeats. The transport acknowledges a
-// heartbeat only if this node is already a follower in the heartbeat's term, when it cannot change any state. The leader
-// resends unacknowledged heartbeats.
+// It does not use hashicorp/raft's heartbeat handler. That handler changes the term and the state concurrently with the main loop, which
+// may then store a proposal under another leader's term. Checking the term first would not help: the main loop can start an election right
+// after the check. So only the main loop processes heartbeats. The transport acknowledges a heartbeat only if this node is already a
+// follower in that term, because such a heartbeat changes no state. The leader resends unacknowledged heartbeats.
 func (t *Transport) serveBeat(leader string, b *pb.RaftBeat) *pb.RaftBeatAnswer {
 	r := t.raft.Load()
 	if r == nil || t.checkRecoveryEpoch(b.Term) != nil {

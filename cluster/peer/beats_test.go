@@ -100,7 +100,7 @@ func TestBlockedGroupDoesNotDelayHeartbeats(t *testing.T) {
 		defer blockMainLoop(startMember(t, b, 1, voters, raft.NewInmemStore()))()
 		defer blockMainLoop(startMember(t, b, 2, voters, raft.NewInmemStore()))()
 		for began := time.Now(); time.Since(began) < time.Minute; {
-			heartbeat(t, first, b.id, 2) // needs the main loop
+			heartbeat(t, first, b.id, 2) // a heartbeat with a new term must wait for the blocked main loop
 			sent := time.Now()
 			if resp, err := heartbeat(t, second, b.id, 1); err != nil || !resp.Success || time.Since(sent) > beatInterval {
 				t.Fatalf("a heartbeat of the current term after %v: %+v, %v", time.Since(sent), resp, err)
@@ -123,7 +123,7 @@ func TestFollowerDoesNotVoteDuringLeaseAfterAckingHeartbeat(t *testing.T) {
 		resume := blockMainLoop(m)
 		time.Sleep(5*time.Second + beatInterval/2)
 		voted := make(chan time.Time, 1)
-		go func() { // reaches the main loop before the heartbeat does
+		go func() { // this vote request reaches Raft's main loop before the heartbeat does
 			var resp raft.RequestVoteResponse
 			if err := rival.RequestVote("b@1", "", &raft.RequestVoteRequest{Term: 2, LastLogIndex: 1, LastLogTerm: 1}, &resp); err != nil || !resp.Granted {
 				t.Errorf("vote: %+v, %v", resp, err)
@@ -142,7 +142,7 @@ func TestFollowerDoesNotVoteDuringLeaseAfterAckingHeartbeat(t *testing.T) {
 	})
 }
 
-// hashicorp/raft counts every response to a heartbeat as contact, and would keep leading.
+// The heartbeat must return an error, because hashicorp/raft counts any response as contact and would keep leading.
 func TestHeartbeatOfAStaleTermFails(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := startLed(t)

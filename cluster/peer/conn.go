@@ -121,8 +121,8 @@ func (c *conn) switchPath(relayID string) {
 	c.redial()
 }
 
-// redial cancels the backoff after a failed dial. It does nothing in other connection states, where gRPC may still be writing
-// to a map that ResetConnectBackoff reads without a lock. That race would crash the process.
+// redial cancels the backoff after a failed dial. In any other connection state it does nothing, to avoid a data race that would crash the
+// process: ResetConnectBackoff reads a map without a lock while gRPC may be writing to it.
 func (c *conn) redial() {
 	if c.grpc.GetState() == connectivity.TransientFailure {
 		c.grpc.ResetConnectBackoff()
@@ -171,7 +171,7 @@ func (c *conn) hold(ctx context.Context) {
 		case Refused(err):
 			c.conns.noteRefusal(c.id, err)
 			wait.Sleep(ctx, refusedPause)
-		case stood < retryPause: // otherwise redial immediately, to learn whether the process has exited
+		case stood < retryPause: // a link that was up for longer is redialed at once, to detect a peer's exit quickly
 			wait.Sleep(ctx, retryPause)
 		}
 	}
@@ -191,15 +191,15 @@ func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error
 	if err != nil {
 		return 0, err
 	}
-	if len(header.Get(keyNode)) == 0 { // refused; the status has the reason
+	if len(header.Get(keyNode)) == 0 { // no header means that the peer refused the link; Recv returns the reason
 		_, err = stream.Recv()
 		if other := stream.Trailer().Get(keyNode); len(other) == 1 && other[0] != c.id && security.NodeName(other[0]) == security.NodeName(c.id) {
 			c.reporting.Lock()
-			c.died() // the node returned with an empty disk before its exit was noticed
+			c.died() // same name, new ServerID: the node restarted with an empty disk, so the old process is dead
 			c.reporting.Unlock()
 		}
 		if epoch, _ := strconv.ParseUint(strings.Join(stream.Trailer().Get(keyEpoch), ""), 10, 64); Refused(err) && epoch < c.conns.knownProcess(c.id).epoch {
-			c.breakConn() // the peer process is fenced, and its successor has another address
+			c.breakConn() // a stale process responded; redial to reach the current one at its new address
 		}
 		return 0, err
 	}
@@ -208,7 +208,7 @@ func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error
 		return 0, fmt.Errorf("epoch of node %s: %w", c.id, err)
 	}
 	if newest := c.conns.knownProcess(c.id).epoch; epoch < newest {
-		c.breakConn() // a stale process that runs an older version does not refuse the link itself
+		c.breakConn() // check here too, because a stale process of an older release accepts the link
 		return 0, refusal("stale process of node %s at this address: it has epoch %d, but the current epoch is %d", c.id, epoch, newest)
 	}
 	began := time.Now()
@@ -228,7 +228,7 @@ func (c *conn) linkUp(ctx context.Context, epoch uint64) {
 		c.unwatch()
 	}
 	restarted := c.epoch.Swap(epoch) != epoch
-	c.link.up() // first, so that watchers can tell a restart from a node that is down
+	c.link.up() // before c.died, so that watchers see the link up and know that the peer restarted
 	if restarted {
 		c.died()
 	}

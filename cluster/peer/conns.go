@@ -98,8 +98,8 @@ func NewConns(cfg ConnsConfig) (*Conns, error) {
 	return &Conns{cfg: cfg, notices: newNotices(cfg.Logger), fence: fence{done: make(chan struct{})}, peers: make(map[string]*conn)}, nil
 }
 
-// serve lets the node relay for other members, and ties its outgoing connections to the admission of
-// incoming ones. It is called before the server runs.
+// serve registers the relay service, and lets cs and the server share their knowledge of which process runs as each peer. It is called
+// before the server runs.
 func (cs *Conns) serve(server *Server) {
 	pb.RegisterRelayServer(server, &relay{conns: cs, slots: make(chan struct{}, maxTunnels)})
 	server.admission.conns = cs

@@ -9,27 +9,27 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// A refused connection does not prove that a process has died: firewalls and restarting proxies refuse
-// connections too. There are therefore two verdicts.
+// A refused connection does not prove that a process has died: firewalls and restarting proxies refuse connections too. There are therefore
+// two verdicts. Both rely on a witness: another member that dials the peer on this node's behalf.
 //
-// A peer is a suspect as soon as it refuses both this node and a second witness. That only starts
-// elections, which are safe at any time (see lease_wait.go).
+// A peer is a suspect as soon as it refuses both this node and a witness. That only starts elections, which are safe at any time (see
+// lease_wait.go).
 //
-// A peer is dead, so that its exclusive queues are deleted and its consumers' messages requeued, only if
-// another process answers in its place or all of the following hold:
+// Declaring a peer dead deletes its exclusive queues and requeues its consumers' messages. A peer is dead only if another process responds
+// in its place or all of the following hold:
 //
 //  1. The sentinel, an idle connection to the peer, was closed no later than the link failed. The kernel
 //     closes all sockets of a process that exits. A firewall only reacts to packets, so it leaves the
 //     sentinel open.
-//  2. The peer does not answer gossip, which does not pass through a TCP proxy.
-//  3. After deathWait, the peer still refuses this node and a second witness, no other witness reaches
+//  2. The peer does not respond to gossip, which does not pass through a TCP proxy.
+//  3. After deathWait, the peer still refuses this node and a witness, no other witness reaches
 //     it, and it has no connection to this node.
 //
 // Any other failure is left to the timeouts for a silent node.
 
 const (
 	deathWait      = 700 * time.Millisecond
-	sentinelSlack  = 500 * time.Millisecond // a sentinel that closes this soon after the link fails still indicates an exit
+	sentinelSlack  = 500 * time.Millisecond // the sentinel may close this long after the link fails and still indicate an exit
 	sentinelPause  = time.Second            // delay before reopening a sentinel
 	witnessTimeout = time.Second
 )

@@ -70,7 +70,7 @@ func (t *Transport) SendEarly(entries []*raft.Log) {
 	}
 }
 
-// maySendEarly excludes membership changes, which take effect on a follower as soon as it stores them.
+// maySendEarly rejects membership changes, because they would take effect on a follower before the leader has stored them.
 func maySendEarly(entries []*raft.Log) bool {
 	size := 0
 	for _, e := range entries {
@@ -98,15 +98,15 @@ func (p *pipeline) sendEarly(term, commitIndex uint64, entries []*raft.Log) bool
 	}
 	sent := time.Now()
 	if p.transmit(r) != nil {
-		p.cancel() // Raft's next request fails and reports the error
+		p.cancel() // close the stream, so that Raft's next request fails and reports an error
 		return false
 	}
 	p.early = &appendPart{request: r, sent: sent}
 	return true
 }
 
-// claimEarly attaches a pending early send to f as its first part, and reports whether the early send had exactly f's
-// entries. If not, f's request is still sent in full, and the follower ignores the entries that it already has.
+// claimEarly makes a pending early send the first part of f, Raft's own request. It reports whether the early send had exactly f's entries.
+// If not, f is still sent in full, and the follower ignores the entries that it already has.
 func (p *pipeline) claimEarly(f *appendFuture) (complete bool, err error) {
 	part, r := p.early, f.request
 	if part == nil {

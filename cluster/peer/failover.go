@@ -50,7 +50,7 @@ func (t *Transport) follows(leader string) {
 			continue
 		}
 		if _, err := t.all.cfg.Conns.conn(id); err != nil {
-			return // this node is stopping
+			return // an error means that this node is shutting down
 		}
 	}
 }
@@ -103,7 +103,7 @@ func (t *Transport) rank(ctx context.Context, own position, survivors []string) 
 			}
 			a, err := client.Position(ctx, &pb.RaftPositionRequest{Group: t.group})
 			if err != nil {
-				return // that replica will either stay out of the election or vote for this node
+				return // do not wait for an unresponsive voter to start an election
 			}
 			theirs := position{term: a.LastLogTerm, index: a.LastLogIndex}
 			ahead[i] = own.before(theirs) || (own == theirs && i < self)

@@ -14,11 +14,10 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Two processes that run on copies of one data directory share a ServerID, so they could vote twice in one term. Each node
-// therefore accepts only the process with the higher epoch or, for equal epochs, the process already connected. The other
-// process is fenced in both directions. Its connections are closed and its outgoing calls are refused. Incoming calls
-// identify the accepted process, so the fenced process refuses them. In both cases, the fenced process learns that it must
-// stop.
+// Two processes that run on copies of one data directory share a ServerID, so they could vote twice in one term. Each node therefore
+// accepts only the process with the higher epoch or, for equal epochs, the process already connected. The other process is fenced: peers
+// close its connections and refuse its calls. It also refuses calls from peers, because each call names the accepted process as its
+// recipient. Either kind of refusal tells the fenced process that it must stop.
 
 // ErrFenced is returned by AwaitFenced.
 var ErrFenced = errors.New("another process is running as this node")

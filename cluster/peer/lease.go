@@ -16,12 +16,12 @@ type lease struct {
 	term  uint64
 	acked map[string]time.Time // for each voter, the send time of the latest request that it acknowledged
 	until time.Time
-	after time.Time // requests sent before this time do not count, because leadership was being transferred
+	after time.Time // requests sent before this time cannot extend the lease; set by a leadership transfer
 	wait  leaseWait
 }
 
-// leaseStep is the smallest extension that justifies recomputing the lease, which reads the voter list. Under load
-// there are thousands of responses per second.
+// leaseStep is the smallest extension for which the lease is recomputed. Recomputing reads the voter list, which is too expensive to do for
+// each of thousands of responses per second.
 const leaseStep = 5 * time.Millisecond
 
 // acknowledge records that peer, as a follower in term, has responded to a request with the given send time. It reports
@@ -80,7 +80,7 @@ func (l *lease) revoke(d time.Duration) {
 	clear(l.acked)
 }
 
-// read returns the lease. Its expiry time is zero while an older lease may still be valid.
+// read returns the lease's term and expiry time. The time is zero while a previous leader's lease may still be valid.
 func (l *lease) read() (term uint64, until time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -16,8 +16,8 @@ import "time"
 // leaseWait holds the state that delays a new lease after a forced election. It is guarded by lease.mu.
 type leaseWait struct {
 	forced   uint64    // the latest term in which this node ran a forced election
-	released uint64    // the latest term whose previous leader reported that no older lease is valid
-	ends     time.Time // one lease length after the first acknowledged request of lease.term
+	released uint64    // the latest term that needs no wait, because the previous leader gave up its lease
+	ends     time.Time // when the wait ends: one lease length after the term's first acknowledged request
 }
 
 // waiting reports whether an older lease may still be valid. l.mu is held.
@@ -39,15 +39,15 @@ func (l *lease) noteReleased(term uint64) {
 	l.wait.released = max(l.wait.released, term)
 }
 
-// releases reports whether this node can guarantee that all older leases have ended. Raft must have reached term.
+// releases reports whether this node led the previous term and knows that all leases are over. Raft must already be in the given term.
 func (l *lease) releases(term uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.acked != nil && l.term+1 == term && !l.waiting()
 }
 
-// delayVotes delays votes in ordinary elections for one lease length. This protects the current leader's lease, because a
-// forced election makes Raft forget that leader even if the candidate loses.
+// delayVotes delays votes in ordinary elections for one lease length. Raft normally refuses votes while it knows a leader, which protects
+// that leader's lease. But a forced election makes Raft forget the leader, even if the candidate loses.
 func (t *Transport) delayVotes() {
 	t.voteDelay.extendIf(t.all.cfg.Lease, func() bool { return true })
 }

@@ -24,7 +24,7 @@ const (
 	pingInterval       = time.Second     // keepalive interval of an idle link
 	linkTimeout        = 3 * time.Second // a link counts as broken after this long without a response
 	slowTimeout        = time.Second     // a link that is silent for this long makes the router look for another path
-	maxInFlightBatches = 512             // heartbeat batches without a response
+	maxInFlightBatches = 512             // maximum number of heartbeat batches awaiting a response
 )
 
 var (
@@ -44,7 +44,7 @@ type link struct {
 	opened   chan struct{} // closed when the link next comes up; nil if there are no waiters
 	cause    error         // why the link is down
 	waiting  []*beat
-	alarms   uint32 // sent with every message
+	alarms   uint32 // this node's resource alarms, sent with every message
 	urgent   bool   // the alarms have changed since the last message
 	number   uint64
 	inFlight []beatBatch // sent and awaiting a response, in order

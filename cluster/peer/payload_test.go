@@ -51,7 +51,7 @@ func TestPayloadEncodingMatchesGeneratedCode(t *testing.T) {
 			got = want.ProtoReflect().New().Interface()
 			err = Codec().Unmarshal(data, got)
 			for _, b := range data {
-				clear(b.ReadOnlyData()) // gRPC reuses its buffers
+				clear(b.ReadOnlyData()) // simulate gRPC reusing its buffers; the decoded message must not refer to them
 			}
 			if err != nil || !proto.Equal(got, want) {
 				t.Errorf("%T with %d bytes: the codec decodes another message, error %v", want, size, err)

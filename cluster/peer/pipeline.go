@@ -41,8 +41,8 @@ type appendPart struct {
 	last    bool
 }
 
-// pipelineLag is the maximum lag, in entries, at which a follower gets a pipeline. It equals MaxAppendEntries, the size
-// of one request in all groups. A follower that lags more gets only catch-up requests.
+// pipelineLag is how many entries a follower may lag and still get a pipeline. It equals MaxAppendEntries, which is the same in all groups,
+// so one request closes the gap. A follower that lags more first catches up without pipelining.
 const pipelineLag = 64
 
 // AppendEntriesPipeline opens a stream to a follower that has caught up.
@@ -63,7 +63,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress
 		ready: make(chan raft.AppendFuture, t.all.cfg.InFlight),
 	}
 	t.pipelines.add(p)
-	go p.receive() // ends with the stream
+	go p.receive() // the goroutine exits when the stream ends
 	return p, nil
 }
 
@@ -81,7 +81,7 @@ func (p *pipeline) AppendEntries(r *raft.AppendEntriesRequest, resp *raft.Append
 	}
 	p.sending.Lock()
 	defer p.sending.Unlock()
-	var end uint64 // Raft gets a new notification for later entries
+	var end uint64 // last index to send in this call; Raft itself sends entries appended after this point
 	if t := p.t.raft.Load(); t != nil && len(r.Entries) >= pipelineLag {
 		end = t.LastIndex()
 	}
@@ -93,7 +93,7 @@ func (p *pipeline) AppendEntries(r *raft.AppendEntriesRequest, resp *raft.Append
 		if _, err := p.send(next, new(raft.AppendEntriesResponse)); err != nil {
 			return nil, err
 		}
-		r.Entries = next.Entries // Raft continues after the last of these entries
+		r.Entries = next.Entries // Raft derives the next index to send from the last entry in r.Entries
 	}
 	return f, nil
 }
@@ -121,7 +121,7 @@ func (t *Transport) following(r *raft.AppendEntriesRequest, end uint64) *raft.Ap
 		next.Entries = append(next.Entries, e)
 	}
 	if leader.CurrentTerm() != r.Term || leader.State() != raft.Leader {
-		return nil // the entries just read may come from another leader
+		return nil // a new leader may have overwritten the entries just read
 	}
 	return next
 }
@@ -189,7 +189,7 @@ func (p *pipeline) receive() {
 		if err == nil && part.future.response.Success && !part.last {
 			continue
 		}
-		if err != nil { // Raft ignores the error and checks only the response, which may be from an earlier part
+		if err != nil { // Raft ignores err, so clear Success, which an earlier part of the request may have set
 			part.future.response.Success = false
 		}
 		part.future.complete(err)
@@ -199,7 +199,7 @@ func (p *pipeline) receive() {
 			return
 		}
 		if !part.future.response.Success {
-			return // Raft leaves pipeline mode too; returning unblocks any sender
+			return // Raft abandons the pipeline after a failure; returning unblocks any waiting sender
 		}
 	}
 }

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// headStart is how long a survey waits for a preferred path. It applies twice: before relays are probed, and again after
-	// the first relay has connected.
+	// headStart is how long conn.survey probes only the direct path before it tries relays. It is also how long the survey keeps waiting
+	// for a better path after the first relay has connected.
 	headStart = 250 * time.Millisecond
 	maxRelays = 3 // maximum number of relays probed in one survey
 )

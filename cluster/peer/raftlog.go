@@ -17,7 +17,7 @@ import (
 
 const (
 	raftLogEvery = 10 * time.Second // minimum interval between identical messages of one Raft instance
-	raftLogLimit = 256              // distinct messages remembered; hashicorp/raft has fewer
+	raftLogLimit = 256              // maximum distinct messages tracked, which is more than hashicorp/raft can produce
 )
 
 // RaftLogger adapts a slog.Logger for hashicorp/raft. Raft's informational messages become debug messages, because each

@@ -58,7 +58,7 @@ func (r *relay) Tunnel(stream pb.Relay_TunnelServer) error {
 	if err := stream.Send(&pb.RelayResponse{}); err != nil {
 		return err
 	}
-	go copyToConn(target, stream.Recv) // ends with the stream, when this handler returns
+	go copyToConn(target, stream.Recv) // the goroutine exits when this handler returns and the stream ends
 	defer context.AfterFunc(ctx, func() { target.Close() })()
 	err = copyFromConn(target, func(data []byte) error { return stream.Send(&pb.RelayResponse{Data: data}) })
 	return status.Errorf(codes.Unavailable, "tunnel to %s closed: %v", first.Target, err)
@@ -77,7 +77,7 @@ func (c *conn) tunnel(ctx context.Context, target string) (net.Conn, error) {
 		cancel()
 		return nil, fmt.Errorf("connect to node %s through %s: %w", target, c.id, err)
 	}
-	near, far := net.Pipe() // supplies the deadlines that gRPC and TLS need
+	near, far := net.Pipe() // a gRPC stream has no read or write deadlines, which TLS and gRPC need; a pipe does
 	go copyToConn(far, stream.Recv)
 	go func() {
 		defer cancel()

@@ -120,7 +120,7 @@ func TestFailedRelayIsReplaced(t *testing.T) {
 	})
 }
 
-// A pause is not a network fault: every path is equally slow.
+// A paused peer is equally slow over every path, so switching to a relay would not help.
 func TestSlowPeerIsNotRelayed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFirewall()

@@ -32,8 +32,8 @@ func (c *conn) route(ctx context.Context) {
 		var next <-chan time.Time
 		switch {
 		case !c.link.healthy():
-			// If the connection works but the link stays down, the peer has refused this node. Another path would not
-			// help.
+			// Skip repeated searches if gRPC is connected but the link stays down. The peer has then refused this node, and another path
+			// would not help.
 			if backoff == retryPause || c.link.isUp() || c.grpc.GetState() != connectivity.Ready {
 				r.findPath(ctx)
 			}

@@ -23,7 +23,7 @@ const (
 	maxStreams       = 8192 // per connection; each group uses a few
 	maxHeaderBytes   = 16 << 10
 	handshakeTimeout = 5 * time.Second
-	streamWindow     = 4 << 20 // unread bytes of one stream
+	streamWindow     = 4 << 20 // HTTP/2 flow control window: the maximum unread bytes per stream
 	connWindow       = 16 << 20
 	writeBufferBytes = 256 << 10 // gRPC borrows the buffer from a pool only while writing
 	keepaliveTime    = 10 * time.Second
@@ -95,8 +95,8 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 		grpc.MaxSendMsgSize(maxMessageBytes),
 		grpc.MaxConcurrentStreams(maxStreams),
 		grpc.MaxHeaderListSize(maxHeaderBytes),
-		// Disable the HPACK header table. Every request has a different timeout header, and old values in the table
-		// would pin otherwise empty heap pages.
+		// Disable the HPACK header table to save memory. Every request adds a different timeout header to the table, and these small,
+		// long-lived values would keep otherwise empty heap pages from being freed.
 		grpc.HeaderTableSize(0),
 		grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.StaticStreamWindowSize(streamWindow),

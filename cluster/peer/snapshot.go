@@ -19,8 +19,8 @@ import (
 // Bodies transfers a snapshot's payload: the log entries that hold the snapshot's unsettled messages. The payload bypasses
 // Raft, which sees only the state machine's snapshot.
 type Bodies interface {
-	// Send passes the body of each live entry in (have, through] to the callback, in index order. serverID is the recipient.
-	// Messages settled after the snapshot may be omitted; the result is an index at which all are settled.
+	// Send passes the body of each live entry in (have, through] to the callback, in index order. serverID is the recipient. Messages
+	// settled after the snapshot may be omitted. settledBy is a log index by which all omitted messages are settled.
 	Send(serverID string, have, through uint64, to func(index, term uint64, payload []byte) error) (settledBy uint64, err error)
 	// Receive starts a transfer from the leader of term, and aborts any earlier transfer.
 	Receive(term uint64) BodySink
@@ -71,7 +71,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress,
 	s := snapshotSender{t: t, to: string(id), stream: stream, term: r.Term}
 	began := time.Now()
 	err = s.send(r, data)
-	if errors.Is(err, io.EOF) { // the response has the reason why the stream ended
+	if errors.Is(err, io.EOF) { // io.EOF means only that the stream has ended; the response has the reason
 		err = nil
 	}
 	if err == nil {
@@ -90,8 +90,8 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress,
 	return nil
 }
 
-// reachable waits until the peer's replica of the group responds. It returns an error after any wait, so that Raft retries
-// with the newest snapshot.
+// reachable waits until the peer's replica of the group responds. If it had to wait, it returns an error anyway, so that Raft starts over
+// with its newest snapshot.
 func (t *Transport) reachable(id raft.ServerID, term uint64) error {
 	for waited := false; ; waited = true {
 		client, _, err := t.client(id)
@@ -272,11 +272,11 @@ func (ts *Transports) InstallSnapshot(stream pb.Raft_InstallSnapshotServer) erro
 func (t *Transport) hasSnapshot(r *raft.Raft, head *pb.RaftSnapshotHead) bool {
 	switch {
 	case r.LastIndex() < head.LastLogIndex:
-		return false // includes the case where an older local snapshot finished late and displaced this one
+		return false // also happens if Raft reverted to an older local snapshot that finished late
 	case r.AppliedIndex() >= head.LastLogIndex:
 		return true
 	case t.bodies.Load() != nil:
-		return false // a queue group has already ingested the bodies, and is reopened after the installation
+		return false // a queue group installs it anyway: the bodies are ingested, and Raft is reopened afterward
 	}
 	var last raft.Log // the log covers the snapshot if it contains the snapshot's last entry (Raft paper, figure 13)
 	return t.entries.GetLog(head.LastLogIndex, &last) == nil && last.Term == head.LastLogTerm

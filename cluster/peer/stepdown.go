@@ -37,7 +37,7 @@ type stepDown struct {
 	stalled  atomic.Bool
 	term     atomic.Uint64 // the latest term in which this node stepped down
 	listener atomic.Pointer[func(term uint64)]
-	latest   atomic.Pointer[termLeader] // the sender of the request with the highest term
+	latest   atomic.Pointer[termLeader] // the leader with the highest term that has contacted this replica
 }
 
 type termLeader struct {
@@ -137,7 +137,7 @@ func (t *Transport) successors(stalled func(serverID string) bool) (term uint64,
 	if len(healthy) <= len(voters)/2 {
 		return 0, nil
 	}
-	first := t.group % uint64(len(healthy)) // spreads the groups over equally good successors
+	first := t.group % uint64(len(healthy)) // break ties by group ID, so that the groups spread over the successors
 	return term, slices.Concat(healthy[first:], healthy[:first])
 }
 
@@ -154,7 +154,7 @@ func (t *Transport) giveUpLeadership(term uint64) {
 func (t *Transport) requestElection(term uint64, successors []string) {
 	for attempt := range electionRequests {
 		replicas := t.replicasByLog(successors)
-		if attempt > 0 { // a successor that did not respond may be winning the election
+		if attempt > 0 { // on a retry, skip unresponsive successors: they may be busy winning the election
 			replicas = slices.DeleteFunc(replicas, func(r namedReplica) bool { return r.State == "" })
 		}
 		if slices.ContainsFunc(replicas, func(r namedReplica) bool { return r.State == "leader" }) {

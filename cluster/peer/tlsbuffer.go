@@ -18,12 +18,12 @@ const (
 type recordConn struct {
 	net.Conn
 
-	gather  atomic.Int64 // expected total size of the records that Write collects; 0 disables collecting
-	pending *[]byte      // collected records
+	gather  atomic.Int64 // expected size of the TLS records to buffer for one socket write; 0 disables buffering
+	pending *[]byte      // TLS records buffered for the next socket write
 
 	established bool    // the handshake is complete; an unauthenticated client gets no read-ahead buffer
 	more        bool    // the last read filled its buffer, so more input is probably waiting
-	ahead       *[]byte // backing buffer of the unread field
+	ahead       *[]byte // the pooled read-ahead buffer that c.unread points into
 	unread      []byte
 	readErr     error // returned once the buffered data has been read
 }
@@ -84,8 +84,8 @@ type gatheringConn struct {
 	below *recordConn
 }
 
-// Write buffers all TLS records but the last, and sends them together with the last one. The socket is thus written
-// only from inside crypto/tls, whose Close interrupts a blocked Write instead of waiting for it.
+// Write buffers all TLS records but the last, and sends them together with the last one. This keeps the socket write inside tls.Conn.Write,
+// where tls.Conn.Close interrupts a blocked write instead of waiting for it.
 func (c *gatheringConn) Write(p []byte) (int, error) {
 	if len(p) <= tlsRecordBytes {
 		return c.Conn.Write(p)

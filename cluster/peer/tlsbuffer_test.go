@@ -41,7 +41,7 @@ func newTLSPair(t *testing.T) *tlsPair {
 	var server ServerConfig
 	var conns ConnsConfig
 	withSecret(t, "a@1", "the cluster's long secret")(nil, &server, &conns, nil)
-	server.TLS.SessionTicketsDisabled = true // the client does not read them
+	server.TLS.SessionTicketsDisabled = true // the client never reads session tickets, so sending one would block on the pipe
 	near, far := net.Pipe()
 	t.Cleanup(func() { near.Close(); far.Close() })
 	p := &tlsPair{rawClient: &countingConn{Conn: near}, rawServer: &countingConn{Conn: far}}
@@ -92,7 +92,7 @@ func TestTLSDeliversWritesOfAnySize(t *testing.T) {
 func TestLargeTLSWriteTakesFewSystemCalls(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newTLSPair(t)
-		p.transfer(t, writeBufferBytes) // TLS begins with small records
+		p.transfer(t, writeBufferBytes) // warm up, because a new TLS connection uses small records at first
 		p.rawClient.writes.Store(0)
 		p.rawServer.reads.Store(0)
 		p.transfer(t, writeBufferBytes)
@@ -111,7 +111,7 @@ func TestCloseInterruptsBlockedTLSWrite(t *testing.T) {
 			written <- err
 		}()
 		synctest.Wait()
-		began := time.Now() // virtual time
+		began := time.Now()
 		if err := p.client.Close(); err != nil {
 			t.Errorf("Close: %v", err)
 		}

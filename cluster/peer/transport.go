@@ -80,8 +80,8 @@ func (t *Transport) EncodePeer(id raft.ServerID, _ raft.ServerAddress) []byte { 
 // DecodePeer is the inverse of EncodePeer.
 func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-// SetHeartbeatHandler starts serving peers' requests for the group, because Raft calls it last during startup. The handler
-// itself is unsafe and never called; see serveBeat.
+// SetHeartbeatHandler is the last call that Raft makes during startup, so the transport takes it as the signal to start serving peers'
+// requests. The handler itself is unsafe and never called; see serveBeat.
 func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) { t.open.Store(true) }
 
 // Close aborts all requests in flight and stops serving the group on this node.
@@ -133,7 +133,7 @@ func (t *Transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, r *raft.
 	if r.LeadershipTransfer {
 		t.lease.noteForced(r.Term)
 		t.delayVotes()
-	} else if t.voteDelay.wait(t.ctx) != nil { // requesting votes implies that this node votes for itself
+	} else if t.voteDelay.wait(t.ctx) != nil { // a candidate votes for itself, so the vote delay applies here too
 		return ErrTransportClosed
 	}
 	a, err := t.vote(id, &pb.RaftVoteRequest{
@@ -214,7 +214,7 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 		a := resp.(*raft.RequestPreVoteResponse)
 		return &pb.RaftVoteAnswer{Term: a.Term, Granted: a.Granted}, nil
 	}
-	if r.LeadershipTransfer { // delay votes before and after the call, because Raft may process it slowly
+	if r.LeadershipTransfer { // restart the vote delay after the call too, in case Raft takes longer than the delay
 		t.delayVotes()
 		defer t.delayVotes()
 	}

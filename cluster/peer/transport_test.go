@@ -116,7 +116,7 @@ func TestLeaseExpiresBeforeAnotherLeaderIsElected(t *testing.T) {
 		network := memconn.New()
 		members := cluster(t, network)
 		awaitLeader(t, members)
-		time.Sleep(2 * time.Second) // another candidate may be about to replace the leader
+		time.Sleep(2 * time.Second) // let the election settle: another candidate may still replace the first leader
 		leader := awaitLeader(t, members)
 		await(t, "a lease", time.Second, func() bool { return leader.transport.Lease().After(time.Now()) })
 		for range 100 { // a healthy leader never loses its lease

@@ -82,7 +82,7 @@ func NewTransports(cfg TransportsConfig, server *Server) (*Transports, error) {
 	failOver := func(serverID string) {
 		select {
 		case ts.dead <- serverID:
-		default: // many nodes died at once; fall back to the election timeouts
+		default: // the channel is full because many nodes died at once; rely on election timeouts
 		}
 	}
 	cfg.Conns.watchSuspect(failOver)

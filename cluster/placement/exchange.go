@@ -4,7 +4,7 @@ import "slices"
 
 const (
 	unevenness = 0.1 // tolerated deviation from an even share of the queues, as a fraction
-	few        = 8   // tolerated deviation, in queues; below this, keeping queues near their clients matters more
+	few        = 8   // minimum tolerance in queues; below it, keeping queues near their clients beats balance
 )
 
 // Exchange finds two groups that should swap their preferred leaders, to even out the number of queues that each node

@@ -87,8 +87,8 @@ func (s *spread) cost(group, node int) int {
 
 // change moves a group to a node and, in a swap, another group the opposite way.
 type change struct {
-	group, to, other int // other < 0: no swap
-	squares, cost    int // differences from the current assignment
+	group, to, other int // other is the second group of a swap, or negative for a plain move
+	squares, cost    int // the resulting change in the sum of squared loads, and in the cost
 }
 
 // improve applies the best single move or swap until none makes the assignment more even or cheaper.
@@ -152,7 +152,7 @@ func (s *spread) search() {
 			b.fillers = append(b.fillers, i)
 		}
 	}
-	// Assign swappable groups last. By then, nodes with the same load and the same free slots are interchangeable.
+	// Assign swappable groups last. The search can then skip nodes with the same load and free slots as a node already tried.
 	slices.SortStableFunc(b.order, func(i, j int) int {
 		x, y := &s.groups[i], &s.groups[j]
 		return cmp.Or(cmp.Compare(y.Mobility, x.Mobility), cmp.Compare(y.Selected, x.Selected))
@@ -165,10 +165,10 @@ type branching struct {
 	*spread
 	order   []int // the groups to assign
 	fillers []int // swappable groups without selected queues, which take the slots that are left
-	best    int   // the sum of squares of spread.at
+	best    int   // sum of squared loads of the best assignment so far (spread.at)
 	steps   int   // remaining search steps
 
-	trial []int // the node of each group
+	trial []int // the assignment being built: the node of each group
 	load  []int // load of each node in the trial
 	slots []int // how many more swappable groups each node takes
 }
@@ -187,7 +187,7 @@ func (b *branching) assign(position, remaining int) {
 	g := &b.groups[group]
 	var tried [][2]int
 	for offset := range b.nodes {
-		node := (slices.Index(b.nodes, g.Leader) + offset) % len(b.nodes) // its current leader first
+		node := (slices.Index(b.nodes, g.Leader) + offset) % len(b.nodes) // try the group's current leader first
 		slot := 0
 		if g.Mobility == Swappable {
 			state := [2]int{b.load[node], b.slots[node]}

@@ -57,7 +57,7 @@ func (k *Keys) issue(serverID string) (*tls.Certificate, error) {
 	}
 	notBefore, notAfter := validity()
 	template := &x509.Certificate{
-		SerialNumber: serial.Add(serial, big.NewInt(2)), // the CA has serial number 1
+		SerialNumber: serial.Add(serial, big.NewInt(2)), // add 2, because 0 is invalid and the CA has serial number 1
 		Subject:      pkix.Name{CommonName: "Warren node"},
 		NotBefore:    notBefore,
 		NotAfter:     notAfter,

@@ -28,7 +28,7 @@ const reloadInterval = 10 * time.Second
 type ownFiles struct {
 	files     Files
 	current   atomic.Pointer[credentials]
-	nextCheck atomic.Int64 // Unix nanoseconds; the goroutine that advances it checks the files
+	nextCheck atomic.Int64 // next check time in Unix nanoseconds; the goroutine that updates it does the check
 }
 
 // credentials holds this node's certificate and the CAs that it trusts for peers.

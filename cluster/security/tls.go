@@ -27,7 +27,7 @@ func (k *Keys) NodeTLS(serverID string) (server, client *tls.Config, err error) 
 		// The chain is checked in VerifyConnection, not by crypto/tls, so that both sides report the same clear error.
 		ClientAuth:             tls.RequireAnyClientCert,
 		VerifyConnection:       chainVerifier(pair, x509.ExtKeyUsageClientAuth),
-		SessionTicketsDisabled: true, // connections are few and long-lived
+		SessionTicketsDisabled: true, // session resumption gains little, because connections are few and long-lived
 	}
 	client = &tls.Config{
 		MinVersion: tls.VersionTLS13,

@@ -26,7 +26,7 @@ const (
 // handshake runs a TLS handshake. It returns the server's connection state and the errors of both sides.
 func handshake(t testing.TB, server, client *tls.Config) (seen tls.ConnectionState, serverErr, clientErr error) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0") // not a net.Pipe: both sides may write alerts at once
+	ln, err := net.Listen("tcp", "127.0.0.1:0") // a net.Pipe has no buffer, and would deadlock if both sides wrote a TLS alert at once
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +127,7 @@ func TestClientWithoutACertificateOrWithTLS12IsRefused(t *testing.T) {
 }
 
 func TestTLSHandshakeToleratesClockSkew(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // the bubble's clock says 2000-01-01
+	synctest.Test(t, func(t *testing.T) { // synctest sets the clock to 2000-01-01
 		server, client := nodeTLS(t, newKeys(t, secret), alpha)
 		if _, serverErr, clientErr := handshake(t, server, client); serverErr != nil || clientErr != nil {
 			t.Fatalf("server: %v, client: %v", serverErr, clientErr)

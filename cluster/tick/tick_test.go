@@ -8,7 +8,7 @@ import (
 
 func TestTimersFireAtMultiplesOfTheirPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		start := time.Now() // midnight
+		start := time.Now() // synctest's clock starts at midnight, which is exactly on a tick
 		time.Sleep(130 * time.Millisecond)
 		for _, c := range []struct{ period, want time.Duration }{
 			{200 * time.Millisecond, 200 * time.Millisecond},

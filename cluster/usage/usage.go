@@ -86,7 +86,7 @@ func (e *Exchange) measure() map[uint64]map[quota.Tenant]uint64 {
 	for group, engine := range e.cfg.Engines() {
 		groups[group] = nil
 		if len(tenants) == 0 {
-			continue // an empty entry is still needed, to replace the group's previous report
+			continue // report the group with no usage, so that receivers discard its previous figures
 		}
 		used, stored := engine.Usage(), make(map[quota.Tenant]uint64)
 		for i, t := range tenants {

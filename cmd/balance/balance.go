@@ -180,7 +180,7 @@ func forward(to, from net.Conn) {
 	if half, ok := to.(interface{ CloseWrite() error }); ok && err == nil {
 		err = half.CloseWrite()
 	}
-	if err != nil { // the remaining peer sees the failure on its own connection
+	if err != nil { // closing both connections passes the failure on to the other side
 		to.Close()
 		from.Close()
 	}

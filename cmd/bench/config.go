@@ -15,8 +15,8 @@ import (
 const (
 	clientsMax     = 10_000 // applies to publishers and to consumers separately
 	queuesMax      = 10_000
-	unconfirmedMax = 10_000_000 // over all publishers
-	bufferBytesMax = 1 << 30    // one message for each publisher
+	unconfirmedMax = 10_000_000 // limit on the sum of all publishers' confirm windows
+	bufferBytesMax = 1 << 30    // limit on publishers times message size, because each publisher buffers a message
 	countMax       = 1_000_000_000_000
 	rateMin        = 0.001
 	rateMax        = 10_000_000

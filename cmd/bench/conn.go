@@ -47,7 +47,7 @@ type conn struct {
 	frames       *wire.Reader
 	idle         func()        // called when all buffered frames are handled
 	readAt       time.Duration // when the latest read returned: the arrival time of its frames
-	silenceMax   time.Duration // 0 during the handshake
+	silenceMax   time.Duration // how long the broker may stay silent; 0 during the handshake
 	extendReadAt time.Duration
 	blocked      bool
 	readErr      error // why the read loop ended
@@ -100,10 +100,10 @@ func (c *conn) parse(f wire.Frame) (wire.Method, error) {
 	}
 	switch m := method.(type) {
 	case *wire.ConnectionClose:
-		_ = c.send(0, &wire.ConnectionCloseOk{}) // the broker's reason matters more than a failed reply
+		_ = c.send(0, &wire.ConnectionCloseOk{}) // ignore a write error, and report the broker's close reason instead
 		return nil, &closeError{"connection", m.ReplyCode, m.ReplyText}
 	case *wire.ChannelClose:
-		_ = c.send(channelID, &wire.ChannelCloseOk{}) // the broker's reason matters more than a failed reply
+		_ = c.send(channelID, &wire.ChannelCloseOk{}) // ignore a write error, and report the broker's close reason instead
 		return nil, &closeError{"channel", m.ReplyCode, m.ReplyText}
 	case *wire.ConnectionCloseOk:
 		return nil, errClosed

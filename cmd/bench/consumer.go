@@ -20,7 +20,7 @@ type consumer struct {
 	unacked int // deliveries up to lastTag whose acknowledgement is not encoded yet
 	stamp   [stampBytes]byte
 
-	consumed, recognized, redelivered int64 // since the latest flush
+	consumed, recognized, redelivered int64 // counts since the latest flush; recognized means published by this run
 }
 
 func newConsumer(c *conn, queues []string) (*consumer, error) {
@@ -82,7 +82,7 @@ func (k *consumer) receive(deliver []byte) error {
 		skip = s.claimed.Add(1) > cfg.Count
 	}
 	if skip {
-		return nil // stays unacknowledged, so the broker requeues it
+		return nil // leave the message unacknowledged, so that the broker requeues it
 	}
 	k.consumed++
 	if redelivered {

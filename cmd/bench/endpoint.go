@@ -24,7 +24,7 @@ func parseEndpoint(raw string) (endpoint, error) {
 	const form = "use amqp://user:password@host:port/vhost or amqps://..., and percent-encode special characters"
 	u, err := url.Parse(raw)
 	switch {
-	case err != nil, u.Opaque != "", strings.Contains(u.EscapedPath(), "@"): // a slash in the password moves the @ to the path
+	case err != nil, u.Opaque != "", strings.Contains(u.EscapedPath(), "@"): // an @ in the path suggests that the password has an unescaped slash
 		return endpoint{}, errors.New("cannot parse it; " + form)
 	case u.Scheme != "amqp" && u.Scheme != "amqps":
 		return endpoint{}, errors.New("unknown scheme; " + form)

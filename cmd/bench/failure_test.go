@@ -141,7 +141,7 @@ func TestARefusedPublishFailsARunWithoutConfirms(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.cfg.Consumers, f.cfg.ConfirmWindow, f.cfg.Count = 0, 0, 1
 		f.broker.Allow(".*", "^$", ".*")
-		f.network.Latency("node1", "client", time.Second) // the refusal arrives after the last publish
+		f.network.Latency("node1", "client", time.Second) // delay the broker's refusal until after the last publish
 		f.execute()
 		f.wantOutcome("failed", "the last messages may not have reached amqp://guest@node1:5672/%2F: the broker closed the channel: 403")
 	})

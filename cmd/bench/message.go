@@ -35,7 +35,7 @@ func bodySize(header []byte) uint64 { return binary.BigEndian.Uint64(header[4:])
 
 // parseDeliver reads the payload of basic.deliver. Unlike wire.ParseMethod, it does not allocate.
 func parseDeliver(payload []byte) (tag uint64, redelivered, ok bool) {
-	const consumerTagAt = 4 // after the class and method IDs
+	const consumerTagAt = 4 // offset of the consumer tag, which follows the class and method IDs
 	if len(payload) <= consumerTagAt {
 		return 0, false, false
 	}

@@ -56,7 +56,7 @@ func (r *run) declareThrough(ctx context.Context, endpoint int) error {
 		return err
 	}
 	defer c.close()
-	// An interrupt lets the current declaration finish. Otherwise the queue could be created after the cleanup.
+	// Check for an interrupt only between declarations. An abandoned declaration could create its queue after the cleanup.
 	for i := endpoint; i < len(r.queues) && ctx.Err() == nil; i += len(r.endpoints) {
 		if err := r.declare(c, createdQueue{r.queues[i], endpoint}); err != nil {
 			return fmt.Errorf("cannot declare queue %q on %v: %w", r.queues[i], c.endpoint, err)
@@ -92,7 +92,7 @@ func (r *run) declare(c *conn, q createdQueue) error {
 	_, refused := errors.AsType[*closeError](err)
 	switch {
 	case err == nil && (reply.MessageCount > 0 || reply.ConsumerCount > 0): // another client created it first
-	case err == nil, !refused && len(r.cfg.QueueNames) == 0: // even without a reply, the queue with a generated name may have been created
+	case err == nil, !refused && len(r.cfg.QueueNames) == 0: // a declare that got no reply may have succeeded, and a generated name is safe to delete
 		r.created = append(r.created, q)
 	}
 	return err

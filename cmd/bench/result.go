@@ -132,7 +132,7 @@ func (r *run) recordWaiting() (unsent int64) {
 		newest = max(newest, p.lastDue)
 	}
 	if r.cfg.timestamped() {
-		// The undelivered messages are not tracked individually. Assume they are the newest, for a lower latency bound.
+		// Undelivered messages are not tracked individually. Assume that they were sent last, which never overstates their latency.
 		var step float64
 		if r.cfg.Rate > 0 {
 			step = float64(time.Second) / (r.cfg.Rate * float64(r.cfg.Publishers))

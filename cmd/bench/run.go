@@ -45,10 +45,10 @@ type run struct {
 	publishers []*publisher
 	consumers  []*consumer
 	start, end time.Duration // start equals the constant "never" until the clients are ready
-	cpu        time.Duration // used between start and end
+	cpu        time.Duration // CPU time that this process used between start and end
 
 	stats         stats
-	subscriptions atomic.Int64 // not yet confirmed by the broker
+	subscriptions atomic.Int64 // number of basic.consume requests that the broker has not confirmed yet
 	publishing    atomic.Int64 // publishers that have not finished sending
 	failed        chan error   // holds the first error of a client
 	goroutines    sync.WaitGroup
@@ -95,7 +95,7 @@ func (r *run) execute(ctx context.Context) (*Result, error) {
 	interrupted := ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx)))
 	r.end, r.cpu = r.now(), cpuTime()-r.cpu
 	if err != nil && r.start != never {
-		r.logf("Stopping early and cleaning up.") // takes up to the timeout if the broker hangs
+		r.logf("Stopping early and cleaning up.") // tell the user, because cleanup can take the full timeout if the broker hangs
 	}
 	err = errors.Join(err, r.closeClients(err == nil))
 	var cleanupErr error
@@ -130,7 +130,7 @@ func (r *run) load(ctx context.Context) error {
 		return err
 	}
 	if r.cfg.Publishers == 0 {
-		r.begin() // deliveries start with the first subscription
+		r.begin() // start the clock now, because deliveries begin as soon as one consumer subscribes
 	}
 	if err := r.subscribe(ctx); err != nil {
 		return err
@@ -222,8 +222,8 @@ func (r *run) begin() {
 	}
 }
 
-// closeClients closes all connections. The broker does not reply to acks, or to publishes without confirms, so only a clean
-// close proves that it received the last of them in a completed run.
+// closeClients closes all connections. A completed run needs a clean close as proof that the broker received everything, because the broker
+// does not reply to acks, or to publishes without confirms.
 func (r *run) closeClients(complete bool) error {
 	var closing sync.WaitGroup
 	var firstErr atomic.Pointer[error]
@@ -240,7 +240,7 @@ func (r *run) closeClients(complete bool) error {
 			closing.Go(func() {
 				closeOne(p.conn, r.cfg.ConfirmWindow == 0, "messages")
 				if p.sleeper != nil {
-					_ = p.sleeper.Close() // only wakes the publisher
+					_ = p.sleeper.Close() // closing only serves to wake the publisher, so an error does not matter
 				}
 			})
 		}

@@ -109,7 +109,7 @@ func TestLatencyIncludesAllMessagesDueDuringAStall(t *testing.T) {
 func TestInterruptedRunCountsUnfinishedMessages(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.cfg.Rate, f.cfg.ConfirmWindow, f.cfg.Duration = 100, 10, time.Minute
-		start := time.Now().Add(pollInterval) // when the consumer has subscribed
+		start := time.Now().Add(pollInterval) // publishing starts after one poll, once the consumer has subscribed
 		f.broker.OnPublish = func(ctx context.Context, _ *queue.Message) error {
 			if time.Since(start) > 5995*time.Millisecond {
 				<-ctx.Done()

@@ -12,7 +12,7 @@ const never = time.Duration(math.MaxInt64)
 // counter counts messages.
 type counter struct {
 	total    atomic.Int64
-	measured atomic.Int64 // after the warm-up and before the deadline
+	measured atomic.Int64 // messages counted after the warm-up and before the deadline
 	last     atomic.Int64 // time of the latest addition
 }
 

@@ -46,7 +46,7 @@ func (w *watchdog) idle(value int64, now time.Duration) time.Duration {
 func (r *run) subscribe(ctx context.Context) error {
 	for _, k := range r.consumers {
 		r.subscriptions.Add(int64(len(k.queues)))
-		_ = k.subscribe() // the read loop reports a broken connection
+		_ = k.subscribe() // ignore the error, because the read loop reports a broken connection
 	}
 	var progress watchdog
 	return r.poll(ctx, func(now time.Duration) (bool, error) {
@@ -130,8 +130,8 @@ func (r *run) undelivered() int64 {
 	return max(r.accepted()-received, 0)
 }
 
-// awaitingDeliveries reports whether the consumers should keep running. The second condition prevents an endless wait on a
-// named queue with continuous traffic from other applications.
+// awaitingDeliveries reports whether the consumers should keep running. They stop at the latest after as many deliveries as the initial
+// backlog plus this run's messages, so that traffic from other applications cannot prolong the wait forever.
 func (r *run) awaitingDeliveries() bool {
 	return r.undelivered() > 0 && r.stats.consumed.total.Load() < r.backlog+r.accepted()
 }

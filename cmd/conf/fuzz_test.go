@@ -29,7 +29,7 @@ func FuzzParse(f *testing.F) {
 	} {
 		f.Add([]byte(seed))
 	}
-	for _, s := range config.New().Effective() { // every key with its default
+	for _, s := range config.New().Effective() { // seed the corpus with every key, set to its default
 		f.Add([]byte(conf.Format(strings.ReplaceAll(s.Key, "$", "1"), s.Value)))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
@@ -52,7 +52,7 @@ func FuzzParse(f *testing.F) {
 				t.Fatalf("with a BOM and CRLF: %+v, %v; want %+v", windows, err, settings)
 			}
 		}
-		if len(settings) <= 16 && !bytes.Contains(text, []byte("iterations")) { // key derivation is slow by design
+		if len(settings) <= 16 && !bytes.Contains(text, []byte("iterations")) { // skip inputs that could spend a long time deriving decryption keys
 			load(t, text)
 		}
 	})

@@ -17,7 +17,7 @@ var RabbitMQ = sync.OnceValue(func() []string { return strings.Fields(rabbitmqKe
 
 // Matches reports whether key matches pattern, in which $ stands for any word.
 func Matches(pattern, key string) bool {
-	if fixed, _, _ := strings.Cut(pattern, "$"); !strings.HasPrefix(key, fixed) { // rejects most keys without allocating
+	if fixed, _, _ := strings.Cut(pattern, "$"); !strings.HasPrefix(key, fixed) { // fast path: compare the text before the first wildcard, without allocating
 		return false
 	}
 	want, words := strings.Split(pattern, "."), Words(key)

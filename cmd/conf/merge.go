@@ -18,7 +18,7 @@ type Sources struct {
 const (
 	maxDepth = 16      // nesting depth of includes and of $(...) references
 	maxValue = 1 << 20 // size of one value in bytes
-	maxUsed  = 1 << 10 // direct and indirect references from one value
+	maxUsed  = 1 << 10 // total $(...) references, including nested ones, to expand one value
 )
 
 // Merge reads files, follows includes and expands references. Later files override earlier ones, and each setting

@@ -23,7 +23,7 @@ func (s *Settings) Check() error {
 	syslog := s.log.Syslog
 	s.warnOfTransientLimit()
 	errs := []error{s.Node.Check(), s.completeSyslog(&syslog), s.checkDefinitions()}
-	// The default is relative to the working directory, which differs between a check and the server.
+	// Do not check the default data directory. It is relative, and the server may have a different working directory.
 	if s.isSet("data") || s.dataParent != "" {
 		if err := writableDir(s.Node.DataDir); err != nil {
 			errs = append(errs, fmt.Errorf("data directory %s cannot be created or written: %w", s.Node.DataDir, err))
@@ -53,8 +53,8 @@ func (s *Settings) origins() map[string]node.Origin {
 	return origins
 }
 
-// warnOfInvalidPermissions warns about permission patterns that do not compile. They are not errors,
-// because earlier releases started with them.
+// warnOfInvalidPermissions warns about permission patterns that do not compile. They must not prevent startup, because earlier releases
+// accepted them.
 func (s *Settings) warnOfInvalidPermissions() {
 	check := func(setting, expression string) {
 		if _, err := pattern.Compile(expression); err != nil {
@@ -155,11 +155,11 @@ func creatable(name string) error {
 	if err := writableDir(parent); err != nil {
 		return err
 	}
-	probe, err := os.CreateTemp(parent, ".warren-check") // permission bits can mislead, for example in /proc
+	probe, err := os.CreateTemp(parent, ".warren-check") // really create a file, because permission bits can mislead, for example in /proc
 	if err == nil {
 		return errors.Join(probe.Close(), os.Remove(probe.Name()))
 	}
-	if _, missing := os.Stat(parent); missing != nil { // writableDir has checked that parent can be created
+	if _, missing := os.Stat(parent); missing != nil { // a missing parent is fine, because writableDir has checked that it can be created
 		return nil
 	}
 	return fmt.Errorf("%s: %w", parent, errors.Unwrap(err))

@@ -43,7 +43,7 @@ func (c trial) check() (*Settings, error) {
 	return s, s.Check()
 }
 
-// For each test value, every setting for which Check accepts the value is set to it, and a node must then start.
+// Each subtest assigns one unusual value to every setting for which Check accepts that value. A node must then start.
 func TestANodeStartsWithEveryValueThatCheckAccepts(t *testing.T) {
 	for _, value := range []string{"", "0", "1", "65536", "2147483647", "9223372036854775807", "infinity", "1ns", "true", "none", "/a {b}/(", strings.Repeat("x", 300)} {
 		t.Run(value[:min(len(value), 20)], func(t *testing.T) {

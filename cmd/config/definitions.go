@@ -75,10 +75,9 @@ func readDefinitions(where string, over tlsfiles.Client, from conf.Sources) func
 	}
 }
 
-// localDefinitions reads a definitions file or directory. Unlike RabbitMQ, it skips files that are clearly not
-// definitions. If the directory has *.json files, it also skips files with other extensions (they may be backups that
-// would restore deleted users) and extensionless files that are unreadable or malformed. The ignored result explains
-// why each file of these two kinds was skipped.
+// localDefinitions reads a definitions file or directory. Unlike RabbitMQ, it silently skips files that are clearly not definitions. If the
+// directory has *.json files, it skips two more kinds and returns the reasons in ignored: files with other extensions, which may be backups
+// that would restore deleted users, and extensionless files that are unreadable or malformed.
 func localDefinitions(where string, from conf.Sources) (files []node.Definitions, ignored []error, err error) {
 	names, err := find(where, from, "", "/*")
 	if err != nil {

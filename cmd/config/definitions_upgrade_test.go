@@ -57,7 +57,7 @@ func TestUnrelatedFilesInDefinitionsDirectoryDoNotPreventStartup(t *testing.T) {
 	}
 }
 
-// The first release accepted files with invalid Unicode, and an existing node does not reimport an unchanged file.
+// The first release accepted invalid Unicode. An upgraded node still starts, because it does not reimport an unchanged file.
 func TestDefinitionsWithInvalidUnicodeStopOnlyANewNode(t *testing.T) {
 	for text, importable := range map[string]bool{"{\"x\": \"caf\xe9\"}": true, "\ufeff" + `{"x": "\ud800"}`: true, "{": false, "[]": false} {
 		data := t.TempDir()

@@ -52,8 +52,8 @@ func (s *Settings) rows() (decoder, rest table) {
 	return decoder, rest
 }
 
-// decrypt returns the lines with their values decrypted, omitting those that fail. A key that has no effect in Warren
-// needs no passphrase.
+// decrypt returns the lines with their values decrypted, omitting lines that cannot be decrypted. Settings that Warren ignores do not need
+// a passphrase.
 func (s *Settings) decrypt(lines []conf.Setting) (readable []conf.Setting, err error) {
 	for _, line := range lines {
 		if strings.HasPrefix(line.Value, encrypted.Prefix) && s.conceal(line.Key) {

@@ -72,7 +72,7 @@ func (s *Settings) fromRabbitMQ(from conf.Sources) (settings []conf.Setting, err
 		ip = ""
 	}
 	port, _ := from.Environment("RABBITMQ_NODE_PORT")
-	if isServiceLink("RABBITMQ_NODE_PORT", port) { // Kubernetes sets it for a Service named rabbitmq-node
+	if isServiceLink("RABBITMQ_NODE_PORT", port) { // ignore the value that Kubernetes injects for a Service named rabbitmq-node
 		port = ""
 	}
 	if ip != "" || port != "" {

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth/ldap"
 )
 
-// ldapTimeoutMax replaces an infinite LDAP timeout, because a declare or a publish may be waiting for the response.
+// ldapTimeoutMax replaces an infinite LDAP timeout, so that a hung LDAP server cannot block a declare or a publish forever.
 const ldapTimeoutMax = time.Minute
 
 // ldapBackend returns the settings of the ldap backend.

@@ -12,13 +12,13 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/cmdline"
 )
 
-// Load reads the files, environment and flags, derives the dependent values, and returns all errors joined. The node
-// name and data directory are set even on error, because warrenctl may be unable to read the server's secrets.
+// Load reads the files, environment and flags, derives the dependent values, and returns all errors joined. The node name and data
+// directory are set even on error, because warrenctl needs them even if it cannot read the server's secret files.
 func (s *Settings) Load(from conf.Sources) error {
 	used := make(map[string]bool)
 	defer s.warnOfUnusedVariables(from, used)
 	from = recordLookups(from, used)
-	given := make(map[string]string) // saved, because reading files and variables overwrites the values
+	given := make(map[string]string) // save the flag values, to reapply them after files and variables are loaded
 	if s.flags != nil {
 		s.flags.Visit(func(f *pflag.Flag) { given[f.Name] = f.Value.String() })
 		for _, name := range cmdline.Overridden(s.flags) {

@@ -518,13 +518,13 @@ func TestIgnoredRabbitMQFilesCauseAWarning(t *testing.T) {
 		flags []string
 		want  []string
 	}{
-		{"/etc/rabbitmq/advanced.config", nil, usual}, // no other file exists
+		{"/etc/rabbitmq/advanced.config", nil, usual}, // the warnings appear even without a rabbitmq.conf
 		{"/etc/rabbitmq/conf.d/1.conf", nil, usual},
 		{"/etc/rabbitmq/rabbitmq.conf", nil, usual},
 		{"/my/more.conf", []string{"--config", "/my/rabbit.conf,/my/more.conf"}, []string{"/my/advanced.config" + terms + shovels}},
 		{"/other/rabbit.conf", []string{"--config", "/other"}, []string{"/other/rabbitmq-env.conf" + variables}},
 		{"/other/rabbit.conf", []string{"--config", "none"}, nil},
-		{"/etc/warren/warren.conf", nil, nil}, // RabbitMQ's directory is ignored in this case
+		{"/etc/warren/warren.conf", nil, nil}, // /etc/rabbitmq is ignored if /etc/warren has a configuration file
 	} {
 		m.files[c.there] = ""
 		if s, err := m.load(c.flags...); err != nil || !slices.Equal(s.Warnings, c.want) {
@@ -609,7 +609,7 @@ func TestVariablesWithoutEffectCauseAWarning(t *testing.T) {
 	m := machine{environment: map[string]string{
 		"RABBITMQ_ADVANCED_CONFIG_FILE": "/a.config", "RABBITMQ_CONF_ENV_FILE": "/e", "RABBITMQ_MOTD_FILE": "/m", "RABBITMQ_MANAGEMENT_SSL_KEYFILE": "/k", "RABBITMQ_USE_LONGNAME": "",
 		"RABBITMQ_DIST_PORT": "25672", "RABBITMQ_FEATURE_FLAGS": "f", "RABBITMQ_QUORUM_DIR": "/q",
-		"RABBITMQ_SERVICE_HOST": "10.0.0.1", // Kubernetes sets it for a Service named rabbitmq
+		"RABBITMQ_SERVICE_HOST": "10.0.0.1", // Kubernetes injects this variable for a Service named rabbitmq
 	}}
 	s, err := m.load()
 	if err != nil {

@@ -86,7 +86,7 @@ func (s *Settings) syslog() []Setting {
 // syslogAddress combines the host or ip key and the port key into one address.
 func syslogAddress(found []conf.Setting) string {
 	host, port := "localhost", "514"
-	for _, line := range slices.Backward(found) { // the first key takes precedence
+	for _, line := range slices.Backward(found) { // iterate backward, so that the first key takes precedence
 		if last(line.Key) == "port" {
 			port = line.Value
 		} else {
@@ -138,7 +138,7 @@ func (s *Settings) fromLogVariable(value, variable string) (settings []conf.Sett
 	for _, word := range split(value) {
 		what, level, ofCategory := strings.Cut(word, "=")
 		if _, err := logs.ParseLevel(what); err != nil && !ofCategory {
-			level, ofCategory = "info", true // as in RabbitMQ
+			level, ofCategory = "info", true // as in RabbitMQ, a category name without a level means info
 		}
 		switch {
 		case what == "+json", what == "-json":

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/cmd/plugins"
 )
 
-// enabledPlugins is the name of both the key and RabbitMQ's file.
+// enabledPlugins is the name of Warren's configuration key, and also of the file in which RabbitMQ lists its plugins.
 const enabledPlugins = "enabled_plugins"
 
 func (s *Settings) plugins() []Setting {

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// keyed gives each row without a flag name one derived from the row's key, with hyphens as separators.
+// keyed fills in missing flag names. It derives each name from the setting's key, with hyphens as separators.
 func keyed(rows ...Setting) []Setting {
 	for i := range rows {
 		if rows[i].Flag == "" {

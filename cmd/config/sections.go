@@ -37,8 +37,8 @@ func listed(text string) ([]conf.Setting, error) { return conf.Parse("", []byte(
 
 // entry holds the settings of one named section.
 type entry struct {
-	name, prefix string         // the key prefix includes the name
-	lines        []conf.Setting // keys are rewritten to their global form
+	name, prefix string         // prefix is the common start of the section's keys, up to and including the name
+	lines        []conf.Setting // the section's lines, with each key replaced by the global key that it overrides
 }
 
 // entries groups lines by section name, keeping the order of the names.

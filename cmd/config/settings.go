@@ -31,7 +31,7 @@ type Settings struct {
 	// Files lists the configuration files that were read.
 	Files []string
 
-	log             logs.Config // OpenLogs adds the console
+	log             logs.Config // has no console output until OpenLogs adds it
 	console, stderr bool
 
 	toSyslog        bool
@@ -78,7 +78,7 @@ func New() *Settings {
 	for _, row := range s.table {
 		row.source = "default"
 		if err := row.Value.Set(row.Default); err != nil {
-			panic(row.Key() + ": invalid default: " + err.Error()) // every test calls New, so tests catch this
+			panic(row.Key() + ": invalid default: " + err.Error()) // a programming error, which any test that calls New catches
 		}
 	}
 	return s

@@ -2,7 +2,7 @@ package config
 
 import (
 	"cmp"
-	_ "embed" // for the introduction
+	_ "embed" // for the go:embed directive below
 	"fmt"
 	"io"
 	"regexp"

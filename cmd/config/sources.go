@@ -43,7 +43,7 @@ func configFiles(given string, from conf.Sources) ([]string, error) {
 		return defaultFiles(from)
 	}
 	if strings.Contains(given, ",") {
-		if found, err := named(given, from); err == nil { // the comma is part of a path
+		if found, err := named(given, from); err == nil { // first try the value as a single path that contains a comma
 			return found, nil
 		}
 	}
@@ -98,7 +98,7 @@ var unread = []struct{ name, instead string }{
 func (s *Settings) warnOfVolume(from conf.Sources) {
 	const usual = "/var/lib/rabbitmq"
 	mounts, err := from.Read("/proc/self/mountinfo")
-	if err != nil { // not on Linux
+	if err != nil { // the file exists only on Linux
 		return
 	}
 	if strings.Contains(string(mounts), " "+usual+" ") && !strings.HasPrefix(filepath.Clean(s.Node.DataDir)+"/", usual+"/") {

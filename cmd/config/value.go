@@ -44,7 +44,7 @@ type integer interface {
 	~int | ~int64 | ~uint16 | ~uint32 | ~uint64
 }
 
-// number parses an integer, and maps "infinity" to unlimited.
+// number parses an integer. The parameter named unlimited is the value to store for "infinity".
 func number[T integer](to *T, unlimited T) *value[T] {
 	return &value[T]{to: to, kind: "number", parse: func(s string) (T, error) {
 		if s == infinity {
@@ -75,7 +75,7 @@ func size[T integer](to *T) *value[T] {
 	}}
 }
 
-// sizeOrInfinity is a size that also accepts infinity, which stands for unlimited.
+// sizeOrInfinity parses a size. The parameter named unlimited is the value to store for "infinity".
 func sizeOrInfinity[T integer](to *T, unlimited T) *value[T] {
 	v := size(to)
 	parse := v.parse
@@ -237,7 +237,7 @@ type choice[T any] struct {
 }
 
 func oneOf[T any](to *T, choices ...choice[T]) *value[T] {
-	var list []string // for help and errors, which omit the empty default and RabbitMQ's module names
+	var list []string // the choices shown in help and errors, without "" and RabbitMQ's module names
 	for _, c := range choices {
 		if c.word != "" && !strings.HasPrefix(c.word, "rabbit_") {
 			list = append(list, c.word)
@@ -294,7 +294,7 @@ func channels(to *uint16) *value[uint16] {
 	return v
 }
 
-// addresses parses comma-separated addresses. For "none", it stores the nowhere argument.
+// addresses parses comma-separated addresses. The parameter named nowhere is the value to store for "none".
 func addresses(to *string, nowhere string) *value[string] {
 	one := address(new(string)).parse
 	return &value[string]{to: to, kind: "addresses", parse: func(s string) (string, error) {

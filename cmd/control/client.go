@@ -59,7 +59,7 @@ func NewClient(dir string) *Client {
 func NewRemote(address string, secure *tls.Config) (*Client, error) {
 	u, err := url.Parse(address)
 	if err != nil {
-		return nil, errors.New("the node URL is malformed; expected http://host:15672 or https://host:15671") // the parser's error could reveal the password
+		return nil, errors.New("the node URL is malformed; expected http://host:15672 or https://host:15671") // omit url.Parse's error, which could reveal the password
 	}
 	if (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
 		return nil, fmt.Errorf("invalid node URL %s; expected http://host:15672 or https://host:15671", u.Redacted())
@@ -69,7 +69,7 @@ func NewRemote(address string, secure *tls.Config) (*Client, error) {
 	base := strings.TrimSuffix(strings.TrimSuffix(u.String(), "/"), "/api")
 	return &Client{location: base, base: base, user: user, http: http.Client{
 		Transport:     &http.Transport{TLSClientConfig: secure, DisableKeepAlives: true, Proxy: http.ProxyFromEnvironment},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // never send the password to another URL
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // do not follow redirects, which could send the password to another URL
 	}}, nil
 }
 
@@ -85,7 +85,7 @@ func Path(segments ...string) string {
 	b.WriteString("/api")
 	for _, s := range segments {
 		b.WriteByte('/')
-		if s == "." || s == ".." { // an object name, not a relative path segment
+		if s == "." || s == ".." { // escape the dots, so that an object with this name is not taken for a relative path
 			b.WriteString(strings.Repeat("%2E", len(s)))
 		} else {
 			b.WriteString(url.PathEscape(s))
@@ -201,7 +201,7 @@ func (c *Client) exchange(ctx context.Context, method, path string, body io.Read
 	}
 	resp, err := c.http.Do(r)
 	if err != nil {
-		var addressed *url.Error // this error's text contains a URL that the user did not specify
+		var addressed *url.Error // unwrap url.Error, whose text has a request URL that the user never typed
 		if errors.As(err, &addressed) {
 			err = addressed.Err
 		}
@@ -213,7 +213,7 @@ func (c *Client) exchange(ctx context.Context, method, path string, body io.Read
 		return nil, 0, fmt.Errorf("invalid response from the node at %s: %w", c.location, err)
 	}
 	for _, warning := range resp.Header.Values("Warning") {
-		if text, err := strconv.Unquote(strings.TrimPrefix(warning, "299 - ")); err == nil && c.Warn != nil { // other forms come from proxies
+		if text, err := strconv.Unquote(strings.TrimPrefix(warning, "299 - ")); err == nil && c.Warn != nil { // the node sends code 299; ignore other Warning headers, which come from proxies
 			c.Warn(text)
 		}
 	}

@@ -72,7 +72,7 @@ type Queue struct {
 	VHost  string `json:"vhost"`
 	Name   string `json:"name"`
 	ID     uint64 `json:"id"`
-	Group  uint64 `json:"group"` // 0 for a transient queue, which lives on the node Home
+	Group  uint64 `json:"group"` // 0 for a transient queue; the Home field then names its node
 	Home   string `json:"home"`
 	Leader string `json:"leader"`
 }

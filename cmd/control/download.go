@@ -23,7 +23,7 @@ func (c *Client) Download(ctx context.Context, path string) (io.ReadCloser, erro
 		r.SetBasicAuth(c.Login())
 	}
 	resp, err := c.http.Do(r)
-	if addressed, ok := errors.AsType[*url.Error](err); ok { // Do returns no other type
+	if addressed, ok := errors.AsType[*url.Error](err); ok { // every error from http.Client.Do is a *url.Error
 		return nil, fmt.Errorf("%w at %s: %w", ErrUnreachable, c.location, addressed.Err)
 	}
 	if resp.StatusCode == http.StatusOK {

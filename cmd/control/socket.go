@@ -29,7 +29,7 @@ func Listen(dir string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	ln.SetUnlinkOnClose(false) // the address may be a temporary alias
+	ln.SetUnlinkOnClose(false) // address may be a temporary alias, so the socket is removed by its real path instead
 	l := &listener{Listener: ln, remove: sync.OnceValue(func() error { return os.Remove(path) })}
 	if err := os.Chmod(path, 0o600); err != nil { // the socket grants full access without a password
 		return nil, errors.Join(err, l.Close())
@@ -57,7 +57,7 @@ func dial(ctx context.Context, dir string) (net.Conn, error) {
 // release is called.
 func socketAddress(dir string) (address string, release func(), err error) {
 	address = filepath.Join(dir, Socket)
-	if strings.HasPrefix(address, "@") { // Linux would make it an abstract socket, which has no permissions
+	if strings.HasPrefix(address, "@") { // on Linux, a leading @ means an abstract socket, which has no file permissions
 		address = "./" + address
 	}
 	if len(address) <= socketPathMax {
@@ -80,7 +80,7 @@ func linkedAddress(dir string) (address string, release func(), err error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return "", nil, err
 	}
-	temp, err := os.MkdirTemp("/tmp", "warren") // $TMPDIR can itself be too long
+	temp, err := os.MkdirTemp("/tmp", "warren") // use /tmp, because $TMPDIR may itself be too long for a socket address
 	if err != nil {
 		return "", nil, fmt.Errorf("path %s is too long for a Unix socket, and creating a shorter link in /tmp failed: %w", dir, err)
 	}

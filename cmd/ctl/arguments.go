@@ -12,15 +12,15 @@ import (
 // storingVerbs are the name prefixes of the commands that send their arguments in a JSON body.
 var storingVerbs = []string{"add", "authenticate", "change", "declare", "move", "publish", "set", "update"}
 
-// checkUTF8 rejects invalid UTF-8 in arguments that are sent as JSON, which would silently alter them. Other commands
-// accept any bytes, because file names and object names stored by the first release may be invalid UTF-8.
+// checkUTF8 rejects invalid UTF-8 in arguments that are sent as JSON, because JSON encoding would silently alter them. Other commands
+// accept any bytes: file names may be invalid UTF-8, and so may object names stored by the first release.
 func (c *command) checkUTF8(flags *pflag.FlagSet, args []string) (err error) {
 	verb, _, _ := strings.Cut(c.name(), "_")
 	if !slices.Contains(storingVerbs, verb) {
 		return nil
 	}
 	if c.name() == "publish" {
-		args = args[:1] // the payload may be binary
+		args = args[:1] // do not check the message payload, which may be binary
 	}
 	const remedy = "is not valid UTF-8; check the encoding of your terminal or script"
 	for i, arg := range args {

@@ -85,6 +85,6 @@ func (f *atomicFile) commit() error {
 
 // discard removes the temporary name. It does not affect a committed file.
 func (f *atomicFile) discard() {
-	f.temp.Close() // both calls fail harmlessly if they are repeated
+	f.temp.Close() // ignore errors, because the file may already be closed or renamed
 	os.Remove(f.temp.Name())
 }

@@ -15,7 +15,7 @@ func TestAtomicFileNeverReplacesAFileThatAppearsMeanwhile(t *testing.T) {
 	for _, text := range []string{"first", "second"} {
 		f, err := createAtomic(path, false)
 		must(t, err)
-		f.unsynced = syncEvery // the write starts a background sync
+		f.unsynced = syncEvery // make the next write start a background sync
 		if _, err := f.Write([]byte(text)); err != nil {
 			t.Fatal(err)
 		}

@@ -116,7 +116,7 @@ func (c *call) downloadBackup(request string, w io.Writer) (*backup.Summary, err
 	defer body.Close()
 	s, err := c.scanBackup("backing up", io.TeeReader(body, w))
 	if write, ok := errors.AsType[*os.PathError](err); ok {
-		err = write // the reader reports a failed write as a failed read
+		err = write // writing the file failed, which TeeReader reported as a read error
 	}
 	switch {
 	case err != nil && c.ctx.Err() != nil:

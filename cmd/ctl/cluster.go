@@ -18,7 +18,7 @@ type clusterStatus struct {
 	flags   []row
 	control *control.Status // nil if the user is not an administrator
 
-	tolerance *failureTolerance // nil: not known
+	tolerance *failureTolerance // nil if the node did not report it
 	clocks    nodeClocks
 }
 
@@ -138,7 +138,7 @@ func writeReplication(b *strings.Builder, s *control.Status, health string) {
 		for i, id := range g.Replicas {
 			replicas[i] = name(id)
 		}
-		applied := "-" // the queried node has no replica
+		applied := "-" // shown if the queried node has no replica of the group
 		if g.Applied > 0 || slices.Contains(g.Replicas, s.ID) {
 			applied = fmt.Sprint(g.Applied)
 		}
@@ -165,7 +165,7 @@ func (s *clusterStatus) document() any {
 		Flags        []row                       `json:"feature_flags"`
 		Tolerance    *failureTolerance           `json:"failure_tolerance,omitempty"`
 		Clocks       nodeClocks                  `json:"clocks,omitempty"`
-		KnownLevel   uint64                      `json:"known_level,omitempty"` // Status.Known under its current JSON name
+		KnownLevel   uint64                      `json:"known_level,omitempty"` // same as Status.Known, whose JSON name is deprecated
 	}{
 		Status: s.control, ClusterName: s.ClusterName, ClusterTags: s.ClusterTags, DiskNodes: []string{},
 		RAMNodes: []string{}, RunningNodes: []string{}, Alarms: alarms(s.nodes),

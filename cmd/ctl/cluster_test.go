@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// A node that was just killed is still alive in gossip, and can still appear in the list of listeners.
+// Gossip and the listener list can still show a node that was just killed. All sections must agree that it is down.
 func TestClusterStatusDoesNotContradictItself(t *testing.T) {
 	at := func(name string) []listener { return []listener{{Node: name, Protocol: "amqp", Port: 5672}} }
 	s := clusterStatus{

@@ -17,7 +17,7 @@ type command struct {
 	tools   programs // the RabbitMQ tools that have the command
 
 	minArgs, maxArgs int // a negative maxArgs means no limit
-	defaultTimeout   int // seconds, used without --timeout; 0 means one minute
+	defaultTimeout   int // seconds; applies if --timeout is not given; 0 means one minute
 	columns          []string
 	offline          bool   // the command does not contact a node
 	format           string // default for --formatter; "" means a table or text

@@ -169,7 +169,7 @@ func TestCommandsSendTheExpectedRequests(t *testing.T) {
 	}
 }
 
-// The tool would need 2 GB of memory to fetch every field of 100,000 queues.
+// Fetching every field of 100,000 queues would take 2 GB of memory, so a listing must request only the fields it needs.
 func TestListsRequestOnlyTheirColumns(t *testing.T) {
 	for args, want := range map[string]string{
 		"list_queues name oldest_message_age": "vhost,name,state,leader,name,oldest_ready_at,oldest_unacknowledged_at",
@@ -228,7 +228,7 @@ func TestListings(t *testing.T) {
 			"blocked\tlow on disk\nrunning\t\n"},
 		{"list_queues -s name messages_paged_out messages_dlx", map[string]string{"GET /api/queues/%2F": `[{"name":"transient","messages":10,"messages_ram":3,"messages_dlx":0},` +
 			`{"name":"durable","leader":"n1","messages":10,"messages_ram":0,"messages_dlx":2},{"name":"down","state":"down"}]`}, "transient\t7\t0\ndurable\t0\t2\ndown\t\t\n"},
-		// These responses have only the field names of the first release.
+		// These responses imitate a node of Warren's first release, which sends only the old field names.
 		{"list_messages -s q requeue_count returned", map[string]string{"GET /api/warren/queues/%2F/q/messages": `{"messages":[{"returned":2}]}`}, "2\t2\n"},
 		{"recover_queues --formatter json", map[string]string{"GET /api/warren/recovery": `[{"group":7,"queues":1,"missing":["n2"],"heir":"n1"}]`},
 			"[\n" + `{"group":7,"queues":1,"missing":"n2","goes_on_with":"n1","recovery_source":"n1"}` + "\n]\n"},

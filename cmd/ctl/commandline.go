@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/cmdline"
 )
 
-// flagsThatMayBeEmpty returns the flags for which "" is either meaningful or cannot change the command's target.
+// flagsThatMayBeEmpty returns the flags that accept "", because it is a valid value or cannot change what the command acts on.
 func (c *command) flagsThatMayBeEmpty() []string {
 	names := append([]string{
 		"routing-key", "exchange", "description", "tags", "default-queue-type", "type", "formatter", "temp-dir",
@@ -18,7 +18,7 @@ func (c *command) flagsThatMayBeEmpty() []string {
 		"from-password-file", "from-cacert", "from-cert", "from-key",
 	}, ignored()...)
 	if c.name() == "backup" {
-		names = append(names, "queue") // the node rejects an empty --queue, which keeps exit code 69 as in earlier releases
+		names = append(names, "queue") // let the node reject an empty --queue, so the exit code is 69 as in earlier releases
 	}
 	return names
 }
@@ -29,12 +29,12 @@ func (c *command) mayBeEmpty(i int) bool {
 	case "add_user", "delete_queue", "encrypt_conf_value", "decrypt_conf_value", "hash_password":
 		return true // these commands validate their own arguments, with RabbitMQ's error messages
 	case "publish", "close_all_connections", "list_policies_that_match", "autocomplete":
-		return true // routing key, payload, explanation, default exchange, prefix
+		return true // a routing key, payload, explanation, exchange name or prefix may be empty
 	case "authenticate_user", "change_password", "close_connection", "close_all_user_connections", "set_user_tags", "set_vhost_tags",
 		"set_permissions", "set_permissions_globally", "set_topic_permissions":
-		return i > 0 // an empty permission pattern grants nothing
+		return i > 0 // only the first argument, which names the target, must be non-empty
 	case "set_policy", "set_operator_policy":
-		return i == 1 // RabbitMQ scripts commonly pass "" to match every name
+		return i == 1 // scripts often pass "" as the policy's pattern, to match every name
 	}
 	return c.selectsColumns() && i >= c.minArgs
 }
@@ -76,8 +76,8 @@ func checkMissingValues(flags *pflag.FlagSet, typed []string) (err error) {
 	return err
 }
 
-// checkVHostApplies checks --vhost on bulk commands, which ignore it. Wrapper scripts pass the flag to every command,
-// so it is an error only if the command would remove or grant something in other virtual hosts.
+// checkVHostApplies handles --vhost on commands that always apply to all virtual hosts. Wrapper scripts pass the flag to every command, so
+// it is rejected only if the command would remove or grant something in other virtual hosts.
 func (c *call) checkVHostApplies() error {
 	if !c.changed("vhost") {
 		return nil

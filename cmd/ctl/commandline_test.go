@@ -17,7 +17,7 @@ func accepts(t *testing.T, c command, args ...string) (ran bool) {
 	t.Helper()
 	c.offline, c.run = true, func(*call, []string) error { ran = true; return nil }
 	var out strings.Builder
-	tool := Tool{Program: "rabbitmq-upgrade", Out: &out, Err: &out, typedArgs: args} // this tool has the fewest commands to build and remove
+	tool := Tool{Program: "rabbitmq-upgrade", Out: &out, Err: &out, typedArgs: args}
 	root := tool.root()
 	root.RemoveCommand(root.Commands()...)
 	root.AddCommand(tool.cobra(&c))
@@ -95,7 +95,7 @@ func readOnlyNode(t *testing.T) http.HandlerFunc {
 	}
 }
 
-// The fake node ignores filters, to mimic earlier releases, which ignore an empty routing key filter.
+// Older nodes ignore a filter for the empty routing key, as this fake node does, so the tool must filter the messages itself.
 func TestEmptyRoutingKeyFilterWorksWithOlderNodes(t *testing.T) {
 	const path = "/api/warren/queues/%2F/q/messages"
 	f := &fake{answers: map[string]string{

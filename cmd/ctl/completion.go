@@ -60,7 +60,7 @@ func (c *command) arguments() []string {
 	return kinds
 }
 
-// known fetches the object names of the given kind that start with a prefix. It returns nil on a timeout.
+// known fetches the names of the objects of the given kind that start with the prefix `begun`. It returns nil on a timeout.
 func (t *Tool) known(kind string, c *command, begun string) []string {
 	path := map[string][]string{
 		"username": {"users"}, "vhost": {"vhosts"}, "queue": {"queues", t.vhost}, "queue_name": {"queues", t.vhost}, "stream": {"queues", t.vhost},
@@ -98,8 +98,8 @@ func (t *Tool) known(kind string, c *command, begun string) []string {
 	return names
 }
 
-// manyNames returns the names that have the given prefix. If there are too many, it returns the first and last 100 in
-// sort order. These have the same common prefix as the full list, so the shell completes the same text.
+// manyNames returns the names that have the given prefix. If there are too many, it returns only the first and last 100 in sort order. The
+// shell completes up to the longest common prefix, which is the same for this subset as for the full list.
 func manyNames(ctx context.Context, node *control.Client, path, begun string) (names []string) {
 	query := url.Values{
 		"columns": {"name"}, "disable_stats": {"true"}, "sort": {"name"}, "page": {"1"}, "page_size": {"100"},

@@ -220,7 +220,7 @@ func publishCommand() *command {
 				return err
 			}
 			payload, encoding := args[1], "string"
-			if !utf8.ValidString(payload) { // JSON would alter it
+			if !utf8.ValidString(payload) { // a JSON string cannot carry invalid UTF-8
 				payload, encoding = base64.StdEncoding.EncodeToString([]byte(payload)), "base64"
 			}
 			var response struct{ Routed bool }

@@ -21,7 +21,7 @@ func definitionCommands() []*command {
 	shared := func(f *pflag.FlagSet) {
 		f.StringVar(&format, "format", "json", "file format; only json is supported")
 		f.StringVar(&vhost, "only-vhost", "", "use the single-virtual-host format, which has only the exchanges, queues, "+
-			"bindings, policies and parameters of this virtual host") // RabbitMQ ignores --vhost here
+			"bindings, policies and parameters of this virtual host") // not named --vhost, which rabbitmqctl ignores here
 	}
 	return []*command{
 		backupCommand(),
@@ -166,7 +166,7 @@ func noteLines(notes []defs.ImportNote, count int) (lines []string) {
 	return lines
 }
 
-// queuesIn counts the queues in a definitions file. Creating queues dominates the import time.
+// queuesIn counts the queues in a definitions file. They are a measure of progress, because creating them takes most of an import.
 func queuesIn(b []byte) int {
 	var d struct{ Queues []json.RawMessage }
 	if json.Unmarshal(b, &d) != nil {

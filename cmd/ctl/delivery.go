@@ -54,8 +54,8 @@ func (c *call) checkDelivery(address string) error {
 	return c.failed(fmt.Sprintf("Delivery check failed at %s: %v", at, err), map[string]any{"address": at})
 }
 
-// deliveryURI parses an AMQP URI, and also returns its host and port. Unlike in a shovel URI, a missing host means
-// localhost, the virtual host may contain slashes, and query parameters meant for other clients only cause a warning.
+// deliveryURI parses an AMQP URI, and also returns its host and port. It is more lenient than the parser for shovel URIs: a missing host
+// means localhost, the virtual host may contain slashes, and other clients' query parameters only cause a warning.
 func (c *call) deliveryURI(address string) (uri amqpclient.URI, hostPort string, err error) {
 	u, err := url.Parse(address)
 	if err != nil {

@@ -101,7 +101,7 @@ func (c *call) previewOperation(what, queue string, s selection, total int) erro
 	if held > 0 {
 		text += fmt.Sprintf(" and skip %d unacknowledged", held)
 	}
-	return c.wouldDo(text, row{"selected": selected, "done": 0, "unacknowledged": held, "held": held}) // "held" is the deprecated name
+	return c.wouldDo(text, row{"selected": selected, "done": 0, "unacknowledged": held, "held": held}) // "held" is the deprecated name of "unacknowledged"
 }
 
 func (c *call) previewScheduleChange(t *scheduleTarget, name, what string) error {

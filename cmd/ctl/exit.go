@@ -27,7 +27,7 @@ type failure struct {
 	code int
 	text string
 	bare bool // print the text without a prefix
-	json any  // replaces the text with --formatter json
+	json any  // printed instead of the text if --formatter is json
 }
 
 func (f *failure) Error() string { return f.text }

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// A RabbitMQ clustering script must not harm a running cluster that was formed from seeds.
+// Running RabbitMQ's usual reset and join_cluster sequence must not harm a cluster that was already formed with --seeds.
 func TestAMemberWithSeedsRejoinsAfterAReset(t *testing.T) {
 	nodes := startNodes(t, "a", "b")
 	a, b := nodes[0], nodes[1]
@@ -21,7 +21,7 @@ func TestAMemberWithSeedsRejoinsAfterAReset(t *testing.T) {
 	b.until(t, "q\t1\n", "list_queues", "name", "messages")
 }
 
-// A reset node must delay loading its definitions, because only an empty node can join a cluster.
+// After a reset, a node must stay empty so that it can join a cluster. It therefore loads its definitions only at start_app.
 func TestStartAppReloadsDefinitionsAfterReset(t *testing.T) {
 	n := startNodesWith(t, node.Config{Definitions: func(context.Context) ([]node.Definitions, error) {
 		return []node.Definitions{{Name: "file", Text: []byte(`{"vhosts":[{"name":"/"}],"queues":[{"vhost":"/","name":"q","durable":true}]}`)}}, nil

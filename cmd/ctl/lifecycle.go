@@ -153,7 +153,7 @@ func (c *call) stop(wait bool) error {
 	})
 }
 
-// stopped is like succeeded, but does not ask the stopped node for its name.
+// stopped finishes a command that stopped the node. Unlike c.succeeded, it does not ask the node for its name.
 func (c *call) stopped(err error) error {
 	if err != nil || c.formatter != "json" {
 		return err

@@ -104,7 +104,7 @@ func listQueues() *command {
 			}
 			name, down := "", r["state"] == "down"
 			if local {
-				name, _ = c.nodeName() // already cached, so this cannot fail
+				name, _ = c.nodeName() // cannot fail, because the name is already cached
 			}
 			return (online == offline || offline == down) && (!local || r["leader"] == name)
 		},
@@ -161,7 +161,7 @@ func listQueues() *command {
 // channelPID returns the pid of a consumer's channel.
 func channelPID(consumer row) any {
 	channel, _ := consumer["channel_details"].(map[string]any)
-	if channel["name"] == "" { // an MQTT or AMQP 1.0 consumer belongs to its connection
+	if channel["name"] == "" { // MQTT and AMQP 1.0 consumers have no channel, so use the connection
 		return pid(channel["node"], channel["connection_name"])
 	}
 	return pid(channel["node"], channel["name"])

@@ -29,7 +29,7 @@ func memberCommands() []*command {
 			},
 			run: func(c *call, args []string) error {
 				err := forgetNode(c, args[0], force)
-				if offline && errors.Is(err, control.ErrUnreachable) { // RabbitMQ would edit the stopped node's files instead
+				if offline && errors.Is(err, control.ErrUnreachable) { // with --offline, RabbitMQ edits a stopped node's files; Warren cannot
 					return &failure{code: exitUnavailable, text: "--offline is not supported: removing a node requires a running majority of the cluster. " +
 						"Start this node (it does not wait for its peers), or run the command on a running node."}
 				}

@@ -86,7 +86,7 @@ func (s *selection) kind() string {
 	return "queues"
 }
 
-// body returns the selection as a request body. The paging arguments, after and limit, apply only to a filter.
+// body returns the selection as a request body. The paging arguments `after` and `limit` are used only when selecting by filter.
 func (s *selection) body(after uint64, limit int) map[string]any {
 	if len(s.numbers) > 0 {
 		return map[string]any{"numbers": s.numbers, "state": s.state()}
@@ -226,7 +226,7 @@ func listMessages() *command {
 			c.banner("Listing messages in queue '%s' in vhost '%s' ...", args[0], c.vhost)
 			var rows []row
 			err := c.browse(args[0], s, limit, func(m row) bool {
-				m["requeue_count"] = m["returned"] // every version sends the deprecated name
+				m["requeue_count"] = m["returned"] // read the deprecated field, because nodes of all versions send it
 				rows = append(rows, m)
 				return len(rows) < limit
 			})
@@ -281,7 +281,7 @@ func (c *call) operate(what, pastTense, queue string, s selection, to map[string
 	if sum.Held > 0 {
 		text += fmt.Sprintf("; skipped %d unacknowledged", sum.Held)
 	}
-	return c.printResult(text, map[string]any{"result": "ok", "done": sum.Done, "unacknowledged": sum.Held, "held": sum.Held}) // "held" is the deprecated name
+	return c.printResult(text, map[string]any{"result": "ok", "done": sum.Done, "unacknowledged": sum.Held, "held": sum.Held}) // "held" is the deprecated name of "unacknowledged"
 }
 
 // operateOnce processes one batch of at most `limit` selected messages, with numbers greater than `after`.
@@ -294,7 +294,7 @@ func (c *call) operateOnce(what, queue string, s selection, to map[string]any, a
 			return operated{Next: page.Next}, err
 		}
 		for _, m := range page.Messages {
-			number, _ := m["number"].(float64) // the node refuses 0
+			number, _ := m["number"].(float64) // a missing number becomes 0, which the node rejects
 			s.numbers = append(s.numbers, uint(number))
 		}
 	}
@@ -390,7 +390,7 @@ func requeueMessages() *command {
 	}
 }
 
-// confirm prompts on the terminal unless yes is true or this is a dry run. It fails if it cannot prompt.
+// confirm asks the user for confirmation on the terminal, and fails if it cannot ask. --yes and --dry-run skip the question.
 func (c *call) confirm(yes bool, question string, args ...any) error {
 	if yes || c.dryRun {
 		return nil

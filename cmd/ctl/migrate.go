@@ -99,7 +99,7 @@ func (o *migrateOptions) configure(c *call) (err error) {
 	if o.Source.API, err = o.from.remote(o.from.url); err == nil {
 		err = o.from.describe(&o.Source)
 	}
-	if err != nil { // the error names the target's flags, so rewrite them to --from-*
+	if err != nil { // the error names flags such as --url, but the source's flags start with --from-
 		return misuse(strings.ReplaceAll(err.Error(), "--", "--from-"))
 	}
 	o.Target.API = c.node
@@ -112,7 +112,7 @@ func (t *target) describe(e *migrate.Endpoint) (err error) {
 		return err
 	}
 	if e.User, e.Password = e.API.Login(); e.API.IsLocal() {
-		e.Password, err = t.userPassword() // password for the user in --to-amqp
+		e.Password, err = t.userPassword() // the control socket needs no password, but the user in --to-amqp does
 	}
 	return err
 }

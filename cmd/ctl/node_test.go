@@ -205,7 +205,7 @@ func TestClusterWideVHostQueueAndExchangeLimits(t *testing.T) {
 	if r := run(t, nodes[1].dir, "-q", "add_vhost", "w"); r.code != exitUsage || !strings.Contains(r.err, "cannot create vhost 'w': vhost limit of 2 is reached") {
 		t.Errorf("exceeding the vhost limit: %+v", r)
 	}
-	nodes[1].do(t, "add_vhost", "v") // it already exists
+	nodes[1].do(t, "add_vhost", "v") // succeeds despite the limit, because the vhost already exists
 	open := func(n realNode, vhost string) *amqp.Channel {
 		t.Helper()
 		c, err := n.dial("guest", "guest", vhost)

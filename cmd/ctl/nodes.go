@@ -66,7 +66,7 @@ func (a alarm) String() string {
 type nodeJSON struct {
 	Name           string     `json:"name"`
 	Running        bool       `json:"running"`
-	OS             string     `json:"os"` // as in GOOS; the first release does not send it
+	OS             string     `json:"os"` // a GOOS value; nodes of the first release do not send it
 	OSPid          string     `json:"os_pid"`
 	Processors     int        `json:"processors"`
 	Uptime         int64      `json:"uptime"`

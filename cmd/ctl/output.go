@@ -41,7 +41,7 @@ func (c *call) rows(columns []string, rows []row) error {
 	if err != nil {
 		return err
 	}
-	if c.formatted() != "csv" || isTerminal(c.Out) { // redirected CSV is not escaped, because programs need exact values
+	if c.formatted() != "csv" || isTerminal(c.Out) { // CSV sent to a file or pipe is not escaped, because programs need exact values
 		text = printable(text)
 	}
 	_, err = fmt.Fprint(c.Out, text)

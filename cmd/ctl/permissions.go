@@ -118,7 +118,7 @@ func (c *call) cleared(err error, user string) error {
 	return c.known(user, c.vhost)
 }
 
-// known fails if there is no such user, or no such vhost.
+// known returns an error if the user or the virtual host does not exist.
 func (c *call) known(user, vhost string) error {
 	var found any
 	if isMissing(c.node.Get(c.ctx, control.Path("users", user), &found)) {

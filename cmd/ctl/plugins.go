@@ -149,7 +149,7 @@ func (c *call) warnOfFailures(status plugins.Status, names []string) {
 
 func (c *call) enablePlugins(change plugins.Change) error {
 	c.warnOfUnsupported(func(name string) bool { return slices.Contains(change.Enable, name) })
-	// Scripts enable the sharding plugin to get x-modulus-hash, which is built in.
+	// Also accept the sharding plugin: scripts enable it to get the x-modulus-hash exchange type, which Warren has built in.
 	if absent := plugins.Without(change.Enable, withBuiltIn(append(plugins.Names(), management.ShardingPlugin))); len(absent) > 0 {
 		return &failure{code: exitData, text: "The following plugins were not found: " + strings.Join(absent, ", ")}
 	}

@@ -60,8 +60,8 @@ func (s *pluginState) status() (status plugins.Status, err error) {
 	return plugins.Status{Explicit: choices.Explicit(configuredPlugins())}, s.unlessHarmless(err)
 }
 
-// mayUseFiles reports whether the command may fall back to the data directory after a request failed with err.
-// Nodes of earlier releases respond to the request with 404.
+// mayUseFiles reports whether the command may fall back to the data directory after a request failed with err. That requires the node to be
+// unreachable, or too old to have the endpoint (404).
 func (s *pluginState) mayUseFiles(err error) bool {
 	refusal, refused := errors.AsType[*control.Refusal](err)
 	absent := (errors.Is(err, control.ErrUnreachable) && s.ctx.Err() == nil) || (refused && refusal.Code == http.StatusNotFound)
@@ -112,7 +112,7 @@ func (s *pluginState) change(change plugins.Change) (before, after plugins.Statu
 func (s *pluginState) save(change plugins.Change) error {
 	dir := s.node.Place()
 	choices, err := plugins.Load(dir)
-	if err == nil && s.strict { // the node may never have been started
+	if err == nil && s.strict { // the directory is missing if the node has never been started
 		err = os.MkdirAll(dir, 0o750)
 	}
 	if err != nil {

@@ -29,7 +29,7 @@ func printable(text string) string {
 	return b.String()
 }
 
-// isControl reports whether r is a control character, including bidirectional ones such as U+202E, which reorder text.
+// isControl reports whether r is a control character. That includes those that change the text direction, such as U+202E.
 func isControl(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
 
 // printableJSON escapes the control characters that JSON allows unescaped: DEL, C1 and the bidirectional

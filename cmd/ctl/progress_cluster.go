@@ -59,7 +59,7 @@ func (c *call) showRebalanceProgress() (ended func()) {
 	}
 	first := true
 	return c.showProgress("moving leaders", func() (done int, err error) {
-		if first { // the first count is the bar's baseline, and no moves are planned yet
+		if first { // showProgress measures from the first count, so start the bar at 0
 			first = false
 			return 0, nil
 		}

@@ -21,7 +21,7 @@ const (
 	mqttColumns = `pid protocol host port peer_host peer_port ssl ssl_protocol ssl_key_exchange ssl_cipher ssl_hash vhost user
 		client_id conn_name user_property connection_state ssl_login_name recv_cnt recv_oct send_cnt send_oct send_pend
 		clean_sess will_msg retainer_pid exchange prefetch messages_unconfirmed messages_unacknowledged`
-	// extraMQTTColumns are not in RabbitMQ, so --verbose omits them.
+	// extraMQTTColumns are specific to Warren. --verbose omits them, so that it shows the same columns as in RabbitMQ.
 	extraMQTTColumns = "node subscriptions messages_dropped"
 
 	mqttColumnsHelp = "`will_msg` is `true` for a client that has a will, and `retainer_pid` is always empty. " +
@@ -53,7 +53,7 @@ func protocolConnectionCommands() []*command {
 
 type protocolListing struct {
 	name, title, long        string
-	protocols                []string // as in the HTTP API, without the version
+	protocols                []string // protocol names as the HTTP API reports them, without the version
 	version                  string   // empty matches any version
 	defaults, verbose, extra string   // lists of column names
 	shape                    func(r row, protocol, version string)
@@ -107,7 +107,7 @@ func shapeAMQP10(r row, _, _ string) { r["pid"] = pid(r["node"], r["name"]) }
 func shapeSTOMP(r row, protocol, version string) {
 	r["connection"], r["channel"] = pid(r["node"], r["name"]), pid(r["node"], fmt.Sprint(r["name"], " (1)"))
 	r["peer_addr"], r["version"] = r["peer_host"], erlangValue{strconv.Quote(version), version}
-	r["protocol"] = erlangValue{"{'" + protocol + "', 0}", []any{protocol, 0}} // RabbitMQ shows 0 for every version
+	r["protocol"] = erlangValue{"{'" + protocol + "', 0}", []any{protocol, 0}} // RabbitMQ always shows the version as 0 here
 	if id, ok := r["session_id"].(string); ok {
 		r["session_id"] = erlangValue{strconv.Quote(id), id}
 	}

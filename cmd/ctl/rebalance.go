@@ -28,7 +28,7 @@ type leaderShare struct {
 type pendingMove struct {
 	Group          uint64
 	Queues         int
-	Target, Reason string // Target is empty if waiting would not help
+	Target, Reason string // Target is the next leader, or "" if no move is expected to complete
 }
 
 func rebalanceCommand() *command {
@@ -62,7 +62,7 @@ func rebalanceCommand() *command {
 	}
 }
 
-// rebalance repeats its request until no leader is moving or the command times out. Each request waits a few seconds.
+// rebalance repeats its request until no leader is moving or the command times out. Each request blocks for up to a few seconds.
 func (c *call) rebalance(request map[string]string) (*rebalanced, error) {
 	defer c.showRebalanceProgress()()
 	var last *rebalanced
@@ -80,7 +80,7 @@ func (c *call) rebalance(request map[string]string) (*rebalanced, error) {
 		return !report.moving(), nil
 	})
 	if last != nil && err != nil && errors.Is(c.ctx.Err(), context.DeadlineExceeded) {
-		return last, nil // the report says what is unfinished
+		return last, nil // on a timeout, return the last report, which lists the unfinished moves
 	}
 	return last, err
 }

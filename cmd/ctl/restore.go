@@ -61,7 +61,7 @@ func (c *call) restore(path, tempDir string, opts restore.Options) error {
 	}
 	progress := restoreProgress{call: c, size: info.Size(), terminal: isTerminal(c.Err)}
 	opts.User, _ = c.node.Login()
-	opts.DryRun, c.node.Dry = c.dryRun, nil // allow POST, because even a dry run sends the check request
+	opts.DryRun, c.node.Dry = c.dryRun, nil // stop suppressing POSTs: even a dry run sends one to check the restore
 	opts.Progress = progress.show
 	opts.Warn = func(text string) { progress.clear(); c.warn(text) }
 	result, err := restore.Run(c.ctx, c.node, file, opts)
@@ -107,7 +107,7 @@ func (c *call) openForRestore(path, tempDir string) (file *os.File, closeFile fu
 	if err != nil {
 		return nil, nil, &failure{code: exitData, text: fmt.Sprintf("Cannot create a temporary file: %v. Choose another directory with --temp-dir.", err)}
 	}
-	unlinked := os.Remove(spool.Name()) == nil // unlink now so that a killed process leaves no copy; fails on Windows
+	unlinked := os.Remove(spool.Name()) == nil // remove it while open, so that a kill leaves no copy (fails on Windows)
 	closeFile = func() {
 		spool.Close()
 		if !unlinked {
@@ -117,7 +117,7 @@ func (c *call) openForRestore(path, tempDir string) (file *os.File, closeFile fu
 		}
 	}
 	copied := make(chan error, 1)
-	go func() { // a read from a pipe cannot be canceled
+	go func() { // copy in the background, because a read from a pipe cannot be canceled
 		_, err := io.Copy(spool, from)
 		if err == nil {
 			_, err = spool.Seek(0, io.SeekStart)

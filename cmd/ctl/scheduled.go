@@ -154,7 +154,7 @@ func reschedule() *command {
 
 const dueTimeForms = "now, a duration from now such as +90m, a time such as 2030-01-31T09:00:00Z, or milliseconds since 1970"
 
-// minDueMillis catches due times mistakenly given in seconds. Such a time would release the messages immediately.
+// minDueMillis rejects due times given in Unix seconds. Read as milliseconds, they are in 1970 and would release messages at once.
 const minDueMillis = 100_000_000_000
 
 // parseDueTime returns Unix milliseconds.

@@ -180,7 +180,7 @@ func TestEveryCommandIsInAScript(t *testing.T) {
 	}
 }
 
-// ranBy returns the command that a script line runs, or "". An argument that equals a command name does not count.
+// ranBy returns the command that a script line runs, or "". It ignores command names that appear only as arguments.
 func ranBy(line string, names []string) string {
 	words := strings.Fields(strings.TrimPrefix(line, "! "))
 	if len(words) == 0 || !slices.Contains([]string{"exec", "exits", "explains"}, words[0]) {

@@ -42,7 +42,7 @@ func diskFreeLimit(args []string) (string, error) {
 		}
 		text := strconv.FormatFloat(f, 'f', -1, 64)
 		if !strings.Contains(text, ".") {
-			text += ".0" // the node would read an integer as bytes
+			text += ".0" // without a decimal point, the node would read the ratio as a byte count
 		}
 		return text, nil
 	}

@@ -12,7 +12,7 @@ func stubCommands() []*command {
 			use: "eval <expression>", maxArgs: -1, section: notSupported, tools: inCtl, short: "Not supported: Warren has no Erlang runtime",
 			long: "The only exception is `rabbit_nodes:reached_target_cluster_size().`, which the RabbitMQ Cluster Operator for Kubernetes uses.",
 			run: func(c *call, args []string) error {
-				if strings.HasPrefix(strings.Join(args, ""), "rabbit_nodes:reached_target_cluster_size(") { // sent by RabbitMQ's Kubernetes operator
+				if strings.HasPrefix(strings.Join(args, ""), "rabbit_nodes:reached_target_cluster_size(") { // RabbitMQ's Kubernetes operator evaluates this expression
 					ok, _, err := c.healthy("reached-target-cluster-size")
 					if err != nil {
 						return err

@@ -64,7 +64,7 @@ func (t *target) find() (*control.Client, error) {
 		return control.NewClient(local), nil
 	}
 	parent := filepath.Dir(filepath.Clean(local))
-	beside, err := fs.Glob(os.DirFS(parent), "*/node.json") // sibling nodes of a local cluster
+	beside, err := fs.Glob(os.DirFS(parent), "*/node.json") // the nodes of a local cluster have sibling data directories
 	if err != nil {
 		return nil, fmt.Errorf("look for other data directories next to %s: %w", local, err)
 	}
@@ -76,7 +76,7 @@ func (t *target) find() (*control.Client, error) {
 	_, host, _ := strings.Cut(wanted, "@")
 	switch name, _ := os.Hostname(); {
 	case t.node == "", t.node == defaultNodeName, host == "localhost", management.SameHost(host, name):
-		return control.NewClient(local), nil // the name is rabbit@<host name>
+		return control.NewClient(local), nil // the name is empty or refers to this machine
 	case t.username == "":
 		return nil, &failure{code: exitUnavailable, text: fmt.Sprintf(
 			"Node %s was not found on this machine. To reach a remote node over HTTP, pass --url, or pass --username and a password.", wanted)}
@@ -114,7 +114,7 @@ func isNamed(dir, name string) bool {
 		return false
 	}
 	host, err := control.HostName()
-	return management.IsCalled(node.Name, name) || (err == nil && node.Name == name+"@"+host) // "hare" means hare@<host name>
+	return management.IsCalled(node.Name, name) || (err == nil && node.Name == name+"@"+host) // a name without "@" means name@<host name>
 }
 
 func (t *target) remote(address string) (*control.Client, error) {

@@ -23,7 +23,7 @@ type Tool struct {
 	Out, Err io.Writer
 
 	options
-	rawArgs   []string // without passwords, for error messages
+	rawArgs   []string // the arguments with passwords hidden, for error messages
 	typedArgs []string
 }
 
@@ -199,7 +199,7 @@ func (t *Tool) ordered(global *pflag.FlagSet, args []string) []string {
 func takesNext(global *pflag.FlagSet, arg string) bool {
 	var f *pflag.Flag
 	if name, long := strings.CutPrefix(arg, "--"); long {
-		f = global.Lookup(name) // nil for the form --flag=value
+		f = global.Lookup(name) // finds nothing for --flag=value, which already includes its value
 	} else {
 		letters := arg[1:]
 		for i := range letters {

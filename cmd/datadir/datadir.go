@@ -103,7 +103,7 @@ func (d *Dir) start(name string) error {
 			}
 		}
 		d.id = newIdentity(name)
-		if err := os.Remove(filepath.Join(d.path, SeedsFile)); err != nil && !errors.Is(err, os.ErrNotExist) { // left by a previous node
+		if err := os.Remove(filepath.Join(d.path, SeedsFile)); err != nil && !errors.Is(err, os.ErrNotExist) { // a new node must not inherit old seeds
 			return d.notWritable(err)
 		}
 	case err != nil:

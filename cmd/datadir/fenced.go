@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// fencedFile marks the data directory of a process that was fenced by another process running as the same node.
-// Every start increments the epoch, so without the marker, automatic restarts would let the two processes fence
-// each other in turn, each with votes and log entries that the other lacks.
+// fencedFile marks the data directory of a process that was fenced by another process running as the same node. Without the marker, the
+// fenced process would be restarted automatically, get a higher epoch, and fence the other one. The two would keep taking turns, each with
+// votes and log entries that the other lacks.
 const fencedFile = "fenced"
 
 // MarkFenced makes Open refuse the directory until an operator deletes the marker.

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// keyNewestLost is set when the hard state was re-created while part of the log was also lost. Its value is the
-// highest group ID that may have had data on this node at that time.
+// keyNewestLost stores the highest ID of a group that may have lost its data on this node. The key is written when the hard state is
+// re-created while part of the log is also lost.
 var keyNewestLost = []byte("Forgetful")
 
 // noGroup is the ID under which keyNewestLost is stored. No queue group has it.
@@ -30,7 +30,7 @@ func (s *Stores) openHardState() (err error) {
 	s.HardState, err = s.OpenHardState(path)
 	if errors.Is(err, log.ErrCorrupt) {
 		alone, e := group.Alone(s.ServerID, s.Meta.Log, s.Meta.Snapshots)
-		complete, e2 := meta.Released(s.Meta) // if not complete, the membership is unknown
+		complete, e2 := meta.Released(s.Meta) // if false, the meta store is incomplete and `alone` is unreliable
 		if e = errors.Join(e, e2); e != nil || ((alone || !complete) && s.Log.Damaged() != nil) {
 			return errors.Join(err, e)
 		}
@@ -47,13 +47,13 @@ func (s *Stores) openHardState() (err error) {
 	return nil
 }
 
-// MayHaveLost reports whether a group that has no data on this node may have had data here that was lost.
+// MayHaveLost is called for a group that has no data on this node. It reports whether the reason may be data loss.
 func (s *Stores) MayHaveLost(id uint64) bool {
 	newest, err := s.HardState.Group(noGroup).GetUint64(keyNewestLost)
 	return err == nil && id <= newest && s.Log.Damaged() != nil
 }
 
-// BoundLoss records that a data loss cannot affect groups created from now on. groups must list all current groups.
+// BoundLoss records that an earlier data loss does not affect groups created from now on. Pass all groups that exist now.
 func (s *Stores) BoundLoss(groups []meta.GroupInfo) error {
 	votes := s.HardState.Group(noGroup)
 	if newest, err := votes.GetUint64(keyNewestLost); err != nil || newest < math.MaxUint64 {

@@ -25,7 +25,7 @@ func (s *Stores) openMeta() error {
 	err := s.openStores(path)
 	switch {
 	case err == nil:
-		return os.RemoveAll(renewed) // the copy is readable again, and this node has not voted since
+		return os.RemoveAll(renewed) // the original copy is readable, and any replacement has never voted
 	case !errors.Is(err, meta.ErrCorrupt) && !errors.Is(err, log.ErrCorrupt):
 		return err
 	}
@@ -45,8 +45,8 @@ func (s *Stores) openStores(path string) error {
 	return err
 }
 
-// replaceMeta replaces the corrupt copy with the new one if the leader has demoted this node in the meantime. From then
-// on, the old copy must never be used.
+// replaceMeta replaces the corrupt meta store at `path` with the new one at `renewed`, but only once the leader has demoted this node.
+// After the demotion, the old store must never be used.
 func (s *Stores) replaceMeta(path, renewed string) error {
 	stores, closer, err := s.OpenMeta(renewed)
 	if err != nil {

@@ -52,7 +52,7 @@ func (d *Dir) finishReset() error {
 			return err
 		}
 	}
-	if err := d.writeIdentity(); err != nil { // this also makes the removals durable
+	if err := d.writeIdentity(); err != nil { // syncs the directory, which also makes the removals durable
 		return err
 	}
 	if err := os.Remove(marker); err != nil {

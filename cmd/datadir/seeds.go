@@ -46,13 +46,13 @@ func (d *Dir) SaveSeeds(seeds []Seed) error {
 	return replaceFile(filepath.Join(d.path, SeedsFile), b)
 }
 
-// UpdateSeeds refreshes the saved seeds. The others map has each other member's address by node name ("" if unknown).
-// A saved host name is kept in addition to the member's address, because the name may stay valid longer.
+// UpdateSeeds refreshes the saved seeds. `others` maps the name of every other member to its address, or to "" if unknown. A saved host
+// name is kept in addition to the member's address, because the name may stay valid longer.
 func UpdateSeeds(saved []Seed, others map[string]string) (seeds []Seed) {
 	for _, s := range saved {
 		address, member := others[s.Node]
 		_, err := netip.ParseAddrPort(s.Address)
-		useful := err != nil || address == "" // a host name, or the only known address
+		useful := err != nil || address == "" // keep the seed if it is a host name or no newer address is known
 		if (member && useful) || (s.Node == "" && len(others) > 0) {
 			seeds = append(seeds, s)
 		}

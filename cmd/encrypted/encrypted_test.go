@@ -98,7 +98,7 @@ func FuzzDecrypt(f *testing.F) {
 	})
 }
 
-// Random input rarely decrypts, so the term decoder has its own fuzz target.
+// Random input almost never decrypts, so fuzzing Decrypt would rarely reach the term decoder. This fuzzes the decoder directly.
 func FuzzTerm(f *testing.F) {
 	for _, v := range vectors(f) {
 		f.Add(Term{v.text, octets}.encode())

@@ -65,7 +65,7 @@ func (k Key) Validate() error {
 	return nil
 }
 
-// keyed is a cipher initialized with the key derived for one value.
+// keyed is a cipher with its key. Each encrypted value has its own salt, and therefore its own key.
 type keyed struct {
 	cipher.Block
 	counter bool // CTR mode instead of CBC

@@ -14,8 +14,8 @@ func Categories() []string {
 	return []string{"connection", "channel", "queue", "user", "ra", "definitions"}
 }
 
-// least returns the output's minimum level. As in RabbitMQ, a category's level overrides the output's. SetLevel
-// overrides both, unless the category is disabled.
+// least returns the minimum level that the output logs. As in RabbitMQ, a level set for a category overrides the output's level. A level
+// set with SetLevel overrides both, unless the category is disabled.
 func (o output) least() slog.Level {
 	own, ofItsOwn := o.logs.categories[o.category]
 	switch {

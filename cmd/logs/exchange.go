@@ -27,7 +27,7 @@ type exchange struct {
 
 var errUnpublished = errors.New("log lines are written faster than they can be published to the log exchange")
 
-// Write receives the formatted record that a leveled handler is currently handling.
+// Write receives one formatted log line from the `leveled` handler, which has already stored the line's level.
 func (x *exchange) Write(line []byte) (int, error) {
 	level := "debug"
 	switch {

@@ -57,7 +57,7 @@ type Logs struct {
 	level    slog.LevelVar // applies to all outputs after SetLevel is called
 	set      atomic.Bool
 	outs     []slog.Handler
-	queued   []*nonblocking // the console and the file
+	queued   []*nonblocking // the writers for the console and the file
 	file     *rotating      // nil if disabled
 	syslog   *syslog        // nil if disabled
 	exchange *exchange      // nil if disabled
@@ -84,8 +84,7 @@ type output struct {
 
 func (o output) Enabled(_ context.Context, l slog.Level) bool { return l >= o.least() }
 
-// Handle writes a line. Callers never see a write error, so the next successful write also logs the number of lost
-// lines.
+// Handle writes a line. slog discards write errors, so failed lines are counted and reported after the next successful write.
 func (o output) Handle(ctx context.Context, r slog.Record) error {
 	if o.category != "" {
 		r.AddAttrs(slog.String(categoryKey, o.category))
@@ -147,7 +146,7 @@ func (l *Logs) addNonblocking(w io.Writer, o Output) {
 }
 
 func (l *Logs) add(w io.Writer, o Output) *sink {
-	options := &slog.HandlerOptions{Level: slog.LevelDebug} // the output filters by its own level first
+	options := &slog.HandlerOptions{Level: slog.LevelDebug} // accept all levels here; the wrapping output does the filtering
 	var h slog.Handler = slog.NewTextHandler(w, options)
 	if o.JSON {
 		h = slog.NewJSONHandler(w, options)
@@ -193,7 +192,7 @@ func (l *Logs) Close() error {
 		stalled = cmp.Or(n.flush(), stalled)
 	}
 	if stalled != nil {
-		return stalled // closing the file would block too
+		return stalled // a write is blocked, so closing the file could block too
 	}
 	if l.file == nil {
 		return nil

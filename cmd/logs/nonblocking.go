@@ -36,7 +36,7 @@ type nonblocking struct {
 type queuedLine struct {
 	text    []byte
 	result  chan error // buffered
-	awaited bool       // Write still waits for result; guarded by nonblocking.mu
+	awaited bool       // whether Write is still waiting for the result; guarded by nonblocking.mu
 }
 
 func (n *nonblocking) Write(text []byte) (int, error) {

@@ -30,14 +30,14 @@ func (r *recent) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// Recent returns up to `most` of the newest lines, considering only lines past the cursor `after`. It also returns
-// the total number of lines ever logged, which is the cursor for the next call.
+// Recent returns the newest lines. `most` limits their number, and lines up to the cursor `after` are skipped. It also returns the total
+// number of lines ever logged, which is the cursor for the next call.
 func (l *Logs) Recent(after uint64, most int) (lines []string, ever uint64) {
 	r := &l.recent
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n := uint64(max(0, most))
-	if after <= r.ever { // a cursor from before a restart may be larger
+	if after <= r.ever { // a larger cursor dates from before a restart, and is ignored
 		n = min(n, r.ever-after)
 	}
 	for _, line := range r.lines.Newest(int(n)) {

@@ -98,7 +98,7 @@ func (h leveled) WithGroup(name string) slog.Handler { return leveled{h.Handler.
 
 var errSyslogBehind = errors.New("the syslog server is too slow or unreachable")
 
-// Write receives the formatted record that a leveled handler is currently handling.
+// Write receives one formatted log line from the `leveled` handler, which has already stored the line's level.
 func (s *syslog) Write(line []byte) (int, error) {
 	select {
 	case s.lines <- s.frame(line, time.Now()):
@@ -155,7 +155,7 @@ func (s *syslog) run() {
 				}
 			}
 		case <-s.stopping:
-			for len(s.lines) > 0 && s.send(<-s.lines) { // the last lines before an exit matter most
+			for len(s.lines) > 0 && s.send(<-s.lines) { // send what is left, because the last lines before an exit matter most
 			}
 			return
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/cmd/migrate/internal/fieldtypes"
 )
 
-// nameArguments lists the arguments that hold a name. In them, "undefined" is a literal string, not AMQP's void value.
+// nameArguments lists the arguments whose value is a name. For these, "undefined" in the export is a string, not AMQP's void value.
 var nameArguments = []string{"alternate-exchange", "hash-header", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-queue-type"}
 
 // recoverTypes restores the AMQP types of the arguments in RabbitMQ's export, and reports any type it has to guess.
@@ -37,7 +37,7 @@ func (m *Migration) recoverTypes(ctx context.Context, f file) error {
 	if err != nil {
 		return err
 	}
-	keys := make(map[string][]string) // bindings that differ only in argument types have identical JSON
+	keys := make(map[string][]string) // one JSON text can stand for several bindings that differ in argument types
 	for _, e := range listed {
 		keys[bindingText(e)] = append(keys[bindingText(e)], e.String("properties_key"))
 	}
@@ -86,7 +86,7 @@ func (m *Migration) guessArguments(e spec.Object, object string) wire.Table {
 		value, certain := fieldtypes.Guess(given[name])
 		_, isInteger := value.(int64)
 		switch {
-		case certain, isInteger && strings.HasPrefix(name, "x-"): // a limit or a duration
+		case certain, isInteger && strings.HasPrefix(name, "x-"): // an integer x- argument is a limit or duration, not a timestamp
 		case value == nil && slices.Contains(nameArguments, name):
 			value = given[name]
 		default:

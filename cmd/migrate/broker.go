@@ -93,7 +93,7 @@ func inspect(ctx context.Context, e Endpoint, title, flag string) (*broker, erro
 		}
 		return b, err
 	}
-	var status control.Status // an earlier import may have given Warren the internal_cluster_id of the source
+	var status control.Status // not internal_cluster_id: an earlier import may have copied that from the source
 	err = b.get(ctx, control.Path("warren", "status"), &status)
 	b.id, b.level = status.ClusterID, status.Level
 	return b, err
@@ -147,7 +147,7 @@ func (b *broker) findAMQP(selected string) (err error) {
 	switch {
 	case !b.namedUser:
 		b.uri = b.uri.WithCredentials(b.User, b.Password)
-	case !hasPassword(address): // so that the password need not be on the command line
+	case !hasPassword(address): // the URI may omit the password, to keep it off the command line
 		b.uri = b.uri.WithCredentials(b.uri.User(), b.Password)
 	}
 	return nil
@@ -156,7 +156,7 @@ func (b *broker) findAMQP(selected string) (err error) {
 func hasPassword(address string) bool {
 	u, err := url.Parse(address)
 	if err != nil {
-		return true // amqpclient accepted the address, so keep the password that it parsed
+		return true // only amqpclient can parse this address, so leave its password unchanged
 	}
 	_, set := u.User.Password()
 	return set

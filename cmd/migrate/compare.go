@@ -38,9 +38,9 @@ type QueueResult struct {
 	Status     Status `json:"status"`
 	Moved      int64  `json:"moved"`
 	Duplicates int64  `json:"duplicates"`
-	Remaining  int64  `json:"remaining"`           // at the source
+	Remaining  int64  `json:"remaining"`           // messages still at the source
 	InWarren   int64  `json:"in_warren"`           // ready messages
-	Missing    int64  `json:"missing,omitempty"`   // dropped, vanished, or skipped in a stream
+	Missing    int64  `json:"missing,omitempty"`   // messages that were dropped, disappeared, or were skipped in a stream
 	Uncounted  bool   `json:"uncounted,omitempty"` // Remaining is only an estimate
 	Note       string `json:"note,omitempty"`
 }
@@ -51,8 +51,8 @@ func (r *Result) OK() bool {
 		!slices.ContainsFunc(r.Queues, func(q QueueResult) bool { return q.Status != Complete })
 }
 
-// compare counts messages by state, in lifecycle order: delayed, then unacknowledged or pending, then ready.
-// A message that is released, requeued or dead-lettered during the comparison is therefore not missed.
+// compare counts delayed messages first, then unacknowledged or pending ones, then ready ones. Messages change state in that same order, so
+// one that is released, requeued or dead-lettered during the comparison is caught by a later count.
 func (m *Migration) compare(ctx context.Context, result *Result) error {
 	if err := m.compareDelayed(ctx, result); err != nil {
 		return err

@@ -18,11 +18,11 @@ import (
 // file is a decoded definitions file.
 type file map[string]any
 
-// identityParameters are the global parameters that identify a cluster. They are not imported, because federation
-// treats a message from a cluster with the same name as a loop.
+// identityParameters are the global parameters that identify a cluster. Importing them would give Warren the source's name, and federation
+// between the two clusters would then treat every message as a loop.
 var identityParameters = []string{"cluster_name", "internal_cluster_id", "imported_definition_hash_value"}
 
-// overwritten are the sections whose entries replace existing objects in an import.
+// overwritten lists the sections of a definitions file whose entries replace existing objects when imported.
 var overwritten = []string{"vhosts", "users", "permissions", "topic_permissions", "global_parameters", "policies", "parameters"}
 
 func parseFile(text []byte) (file, error) {
@@ -89,8 +89,8 @@ func (m *Migration) selectDefinitions() file {
 	return f
 }
 
-// protectTarget removes entries that must not overwrite objects in Warren, and reports users that will be overwritten.
-// Only a migration's first import overwrites objects, because the operator may have edited them afterward.
+// protectTarget removes entries that must not overwrite objects in Warren, and reports users that will be overwritten. Only the first run
+// of a migration overwrites objects. Later runs keep them, because the operator may have edited them since.
 func (m *Migration) protectTarget(selected file) file {
 	f := maps.Clone(selected)
 	for _, section := range overwritten {

@@ -76,8 +76,8 @@ func (m *Migration) compareDelayed(ctx context.Context, result *Result) error {
 	return nil
 }
 
-// checkOtherNodes returns a note unless earlier runs found the exchange empty on all other nodes.
-// Each RabbitMQ node stores and counts only the delayed messages that were published through it.
+// checkOtherNodes returns a note that lists the other source nodes on which no run has yet found the exchange empty. Each RabbitMQ node
+// must be checked separately, because it counts only the delayed messages that were published through it.
 func (m *Migration) checkOtherNodes(ctx context.Context, d DelayedMessages) (note string, err error) {
 	var nodes []struct{ Name string }
 	if err := m.source.get(ctx, control.Path("nodes")+"?columns=name", &nodes); err != nil {

@@ -21,8 +21,7 @@ func (b *broker) olderThan(major, minor int) bool {
 	return err == nil && !b.isWarren() && slices.Compare(version, []int{major, minor}) < 0
 }
 
-// describeDefinitions reports behavior differences that depend on the source broker, so the import does not warn of
-// them.
+// describeDefinitions reports behavior differences that the import cannot warn about, because they depend on the source broker.
 func (m *Migration) describeDefinitions(imported file, after *topology.Topology) {
 	for _, e := range imported.entries("parameters") {
 		m.describeLink(e)
@@ -144,7 +143,7 @@ func (m *Migration) describePlugins(ctx context.Context) error {
 		return nil
 	}
 	var nodes []struct{ Applications []struct{ Name string } }
-	if err := m.source.get(ctx, control.Path("nodes")+"?columns=name,applications", &nodes); err != nil { // RabbitMQ returns [] for an object that has none of the requested columns
+	if err := m.source.get(ctx, control.Path("nodes")+"?columns=name,applications", &nodes); err != nil { // without "name", RabbitMQ may return [] instead of an object
 		return err
 	}
 	seen := make(map[string]bool)

@@ -119,7 +119,7 @@ func TestADelayedExchangeMustBeEmptyOnEveryNode(t *testing.T) {
 }
 
 func aRefusedMessageCausesNoDuplicates(t *testing.T, s *scene) {
-	s.source.put(`{"password":"p","tags":""}`, "users", "plain") // not an impersonator
+	s.source.put(`{"password":"p","tags":""}`, "users", "plain") // this user lacks the impersonator tag
 	s.source.put(`{"configure":".*","write":".*","read":".*"}`, "permissions", s.source.vhost, "plain")
 	s.cfg.Target.AMQP = "amqp://plain:p@" + s.target.AMQP
 	queues := map[string]string{"queue": durable, "stream": stream, "auto-delete": `{"durable":true,"auto_delete":true}`}

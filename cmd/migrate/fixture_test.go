@@ -225,7 +225,7 @@ func (s *scene) interrupt(bytes int64, crash bool) error {
 				defer server.Close()
 				_, _ = io.Copy(client, server)
 				client.Close()
-				_, _ = io.Copy(io.Discard, server) // until Warren has processed all that it received
+				_, _ = io.Copy(io.Discard, server) // blocks until Warren has processed everything it received
 			})
 			copying.Go(func() {
 				defer server.(*net.TCPConn).CloseWrite()

@@ -47,7 +47,7 @@ func (v *mover) awaitLeader(ctx context.Context, j *job) error {
 	}
 }
 
-// recountIfSlow retries a slow count of 0, because RabbitMQ reports a queue with a busy leader as empty.
+// recountIfSlow repeats a count that was slow and returned 0, because RabbitMQ reports 0 if the leader does not respond in time.
 func recountIfSlow(read func() (count, error)) (c count, err error) {
 	for range countAttempts {
 		began := time.Now()
@@ -63,7 +63,7 @@ type leaderCheck struct {
 	source *broker
 	queue  queueName
 	stream bool
-	// lastIndex is the last log index when a leader was first seen. It stays fixed, or a busy leader would never reach it.
+	// lastIndex is the index that the leader must apply. It is set once, because a busy leader never catches up with its newest index.
 	lastIndex float64
 }
 
@@ -76,9 +76,9 @@ func (c *leaderCheck) ready(ctx context.Context) (bool, error) {
 	switch err := c.source.get(ctx, control.Path("queues", c.queue.vhost, c.queue.name), &q); {
 	case err != nil || q.State == "down" || q.State == "minority":
 		return false, err
-	case q.Online != nil && len(q.Online) <= len(q.Members)/2: // RabbitMQ 3.10 does not show this in the state
+	case q.Online != nil && len(q.Online) <= len(q.Members)/2: // RabbitMQ 3.10 does not report a lost majority in q.State
 		return false, nil
-	case c.stream, len(q.Online) < len(q.Members): // RabbitMQ 4.2 would fail the next request
+	case c.stream, len(q.Online) < len(q.Members): // skip c.recovered, whose request RabbitMQ 4.2 would fail
 		return true, nil
 	}
 	return c.recovered(ctx)

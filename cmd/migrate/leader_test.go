@@ -47,7 +47,7 @@ func raftState(state string, last, applied int) poll {
 }
 
 func TestAQuorumQueueIsReadyWhenALeaderHasAppliedItsLog(t *testing.T) {
-	for name, polls := range map[string][]poll{ // only the last one is ready
+	for name, polls := range map[string][]poll{ // in each case, only the last poll finds the queue ready
 		"idle":          {raftState("leader", 7, 7)},
 		"election":      {raftState("follower", 7, 7), raftState("pre_vote", 7, 7), raftState("leader", 8, 7), raftState("leader", 8, 8)},
 		"busy":          {raftState("leader", 100, 40), raftState("leader", 200, 99), raftState("leader", 300, 250)},

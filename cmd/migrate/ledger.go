@@ -40,7 +40,7 @@ func (b *broker) ledger(ctx context.Context, name queueName) (*ledger, error) {
 	return q.Ledger, nil
 }
 
-// setBaseline records Warren's counts before a pass, unless messages were moved since the counts last matched.
+// setBaseline records Warren's counts before a pass. It keeps the old baseline while previously moved messages are unverified.
 func (v *mover) setBaseline(ctx context.Context, j *job) (err error) {
 	if j.Unchecked {
 		return nil

@@ -80,7 +80,7 @@ func (m *Migration) planLimits(ctx context.Context) (map[queueName]*policy, erro
 			continue
 		}
 		definition := make(map[string]any)
-		maps.Copy(definition, replaced.Definition) // only one policy of each kind applies to a queue
+		maps.Copy(definition, replaced.Definition) // keep the settings of the policy that the temporary one overrides
 		definition["delivery-limit"] = raisedLimit
 		raises[q] = &policy{q.vhost, m.temporaryNameFor(q), "^" + regexp.QuoteMeta(q.name) + "$", "quorum_queues", replaced.Priority + 1, definition, route}
 	}
@@ -108,8 +108,8 @@ func (m *Migration) raiseLimit(ctx context.Context, j *job) error {
 	return nil
 }
 
-// restoreLimit removes the temporary policy once the queue is empty. Until then, messages may have delivery counts
-// above the original limit.
+// restoreLimit removes the temporary policy once the queue is empty. Removing it earlier could drop messages whose delivery counts are
+// already above the original limit.
 func (m *Migration) restoreLimit(ctx context.Context, j *job) error {
 	if !j.Raised || j.source.messages > 0 {
 		return nil

@@ -22,7 +22,7 @@ func (b *broker) findListeners(ctx context.Context) error {
 		if refusal, refused := errors.AsType[*control.Refusal](err); refused && refusal.Code == http.StatusServiceUnavailable && json.Valid(refusal.Body) {
 			err = json.Unmarshal(refusal.Body, &active)
 		} else if refused {
-			return nil // an old version or a proxy; the operator is asked for the address
+			return nil // an old RabbitMQ or a proxy refused the check; the operator must give the address
 		}
 		if err != nil {
 			return b.readError(err)

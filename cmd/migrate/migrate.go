@@ -135,7 +135,7 @@ func (m *Migration) Run(ctx context.Context) (result *Result, err error) {
 		if j.record, err = m.state.load(j.queueName); err != nil {
 			return nil, err
 		}
-		if !m.isSampled(j) && j.Pass == nil { // otherwise the plan may include messages that were already moved
+		if !m.isSampled(j) && j.Pass == nil { // a sampled count, or one after an interrupted pass, may include moved messages
 			j.expected = expectation{messages: j.Moved + j.listed.totals.all(), shared: j.listed.totals.Unacked.n > 0}
 		}
 	}

@@ -114,7 +114,7 @@ func shovelsAndUpstreamsAreImportedPaused(t *testing.T, s *scene) {
 	if exported := s.target.read("definitions", s.target.vhost); strings.Count(exported, `"paused":true`) != 2 {
 		t.Errorf("want two paused parameters in %s", exported)
 	}
-	check(t, s.source.api.Delete(t.Context(), control.Path("vhosts", s.source.vhost), "")) // otherwise the virtual host's shovel keeps retrying
+	check(t, s.source.api.Delete(t.Context(), control.Path("vhosts", s.source.vhost), "")) // delete the vhost, or its shovel would keep retrying
 }
 
 func theImportKeepsTheLoginOfTheMigration(t *testing.T, s *scene) {
@@ -161,7 +161,7 @@ func cancelingCausesNoDuplicates(t *testing.T, s *scene) {
 	if err := s.interrupt(5000, false); !errors.Is(err, context.Canceled) {
 		t.Fatalf("got %v, want a cancellation", err)
 	}
-	if left, moved := s.source.ready("q"), s.target.ready("q"); left+moved != n { // the auto-delete queue still exists
+	if left, moved := s.source.ready("q"), s.target.ready("q"); left+moved != n { // the interruption must not auto-delete the queue
 		t.Fatalf("%d messages are left and %d moved, want %d together", left, moved, n)
 	}
 	result := s.migrate(true)

@@ -78,7 +78,7 @@ type mover struct {
 	vhost    string
 	from, to *amqpclient.Conn
 
-	leaderTimedOut bool // avoids waiting again for each of a failed node's other queues
+	leaderTimedOut bool // a wait for a leader has timed out, so do not wait again for other queues
 }
 
 func (v *mover) connect(ctx context.Context, vhost string) (err error) {
@@ -116,19 +116,19 @@ func (v *mover) lost() error {
 	return nil
 }
 
-// checkDistinct checks that the two AMQP addresses lead to different clusters. If the source is behind a container
-// or proxy, the port that it reports may reach Warren from here, and the migration would move messages in a loop.
+// checkDistinct checks that the two AMQP addresses lead to different clusters, so that messages are not moved in a loop. A source in a
+// container or behind a proxy reports its internal AMQP port, and from this machine that port may lead to Warren instead.
 func (v *mover) checkDistinct(ctx context.Context, _ *job) error {
 	probe := v.temporaryName() + ".probe"
 	_, err := forward.Call[*wire.QueueDeclareOk](ctx, v.to, &wire.QueueDeclare{Queue: probe, Exclusive: true})
-	if err == nil { // the queue is deleted with its connection
+	if err == nil { // no cleanup needed: the exclusive probe queue is deleted with its connection
 		_, err = forward.Call[*wire.QueueDeclareOk](ctx, v.from, &wire.QueueDeclare{Queue: probe, Passive: true})
 	}
 	if err == nil || amqpclient.HasCode(err, wire.ResourceLocked) {
 		return fatal{fmt.Errorf("%s and %s are the same cluster; set the AMQP addresses with --from-amqp and --to-amqp", v.source.uri, v.target.uri)}
 	}
 	if _, refused := errors.AsType[*amqpclient.Error](err); refused {
-		return nil // not found, or a limit or permission prevents the check
+		return nil // the source lacks the probe queue, or a limit or permission prevents the check
 	}
 	return err
 }
@@ -174,7 +174,7 @@ func (v *mover) survey(ctx context.Context, j *job) error {
 		return err
 	}
 	if p := j.Pass; p != nil {
-		// The source requeues the messages in flight when it notices that their consumer is gone.
+		// Wait until the source notices that the interrupted run's consumer is gone. Only then does it requeue the messages in flight.
 		for deadline := time.Now().Add(stopTimeout); !j.isStream() && j.source.consumers > p.SourceConsumers && time.Now().Before(deadline); {
 			if err := cmp.Or(pause(ctx, pollInterval), v.count(ctx, j)); err != nil {
 				return err
@@ -197,9 +197,9 @@ func (j *job) closeInterruptedPass() {
 	taken := j.Pass.Source - j.source.messages
 	switch {
 	case j.isStream():
-		taken = 0 // the pass is repeated
+		taken = 0 // the stream is copied again from its last saved offset
 	case j.hasLedgers() && (j.Pass.SourceConsumers > 0 || j.drainsItself()):
-		taken = min(taken, j.surplus()) // the rest were consumed or have expired
+		taken = min(taken, j.surplus()) // count only what reached Warren; the rest was consumed or expired
 	case j.Pass.SourceConsumers > 0:
 		taken = min(taken, j.target.messages-j.Pass.Target) // the other consumers took the rest
 	}
@@ -328,8 +328,8 @@ func (v *mover) admit(j *job, m *forward.Message) error {
 	return nil
 }
 
-// checkProperties rejects properties that cannot be decoded. Other checks are left to Warren, which confirms all
-// earlier messages before it rejects one. Older Warren releases do not, so their common checks are duplicated here.
+// checkProperties rejects properties that cannot be decoded. Other checks can be left to Warren, because it confirms all earlier messages
+// before it rejects one. Older Warren releases may not send those confirms, so their common checks are also made here.
 func (v *mover) checkProperties(m *forward.Message) error {
 	view, err := message.Parse(m.Properties)
 	if err != nil || v.target.level >= level.Fourth {
@@ -421,7 +421,7 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 				refusal = fmt.Errorf("Warren does not accept its messages: %s", s.Reason) //lint:ignore ST1005 Warren is a name
 				stop()
 			case j.isStream() && source.stream.progress.NextOffset > j.lastOffset, !j.isStream() && s.Forwarded >= j.source.messages:
-				stop() // unlike Limit, a stop requeues nothing
+				stop() // ending the pass with the Limit option instead could requeue messages
 			}
 		},
 	})
@@ -446,7 +446,7 @@ func (j *job) closePass(stats forward.Stats, source *gate) {
 		j.Moved += stats.Acked
 	}
 	j.Pass, j.target.messages = nil, j.target.messages+stats.Forwarded
-	j.Interrupted = j.Interrupted || stats.Retries > 0 || stats.Pending > 0 // an unconfirmed message may have been stored
+	j.Interrupted = j.Interrupted || stats.Retries > 0 || stats.Pending > 0 // Warren may have stored an unconfirmed message
 	switch {
 	case j.isStream():
 	case stats.Acked < source.received:

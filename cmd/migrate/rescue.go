@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// rescuer saves a message to a file if one more requeue would drop it. The file is kept until Warren confirms it.
+// rescuer saves a message to a file if one more requeue would drop it. The file is kept until Warren confirms the message.
 type rescuer struct {
 	forward.Source
 	dir   string
@@ -61,7 +61,7 @@ func (r *rescuer) atLimit(m forward.Message) bool {
 	}
 	view, err := wire.ViewProperties(m.Properties)
 	if err != nil {
-		return true // the delivery count is unknown
+		return true // the delivery count is unknown, so assume the worst
 	}
 	header, _ := view.Header("x-delivery-count")
 	n, _ := topology.Integer(header)

@@ -62,7 +62,7 @@ func (s *simulation) PutUser(_ context.Context, u auth.User) error {
 	return nil
 }
 
-// The simulation does not store permissions or limits. The import reads stored values only to skip unchanged entries.
+// The simulation need not store permissions or limits, because the import reads them back only to skip unchanged entries.
 
 func (*simulation) Permissions() []auth.Permission                                 { return nil }
 func (*simulation) TopicPermissions() []auth.TopicPermission                       { return nil }

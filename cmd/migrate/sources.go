@@ -38,7 +38,7 @@ type gate struct {
 
 	received int64
 	refusal  error
-	acks     []uint64 // not sent yet
+	acks     []uint64 // acknowledgements that have not been sent yet
 	closing  atomic.Bool
 	failed   atomic.Bool // the source has failed, and may have missed acknowledgements
 }

@@ -31,7 +31,7 @@ type header struct {
 // record is the progress of one queue, over all runs.
 type record struct {
 	Before     int64 // the queue's message count in Warren, excluding the moved messages
-	Moved      int64 // distinct messages
+	Moved      int64 // moved messages, excluding duplicates
 	Duplicates int64 // found by earlier comparisons
 	NextOffset int64 // stream offset below which all messages are copied
 	Requeues   int64 // number of passes that may have requeued messages at the source

@@ -26,7 +26,7 @@ func (v *mover) countStream(ctx context.Context, j *job) (err error) {
 		j.lastOffset, err = v.lastOffset10(ctx, j)
 	}
 	switch noReplica := amqpclient.HasCode(err, wire.PreconditionFailed); {
-	case noReplica && j.CopiedLength != nil && *j.CopiedLength == j.streamLength: // copied through another node, and unchanged since
+	case noReplica && j.CopiedLength != nil && *j.CopiedLength == j.streamLength: // an earlier run copied all of it through another node
 		j.lastOffset = j.NextOffset - 1
 	case noReplica:
 		return fmt.Errorf("this node of the source cannot read it; migrate again with --from set to a node that has a replica: %w", err)
@@ -37,7 +37,7 @@ func (v *mover) countStream(ctx context.Context, j *job) (err error) {
 	case j.lastOffset+1 < j.NextOffset:
 		return errors.New("it ends before the offset that was already copied, so it may have been declared again; copy it with --queues and a new --state file")
 	}
-	stored := cmp.Or(j.streamLength, math.MaxInt64) // lower than the offsets suggest if retention has removed messages
+	stored := cmp.Or(j.streamLength, math.MaxInt64) // caps the count below, because retention may have removed old offsets
 	j.source.messages = min(j.lastOffset+1-j.NextOffset, stored)
 	return nil
 }
@@ -76,12 +76,12 @@ func (s *streamProgress) confirm(tags []uint64) {
 
 // advance records that the message at an offset of a stream was copied. Offsets must ascend.
 func (r *record) advance(offset int64) {
-	if r.NextOffset > 0 { // a gap at the start may be due to retention
+	if r.NextOffset > 0 { // ignore a gap before the first message, which retention may have caused
 		r.Skipped += offset - r.NextOffset
 	}
 	r.NextOffset = offset + 1
 	r.Moved++
 }
 
-// gaps counts the offsets that the source did not deliver. Leading and trailing gaps are inferred from the length.
+// gaps counts the offsets that the source did not deliver. j.Skipped misses gaps at either end, so the stream's length is used too.
 func (j *job) gaps() int64 { return max(j.Skipped, j.streamLength-j.Moved-j.source.messages) }

@@ -13,7 +13,7 @@ import (
 const (
 	// sampleInterval is a little more than the interval at which RabbitMQ samples the length of quorum queues and streams.
 	sampleInterval = 6 * time.Second
-	// sampleTimeout is how long a sample may contradict the count over AMQP before the queue is reported as incomplete.
+	// sampleTimeout is how long the HTTP API and AMQP may disagree on a queue's length before the queue is reported as incomplete.
 	sampleTimeout = 15 * time.Second
 )
 
@@ -39,8 +39,8 @@ type totals struct {
 	Messages    statistic `json:"messages"` // in RabbitMQ, this includes pending dead letters
 	Ready       statistic `json:"messages_ready"`
 	Unacked     statistic `json:"messages_unacknowledged"`
-	Scheduled   statistic `json:"messages_scheduled"` // only from Warren
-	DeadLetters statistic `json:"messages_dlx"`       // only from Warren
+	Scheduled   statistic `json:"messages_scheduled"` // reported only if the source is Warren
+	DeadLetters statistic `json:"messages_dlx"`       // reported only if the source is Warren
 }
 
 const totalsColumns = "?columns=vhost,name,state,messages,messages_ready,messages_unacknowledged,messages_scheduled,messages_dlx"

@@ -45,7 +45,7 @@ func (m *Migration) createUser(ctx context.Context) error {
 			continue
 		}
 		granted[j.vhost] = true
-		// If the virtual host could not be imported, the failure is reported for each of its queues.
+		// Ignore a 400, which means that the virtual host was not imported. That failure is reported later for each of its queues.
 		if _, err := m.target.API.Put(ctx, control.Path("permissions", j.vhost, name), permissions); err != nil && !hasStatus(err, http.StatusBadRequest) {
 			return fmt.Errorf("cannot give the temporary user %s access to vhost %q: %w", name, j.vhost, err)
 		}

@@ -14,7 +14,7 @@ const (
 
 // expectation describes a source queue at the start of the run. The result must account for all of its messages.
 type expectation struct {
-	messages int64 // including those that earlier runs moved
+	messages int64 // includes the messages that earlier runs moved
 	shared   bool  // other clients have consumed from the queue during this run
 	surveyed bool
 }
@@ -31,7 +31,7 @@ func (j *job) compare() (q QueueResult, matches bool) {
 		return q, false
 	case !j.counted:
 		q.Remaining, q.Uncounted = j.listed.Messages, !t.known()
-		// A skipped queue is harmless only if it is known to be empty and its client will declare a new one.
+		// Skipping a queue is harmless only if it is known to be empty, and is exclusive or server-named, so its client redeclares it.
 		if q.Uncounted || q.Remaining > 0 || j.Unchecked || (!j.listed.Exclusive && !j.isServerNamed()) {
 			q.add(Incomplete, j.problem)
 		}

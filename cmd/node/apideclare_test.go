@@ -20,7 +20,7 @@ func TestHTTPDeclaresIgnoreConnectionLimits(t *testing.T) {
 		{"PUT", "user-limits/guest/max-connections", `{"value":0}`, 204},
 		{"PUT", "user-limits/guest/max-channels", `{"value":0}`, 204},
 		{"PUT", "queues/%2F/q", `{"durable":true,"arguments":{"x-queue-type":"quorum"}}`, 201},
-		{"PUT", "queues/%2F/q", `{"durable":true}`, 204}, // allowed by relaxed redeclaration
+		{"PUT", "queues/%2F/q", `{"durable":true}`, 204}, // RelaxedRedeclare allows a different queue type
 		{"PUT", "exchanges/%2F/x", `{}`, 201},
 		{"POST", "bindings/%2F/e/x/q/q", `{}`, 201},
 		{"DELETE", "bindings/%2F/e/x/q/q/~", "", 204},

@@ -43,8 +43,8 @@ import (
 // metaGroup is the meta group's number among the Raft groups.
 const metaGroup = 0
 
-// lease is how long a leader may assume that it still leads after its followers respond. Followers wait at least
-// Raft's heartbeat timeout of 1 s before they elect another leader.
+// lease is how long a leader may assume that it still leads after its followers respond. This is safe because followers wait longer, at
+// least Raft's heartbeat timeout of 1 s, before they elect another leader.
 const lease = 700 * time.Millisecond
 
 // builder creates and starts a Node. It holds the components that the Node itself does not use after startup.
@@ -204,7 +204,7 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 		Clock:      b.clock.Now,
 
 		ClosedReplica: func(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error) {
-			return b.cluster.Host.ClosedReplica(ctx, serverID, group) // the host is created later
+			return b.cluster.Host.ClosedReplica(ctx, serverID, group) // a closure, because Host does not exist yet
 		},
 		MQTTLimits: b.cfg.Protocols.MQTTLimits, Events: b.outboxes.Events,
 
@@ -264,7 +264,7 @@ func (b *builder) linkTo(e membership.Event) {
 	if e.Kind != membership.Joined {
 		return
 	}
-	for _, id := range b.cluster.Meta.Forgotten() { // a new member is often a forgotten node with a new disk
+	for _, id := range b.cluster.Meta.Forgotten() { // drop links to removed nodes, which often rejoin with a new disk
 		b.conns.Forget(id)
 	}
 	if _, err := b.conns.Conn(e.Member.ID); err != nil {

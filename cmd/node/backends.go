@@ -128,8 +128,8 @@ func (b *backends) chain(of []Step) (steps []auth.Step, err error) {
 	return steps, nil
 }
 
-// get returns the backend of the given kind. For Cached, the second argument selects the underlying backend. The
-// internal backend is returned as nil and never cached: a direct lookup is cheaper, and user changes must apply at once.
+// get returns the backend of the given kind. For Cached, the second argument selects the underlying backend. A nil result stands for the
+// internal backend, which is never cached: a direct lookup is cheaper, and user changes must apply at once.
 func (b *backends) get(which, cached Backend) (auth.Backend, error) {
 	if which == Cached && cached == Internal {
 		which = Internal

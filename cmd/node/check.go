@@ -73,7 +73,7 @@ func (c *Config) checkClientLimits() error {
 
 func (c *Config) checkFrameSizes() error {
 	const largest = 64 << 20
-	frame, initial := c.FrameMax, c.InitialFrameMax // 0 selects the default, which ValidateLimits checks
+	frame, initial := c.FrameMax, c.InitialFrameMax // 0 selects the default, and is left for ValidateLimits to check
 	switch {
 	case frame != 0 && (frame < wire.FrameMinSize || frame > largest):
 		return c.invalid("frame-max", "%d is out of range; use %d to %d bytes", frame, max(initial, wire.FrameMinSize), largest)
@@ -154,7 +154,7 @@ func (c *Config) addListeners(all []boundAddress, listeners ...listenerSetting) 
 					continue
 				}
 				blamed := this
-				if c.origin(this.flag).Default { // point to the setting that the operator wrote
+				if c.origin(this.flag).Default { // report the error on the setting that the operator wrote, not on a default
 					blamed, other = other, this
 				}
 				errs = append(errs, c.invalid(blamed.flag, "address %s is also used by %s; give each listener its own port",

@@ -44,7 +44,7 @@ type Config struct {
 	Management     Management     // disabled without an address
 	Listen         string         // comma-separated AMQP addresses, or Nowhere; default: ":5672"
 	TLSListen      string         // comma-separated addresses for AMQP over TLS; "": none
-	TLS            tlsfiles.Files // for TLSListen
+	TLS            tlsfiles.Files // certificate files for TLSListen
 	Gossip         string         // default: "127.0.0.1:7946"
 	Peer           string         // gRPC address for other nodes; default: "127.0.0.1:7947"
 	Advertise      string         // host by which other nodes reach this one; default: derived from Gossip
@@ -53,7 +53,7 @@ type Config struct {
 	Secret         string         // cluster secret; without one, cluster ports must be on loopback
 	PeerFiles      security.Files // certificate for cluster connections; default: derived from Secret
 	Zone           string
-	LoopbackUsers  []string // nil: guest; empty: none
+	LoopbackUsers  []string // users who may connect only from loopback; nil means "guest"
 	Product        string   // sent in connection.start; default: "RabbitMQ"
 	ProductVersion string   // sent in connection.start; default: "4.2.0"
 	ClusterName    string   // sent in connection.start; default: "warren"
@@ -143,19 +143,19 @@ type Config struct {
 	// UnfinishedBytes limits the partial messages and open transactions of one connection. A client that exceeds it is
 	// disconnected. The default depends on the node's memory.
 	UnfinishedBytes uint64
-	// UnfinishedTotal is the same limit for all connections together. Default: a quarter of the node's memory.
+	// UnfinishedTotal is like UnfinishedBytes, but for all connections together. Default: a quarter of the node's memory.
 	UnfinishedTotal uint64
 
-	// DeliveryWindow limits the bytes delivered to a consumer but not yet written to its socket. Default: 1 MiB.
-	// DeliveryBudget is the limit for all consumers of a connection, though each gets a minimum. Default: 16 MiB.
+	// DeliveryWindow limits the bytes delivered to a consumer but not yet written to its socket. Default: 1 MiB. DeliveryBudget limits the
+	// sum over a connection's consumers, but every consumer is guaranteed a minimum window. Default: 16 MiB.
 	DeliveryWindow, DeliveryBudget int64
 
-	// PublishTimeout is how long a message may wait for its queue to have a leader before a publisher that uses
-	// confirms gets a basic.nack. Default: 30 s. Negative: no limit.
+	// PublishTimeout is how long a message may wait while its queue has no leader. After that, a publisher that uses confirms gets a
+	// basic.nack. Default: 30 s. Negative: no limit.
 	PublishTimeout time.Duration
 
-	// TransientBytes limits the memory for the messages of this node's transient queues. Above half of the limit, the
-	// oldest are spilled to disk. Default: an eighth of the node's memory, at most 64 MiB.
+	// TransientBytes limits the memory for the messages of this node's transient queues. Once half of it is used, the oldest messages are
+	// spilled to disk. Default: an eighth of the node's memory, at most 64 MiB.
 	TransientBytes uint64
 
 	// SnapshotRate limits the total rate at which this node sends snapshots. Default: 128 MiB per second.
@@ -178,7 +178,7 @@ type Config struct {
 	StopTimeout time.Duration // limits the whole graceful shutdown; default: 18 s
 
 	Logger *slog.Logger
-	Log    Log // the output of Logger; nil: operators cannot read or control it
+	Log    Log // lets operators read and control Logger's output; may be nil
 	// ConfigFiles lists the configuration files that were read.
 	ConfigFiles []string
 	// Settings lists the settings and their sources, for operators. It contains no secrets.
@@ -194,7 +194,7 @@ type Config struct {
 type Auth struct {
 	Mechanisms    []string
 	Backends      []Step // default: only Internal
-	APIBackends   []Step // for the HTTP API; nil: Backends
+	APIBackends   []Step // backends for the HTTP API; if nil, Backends is used
 	Cache         Cache
 	OAuth2        oauth2.Config
 	ProviderTLS   map[string]tlsfiles.Client // TLS settings by OAuth 2 provider name
@@ -213,7 +213,7 @@ type Auth struct {
 	Proxy                   connection.ProxyProtocol
 }
 
-// Nowhere, as a listen address, disables the plain TCP listener.
+// Nowhere is a special listen address that disables the plain TCP listener.
 const Nowhere = "none"
 
 // World holds a node's external dependencies, so that a simulation can replace them. Zero values
@@ -334,8 +334,8 @@ type Log interface {
 	SetLevel(name string) error
 	// Reopen reopens the log file, if any, after external rotation.
 	Reopen() error
-	// Recent returns the newest lines, skipping the first `after` lines ever written and returning no more than `most`.
-	// It also returns the total number of lines written.
+	// Recent returns the newest lines. `most` limits their number, and lines up to the cursor `after` are skipped. It also returns the
+	// total number of lines ever written, which is the cursor for the next call.
 	Recent(after uint64, most int) (lines []string, ever uint64)
 	// Places lists the log's destinations: file names, "<stdout>", "<syslog>" and "<exchange>".
 	Places() []string

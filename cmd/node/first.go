@@ -15,7 +15,7 @@ type First struct {
 	VHost                  string   // default: "/"
 	QueueType              string   // default queue type
 	Configure, Write, Read string   // default: ".*"
-	// KeepEmpty makes an empty Password, Configure, Write or Read grant nothing instead of selecting the default.
+	// KeepEmpty stops an empty Password, Configure, Write or Read from being replaced by its default. An empty value grants no access.
 	KeepEmpty bool
 }
 
@@ -37,7 +37,7 @@ func (n *Node) first(c *meta.Config) {
 	if f.VHost == topology.DefaultVHost {
 		c.Definitions = []topology.Command{topology.UpdateVHost{VHost: vhost}}
 	} else {
-		// Delete first, so that the new virtual host fits with vhost_max = 1.
+		// Delete "/" first, so that the new virtual host can be created even with vhost_max = 1.
 		c.Definitions = []topology.Command{topology.DeleteVHost{Name: topology.DefaultVHost}, topology.DeclareVHost{VHost: vhost}}
 	}
 	given := n.cfg.NewVHosts.commands(f.VHost)

@@ -22,8 +22,8 @@ func CheckDefinitions(files []Definitions) error {
 	return err
 }
 
-// MayHaveImported reports whether an existing node could have imported files that CheckDefinitions refuses.
-// The first release accepted invalid Unicode, and unchanged files are not imported again.
+// MayHaveImported reports whether an existing node may already have imported files that CheckDefinitions now refuses. The first release
+// accepted invalid Unicode. Such a node can still start, because it does not import unchanged files again.
 func MayHaveImported(dataDir string, files []Definitions) bool {
 	if _, err := os.Stat(filepath.Join(dataDir, "node.json")); err != nil {
 		return false

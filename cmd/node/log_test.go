@@ -29,7 +29,7 @@ func TestD26LogLinesArePublishedToLogExchange(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var ch *amqp.Channel
-	for { // the node declares the exchange shortly after startup
+	for { // retry, because the node declares the exchange shortly after startup
 		if ch, err = conn.Channel(); err != nil {
 			t.Fatal(err)
 		}
@@ -73,7 +73,7 @@ func TestClientsCannotDeclareTheLogExchange(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusUnauthorized { // as for any reserved name
+	if answer.StatusCode != http.StatusUnauthorized { // the API responds with 401 for any reserved name
 		t.Errorf("the API responded with %s", answer.Status)
 	}
 }

@@ -23,7 +23,7 @@ type Management struct {
 	// ClusterTags and NodeTags are informational. The global parameter cluster_tags overrides ClusterTags.
 	ClusterTags, NodeTags map[string]string
 	MaxBodyBytes          int64         // limits a request body; default: 20 MB
-	SessionTimeout        time.Duration // limits a management UI login; 0: no limit
+	SessionTimeout        time.Duration // lifetime of a management UI login; 0: no limit
 	// SignIn lists the identity providers for the management UI. If it is nil, users log in with passwords.
 	SignIn    []oauth2.SignInConfig
 	Passwords bool // allow password logins in addition to SignIn
@@ -60,7 +60,7 @@ func (b *builder) serveManagement(ctx context.Context) error {
 		MaxHeaderBytes:    managementHeaderBytes,
 		ReadHeaderTimeout: managementHeaderTime, ReadTimeout: managementReadTime,
 		WriteTimeout: managementWriteTime, IdleTimeout: managementIdleTime,
-		ErrorLog: slog.NewLogLogger(b.cfg.Logger.Handler(), slog.LevelDebug), // errors from clients that do not speak HTTP
+		ErrorLog: slog.NewLogLogger(b.cfg.Logger.Handler(), slog.LevelDebug), // debug level: mostly noise from non-HTTP clients
 	}
 	return b.endpoints.Management.Serve(ctx, server, managementConns, managementStopTime)
 }

@@ -18,7 +18,7 @@ func (b *builder) startMetrics(p *parts) error {
 		Self: b.cluster.Self.Node, Log: b.log, Host: b.cluster.Host, Meta: b.cluster.Meta, Edge: b.edge,
 		Alive: b.view.Alive, Gossip: b.cluster.Members,
 	}
-	collectors := []func(*metrics.Families){ // in the order of the output
+	collectors := []func(*metrics.Families){ // metrics are written in this order
 		replication.Add,
 		b.disk.Collect,
 		b.clock.AddMetrics,

@@ -38,7 +38,7 @@ func TestPerConnectionAndPerChannelMetrics(t *testing.T) {
 	if _, err := confirmed.WaitContext(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := ch.QueueDeclarePassive("q", true, false, false, false, nil); err != nil { // a round trip, so earlier frames are counted
+	if _, err := ch.QueueDeclarePassive("q", true, false, false, false, nil); err != nil { // a round trip ensures that earlier frames were counted
 		t.Fatal(err)
 	}
 	name := c.LocalAddr().String() + " -> " + n.AMQP

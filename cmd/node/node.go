@@ -89,8 +89,8 @@ func (n *Node) run(ctx context.Context, afterReset bool) error {
 		}
 	}
 	if err != nil {
-		// An essential component has failed, possibly the disk, so do not wait for the others. Unconfirmed messages
-		// stay unconfirmed.
+		// An essential component has failed, possibly the disk, so return without waiting for the other components to stop. Publishes that
+		// are still in flight are never confirmed.
 		go func() {
 			if p.stopAll(n.cfg.StopTimeout) != nil {
 				p.finishStopping()
@@ -106,10 +106,10 @@ func (n *Node) run(ctx context.Context, afterReset bool) error {
 		}
 		n.ineligible.Set(nodestate.ShuttingDown, true)
 		n.announceAlarms(n.cluster.Alarms.Short(n.cluster.Self.Node))
-		left = n.drainer.TransferLeadership(context.WithoutCancel(ctx)) // spares the peers an election timeout
+		left = n.drainer.TransferLeadership(context.WithoutCancel(ctx)) // so that the peers need not wait for an election timeout
 	}
 	err = p.stopAll(n.cfg.StopTimeout - time.Since(stopping))
-	left.Report(n.cfg.Logger, n.drainer.TransferFailureLevel()) // by now, peers that are also stopping have announced it
+	left.Report(n.cfg.Logger, n.drainer.TransferFailureLevel()) // logged late, when it is known whether the peers are stopping too
 	if err != nil {
 		return n.abandonStop(p, err)
 	}
@@ -126,7 +126,7 @@ func (n *Node) abandonStop(p *parts, timeout error) error {
 		timeout = fmt.Errorf("%w: %w", timeout, diskwatch.ErrStalled)
 	}
 	err := fmt.Errorf("stopped without closing the data directory: %w", timeout)
-	if n.resetter.Pending() { // a component that is still running could write to the emptied data directory
+	if n.resetter.Pending() { // do not empty the data directory while a component may still write to it
 		err = fmt.Errorf("the reset or join was not completed; restart the node and repeat the command: %w", err)
 	}
 	go func() {

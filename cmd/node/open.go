@@ -41,7 +41,7 @@ func (b *builder) open() (err error) {
 	if b.discovery, err = discovery.New(b.cfg.Seeds, b.cfg.Expect, b.cfg.DataDir, b.dir); err != nil {
 		return err
 	}
-	if b.cfg.PIDFile != "" { // only after locking the directory, or the file could belong to a running node
+	if b.cfg.PIDFile != "" { // written after locking the directory, so it cannot overwrite a running node's file
 		if f, err := process.WritePID(b.cfg.PIDFile); err != nil {
 			b.cfg.Logger.Warn("cannot write the PID file", "error", err)
 		} else {

@@ -19,7 +19,7 @@ func TestStartupWithMissingOrCorruptStores(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		complaint = ""
-		log := writer(func(line string) { // a single node would wait forever to resynchronize
+		log := writer(func(line string) { // stop the node once it tries to resynchronize, since it has no peers
 			if strings.Contains(line, "resynchronizing from the other nodes") {
 				complaint = line
 				stop()
@@ -74,7 +74,7 @@ func TestStartupWithMissingOrCorruptStores(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	flip("groups.db", 40, 41) // safe to recover from, because this node is the only voter
+	flip("groups.db", 40, 41) // the node can safely lose its votes, because it is the only voter
 	for range 2 {
 		if err := run(); err != nil || led == 0 {
 			t.Errorf("with corrupt hard state, the node leads %d groups: %v", led, err)
@@ -88,7 +88,7 @@ func TestStartupWithMissingOrCorruptStores(t *testing.T) {
 	if err := run(); err != nil || complaint != "" || led == 0 {
 		t.Errorf("with the meta store intact again, the node leads %d groups: %v; %s", led, err, complaint)
 	}
-	renewed := filepath.Join(dir, "meta.renewed") // as if resynchronized from other nodes
+	renewed := filepath.Join(dir, "meta.renewed") // simulate a store that was resynchronized from other nodes
 	if err := os.CopyFS(renewed, os.DirFS(filepath.Join(dir, "meta"))); err != nil {
 		t.Fatal(err)
 	}

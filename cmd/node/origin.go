@@ -35,7 +35,7 @@ func (c *Config) origin(flag string) Origin {
 	return Origin{Name: "--" + flag}
 }
 
-// invalid returns an error about the setting that has this flag.
+// invalid returns an error about a setting, which is identified by its flag name.
 func (c *Config) invalid(flag, format string, args ...any) error {
 	return fmt.Errorf("%s: %w", c.origin(flag).Prefix(), fmt.Errorf(format, args...))
 }

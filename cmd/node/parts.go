@@ -22,8 +22,8 @@ type part struct {
 	name string
 	stop context.CancelFunc
 	done chan struct{}
-	// store marks a part that Raft reads and writes. Raft panics if a store fails, so even after a timeout, a store
-	// stops only when all later parts have stopped.
+	// store is true for a component that Raft reads and writes. Raft panics if a store fails, so a store keeps running until all components
+	// started after it have stopped, even if the shutdown has timed out.
 	store bool
 }
 

@@ -41,7 +41,7 @@ type Protocols struct {
 
 // Listeners are the ports of a protocol. Addresses are comma separated.
 type Listeners struct {
-	Listen    string // "": the default port, if the plugin is enabled by name; Nowhere: none
+	Listen    string // "": the default port, if the plugin is enabled explicitly; Nowhere: disabled
 	TLSListen string // "": none
 	Sockets   Sockets
 	Proxy     bool // require the PROXY protocol from Auth.Proxy.Sources
@@ -58,7 +58,7 @@ type WebListeners struct {
 	Origins       []string
 	Binary        bool          // STOMP sends binary instead of text messages
 	IdleTimeout   time.Duration // 0: none
-	MaxFrameBytes int64         // 0: only the protocol's limits
+	MaxFrameBytes int64         // if 0, only the protocol's own limits apply
 }
 
 // transport is a row of the table of optional listeners.
@@ -112,8 +112,8 @@ func (p Protocols) withDefaults() Protocols {
 	return p
 }
 
-// requiredPlugins returns the plugins enabled by a flag or a WARREN_* variable. If one fails, the node does not start.
-// Plugins enabled in a file are not required, because earlier releases ignored those settings and started anyway.
+// requiredPlugins returns the plugins whose failure prevents startup: those enabled by a flag or a WARREN_* variable. Plugins enabled in a
+// file are excluded. Earlier releases ignored such settings, and the same file must still work after an upgrade.
 func (c *Config) requiredPlugins() (names []string) {
 	for name, flag := range c.Protocols.enablingFlags() {
 		if c.origin(flag).Place == "" {
@@ -139,7 +139,7 @@ func (c *Config) protocolPorts() (ports []protocolPort) {
 		}
 		secure := plain
 		secure.Protocol, secure.Title, secure.Addresses, secure.TLS = t.flag+"/ssl", t.title+" TLS", t.TLSListen, new(c.TLS)
-		// stomp.py uses one TLS socket from two threads, and can lose its CONNECT frame when a TLS session ticket arrives.
+		// Disable session tickets for STOMP: stomp.py shares a TLS socket between threads, and can lose CONNECT when a ticket arrives.
 		secure.TLS.NoSessionTickets = t.flag == "stomp"
 		if t.web != nil {
 			plain.Protocol, secure.Protocol = "http/"+t.flag, "https/"+t.flag

@@ -29,7 +29,7 @@ import (
 func (b *builder) assembleQueues(incarnation string) (err error) {
 	b.cluster.Liveness = b.newLiveness()
 	b.conns.WatchDead(func(id string) {
-		if !b.conns.Up(id) { // if connected, the node has restarted; do not mark its new process dead
+		if !b.conns.Up(id) { // if the link is up again, the node has restarted and must not be marked dead
 			b.cluster.Liveness.Dead(id)
 		}
 	})
@@ -158,8 +158,8 @@ func (b *builder) newLiveness() *cluster.Liveness {
 	return l
 }
 
-// current blocks until this node has applied every acknowledged metadata change. It has no timeout
-// of its own, because a dead-lettered message that timed out here could be overtaken by the next one.
+// current blocks until this node has applied every acknowledged metadata change. It has no timeout of its own, to keep dead-lettered
+// messages in order: if one of them timed out here, the next could overtake it.
 func (b *builder) current(ctx context.Context) error {
 	return b.cluster.Meta.Lease().Await(ctx, time.Now())
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// A client loses its connection and redeclares its auto-delete queue through another node while the old queue is being
-// deleted. The new queue must survive. As in RabbitMQ, it is deleted only if the leader notices the old consumer's loss
-// between declare and consume. The client then gets an error and retries.
+// A client loses its connection and redeclares its auto-delete queue through another node while the old queue is being deleted. The new
+// queue must survive, with one exception that RabbitMQ shares: if the leader notices the old consumer's loss between the client's declare
+// and consume, the queue is deleted. The client then gets an error and retries.
 func TestAutoDeleteQueueRedeclaredAfterReconnectSurvives(t *testing.T) {
 	nodes := live.Start(t, node.Config{}, "a", "b", "c")
 	for _, durable := range []bool{true, false} {
@@ -45,7 +45,7 @@ func TestAutoDeleteQueueRedeclaredAfterReconnectSurvives(t *testing.T) {
 				t.Fatalf("%s, client %d: %v", name, i, err)
 			}
 			cancelled := ch.NotifyCancel(make(chan string, 1))
-			deliveries, err := ch.Consume(name, "", false, false, false, false, nil) // deliveries to the dead consumer are requeued
+			deliveries, err := ch.Consume(name, "", false, false, false, false, nil) // manual acks, so a dead consumer's messages are requeued
 			if refused, ok := errors.AsType[*amqp.Error](err); ok && refused.Code == amqp.NotFound {
 				gone++
 				continue

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// A node that has not joined a cluster accepts no admin commands, so a failing join must time out.
+// A node accepts no admin commands while it is joining, so an operator cannot cancel a failing join. The join must time out.
 func TestJoinTimeoutRestartsAsSingleNode(t *testing.T) {
 	var at [4]string
 	for i := range at {

@@ -21,7 +21,7 @@ func (b *builder) start(ctx context.Context, p *parts, afterReset bool) error {
 	}
 	p.startStore("log", b.log.Run)
 	if watched, ok := b.stores.HardState.(interface{ Run(context.Context) error }); ok {
-		p.start("votes and terms", watched.Run) // a stall of this store also stops the node
+		p.start("votes and terms", watched.Run) // Run stops the node if this store stalls
 	}
 	p.start("disk stall monitor", b.disk.Run)
 	p.start("membership", b.cluster.Members.Run)
@@ -39,7 +39,7 @@ func (b *builder) start(ctx context.Context, p *parts, afterReset bool) error {
 	b.startQueues(p)
 	if !b.cfg.World.NoControl {
 		ln, err := control.Listen(b.cfg.DataDir)
-		if err != nil { // some file systems cannot hold a socket
+		if err != nil { // not fatal, because some file systems do not support Unix sockets
 			b.cfg.Logger.Warn("cannot open the control socket; warrenctl cannot reach this node locally", "error", fmt.Errorf("control socket: %w", err))
 		} else {
 			p.start("control socket", func(ctx context.Context) error { return b.admin.Run(ctx, ln) })
@@ -86,7 +86,7 @@ func (b *builder) startQueues(p *parts) {
 	p.start("queue groups", b.cluster.Host.Run)
 	p.start("edge", b.edge.Run)
 	p.start("definitions", b.definitions.Run)
-	// Start the outboxes before the core, so that they can still send events for connections closed at shutdown.
+	// Start the outboxes before the core, so that they stop after it and can send events for connections closed at shutdown.
 	b.eventExchange.Watch()
 	forEvents, forTraces := outboxes.Targets(b.routes, b.edge, b.cluster.Alarms)
 	p.start("events", func(ctx context.Context) error { return b.outboxes.Events.Run(ctx, forEvents) })

@@ -19,8 +19,8 @@ const (
 
 // Choices are the plugins that an operator has enabled or disabled with rabbitmq-plugins.
 type Choices struct {
-	// Enabled also holds built-in plugins. They are always active, but tools such as Ansible compare
-	// the list with their desired state.
+	// Enabled can also list built-in plugins, although they are always active. Tools such as Ansible expect a plugin that they have enabled
+	// to appear in the list.
 	Enabled []string
 	// Disabled holds optional plugins that stay off even if the configuration turns them on.
 	Disabled []string
@@ -60,8 +60,8 @@ func (c Choices) Explicit(configured []string) []string {
 	return union(c.Enabled, Without(configured, c.Disabled))
 }
 
-// Pruned keeps a plugin in Disabled only if the configuration enables it. Otherwise an old disable command would
-// override a later configuration change.
+// Pruned returns c without the Disabled entries for plugins that the configuration does not enable. If such an entry were kept, enabling
+// the plugin in the configuration later would have no effect.
 func (c Choices) Pruned(configured []string) Choices {
 	c.Disabled = among(c.Disabled, configured)
 	return c

@@ -8,7 +8,7 @@ import (
 
 const (
 	touchBytes = 256 << 20 // maximum amount of idle heap that releaseHeap reallocates
-	touchPiece = 32 << 10  // large enough for dedicated pages, small enough for most gaps between used pages
+	touchPiece = 32 << 10  // size of each allocation: takes whole pages, but fits most gaps in the heap
 	// basePadding is the most that Go skips to randomize the heap's start address. It counts as idle, but cannot be allocated.
 	basePadding = 4 << 20
 )
@@ -25,7 +25,7 @@ func ReleaseMemory() {
 // point, marks the chunk as empty, and then skips it until something in it is freed. To clear these marks, releaseHeap
 // allocates the idle heap and frees it again. That memory is never written, so it does not become resident.
 func releaseHeap() {
-	runtime.GC() // the contents of a sync.Pool survive one collection
+	runtime.GC() // an extra collection, because it takes two to empty a sync.Pool
 	pieces := make([]strings.Builder, min(usableIdleHeap(), touchBytes)/touchPiece)
 	for i := range pieces {
 		pieces[i].Grow(touchPiece) // unlike make, Grow does not zero the memory
@@ -34,8 +34,8 @@ func releaseHeap() {
 	debug.FreeOSMemory()
 }
 
-// usableIdleHeap returns how many bytes can be allocated in touchPiece units without growing the heap. It allows
-// for a gap of three pages next to each used page, because such a gap is too small for one unit.
+// usableIdleHeap returns how many bytes can be allocated in touchPiece units without growing the heap. A unit needs four contiguous pages,
+// so in the worst case each used page leaves an unusable gap of three pages. Those gaps are subtracted.
 func usableIdleHeap() uint64 {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)

@@ -1,4 +1,4 @@
-// The race detector's shadow memory would count as touched pages.
+// These tests measure resident memory, which the race detector's shadow memory would inflate.
 
 //go:build !race
 
@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// The command is used when memory is low, so it must not make the idle heap resident.
+// Operators release the heap when memory is already low, so doing so must not increase resident memory.
 func TestReleasingTheHeapDoesNotMakeIdlePagesResident(t *testing.T) {
 	const idle = 128 << 20
 	runtime.KeepAlive(make([]byte, idle))
@@ -31,7 +31,7 @@ func TestReleasingTheHeapDoesNotMakeIdlePagesResident(t *testing.T) {
 	}
 }
 
-// The Go runtime keeps metadata for every address that the heap has ever used.
+// Growing the heap has a permanent cost, because the Go runtime keeps metadata for every address that the heap has ever used.
 func TestReleasingTheHeapDoesNotMakeItLarger(t *testing.T) {
 	pages := make([][]byte, 4096)
 	for i := range pages {

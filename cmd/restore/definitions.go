@@ -104,7 +104,7 @@ func (d definition) String() string {
 			if s, ok := d.fields[field].(string); ok {
 				fmt.Fprintf(&b, " %q", s)
 			} else {
-				text, _ := json.Marshal(d.fields[field]) // it was decoded from JSON
+				text, _ := json.Marshal(d.fields[field]) // cannot fail: the value was decoded from JSON
 				fmt.Fprintf(&b, " %s", text)
 			}
 		}
@@ -112,9 +112,9 @@ func (d definition) String() string {
 	return b.String()
 }
 
-// equal compares two definitions of one object. It ignores the paused state of a shovel or upstream, virtual host
-// limits (also stored as a parameter), and x-queue-type (an import may add it, and "type" repeats it). It also ignores
-// the extra fields of an exact export, which can change when a client redeclares the same queue.
+// equal compares two definitions of one object. It ignores the paused state of a shovel or upstream. It ignores values that are stored
+// twice: virtual host limits (also a parameter) and x-queue-type (also in "type", and an import may add it). It also ignores the extra
+// fields of an exact export (see export.exact), which can change when a client redeclares the same queue.
 func (d definition) equal(other definition) bool {
 	a, b := maps.Clone(d.fields), maps.Clone(other.fields)
 	for _, fields := range []map[string]any{a, b} {
@@ -166,7 +166,7 @@ func (d definition) mayApplyTo(queue string) bool {
 	}
 	expression, _ := policy["pattern"].(string)
 	p, err := pattern.Compile(expression)
-	return policy["apply-to"] != "exchanges" && (err != nil || p.Match(queue)) // the import reports an invalid pattern
+	return policy["apply-to"] != "exchanges" && (err != nil || p.Match(queue)) // keep an invalid pattern, for the import to report
 }
 
 // scope is the part of a backup that is restored. Its zero value is everything.
@@ -201,8 +201,8 @@ func withAutoDeleted(deleted map[restore.Name]bool, all []definition) map[restor
 
 // choose returns the definitions in the scope and, separately, their dependencies outside the scope.
 func (s scope) choose(all []definition) (inside, needed []definition) {
-	// Restoring a queue also restores the bindings that were deleted with it, such as those to a federation link's
-	// internal exchange.
+	// Deleting a queue can also delete auto-delete exchanges, such as a federation link's internal exchange. Restoring the queue therefore
+	// includes the bindings to those exchanges.
 	bound := withAutoDeleted(map[restore.Name]bool{{VHost: s.vhost, Name: s.queue}: true}, all)
 	users, sources := make(map[string]bool), make(map[restore.Name]bool)
 	for _, d := range all {

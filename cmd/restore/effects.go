@@ -16,7 +16,7 @@ import (
 type effectCheck struct {
 	*planner
 	before    *model
-	survivors []restore.Name // existing queues, and exchanges with bindings, that the plan does not delete
+	survivors []restore.Name // existing objects that the plan keeps: queues, and exchanges that have bindings
 }
 
 func (p *planner) checkEffects() {
@@ -36,7 +36,7 @@ func (p *planner) checkEffects() {
 	if len(c.survivors) == 0 {
 		return
 	}
-	for again := true; again; { // removing one policy may let another policy of the backup apply
+	for again := true; again; { // repeat, because removing one policy may let another one take effect
 		again = c.checkPolicies()
 	}
 	c.checkParameters()
@@ -45,8 +45,8 @@ func (p *planner) checkEffects() {
 	c.checkQueueBindings()
 }
 
-// permits records a change to an existing queue as a warning or a conflict, depending on the options, and reports
-// whether the change stays in the plan. --overwrite allows only changes from the selected part of the backup.
+// permits reports whether a change to an existing queue stays in the plan, and records it as a warning or a conflict. `selected` means that
+// the change comes from the part of the backup that the user selected. --overwrite allows only such changes.
 func (p *planner) permits(change string, selected bool) bool {
 	switch {
 	case p.opts.KeepDefinitions:
@@ -136,7 +136,7 @@ func (c effectCheck) checkParameters() {
 		return true
 	})
 	for i, d := range c.definitions {
-		if d.list == "vhosts" && unlimited[d.vhost()] { // the virtual host entry repeats the limits parameter
+		if d.list == "vhosts" && unlimited[d.vhost()] { // the vhost entry holds a copy of the dropped limits
 			c.definitions[i] = d.with("limits", nil)
 		}
 	}
@@ -172,8 +172,8 @@ func (c effectCheck) checkExchangeBindings() {
 	})
 }
 
-// checkQueueBindings finds new bindings of existing queues. A resumed restore needs no check, because its first run
-// may have created the queues without their bindings.
+// checkQueueBindings finds bindings that the plan would add to existing queues. A resumed restore skips the check, because there such
+// bindings are expected: the first run may have created the queues but not yet their bindings.
 func (c effectCheck) checkQueueBindings() {
 	if c.resuming {
 		return

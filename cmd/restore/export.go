@@ -37,7 +37,7 @@ func (d definition) isTypedBinding() bool {
 	return d.list == "bindings" && d.fields["typed_arguments"] != nil
 }
 
-// adapt handles the case where the backup or the cluster, but not both, has exact definitions (see export.exact).
+// adapt reconciles the backup's definitions with the cluster's if only one of them includes argument types (see export.exact).
 func (e export) adapt(live export, queues []restore.Queue) error {
 	switch {
 	case !live.exact && slices.ContainsFunc(e.definitions, definition.isTypedBinding):
@@ -45,7 +45,7 @@ func (e export) adapt(live export, queues []restore.Queue) error {
 	case e.exact || !live.exact:
 		return nil
 	}
-	// The backup lacks argument types, so take them from an existing object whose untyped JSON is equal.
+	// The backup lacks argument types. Copy them from an object in the cluster that is identical apart from the types.
 	existing, paused := make(map[string]definition), make(map[restore.Name]bool)
 	for _, d := range live.definitions {
 		if d.fields["typed_arguments"] != nil || d.fields["legacy_arguments"] != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// ErrLimit means that a limit of the cluster would stop the restore, possibly after it has deleted queues.
+// ErrLimit means that the restore was refused because it would hit a cluster limit midway, possibly after deleting queues.
 var ErrLimit = errors.New("the backup exceeds a limit of the cluster")
 
 // checkLimits returns an error if the cluster would refuse to import the definitions of a plan.
@@ -111,7 +111,7 @@ func (p *plan) checkQueueLimits(c cluster) error {
 		if d.list == "queues" && !existing[d.String()] {
 			queues[d.vhost()]++
 			growing[d.vhost()] = true
-		} else if d.list == "vhosts" && len(d.limits()) > 0 { // they replace all current limits
+		} else if d.list == "vhosts" && len(d.limits()) > 0 { // a vhost entry's limits replace all current limits
 			limits[d.vhost()], _ = d.queueLimit()
 		}
 	}

@@ -31,13 +31,13 @@ type risk struct {
 	// These fields describe the queue's messages in the backup.
 	messages, bytes, deadLetters int64
 	oldest                       time.Duration // age of the oldest message at the end of lossHorizon
-	expiring                     bool          // a message's own TTL ends before the horizon
+	expiring                     bool          // some message's per-message TTL expires within lossHorizon
 }
 
 // findRisks compares each planned queue's settings in the backup with its settings after the restore.
 func findRisks(p *plan, saved, live export) (risks []*risk) {
 	before, after := newModel(saved.definitions), newModel(live.definitions, p.definitions, p.bindings)
-	gaps := make(map[deadLetterRoutes]string) // many queues share one dead-letter exchange
+	gaps := make(map[deadLetterRoutes]string) // a cache, because many queues share one dead-letter exchange
 	for _, q := range p.queues {
 		if q.Exchange {
 			continue
@@ -146,7 +146,7 @@ func (r *risk) add(m *backup.Message, now time.Time) {
 	case backup.DeadLettered:
 		r.deadLetters++
 		return
-	case backup.Scheduled: // limits apply only after the message is released
+	case backup.Scheduled: // queue limits apply to a scheduled message only once it is due
 		age = min(now.Add(lossHorizon).Sub(time.UnixMilli(m.Due)), lossHorizon)
 		if age < 0 {
 			return

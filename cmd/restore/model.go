@@ -135,9 +135,8 @@ func (m *model) routingType(exchange restore.Name) string {
 	return x.RoutingType()
 }
 
-// reach returns the queues that a message can reach from an exchange. A nil key stands for any routing key. The key is
-// matched only for direct and topic exchanges, so the result may include extra queues, but omits no reachable bound
-// queue.
+// reach returns the queues that a message can reach from an exchange. A nil key stands for any routing key. For exchange types other than
+// direct and topic, every binding is assumed to match, so the result may include queues that the message would not reach.
 func (m *model) reach(exchange restore.Name, key *string) (queues []restore.Name) {
 	seen := make(map[restore.Name]bool)
 	for next := []restore.Name{exchange}; len(next) > 0; next = next[1:] {

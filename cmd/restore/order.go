@@ -2,7 +2,7 @@ package restore
 
 import "github.com/warrenmq/warren/broker/restore"
 
-// maxPasses limits how many times the file is read. It is enough for the 28 levels of common delay topologies.
+// maxPasses limits how many times the file is read. A common delay topology chains 28 queues, and each needs its own pass.
 const maxPasses = 32
 
 // loadOrder assigns queues to passes over the file. A restored queue may immediately forward dead letters or delayed
@@ -11,8 +11,8 @@ const maxPasses = 32
 type loadOrder struct {
 	model  *model
 	filled map[restore.Name]bool   // the queues that have records to load
-	pass   map[restore.Name]int    // 0 while being computed, which stops the recursion in a cycle
-	after  map[deadLetterRoute]int // the first pass after all targets of a route; many queues share one route
+	pass   map[restore.Name]int    // each queue's pass; 0 while being computed, to end the recursion in a cycle
+	after  map[deadLetterRoute]int // caches, per route, the first pass after all its target queues are loaded
 }
 
 // loadPasses returns the queues of each pass.
@@ -21,7 +21,7 @@ func loadPasses(m *model, queues []restore.Queue) (passes [][]restore.Queue) {
 	for _, q := range queues {
 		o.filled[q.Name] = q.Records() > 0
 	}
-	// In a cycle, the queue visited first is loaded last. So start with queues that forward messages on a TTL or delay.
+	// Visit queues with a TTL or delay first. In a cycle, that loads them last, after the queues to which they forward messages.
 	for _, q := range queues {
 		if q.Exchange || m.settings(q.Name).MessageTTL.Set {
 			o.passOf(q.Name)

@@ -15,7 +15,7 @@ type plan struct {
 
 	deletions   []restore.Queue // queues and exchanges
 	definitions []definition
-	bindings    []definition // imported after the queues start restoring, so that a routed message cannot use up a stream offset
+	bindings    []definition // imported after the "begin" step, or a routed message could take a stream offset
 	login       []definition // the user running the restore, imported last because its password may change
 	queues      []restore.Queue
 	passes      [][]restore.Queue // the same queues, in the order in which they are loaded
@@ -100,21 +100,21 @@ func (p *planner) delete(n restore.Name) {
 	}
 }
 
-// addInside adds a definition in the scope. Unchanged definitions are imported too, because a deletion may remove them.
+// addInside plans a definition that is in the scope, even an unchanged one, because the plan's deletions may remove the live copy.
 func (p *planner) addInside(d definition) {
 	old, exists := p.existing[d.String()]
 	differs := exists && !d.equal(old)
 	isLogin := d.list == "users" && d.text("name") == p.opts.User
 	name, named := d.name()
 	if d.list == "vhosts" && p.opts.KeepDefinitions && len(old.limits()) > 0 {
-		d = d.with("limits", nil) // these limits would replace the limits parameter
+		d = d.with("limits", nil) // importing these would overwrite the vhost's existing limits
 	}
 	switch {
 	case !differs:
 	case p.opts.KeepDefinitions && !(named && p.deleted[name]):
 		p.warnings = append(p.warnings, fmt.Sprintf("not restored: %v has a different definition", d))
 		return
-	case p.opts.Overwrite && named: // an import never changes a queue or an exchange
+	case p.opts.Overwrite && named: // delete it first, because an import cannot change a queue or an exchange
 		p.delete(name)
 	case !p.opts.Overwrite && !p.isUnusedDefault(d) && !(isLogin && p.resuming && p.opts.User == p.cluster.defaultUser):
 		p.conflicts = append(p.conflicts, fmt.Sprintf("%v has a different definition", d))

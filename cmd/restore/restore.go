@@ -33,7 +33,7 @@ type Node interface {
 	Exchange(ctx context.Context, method, path string, header http.Header, body io.Reader) ([]byte, error)
 }
 
-// Options select what is restored. The functions are required.
+// Options select what is restored. The callback fields must not be nil.
 type Options struct {
 	VHost, Queue string // Queue requires VHost
 	Overwrite    bool
@@ -68,7 +68,7 @@ type Result struct {
 // Incomplete is a queue that lacks messages of the backup.
 type Incomplete struct {
 	restore.Status
-	Messages uint64 `json:"messages"` // in the backup
+	Messages uint64 `json:"messages"` // the queue's message count in the backup
 }
 
 // ConflictError lists the objects that a restore would overwrite or change.
@@ -90,7 +90,7 @@ type run struct {
 	file    io.ReadSeeker
 	summary *backup.Summary
 	scope   scope
-	queues  []restore.Queue // in the scope
+	queues  []restore.Queue // the backup's queues that are selected for the restore
 	status  map[restore.Name]restore.Status
 	result  Result
 }
@@ -226,8 +226,8 @@ func (r *run) apply(ctx context.Context, p *plan) error {
 	if err := r.importDefinitions(ctx, p.bindings); err != nil {
 		return err
 	}
-	// Load the checkpoints before the slow queue upload, so that they are already replaced if the restore is resumed
-	// without --overwrite.
+	// Load the shovel and federation checkpoints before the slow queue upload. If the upload is interrupted, the restore may be resumed
+	// without --overwrite, and could then no longer replace them.
 	if err := r.loadCheckpoints(ctx); err != nil {
 		return err
 	}
@@ -250,8 +250,8 @@ func (r *run) apply(ctx context.Context, p *plan) error {
 	return nil
 }
 
-// warnOfDeletedQueues names the queues that were restored and no longer exist. They still count as complete, because
-// consumers may have received their messages.
+// warnOfDeletedQueues warns about restored queues that have since been deleted. They still count as fully restored, because consumers may
+// have received their messages before the deletion.
 func (r *run) warnOfDeletedQueues(ctx context.Context) error {
 	before := maps.Clone(r.status)
 	report, err := r.step(ctx, "check", r.queues)

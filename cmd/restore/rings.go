@@ -61,7 +61,7 @@ func (p *planner) planRing(r ring) []definition {
 	if r.kind != topology.ConsistentHash {
 		return r.planned
 	}
-	if len(r.live) > 0 { // without existing bindings, the creation order is already correct
+	if len(r.live) > 0 { // a ring without live bindings is created in order and needs no reordering
 		for i, d := range order {
 			order[i] = d.with("reorder", true)
 		}
@@ -69,8 +69,8 @@ func (p *planner) planRing(r ring) []definition {
 	return order
 }
 
-// arrange merges the planned bindings into `fixed`, whose order it keeps. Each added binding goes after the binding
-// that precedes it in the backup.
+// arrange inserts the planned bindings into the list `fixed`, without reordering that list. Each added binding goes after the binding that
+// precedes it in the backup.
 func (r ring) arrange(fixed []definition) []definition {
 	isFixed, isPlanned := identities(fixed), identities(r.planned)
 	behind, predecessor := make(map[string][]definition), ""

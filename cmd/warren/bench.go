@@ -146,8 +146,8 @@ func (o *benchOptions) loadTLS() (*tls.Config, error) {
 }
 
 func runBench(cmd *cobra.Command, o *benchOptions) error {
-	// Ignore SIGPIPE, so that the process can still delete its queues. A second Ctrl-C forces an exit, unless it comes
-	// right after the first, because timeout(1) and some other wrappers deliver each signal twice.
+	// Ignore SIGPIPE, so that the benchmark deletes its queues even if its output is closed. A second Ctrl-C forces an exit. One that
+	// immediately follows the first is ignored, because timeout(1) and some other wrappers deliver each signal twice.
 	signal.Ignore(syscall.SIGPIPE)
 	defer context.AfterFunc(cmd.Context(), func() {
 		time.AfterFunc(time.Second, func() { signal.Reset(os.Interrupt, syscall.SIGTERM) })

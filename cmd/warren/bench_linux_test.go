@@ -28,7 +28,7 @@ func TestInterruptedBenchPrintsItsResultAndCleansUp(t *testing.T) {
 	if line, err := progress.ReadString('\n'); !strings.HasPrefix(line, "Running ") {
 		t.Errorf("first line %q, %v", line, err)
 	}
-	for range 2 { // as timeout(1) does
+	for range 2 { // send the signal twice, as timeout(1) does
 		if err := cmd.Process.Signal(os.Interrupt); err != nil {
 			t.Error(err)
 		}

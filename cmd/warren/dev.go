@@ -44,7 +44,7 @@ type dev struct {
 	data   string
 	offset int // added to every port
 	out    io.Writer
-	procs  []*devNode // by index
+	procs  []*devNode
 	ended  chan *devNode
 
 	following atomic.Bool // if set, node warnings are also printed to the terminal
@@ -286,7 +286,7 @@ func (d *dev) waitReady(ctx context.Context) error {
 // serves reports whether the node is ready for clients and knows the leader of every group.
 func (n *devNode) serves(ctx context.Context) bool {
 	c := control.NewClient(n.dir)
-	if self, err := c.Self(ctx); err != nil || self.PID != n.cmd.Process.Pid { // another process may own the data directory
+	if self, err := c.Self(ctx); err != nil || self.PID != n.cmd.Process.Pid { // the responder may be another process in this directory
 		return false
 	}
 	s, err := c.Status(ctx)

@@ -15,7 +15,7 @@ type closer struct{ io.Writer }
 
 func (closer) Close() error { return nil }
 
-// Two clusters in one data directory would restart their nodes forever.
+// Without the lock, the nodes of a second cluster in the same directory would fail to start and be restarted forever.
 func TestDevLocksItsDataDirectory(t *testing.T) {
 	data := t.TempDir()
 	first, err := lockDataDir(data, "127.0.0.1:15772")
@@ -61,7 +61,7 @@ func TestDevSkipsProtocolPortsThatItCannotUse(t *testing.T) {
 	must(t, err)
 	defer busy.Close()
 	var out strings.Builder
-	d := dev{out: &out, offset: busy.Addr().(*net.TCPAddr).Port - 1884} // this offset also puts the STOMP port out of range
+	d := dev{out: &out, offset: busy.Addr().(*net.TCPAddr).Port - 1884} // node2's MQTT port is busy, its STOMP port out of range
 	flags := strings.Join(d.protocolFlags(&devNode{index: 1, name: "node2"}), " ")
 	if want := "--enabled-plugins rabbitmq_stomp,rabbitmq_mqtt,rabbitmq_web_amqp --stomp-listen none --mqtt-listen none"; flags != want {
 		t.Errorf("flags %s, want %s", flags, want)

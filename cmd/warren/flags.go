@@ -26,6 +26,6 @@ func checkCommandLines(cmd *cobra.Command) {
 	}
 }
 
-// takesSettings reports whether cmd's flags are node settings. For these, a repeated flag only causes a warning
-// (in package config), because start scripts override settings by appending flags and must work after an upgrade.
+// takesSettings reports whether cmd's flags are node settings. Repeating such a flag is only a warning (see package config). Existing start
+// scripts override settings by appending flags, and must keep working after an upgrade.
 func takesSettings(cmd *cobra.Command) bool { return cmd.Flags().Lookup("config") != nil }

@@ -35,7 +35,7 @@ func addHelpTopics(root *cobra.Command) {
 		}
 		return names, directive
 	}
-	// Subcommands inherit the template.
+	// Subcommands inherit this template, so it lists the topics only for the root command.
 	root.SetUsageTemplate(root.UsageTemplate() + "{{if not .HasParent}}\n" + topicList() + "{{end}}")
 }
 

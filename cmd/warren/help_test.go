@@ -62,7 +62,7 @@ func TestEveryFlagIsInExactlyOneHelpTopic(t *testing.T) {
 	}
 	serverCommand().Flags().VisitAll(func(f *pflag.Flag) {
 		want := 1
-		if f.Hidden { // a deprecated name
+		if f.Hidden { // deprecated flags appear in no topic
 			want = 0
 		}
 		if len(topics[f.Name]) != want {

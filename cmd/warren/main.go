@@ -32,7 +32,7 @@ func main() {
 	if err := command().ExecuteContext(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "warren:", strings.ReplaceAll(err.Error(), "\n", "; ")) // joined errors also print as one line
 		if errors.Is(err, bench.ErrInterrupted) {
-			os.Exit(130) // as a shell reports SIGINT
+			os.Exit(130) // the shell's exit code for SIGINT
 		}
 		os.Exit(1)
 	}
@@ -68,7 +68,7 @@ You can omit "ctl", as in "warren status" or "warren drain".`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 
-		DisableSuggestions: true, // an error is one line
+		DisableSuggestions: true, // suggestions would make the error span several lines
 	}
 	root.AddCommand(serverCommand(), devCommand(), logCommand(), configCommand(), balanceCommand(), benchCommand())
 	addHelpTopics(root)

@@ -17,7 +17,7 @@ import (
 // every handoff, and under moderate load these wakeups cost more than the work itself. A node therefore runs with
 // GOMAXPROCS=1 until it needs more CPU. Blocking system calls still get their own threads.
 const (
-	loadInterval  = 200 * time.Millisecond // aligned with the stall monitor, to share its wake-up
+	loadInterval  = 200 * time.Millisecond // matches the disk stall monitor's interval, so one wakeup serves both
 	busyLoad      = 0.6                    // share of one CPU above which the node uses all CPUs
 	calmIntervals = 3                      // consecutive intervals at or below busyLoad before returning to one CPU
 )

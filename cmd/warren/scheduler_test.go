@@ -13,7 +13,7 @@ func TestParallelismFollowsTheLoad(t *testing.T) {
 		{0.1, calmIntervals - 1, false},
 		{0.1, 1, true},
 		{busyLoad, 100, true},
-		{0.9, 1, false}, // one busy interval is enough
+		{0.9, 1, false}, // one busy interval switches back to all CPUs
 		{0.1, calmIntervals - 1, false},
 		{3, 1, false},
 		{0.1, calmIntervals - 1, false},

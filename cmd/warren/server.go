@@ -20,7 +20,7 @@ func serverCommand() *cobra.Command {
 	settings := config.New()
 	cmd := &cobra.Command{
 		Use:     "server",
-		Aliases: []string{"rabbitmq-server"}, // the command of RabbitMQ's container image
+		Aliases: []string{"rabbitmq-server"}, // the command name that RabbitMQ's container image runs
 		Short:   "Run a node",
 		Args:    cobra.NoArgs,
 	}

@@ -26,7 +26,7 @@ func wallClock(node string) func() time.Time {
 		}
 		offset, parseErr := time.ParseDuration(strings.TrimSpace(string(text)))
 		if err := errors.Join(err, parseErr); err != nil {
-			panic(err) // otherwise the test would pass with no fault injected
+			panic(err) // ignoring the error would let a test pass without its clock fault
 		}
 		return time.Now().Add(offset)
 	}

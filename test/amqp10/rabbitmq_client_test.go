@@ -102,7 +102,7 @@ func rabbitMQClientScenarios() []scenario {
 		}},
 		{"RabbitMQ client: requests and replies", func(s *script) {
 			s.declare("$q", "quorum")
-			// The client registers a request only at the end of Publish, and loses a direct reply that arrives earlier.
+			// The client loses a direct reply that arrives before Publish returns, so the responder waits for this signal.
 			registered := make(chan struct{}, 2)
 			defer close(registered)
 			responder, err := s.rabbitMQClient().NewResponder(s.ctx, rmq.ResponderOptions{
@@ -120,7 +120,7 @@ func rabbitMQClientScenarios() []scenario {
 				replies, err := requester.Publish(s.ctx, requester.Message([]byte("request")))
 				s.Check(err)
 				registered <- struct{}{}
-				reply := <-replies // the client closes the channel after its own timeout
+				reply := <-replies // cannot hang: the client closes the channel after its own timeout
 				if reply == nil {
 					s.T.Fatalf("no reply with direct reply-to %t", direct)
 				}

@@ -87,8 +87,8 @@ func (s *script) outcome(sender *amqp.Sender, m *amqp.Message) string {
 	return describeState(state)
 }
 
-// refusal is like outcome, for an invalid message. RabbitMQ can release the message before it detaches the link, so the
-// message is resent until the client sees another result.
+// refusal sends an invalid message and describes the broker's response. RabbitMQ sometimes responds with "released" before it detaches the
+// link, so the message is resent until the response is something else.
 func (s *script) refusal(sender *amqp.Sender, m *amqp.Message) string {
 	for {
 		if outcome := s.outcome(sender, m); outcome != "released" {

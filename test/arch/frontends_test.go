@@ -9,7 +9,7 @@ import (
 func frontEnd(pkg string) string {
 	rest, ok := strings.CutPrefix(pkg, "broker/protocol/")
 	name, _, _ := strings.Cut(rest, "/")
-	if !ok || name == "socket" { // shared by the front ends
+	if !ok || name == "socket" { // package socket is shared code, not a front end
 		return ""
 	}
 	return name

@@ -109,7 +109,7 @@ directory %s
 		*port = int(netip.MustParseAddrPort(addr).Port())
 		urls = append(urls, scheme+"://"+addr)
 	}
-	if out, err := exec.Command("/usr/sbin/slapd", "-f", settings, "-h", strings.Join(urls, " ")).CombinedOutput(); err != nil { // slapd daemonizes
+	if out, err := exec.Command("/usr/sbin/slapd", "-f", settings, "-h", strings.Join(urls, " ")).CombinedOutput(); err != nil { // returns once slapd has daemonized
 		t.Fatalf("slapd: %v\n%s", err, out)
 	}
 	written, err := os.ReadFile(filepath.Join(dir, "pid"))

@@ -47,7 +47,7 @@ func (c *amqp10Client) Consume(ctx context.Context, t Topology, queue int, deliv
 
 // Publisher attaches to the topology's first queue, because a link has one target.
 func (c *amqp10Client) Publisher(t Topology, window int, confirmed func(error)) (PublishFunc, error) {
-	ctx := context.Background() // every call ends when the connection closes
+	ctx := context.Background() // no cancellation needed: closing the connection ends every call
 	sender, err := c.session.NewSender(ctx, t.address(0), nil)
 	if err != nil {
 		return nil, fmt.Errorf("attach to %s: %w", t.address(0), err)
@@ -66,7 +66,7 @@ func (c *amqp10Client) Publisher(t Topology, window int, confirmed func(error)) 
 		}
 	})
 	var sent sequence
-	header := &amqp10.MessageHeader{Durable: true, Priority: 4} // the default priority, which is not encoded
+	header := &amqp10.MessageHeader{Durable: true, Priority: 4} // 4 is the default priority, so the client omits it on the wire
 	return func(_ string, body []byte) error {
 		receipt, err := sender.SendWithReceipt(ctx, &amqp10.Message{Header: header, Data: [][]byte{sent.stamp(body)}}, nil)
 		if err == nil {

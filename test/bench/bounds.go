@@ -50,7 +50,7 @@ const (
 	assumedDisk      = 500e6  // bytes per second
 	assumedNetwork   = 1250e6 // bytes per second
 	assumedFootprint = 1200   // bytes per copy of a 1 KiB message
-	assumedSends     = 5      // copies of a message that the nodes send
+	assumedSends     = 5      // network transfers per message, summed over all nodes
 )
 
 // estimateTable extrapolates the measured CPU costs to clusters whose nodes have their own hardware.

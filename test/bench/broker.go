@@ -22,7 +22,7 @@ const (
 	IDWarren   = "warren"
 )
 
-// Broker is one column of the results.
+// Broker is a broker under test. Each has one column in the results.
 type Broker struct {
 	ID      string `json:"id"`
 	Title   string `json:"title"`
@@ -69,7 +69,7 @@ type Routing string
 const (
 	Direct Routing = ""       // the routing key is the queue name
 	Fanout Routing = "fanout" // every queue receives every message
-	Topic  Routing = "topic"  // each message matches one of topicBindings patterns
+	Topic  Routing = "topic"  // each message matches one of many binding patterns (see topicBindings)
 )
 
 // Protocol is the protocol of the publishers and consumers.

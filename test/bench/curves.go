@@ -146,7 +146,7 @@ func runCurves(ctx context.Context, progress io.Writer, report *Report, b Broker
 }
 
 func (c *curveRun) atSize(ctx context.Context, size int) (Result, error) {
-	window := min(saturatedWindow, saturatedWindow*64*kib/size) // never more bytes in flight than at 64 KiB
+	window := min(saturatedWindow, saturatedWindow*64*kib/size) // above 64 KiB, shrink the window to cap the bytes in flight
 	return c.measure(ctx, Workload{Name: fmt.Sprint("size", size), Size: size, Window: window}.withDefaults(c.duration))
 }
 
@@ -216,7 +216,7 @@ func (c *curveRun) atConnections(ctx context.Context, connections int) (Result, 
 	return r, err
 }
 
-// atBacklog adds messages to a queue without a consumer. The point 0 records the memory use of the idle cluster.
+// atBacklog adds messages to a queue without a consumer. With 0 messages, it records the memory use of the idle cluster.
 func (c *curveRun) atBacklog(ctx context.Context, messages int) (r Result, err error) {
 	w := Workload{Name: curveBacklog, Size: backlogSize, Publishers: 2}.withDefaults(c.duration)
 	t := w.topology()

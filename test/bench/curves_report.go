@@ -40,7 +40,7 @@ func (r *Report) points(broker, curve string) []Result {
 func (r *Report) stopReason(broker, curve string) string {
 	for _, s := range r.samples(broker, curve) {
 		if s.Error != "" {
-			return "failed at " + integer(s.X) // the error may contain local paths, so only the saved samples have it
+			return "failed at " + integer(s.X) // omit the error text, which may contain local paths
 		}
 		if s.Stopped != "" {
 			return s.Stopped

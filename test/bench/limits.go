@@ -62,7 +62,7 @@ func measureBandwidth(f *os.File) (float64, error) {
 
 // measureSync overwrites existing blocks, which is the cheapest durable write because no metadata changes.
 func measureSync(f *os.File) (latency, cpu time.Duration, err error) {
-	// Large cached pages left by the bandwidth test would make each small write more expensive.
+	// Drop the file from the page cache: large pages left by the bandwidth test would make each small write more expensive.
 	if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil {
 		return 0, 0, err
 	}
@@ -94,7 +94,7 @@ func measureRoundTrip() (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	go func() { // echoes until the client closes; after any other error, the client's read fails
+	go func() { // echo server; its errors surface as a failed read in the client
 		defer server.Close()
 		for buf := make([]byte, kib); ; {
 			if _, err := io.ReadFull(server, buf); err != nil {

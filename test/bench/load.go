@@ -21,7 +21,7 @@ type load struct {
 	body       []byte
 	clients    []Messenger
 	publishers []*publisher
-	fail       context.CancelCauseFunc // reports an error of a callback
+	fail       context.CancelCauseFunc // cancels the load with an error from a callback
 
 	published, confirmed, delivered atomic.Int64
 }
@@ -32,7 +32,7 @@ type publisher struct {
 	nextKey int
 	window  chan struct{}  // one element per message in flight
 	sentAt  chan time.Time // the intended send times of the unconfirmed messages
-	latency histogram      // accessed by the confirm callback, or while no message is in flight
+	latency histogram      // no lock: while messages are in flight, only the confirm callback uses it
 }
 
 // withLoad connects the clients of a workload to existing queues, calls use, and disconnects them.

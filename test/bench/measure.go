@@ -63,7 +63,7 @@ func (s *session) measure(ctx context.Context, w Workload) (r Result, err error)
 // measured messages, from the first publish to the last acknowledgement, so a broker gains nothing by building a backlog.
 func (s *session) measureMessages(ctx context.Context, w Workload, t Topology, r *Result) error {
 	return withLoad(ctx, s, w, t, func(ctx context.Context, l *load) error {
-		if t.Protocol == MQTT { // the subscription has just created the queue
+		if t.Protocol == MQTT { // MQTT queues are created by subscribing, so they may have no leader yet
 			if err := s.awaitLeaders(ctx, t); err != nil {
 				return err
 			}
@@ -172,7 +172,7 @@ func (s *session) observe(r *Result, do func() error) (time.Duration, error) {
 func cpuClock(clock int32) time.Duration {
 	var t unix.Timespec
 	if err := unix.ClockGettime(clock, &t); err != nil {
-		panic(fmt.Sprintf("read clock %d: %v", clock, err)) // every Linux has these clocks
+		panic(fmt.Sprintf("read clock %d: %v", clock, err)) // unreachable: every Linux kernel has these clocks
 	}
 	return time.Duration(t.Nano())
 }

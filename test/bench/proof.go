@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// Run measures two saturated workloads once each, for the bench proof. It compares Warren (without a cluster secret)
-// with Debian's RabbitMQ. If RabbitMQ is not installed, Run prints a notice and returns only Warren's results.
+// Run measures two workloads at full load, once each, for the proof named "bench". It compares Warren (without a cluster secret) with
+// Debian's RabbitMQ. If RabbitMQ is not installed, Run prints a notice and returns only Warren's results.
 func Run(ctx context.Context, out io.Writer) (warren, rabbit []Result, err error) {
 	workloads := slices.DeleteFunc(Workloads(15*time.Second), func(w Workload) bool { return w.Name != "1k" && w.Name != "12b" })
 	warren, err = runTurn(ctx, out, Warren(IDWarren, "Warren", "", cluster.Options{}), 1, workloads)

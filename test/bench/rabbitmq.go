@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// The management plugin is there only to report the queue leaders. Collecting statistics would cost RabbitMQ CPU time.
+// rabbitMQConfig disables statistics, which cost CPU time. The management plugin is needed only to report the queue leaders.
 const rabbitMQConfig = "management.disable_stats = true\nmanagement_agent.disable_metrics_collector = true\n"
 
 // rabbitMQProtocolConfig makes RabbitMQ use quorum queues for persistent MQTT sessions, and not drop QoS 0 messages.

@@ -20,10 +20,10 @@ type Result struct {
 	Stopped string `json:"stopped,omitempty"` // why the broker's curve ends early at this point
 
 	Count           int64         `json:"count"`                // number of deliveries or, if there are no consumers, of messages, declared queues or connections
-	Seconds         float64       `json:"seconds"`              // until the last confirm and the last delivery
-	PerSec          float64       `json:"per_second"`           // confirms while publishing, or declared queues
-	DeliveredPerSec float64       `json:"delivered_per_second"` // while publishing
-	Backlog         int64         `json:"backlog"`              // pending deliveries of confirmed messages when publishing ended
+	Seconds         float64       `json:"seconds"`              // elapsed time up to the last confirm and the last delivery
+	PerSec          float64       `json:"per_second"`           // confirms per second while publishing, or queues declared per second
+	DeliveredPerSec float64       `json:"delivered_per_second"` // measured only while the publishers run
+	Backlog         int64         `json:"backlog"`              // deliveries of confirmed messages still pending when publishing ended
 	P50             time.Duration `json:"p50_ns"`               // from the intended send time to the confirm
 	P99             time.Duration `json:"p99_ns"`
 	CPU             float64       `json:"cpu_us"`        // CPU microseconds of all nodes, divided by Count
@@ -35,7 +35,7 @@ type Result struct {
 	KBPerNewConnection float64 `json:"kb_per_new_connection,omitempty"`
 	KBPerConnection    float64 `json:"kb_per_connection,omitempty"`
 
-	Baseline        *Result       `json:"baseline,omitempty"`           // the same load without the feature or the flood
+	Baseline        *Result       `json:"baseline,omitempty"`           // the same load without the feature, or without the flooding tenant
 	RSSGrowth       int64         `json:"rss_growth,omitempty"`         // bytes on the node that grew most
 	RSSGrowthAtRest int64         `json:"rss_growth_at_rest,omitempty"` // like RSSGrowth, but after the nodes have been idle
 	MaxLateness     time.Duration `json:"max_lateness_ns,omitempty"`    // from the due time of a scheduled message to its delivery

@@ -27,7 +27,7 @@ const (
 // measureScheduling fills a queue on a new cluster with scheduled messages. An early delivery fails the sample.
 func measureScheduling(ctx context.Context, s *session, w Workload, r *Result) error {
 	due := int(scheduledMessages / dueEvery * min(w.Measure, fullScheduleDuration) / fullScheduleDuration)
-	var lateness atomic.Int64 // the maximum; written only by the consumer
+	var lateness atomic.Int64 // the longest delay past a due time; written only by the consumer
 	v := &variant{
 		consumers: make([]amqp.Table, 1),
 		headers: func(n int) amqp.Table {
@@ -36,7 +36,7 @@ func measureScheduling(ctx context.Context, s *session, w Workload, r *Result) e
 				delay = time.Second + rand.N(time.Second)
 			}
 			at := time.Now().Add(delay).UnixMilli()
-			return amqp.Table{"x-deliver-at": at, "due": at} // the check must not depend on the broker keeping its header
+			return amqp.Table{"x-deliver-at": at, "due": at} // "due" is a copy, in case the broker removes x-deliver-at
 		},
 		check: func(_ int, d *amqp.Delivery) error {
 			at, ok := d.Headers["due"].(int64)
@@ -52,7 +52,7 @@ func measureScheduling(ctx context.Context, s *session, w Workload, r *Result) e
 		},
 	}
 	s, t := v.applyTo(s), w.topology()
-	t.NoConsumer = true // the load must not wait for the delivery of every message
+	t.NoConsumer = true // most messages are not due for an hour, so the load must not wait for them
 	if err := errors.Join(s.declare(ctx, t), wait.Sleep(ctx, idleDelay)); err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func measureScheduling(ctx context.Context, s *session, w Workload, r *Result) e
 		if err != nil {
 			return err
 		}
-		var delivered atomic.Int64 // separate from the load's count, which is the divisor of the CPU time
+		var delivered atomic.Int64 // counted separately, so that deliveries do not affect the CPU time per message
 		err = consumer.Consume(ctx, t, 0, func(err error) {
 			delivered.Add(1)
 			if err != nil {

@@ -20,12 +20,12 @@ import (
 
 const (
 	tenantRate   = 500 // messages per second of the measured tenant
-	tenantPhases = 4   // number of phases with a flood, and also without one
+	tenantPhases = 4   // the run has this many phases with a flood, and as many without
 
 	floodRate        = 200       // messages per second
-	floodBytes       = 128 * kib // small, because a publisher slows down as it nears the quota
+	floodBytes       = 128 * kib // storage quota; small, so the flood reaches it soon despite being slowed
 	floodConnections = 2
-	// floodQueues is twice the number of groups that a node leads, so that the flood reaches the measured tenant's group.
+	// floodQueues is twice the number of groups that a node leads, so that some share a group with the measured tenant's queue.
 	floodQueues = 8
 	// The measurement begins once a flood has stayed within its quota for holdInterval. holdLimit limits the wait for
 	// that.
@@ -187,7 +187,7 @@ func (f *flood) checkHeld(q quota, do func() error) error {
 		return err
 	}
 	admitted, elapsed := f.confirmed.Load()-before, time.Since(start)
-	const burst = 2 * time.Second // allowed burst, as time at the quota's rate
+	const burst = 2 * time.Second // the flood may exceed its quota by 2 seconds' worth of messages
 	switch {
 	case len(f.failed) > 0:
 		return fmt.Errorf("the flood ended: %w", <-f.failed)

@@ -25,12 +25,12 @@ type variant struct {
 	consumers []amqp.Table // the arguments of each consumer
 	warmUp    int          // messages in addition to variantWarmUp
 
-	// The functions are optional.
+	// Each of these callbacks may be nil.
 	headers func(n int) amqp.Table                     // returns the headers of the nth message
 	check   func(consumer int, d *amqp.Delivery) error // is called before each acknowledgement
-	probe   func(ch *amqp.Channel, queue string) error // proves on the drained queue that the feature is in effect
+	probe   func(ch *amqp.Channel, queue string) error // runs after the queue is drained, to verify that the feature is active
 
-	sent int // messages so far
+	sent int // messages published so far
 }
 
 // messageID returns n as a zero-padded ID with the length of a UUID, so IDs sort in numeric order.
@@ -59,7 +59,7 @@ func messageGroups() *variant {
 	return &variant{
 		queueArgs: amqp.Table{"x-group-key": "header:key"},
 		consumers: make([]amqp.Table, groupConsumers),
-		// Pick keys at random. With round-robin keys, a key would never be busy when its next message arrives.
+		// Pick keys at random. In round-robin order, a message would never have to wait for an earlier one with the same key.
 		headers: func(int) amqp.Table { return header(rand.IntN(groupKeys)) },
 		check: func(_ int, d *amqp.Delivery) error {
 			text, _ := d.Headers["key"].(string)

@@ -10,7 +10,7 @@ import (
 
 // Warren returns a broker that runs Warren with the given options.
 func Warren(id, title, version string, o cluster.Options) Broker {
-	if o.Protocols { // the same settings as RabbitMQ's
+	if o.Protocols { // match the protocol settings used for RabbitMQ
 		o.Args = append(slices.Clip(o.Args), "--mqtt-durable-queue-type=quorum", fmt.Sprint("--mqtt-prefetch=", Prefetch), "--mqtt-mailbox-soft-limit=0")
 	}
 	return Broker{ID: id, Title: title, Version: version, Start: func(ctx context.Context) (Cluster, error) {
@@ -29,11 +29,11 @@ func (c warrenCluster) Leaders(ctx context.Context, t Topology) ([]int, error) {
 	if err != nil {
 		return nil, err
 	}
-	names := map[string]string{} // by server ID
+	names := map[string]string{} // node names by server ID
 	for _, n := range status.Nodes {
 		names[n.ID] = n.Name
 	}
-	replicas := map[uint64]int{} // by group
+	replicas := map[uint64]int{} // replica counts by group
 	for _, g := range status.Groups {
 		replicas[g.ID] = len(g.Replicas)
 	}

@@ -38,7 +38,7 @@ const (
 	mib = 1 << 20
 
 	saturatedWindow = 1000
-	openWindow      = 10_000 // limits a publisher only when the broker is overloaded
+	openWindow      = 10_000 // a window so large that it fills only if the broker is overloaded
 	warmUp          = 200 * time.Millisecond
 )
 
@@ -73,7 +73,7 @@ func (w Workload) withDefaults(duration time.Duration) Workload {
 		w.Window = saturatedWindow
 	}
 	w.Warm, w.Measure = warmUp, duration
-	if w.Kind == Idle { // by default 5 s, so that the sample includes slow periodic work
+	if w.Kind == Idle { // measure for longer (5 s by default), to include infrequent periodic work
 		w.Measure = duration * 5 / 2
 	}
 	if w.Kind == IdleClients {

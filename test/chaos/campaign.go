@@ -66,7 +66,7 @@ func runCampaign(ctx context.Context, cfg childConfig) (err error) {
 
 // nodeFlags returns the server flags. It omits unused protocols, because the first release lacks their flags.
 func nodeFlags(cfg Config) (flags []string) {
-	if cfg.Nodes == maxNodes { // about as many groups as three nodes have by default
+	if cfg.Nodes == maxNodes { // keep the total number of groups close to that of a three-node cluster
 		flags = append(flags, "--groups-per-node", "2")
 	}
 	if cfg.uses(workload.STOMP) || cfg.uses(workload.Seams) {
@@ -156,7 +156,7 @@ func (c *campaign) recover(ctx context.Context) error {
 	if err := c.checkpoint(ctx, recoveryLimit, history.Event{}); err != nil {
 		return err
 	}
-	// A node can look healthy before the others have noticed that it must rebuild a replica.
+	// Check again: a node can look healthy until its peers notice that one of its replicas must be rebuilt.
 	if err := c.awaitHealthy(ctx); err != nil {
 		return err
 	}
@@ -212,7 +212,7 @@ func (c *campaign) drain(ctx context.Context) error {
 	c.clients.Drain()
 	c.abortOn(c.checkpoint(ctx, drainLimit, history.Event{Final: true}))
 
-	// If one of these polls times out, its last sample is still recorded, and shows up as a violation.
+	// Timeouts of these polls can be ignored: the last sample is recorded anyway, and the checks report it as a violation.
 	errUnsettled := errors.New("not settled")
 	var depths map[string]int
 	err := poll(ctx, recoveryLimit, func() (err error) {

@@ -182,7 +182,7 @@ func RunIfChild() {
 	if !ok {
 		return
 	}
-	// Survive SIGPIPE from progress output after the parent exits, because this process must still clean up.
+	// If the parent exits, writing progress raises SIGPIPE. Catch it, because this process must still clean up.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	var cfg childConfig

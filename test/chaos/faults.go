@@ -13,7 +13,7 @@ type faultKind struct {
 	name              string
 	weight            int           // relative frequency: the number of copies in the shuffled deck of faults
 	shortest, longest time.Duration // bounds of plannedFault.hold
-	// victims is how many nodes may lose their transient queues, starting with nodes a and b.
+	// victims is how many nodes may lose their transient queues. They are the first nodes of plannedFault.order.
 	victims int
 	target  history.Gaps
 	script  func(*injection)
@@ -277,8 +277,8 @@ func partitionAndKill(f *injection) {
 	f.start(f.b)
 }
 
-// pauseAndPowerLoss leaves the newest entries only on node b's disk. Node a misses them, node b loses power, and node c
-// is paused while the other two form the majority.
+// pauseAndPowerLoss checks that entries survive a power loss on node b. Node a misses the newest entries, and node b loses power. Node c is
+// then paused, so that node b's disk has the only copy within the remaining majority.
 func pauseAndPowerLoss(f *injection) {
 	f.pause(f.a)
 	f.wait(f.hold)

@@ -16,7 +16,7 @@ type plannedFault struct {
 	a, b, c int
 	order   []int // all nodes, beginning with a, b and c
 	hold    time.Duration
-	seed    uint64 // for any further choices
+	seed    uint64 // seeds any other random choices that the fault makes
 }
 
 // others returns all nodes except node a.
@@ -61,7 +61,7 @@ func plan(seed uint64, nodes int, kinds []faultKind) iter.Seq[plannedFault] {
 // the meantime would leave the group without an intact majority, and require a forced recovery.
 type corruptNode int
 
-// aim redirects data-destroying faults to the corrupt node, by moving it to order[0], until that node is wiped.
+// aim makes a data-destroying fault hit the node that is already corrupt, if any, by moving it to order[0]. A wipe clears n.
 func (n *corruptNode) aim(k faultKind, order []int) {
 	wipes := strings.HasPrefix(k.name, "wipe")
 	if !wipes && !strings.HasPrefix(k.name, "bit-flip") {

@@ -133,7 +133,6 @@ func decode(t *testing.T, object string) any {
 	return of
 }
 
-// This test checks properties that span several objects.
 func TestServicesSelectOnlyBrokerPods(t *testing.T) {
 	var set *apps.StatefulSet
 	var services []*core.Service

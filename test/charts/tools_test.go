@@ -31,7 +31,7 @@ func TestManifestsPassCriticalKubeScoreChecks(t *testing.T) {
 // kubectl-validate validates objects as the API server would. The test uses two of its bundled schemas: the oldest
 // release that the chart supports, and the newest available.
 func TestApiServersAcceptTheManifests(t *testing.T) {
-	t.Setenv("KUBECONFIG", os.DevNull) // otherwise it would contact a cluster
+	t.Setenv("KUBECONFIG", os.DevNull) // keeps kubectl-validate from contacting a real cluster
 	for _, release := range []string{"1.27", "1.30"} {
 		t.Run(release, func(t *testing.T) {
 			forEachVariant(t, func(t *testing.T, objects []string) {

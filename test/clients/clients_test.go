@@ -129,7 +129,7 @@ func start(ctx context.Context, t *testing.T, b *toolbox, all []program, phase s
 	for _, r := range started {
 		for _, mark := range marks(r.program) {
 			if err := r.Await(ctx, mark); err != nil {
-				t.Error(err) // Wait reports the cause
+				t.Error(err) // keep going; the later call of Wait reports why the script failed
 			}
 		}
 	}

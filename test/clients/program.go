@@ -21,7 +21,7 @@ type program struct {
 
 	blocked  bool     // supports the blocked phase
 	recovery []string // progress marks to wait for in the recovery phase; empty if unsupported
-	returns  bool     // recovers only if the killed node restarts
+	returns  bool     // the client recovers only if the killed node restarts
 }
 
 // toolbox holds the paths that the scripts need.

@@ -29,7 +29,7 @@ func TestGracefulStopMarksOnlyDeliveredMessagesRedelivered(t *testing.T) {
 		t.Errorf("%d of the first %d messages are marked redelivered", n, seen)
 	}
 	must(t, leader.Stop(ctx))
-	if n := consume(ctx, t, openChannel(t, other), messages-seen); n > 1 { // one delivery was in flight
+	if n := consume(ctx, t, openChannel(t, other), messages-seen); n > 1 { // allow one, because a delivery was in flight during the stop
 		t.Errorf("%d of %d undelivered messages are marked redelivered", n, messages-seen)
 	}
 }

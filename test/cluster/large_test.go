@@ -86,7 +86,7 @@ func TestLargestMessageIsReplicated(t *testing.T) {
 	}
 	publish(ctx, t, ch, "dead", 1)
 	step("restart the follower", w.Start(ctx))
-	// AwaitSettled tolerates a lag of a few entries, even huge ones, so it would not wait for the snapshot transfer.
+	// Wait for the snapshot in the logs. AwaitSettled would return too early, because it tolerates a lag of a few entries.
 	sent := func(n *Node) bool { return len(n.Log.Matching(0, "snapshot sent")) > 0 }
 	for deadline := time.Now().Add(3 * time.Minute); !slices.ContainsFunc(w.Nodes, sent); time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(deadline) {

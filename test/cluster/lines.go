@@ -75,7 +75,7 @@ func (l *Lines) Since(mark int) []string {
 	return slices.Clone(l.since(mark))
 }
 
-// since requires the lock. Its result is valid only while the lock is held.
+// since is like Since, but the caller must hold the lock for as long as it uses the result.
 func (l *Lines) since(mark int) []string {
 	return l.lines[min(max(mark-l.first, 0), len(l.lines)):]
 }

@@ -111,7 +111,7 @@ func goMemoryLimit(t *testing.T, n *Node) float64 {
 
 const (
 	confinedBytes     = 256 << 20
-	confinedWatermark = confinedBytes * 6 / 10 // the default
+	confinedWatermark = confinedBytes * 6 / 10 // the default watermark is 60% of the memory limit
 )
 
 // confined starts a node in a cgroup limited to confinedBytes. It also returns the file that counts OOM kills.
@@ -141,7 +141,7 @@ func raiseAlarm(t *testing.T, n *Node, queue string) {
 	told := blockedNotices(conn)
 	mark := n.Log.Mark()
 	must(t, n.LimitMemory(t.Context(), "0.01"))
-	// The flood may already have raised the alarm.
+	// Wait for a new alarm in the log, unless the earlier publishing has already raised one.
 	if alarms := n.Log.Matching(0, "resource alarm "); len(alarms) == 0 || !strings.Contains(alarms[len(alarms)-1], "alarm set") {
 		if _, err := n.Log.Await(within(t, time.Minute), mark, "resource alarm set"); err != nil {
 			t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 // Meter reads the resource use of a running cluster. Unlike Set.Usage, it has nanosecond resolution and is cheap enough to poll.
 // It covers the processes that existed when it was created.
 type Meter struct {
-	pids [][]int // by node
+	pids [][]int // process IDs, grouped by node
 }
 
 // Meter returns a Meter for the current processes of every node.

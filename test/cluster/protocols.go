@@ -17,8 +17,8 @@ type Protocols struct {
 // WebSocket returns the URL of "stomp", "mqtt" or "amqp" on a Warren node's management port.
 func (n *Node) WebSocket(protocol string) string { return "ws://" + n.HTTP + "/ws/" + protocol }
 
-// warrenProtocols chooses free ports for all protocols and returns them as environment variables. Older releases ignore
-// unknown variables but would reject unknown flags, which would break Node.Become.
+// warrenProtocols chooses free ports for all protocols and returns them as environment variables. It avoids flags because Node.Become can
+// switch to an older release, which rejects unknown flags but ignores unknown variables.
 func warrenProtocols() (Protocols, []string, error) {
 	a, err := ports.Addresses(4)
 	if err != nil {

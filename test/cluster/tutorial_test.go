@@ -74,7 +74,7 @@ func apart(t *testing.T) *Warren {
 	_, port, _ := net.SplitHostPort(w.gossip[0])
 	for i, n := range all {
 		at := slices.Index(n.argv, "--seeds")
-		n.argv = slices.Delete(n.argv, at, at+4) // also removes --expect
+		n.argv = slices.Delete(n.argv, at, at+4) // removes --seeds and --expect with their values
 		n.argv[slices.Index(n.argv, "--gossip")+1] = net.JoinHostPort("127.0.0."+strconv.Itoa(i+1), port)
 	}
 	return w

@@ -28,7 +28,7 @@ type upgrade struct {
 // An upgrade is reversible until all nodes run the new version. The level then rises automatically, and the old version
 // is rejected with a clear error.
 func TestRollingUpgradeRaisesClusterLevelIrreversibly(t *testing.T) {
-	next, err := NextBinary() // before the timeout starts: the build is slow on a busy machine
+	next, err := NextBinary() // build before the timeout starts, because building is slow on a busy machine
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +133,7 @@ func (u *upgrade) confirms(ctx context.Context) {
 	}
 }
 
-// stays checks that all nodes see each member's supported level, and that the cluster stays at the older level.
+// stays checks that every node sees the given supported level for each member, and that the cluster level has not risen.
 func (u *upgrade) stays(ctx context.Context, knows ...uint64) {
 	u.t.Helper()
 	u.confirms(ctx)
@@ -223,8 +223,8 @@ func (u *upgrade) digests(ctx context.Context) (all [][]Digest) {
 	return all
 }
 
-// equal waits until each replica has been seen at the same applied index as the first node's. Their digests must then
-// match and satisfy the given predicate.
+// equal waits until each replica has reported the same applied index as the first node's replica. The two digests must then match and
+// satisfy the given predicate.
 func (u *upgrade) equal(ctx context.Context, right func(Digest) bool) {
 	u.t.Helper()
 	type at struct{ group, last uint64 }

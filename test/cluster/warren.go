@@ -94,7 +94,7 @@ func (w *Warren) Serve(ctx context.Context) error {
 // node creates a node that uses the cluster's options and newly allocated ports.
 func (w *Warren) node(name, gossip string, seeds []string) (*Node, error) {
 	dir := filepath.Join(w.Dir, name)
-	for i := 2; exists(dir); i++ { // a second node of the same name
+	for i := 2; exists(dir); i++ { // another node with the same name already uses this directory
 		dir = filepath.Join(w.Dir, name+"-"+strconv.Itoa(i))
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {

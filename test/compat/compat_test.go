@@ -62,7 +62,7 @@ func TestBroker(t *testing.T) {
 	})
 	t.Run("tutorials", func(t *testing.T) {
 		end := s.Kill
-		if rabbit() { // Mnesia may forget a queue that was declared within the last seconds
+		if rabbit() { // stop gracefully, because a killed RabbitMQ may lose recently declared queues
 			end = func() error { return s.Stop(t.Context()) }
 		}
 		if err := Tutorial(t.Context(), s, end, func(where string, cases []Case) { tell(t, where, cases) }); err != nil {

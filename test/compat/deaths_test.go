@@ -135,8 +135,8 @@ func killedWaiting(c *client, s *cluster.Set) {
 	defer cancel()
 	c.must(s.Start(ctx))
 	c.must(s.AwaitReady(ctx))
-	c.eventually("all wait again", func() bool { return c.pending("waiting") == letters }) // once the queue has a leader
-	// A full target queue accepts one message at a time, with growing backoff. Removing its limit lets the rest through.
+	c.eventually("all wait again", func() bool { return c.pending("waiting") == letters }) // succeeds once the queue has a leader again
+	// Remove the target's length limit. With it, the dead letters would arrive one at a time, with growing backoff.
 	same(c, "no limit", c.api(http.MethodDelete, limit, nil), "204")
 	c.all("full", "rejected", letters)
 }

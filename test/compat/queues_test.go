@@ -174,7 +174,7 @@ func described(t *testing.T, addr, api string) map[string]object {
 			consumers, _ := j["consumer_details"].([]any)
 			stats, _ := j["message_stats"].(object)
 			if j["messages_ready"] == 2.0 && j["messages_unacknowledged"] == 1.0 && len(consumers) == 1 && stats["publish"] == 3.0 && stats["deliver"] == 1.0 {
-				delete(j, "idle_since") // appears only after a delay
+				delete(j, "idle_since") // ignore this field, because it appears only after a delay
 				list[name] = j
 				break
 			}

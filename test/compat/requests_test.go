@@ -113,7 +113,7 @@ func messageFor(key string) string {
 	return fmt.Sprintf(`{"routing_key":%q,"properties":{},"payload":"m","payload_encoding":"string"}`, key)
 }
 
-// usual holds the default values of path variables, keyed by the variable alone or with the preceding path segment.
+// usual holds the default values of path variables. A key is "<variable>" or "<preceding path segment> <variable>".
 var usual = map[string]string{
 	"topic": "t", "client_id": "c", "message_id": "m", "number": "99999",
 	"vhost": "v", "queue": "q", "exchange": "x", "source": "x", "q destination": "q", "e destination": "y", "props": "k", "user": "target",

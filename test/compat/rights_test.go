@@ -81,7 +81,7 @@ type asked struct {
 	client     *amqp.Connection  // logged in as the user "target"
 }
 
-// permissions lists the combinations of configure (c), write (w) and read (r) permission in the virtual host.
+// permissions lists the combinations of configure (c), write (w) and read (r). "outside" means no access to the virtual host.
 var permissions = []string{"outside", "---", "--r", "-w-", "-wr", "c--", "c-r", "cw-", "cwr"}
 
 // prepare creates the objects and users for the requests.
@@ -149,7 +149,7 @@ func (b *asked) send(user, method, path, body string) (code int, answer []byte) 
 		return 0, nil
 	}
 	defer resp.Body.Close()
-	if resp.Header.Get("Content-Type") == "text/event-stream" { // the body never ends
+	if resp.Header.Get("Content-Type") == "text/event-stream" { // do not read an event stream, because it never ends
 		return resp.StatusCode, nil
 	}
 	if answer, err = io.ReadAll(resp.Body); err != nil {
@@ -276,7 +276,7 @@ func (b *asked) matrix(lines []string) map[string]string {
 			b.connect()
 		}
 		if code, _ := b.send("", method, b.pathOf(pattern), ""); !b.ours && (code == http.StatusNotFound || code == http.StatusMethodNotAllowed) {
-			continue // rejected before authentication
+			continue // RabbitMQ does not have this route
 		}
 		tried := requests[line]
 		if tried == nil {

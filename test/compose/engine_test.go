@@ -64,7 +64,7 @@ func startEngine(t *testing.T) error {
 		"--pidfile", filepath.Join(dir, "pid"), "--host", socket,
 		"--bridge", "none", "--iptables=false", "--ip-forward=false") // containers on one network need no host networking
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // survive Ctrl-C, so the test can remove its containers first
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // the engine must survive Ctrl-C, so that the test can remove its containers
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start of the engine: %w", err)
 	}

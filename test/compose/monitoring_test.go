@@ -13,8 +13,8 @@ import (
 // metricsPort is each node's Prometheus port.
 const metricsPort = ":15692"
 
-// monitors validates the Compose file with `docker compose --profile monitoring`. The profile's images are unavailable in
-// tests, so a successful `up` shows that the profile is off by default.
+// monitors checks that the monitoring profile adds Prometheus and Grafana. That the profile is off by default needs no check: its images
+// are unavailable in tests, so `docker compose up` would have failed.
 func (p *project) monitors(ctx context.Context, t *testing.T) {
 	t.Helper()
 	services := strings.Fields(p.must(ctx, t, p.compose("--profile", "monitoring", "config", "--services")...))

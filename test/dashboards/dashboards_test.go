@@ -30,7 +30,7 @@ func TestEverySelectorFindsSeries(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	w := cluster.RunForTest(ctx, t, cluster.Options{})
-	if err := w.Nodes[0].LimitVHost(ctx, "/", "max-stored-bytes", 1<<30); err != nil { // quotas have series only while they are set
+	if err := w.Nodes[0].LimitVHost(ctx, "/", "max-stored-bytes", 1<<30); err != nil { // set a quota, because quota metrics exist only while one is set
 		t.Fatal(err)
 	}
 	for _, n := range w.Nodes {
@@ -53,7 +53,7 @@ func TestEverySelectorFindsSeries(t *testing.T) {
 		}
 		for _, q := range queries {
 			n, err := real.count(ctx, q.Expr)
-			if quiet := strings.HasSuffix(file, ".yml"); err != nil || (n == 0 && !quiet) { // alert queries are expected to be empty
+			if quiet := strings.HasSuffix(file, ".yml"); err != nil || (n == 0 && !quiet) { // alert queries return nothing on a healthy cluster
 				t.Errorf("%s: %s: Prometheus finds %d series, %v: %s", file, q.Where, n, err, q.Expr)
 			}
 			selectors, err := q.Selectors()
@@ -112,8 +112,8 @@ func found(s *parser.VectorSelector, nodes [][]labels.Labels) (at int) {
 	return at
 }
 
-// joined checks that the series that RabbitMQ's panels join on appears exactly once in a scrape. A duplicate would cause a
-// query error, and a missing series would leave the panels empty.
+// joined checks the series on which RabbitMQ's panels join their queries. It must appear exactly once in a scrape: a duplicate would cause
+// a query error, and a missing series would leave the panels empty.
 func joined(t *testing.T, node string, series []labels.Labels) {
 	t.Helper()
 	var identities []labels.Labels

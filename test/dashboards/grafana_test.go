@@ -31,10 +31,10 @@ func TestDashboardsUseOnlyValidGrafanaFields(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := new(dashboard.Dashboard).UnmarshalJSONStrict(text); err != nil && err.Error() != "" { // a list of problems, which may be empty
+		if err := new(dashboard.Dashboard).UnmarshalJSONStrict(text); err != nil && err.Error() != "" { // the error is a list of problems, and can be non-nil but empty
 			t.Errorf("%s:\n%v", file, err)
 		}
-		var d dashboard.Dashboard // strict decoding omits the panels
+		var d dashboard.Dashboard // decode again, because strict decoding omits the panels
 		if err := json.Unmarshal(text, &d); err != nil {
 			t.Fatalf("%s: %v", file, err)
 		}

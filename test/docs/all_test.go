@@ -86,7 +86,7 @@ func exists(shownBy, tests string) bool {
 		_, err := os.Stat(filepath.Join(root, path))
 		return err == nil
 	}
-	return len(named) > 0 || shownBy == "no test" // the page must then say that the example is untested
+	return len(named) > 0 || shownBy == "no test" // with "no test", the page must say that the example is untested
 }
 
 // testsOf concatenates all Go test files under test/.

@@ -126,7 +126,7 @@ func clusterWithAllMetrics(ctx context.Context, t *testing.T) *cluster.Warren {
 	check(t, ch.Qos(1, 0, false))
 	_, err = ch.Consume("stream", "", false, false, false, false, nil)
 	check(t, err)
-	for range 40 { // enough for a Raft snapshot
+	for range 40 { // write enough data to trigger a Raft snapshot
 		check(t, ch.PublishWithContext(ctx, "", "grouped", false, false, amqp.Publishing{Timestamp: time.Now(), Body: make([]byte, 1<<20)}))
 	}
 	return w

@@ -69,7 +69,7 @@ func TestDocumentedCommandsExistAfterMakeBuild(t *testing.T) {
 	}
 	for words, file := range named {
 		args := []string{"help", words[1]}
-		if words[0] == "warren" { // only this form fails for an unknown command
+		if words[0] == "warren" { // `warren help X` succeeds even if X is unknown, so use --help
 			args = []string{words[1], "--help"}
 		}
 		out, err := exec.CommandContext(t.Context(), filepath.Join(bin, words[0]), args...).CombinedOutput()

@@ -49,7 +49,7 @@ func possible() error {
 
 // beside re-executes the test binary alongside a new cluster and returns its exit code.
 func beside() int {
-	runtime.LockOSThread() // Pdeathsig fires when the parent thread exits
+	runtime.LockOSThread() // keep this thread alive, because Pdeathsig fires when the parent thread exits
 	cmd := exec.Command("./cluster", os.Args...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}

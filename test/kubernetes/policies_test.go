@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// policies restricts access to labeled client pods, and checks which ports those pods, other pods and `helm test` can
-// reach. Right after a change, the old policy or no policy may be in effect.
+// policies restricts access to labeled client pods, and checks which ports those pods, other pods and `helm test` can reach. It retries,
+// because a changed NetworkPolicy does not take effect immediately.
 func policies(ctx context.Context, t *testing.T) {
 	run(ctx, t, root, `
 		flock "$CLUSTER/building" true

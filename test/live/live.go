@@ -44,7 +44,7 @@ func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 				t.Error(err)
 			}
 		}
-		for _, n := range nodes { // only after the nodes have stopped
+		for _, n := range nodes { // this must run after the nodes have stopped
 			os.RemoveAll(n.Dir)
 		}
 	})

@@ -28,7 +28,7 @@ func (a announcements) says(object, words string) bool {
 	})
 }
 
-// normalize moves back the fields that the report says were relocated, so that their values are still compared. It also masks
+// normalize undoes the field relocations that the migration report announces, so that the values are still compared. It also masks
 // dead-letter timestamps, because the reference state was built at a different time.
 func (a announcements) normalize() {
 	moved := map[string]string{"Headers.x-migrated-exchange": "Exchange", "Annotations.x-migrated-exchange": "Annotations.x-exchange"}
@@ -62,8 +62,8 @@ func convertDeaths(r roundtrip.Record) {
 	}
 }
 
-// withoutTimestamps drops the probe messages that could match a timestamp binding flagged in the report: the probe with that
-// timestamp, and the probe with the same value as an integer.
+// withoutTimestamps ignores two probe messages for each binding whose timestamp argument the report warns about: the probe that carries the
+// timestamp, and the probe that carries the same value as an integer.
 func (a announcements) withoutTimestamps(exchange string, arrivals []roundtrip.Record) []roundtrip.Record {
 	return slices.DeleteFunc(append([]roundtrip.Record{}, arrivals...), func(r roundtrip.Record) bool {
 		queue, value, _ := strings.Cut(r.ID, ":")

@@ -213,7 +213,7 @@ func (b *Broker) Command(args ...string) *exec.Cmd {
 	binary, err := cluster.Binary()
 	check(b.t, err)
 	cmd := exec.CommandContext(b.t.Context(), binary, args...)
-	cmd.Args[0] = "warrenctl" // the name selects the program
+	cmd.Args[0] = "warrenctl" // the binary selects its command set by argv[0]
 	cmd.Dir, cmd.Env = b.t.TempDir(), append(os.Environ(), "WARREN_DATA="+b.Nodes[0].Dir)
 	return cmd
 }

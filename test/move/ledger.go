@@ -39,7 +39,7 @@ type Ledger struct {
 
 	t        testing.TB
 	mu       sync.Mutex
-	messages []messageState // by number
+	messages []messageState // indexed by message number
 	highest  uint64
 	counts   Counts
 	lastErr  error // the latest connection failure, to explain a timeout

@@ -155,7 +155,7 @@ func migrateMixedQueues(m *migration) {
 	}
 }
 
-// A preview must not reorder more than a batch of requeued messages, or push a message over its delivery limit.
+// Migration previews messages and requeues them. That must keep a long queue in order, and must not exceed a delivery limit.
 func migrateRequeued(m *migration) {
 	var long []any
 	for i := range 1100 {
@@ -163,8 +163,8 @@ func migrateRequeued(m *migration) {
 	}
 	m.publishMixed("long", amqp.Table{"x-queue-type": "quorum"}, long)
 	poison := []any{amqp.Publishing{Body: []byte("d"), Headers: amqp.Table{"price": amqp.Decimal{Scale: 2, Value: 150}}}, mixedMessages()[1], long[0]}
-	// The message with a decimal header is requeued last, because later messages would overtake it, as the migration plan
-	// warns.
+	// Put the message with a decimal header last among the three that are requeued. Any requeued message behind it would overtake it, as
+	// the migration plan warns.
 	mixed := append([]any{poison[1], mixedMessages()[0], poison[0]}, mixedMessages()...)
 	m.publishMixed("poison", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 2}, poison)
 	requeue := func(queue string, n, total int) {
@@ -204,7 +204,7 @@ func migrateRequeued(m *migration) {
 	m.wantMixed("long", long)
 	m.wantMixed("poison", poison)
 
-	// Warren rejects the first message. Both messages are at the delivery limit, so the source drops them.
+	// Warren rejects the first message. Both are at the delivery limit, so RabbitMQ drops them, and they must be saved to files.
 	refused := []any{amqp.Publishing{Body: make([]byte, 100)}, long[0]}
 	m.publishMixed("refused", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 1}, refused)
 	m.warren.Do("PUT", "policies/"+m.vhost+"/small", `{"pattern":"^refused$","definition":{"max-length-bytes":10}}`)

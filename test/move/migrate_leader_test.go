@@ -37,7 +37,7 @@ func TestMigrateDoesNotTreatLeaderlessQueueAsEmpty(t *testing.T) {
 		t.Errorf("got %+v, want q0 and the stream to have no leader, and q1 to be moved", queues)
 	}
 	rabbit.Restart()
-	Eventually(t, func() error { // RabbitMQ serves a stream only from a local replica, which starts later than the node
+	Eventually(t, func() error { // retry until the node's stream replica has started; RabbitMQ reads only local replicas
 		conn, err := amqp.Dial(rabbit.URIs(m.vhost)[2])
 		check(t, err)
 		defer disconnect(conn)

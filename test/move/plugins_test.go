@@ -72,7 +72,7 @@ func withDocumentedDifferences(events []amqp.Delivery) (kept []amqp.Delivery) {
 				continue
 			}
 		case "vhost.limits.set":
-			if h["max-queues"] == nil { // Warren reports vhost.limits.cleared now, and not when the virtual host is deleted
+			if h["max-queues"] == nil { // when limits are cleared, Warren emits vhost.limits.cleared instead of this event
 				continue
 			}
 		case "user.authentication.failure":

@@ -102,7 +102,7 @@ func federateQueueBothWays(a, b *Broker, vhost string) {
 		counts := l.CheckNoLoss()
 		a.t.Logf("to Warren: %v, %+v in %v", down.Warren != nil, counts, time.Since(start))
 		stop()
-		for _, broker := range pair { // the consumer's last acknowledgements may be lost
+		for _, broker := range pair { // purge both queues, because lost acknowledgements can leave messages behind
 			Eventually(a.t, func() error { return queueHasNoConsumers(vhost, broker) })
 			broker.Do("DELETE", "queues/"+vhost+"/q/contents", "")
 		}

@@ -62,7 +62,7 @@ func shovelRoundTrip10(t *testing.T, r, w *Broker) {
 	}
 }
 
-// pauseShovels10 shovels messages out of RabbitMQ from AMQP 1.0 to AMQP 0-9-1, and back in the opposite direction.
+// pauseShovels10 pauses two shovels: one from RabbitMQ (AMQP 1.0) to Warren (AMQP 0-9-1), and one in the opposite direction.
 func pauseShovels10(t *testing.T, r, w *Broker) {
 	r.Declare("/", "backlog", amqp.Table{"x-queue-type": "quorum"})
 	r.Declare("/", "returned", amqp.Table{"x-queue-type": "quorum"})
@@ -108,7 +108,7 @@ func shovelToExchange10(t *testing.T, r, w *Broker) {
 	r.Do("DELETE", "exchanges/%2F/target", "")
 	l.Publish(w, Route{VHost: "/", Key: "unrouted"}, 10)
 	awaitShovel(t, w, "drop", "terminated")
-	w.Ctl("pause_shovel", "drop") // so that it cannot publish between the two steps below
+	w.Ctl("pause_shovel", "drop") // keeps the shovel from publishing after create but before bind
 	create()
 	bind()
 	w.Ctl("resume_shovel", "drop")

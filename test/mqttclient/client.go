@@ -51,7 +51,7 @@ func (c *Client) Connect(p packet.Connect) (Packet, error) {
 // Packet is a packet from the server. Only the fields of its type are set.
 type Packet struct {
 	Type           packet.Type
-	packet.Publish // its ID and Properties are used by all types
+	packet.Publish // the embedded ID and Properties fields are used by all packet types
 	Reasons        []packet.Reason
 	SessionPresent bool
 }

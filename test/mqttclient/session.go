@@ -20,7 +20,7 @@ type outgoing struct {
 	accepted bool // PUBREC has arrived
 }
 
-// Step is the stage of a message's QoS flow that a server packet reports to the application.
+// Step is the stage that a message's QoS flow has reached after a packet from the server.
 type Step uint8
 
 // The steps of a sent message, followed by those of a received message.
@@ -113,7 +113,7 @@ func (s *Session) acknowledge(p Packet) (Outcome, error) {
 	sent := s.sent[i]
 	o := Outcome{Step: Accepted, Payload: sent.Payload}
 	switch {
-	case p.Type == packet.PUBCOMP: // after a resent PUBREL, it may report that the ID was not found
+	case p.Type == packet.PUBCOMP: // ignore the reason code, which may be "ID not found" after a resent PUBREL
 		o.Step = Completed
 	case p.Reasons[0].Failed():
 		o.Step = Refused

@@ -31,7 +31,7 @@ func TestWebSocketClientsInABrowser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The browser resolves warren.test to loopback. To the nodes it is a foreign origin.
+	// The browser resolves warren.test to loopback, but the nodes treat that name as a foreign origin.
 	origin := "http://warren.test:" + address.Port()
 
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)

@@ -44,7 +44,7 @@ func TestPage(t *testing.T) {
 		"--auth-backends", "internal,oauth2", "--oauth2-issuer", p.URL, "--oauth2-resource-server-id", idp.Audience,
 		"--management-oauth", "true", "--management-oauth-client-id", "page", "--management-oauth-only", "false",
 	}})
-	commands := t.TempDir() // for the commands that the UI displays
+	commands := t.TempDir() // holds warrenctl, for running the commands that the UI displays
 	if err := os.Symlink(binary, filepath.Join(commands, "warrenctl")); err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func TestPage(t *testing.T) {
 	}
 	at := func(mark string, do func() error) {
 		if err := person.Await(ctx, mark); err != nil {
-			t.Error(err) // Wait reports the cause
+			t.Error(err) // keep going; the later call of Wait reports why the script failed
 		} else if err := do(); err != nil {
 			t.Error(err)
 		}

@@ -12,7 +12,7 @@ import (
 // reservations is a file that all test processes of a user share. A lock on byte N reserves port N.
 // It stays open, so the kernel releases the locks when the process exits.
 var reservations = sync.OnceValues(func() (*os.File, error) {
-	name := filepath.Join("/tmp", fmt.Sprintf("warren-test-ports-%d.lock", os.Getuid())) // TMPDIR differs between processes
+	name := filepath.Join("/tmp", fmt.Sprintf("warren-test-ports-%d.lock", os.Getuid())) // not TMPDIR, which can differ between processes
 	return os.OpenFile(name, os.O_RDWR|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
 })
 

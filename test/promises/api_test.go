@@ -102,7 +102,7 @@ func (s sample) responses(t *testing.T, doc openAPI) names {
 			found.addFields("GET "+path+": ", value)
 		}
 	}
-	// Whether a queue counts as idle depends on timing. The OpenAPI comparison covers the field.
+	// Ignore the field that marks a queue as idle, because it depends on timing. The OpenAPI comparison covers it.
 	maps.DeleteFunc(found, func(name string, _ bool) bool { return strings.HasSuffix(name, ".idle_since") })
 	for _, path := range []string{"/healthz/live", "/healthz/ready", "/healthz/startup"} {
 		code, _ := request(t, s.node.Metrics, "GET", path, "")
@@ -111,7 +111,7 @@ func (s sample) responses(t *testing.T, doc openAPI) names {
 	return found
 }
 
-// readOnlyCommand matches the commands that only report and that end by themselves.
+// readOnlyCommand matches the commands that change nothing and exit without being interrupted.
 var readOnlyCommand = regexp.MustCompile(`^(list_|check_|is_)|(status|version|versions|_stats)$|` +
 	`^(alarms|certificates|cipher_suites|environment|listeners|log_location|memory_breakdown|ping|peek|export_definitions|hash_password)$`)
 

@@ -16,8 +16,8 @@ var (
 	hiddenFlags    = map[string][]string{"warrenctl help": {"--markdown"}, "warrenctl status": {"-l", "--longnames", "--print-stacktrace", "--erlang-cookie", "--rabbitmq-home", "--script-name", "--file", "--printer", "--data-dir", "--mnesia-dir"}}
 )
 
-// Names come from the release's shell completion. A name that the current build no longer
-// completes is tried on its parser, so hidden and deprecated names count as present.
+// The test gets command and flag names from the release's shell completion. If the current build does not complete a name, the test checks
+// whether its parser still accepts the name, so hidden and deprecated names count as present.
 func TestReleasedCommandsAndFlagsExist(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		want, got := make(names), make(names)
@@ -67,7 +67,7 @@ func (b build) complete(t *testing.T, command, prefix string) (words []string, r
 	if command == "warren ctl" || strings.HasPrefix(command, "warren ctl ") {
 		args[0], args[1] = args[1], args[0]
 	}
-	// Completion may ask a node for names; the data directory points it at none.
+	// Completion may query a running node. A nonexistent data directory keeps it from finding one.
 	out := b.run(t, line[0], []string{"WARREN_DATA=/nonexistent"}, args...).stdout
 	for entry := range strings.Lines(out) {
 		if word, _, _ := strings.Cut(strings.TrimSpace(entry), "\t"); word != "" && word[0] != ':' {
@@ -91,8 +91,8 @@ func (b build) subcommands(t *testing.T, command string) []string {
 	return words
 }
 
-// isCommand reports whether a command line that resolved to name is a command of its own. An
-// alias resolves to another name; an unknown word resolves to its parent or to nothing.
+// isCommand reports whether a command line names a command or an alias, given the name that completion resolved it to. An alias resolves to
+// another name. An unknown word resolves to its parent command or to nothing.
 func (b build) isCommand(t *testing.T, command, resolved string) bool {
 	last := strings.LastIndexByte(command, ' ')
 	if last < 0 || resolved == command[last+1:] {
@@ -102,9 +102,9 @@ func (b build) isCommand(t *testing.T, command, resolved string) bool {
 	return resolved != "" && resolved != parent
 }
 
-// hasFlag asks the parser. With --help first, the command itself never runs.
+// hasFlag reports whether a command accepts a flag. It passes --help first, so that the command itself never runs.
 func (b build) hasFlag(t *testing.T, command, flag string) bool {
 	line := strings.Fields(command)
 	out := b.run(t, line[0], nil, append(line[1:], "--help", flag)...)
-	return out.code == 0 || strings.Contains(out.stderr, "flag needs an argument") // pflag's text
+	return out.code == 0 || strings.Contains(out.stderr, "flag needs an argument") // this pflag error also shows that the flag exists
 }

@@ -21,9 +21,8 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// The release writes one fixture into its snapshots and a second one into the log behind them.
-// Both builds then open copies of the directory. The current build must find everything that the
-// release finds, and both must find what the fixture wrote.
+// The release writes two fixtures: one ends up in snapshots, and the other in the log entries after them. Both builds then open copies of
+// the directory. The current build must find everything that the release finds, and both must find what the fixtures wrote.
 func TestReleasedDataDirectoryOpens(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		for _, ending := range []string{"clean stop", "kill -9"} {
@@ -63,7 +62,7 @@ func compareContents(t *testing.T, want, got map[string]any) {
 
 const inSnapshot, inLog fixture = "snapshot", "log"
 
-// writeDirectory leaves the node running.
+// writeDirectory fills a data directory using the released build, and leaves the node running.
 func writeDirectory(ctx context.Context, t *testing.T, w *cluster.Warren, released build) {
 	n := w.Nodes[0]
 	check(t, w.Serve(ctx))
@@ -71,7 +70,7 @@ func writeDirectory(ctx context.Context, t *testing.T, w *cluster.Warren, releas
 	if released.level >= level.Third {
 		inSnapshot.features(t, n).write(released)
 	}
-	// The meta group takes a snapshot after 4 MiB of log, a queue group when it stops.
+	// Write over 4 MiB of metadata, so that the meta group takes a snapshot. Queue groups take one when the node stops.
 	for i := range 18 {
 		call(t, n, "PUT", "/global-parameters/padding", fmt.Sprintf(`{"value":"%d%s"}`, i, strings.Repeat("x", 256<<10)))
 	}
@@ -128,12 +127,12 @@ func readDefinitions(t *testing.T, n *cluster.Node) map[string]any {
 	for _, path := range []string{"/vhost-limits", "/user-limits", "/operator-policies", "/cluster-name"} {
 		found[path] = call(t, n, "GET", path, "")
 		for _, limit := range list(found[path]) {
-			delete(object(limit), "usage") // it is sampled
+			delete(object(limit), "usage") // usage is sampled periodically, so it varies between runs
 		}
 	}
 	for kind, value := range call(t, n, "GET", "/definitions", "").(map[string]any) {
-		if objects, isList := value.([]any); isList { // the rest is version numbers
-			// A federation link replaces its upstream objects whenever it starts.
+		if objects, isList := value.([]any); isList { // the fields that are not lists hold version numbers
+			// Ignore a federation link's upstream objects, because the link replaces them whenever it starts.
 			found[kind] = slices.DeleteFunc(objects, func(o any) bool { return strings.Contains(encode(t, o), `"federation: `) })
 		}
 	}
@@ -206,7 +205,7 @@ func (f fixture) readMessages(t *testing.T, n *cluster.Node, found map[string]an
 	}
 }
 
-// readStream reads from an offset up to the message with the body last.
+// readStream reads a stream from an offset until it reaches the message with the given body.
 func (c client) readStream(queue string, offset int64, last string) (all []amqp.Delivery) {
 	ch, err := c.conn.Channel()
 	check(c.t, err)

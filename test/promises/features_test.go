@@ -34,7 +34,7 @@ func (f features) api(line string) any {
 func (f features) connect() client { return connectAs(f.t, f.node, "guest", f.vhost) }
 
 var featureDefinitions = []string{
-	// Level 2. The pattern matches the queue only if a dot is one byte.
+	// State added by level 2. The policy pattern "^..$" matches the two-byte queue name "é" only if a dot matches one byte.
 	`PUT /vhosts/@-streams {"default_queue_type":"stream"}`,
 	`PUT /queues/@-streams/default {"durable":true}`,
 	`PUT /policies/@/bytes {"pattern":"^..$","apply-to":"queues","definition":{"max-length":1,"delivery-count-semantics":"4.2"}}`,
@@ -45,7 +45,7 @@ var featureDefinitions = []string{
 	`PUT /exchanges/@/jms {"type":"x-jms-topic","durable":true}`,
 	`POST /bindings/@/e/jms/q/selected {"arguments":{"rjms_erlang_selector":"{'>',{ident,<<\"int\">>},1}."}}`,
 
-	// Level 3.
+	// State added by level 3.
 	`PUT /vhost-limits/@/max-publish-rate {"value":100000}`,
 	`PUT /vhost-limits/@/max-publish-byte-rate {"value":100000000}`,
 	`PUT /vhost-limits/@/max-stored-bytes {"value":100000000}`,
@@ -74,7 +74,7 @@ var featureDefinitions = []string{
 
 const (
 	plainQueues   = "wide selected owned by-exchange paused source parked shoveled downstream scheduled tx-in tx-a tx-b filtered amqp10"
-	level1Headers = 1024 // the most that a message can have at level 1
+	level1Headers = 1024 // the maximum number of headers per message at cluster level 1
 )
 
 // write creates the virtual host on a node that runs b.
@@ -122,7 +122,7 @@ func (f features) write(b build) {
 
 const ownedBytes = 4321
 
-// writeRestored creates the virtual host from a backup, because a restore has commands and state of its own.
+// writeRestored creates the virtual host from a backup, to cover the log commands and state that only a restore writes.
 func (f features) writeRestored(b build) {
 	f.api(`PUT /vhosts/@ {}`)
 	f.api(`PUT /queues/@/restored {"durable":true}`)

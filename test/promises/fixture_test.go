@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// fixture is one of every kind of durable object. Its value is the prefix of their names.
+// fixture is a set of durable objects, one of every kind. The string is the prefix of their names.
 type fixture string
 
 func (f fixture) name(suffix string) string { return string(f) + "-" + suffix }

@@ -42,7 +42,7 @@ func runIn(t *testing.T, dir string, argv ...string) string {
 	t.Helper()
 	var stderr strings.Builder
 	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
-	// The same settings as the binaries, so that the build cache already has the packages.
+	// Use the same settings as for building the binaries, so that the build cache already has the packages.
 	cmd.Dir, cmd.Stderr, cmd.Env = dir, &stderr, append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS="+os.Getenv("GOFLAGS")+" -trimpath")
 	out, err := cmd.Output()
 	if err != nil {

@@ -34,7 +34,7 @@ func helmValues(t *testing.T, b build) names {
 	found, blocks := make(names), []key{{indent: -1}}
 	for line := range strings.Lines(string(values)) {
 		indent := len(line) - len(strings.TrimLeft(line, " "))
-		var flow []string // the paths of the open braces
+		var flow []string // the key path of each flow mapping ({...}) that is still open
 		var path string
 		for _, token := range yamlToken.FindAllString(line, -1) {
 			name, isKey := strings.CutSuffix(strings.TrimSpace(token), ":")

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/test/mqttclient"
 )
 
-// This file has the AMQP 1.0 and MQTT parts of features.
+// This file holds the AMQP 1.0 and MQTT methods of the features type.
 
 func (f features) amqp10Session() (*amqp10.Conn, *amqp10.Session) {
 	ctx := within(f.t, patience)
@@ -42,7 +42,7 @@ func (f features) writeAMQP10() {
 	check(f.t, sender.Send(ctx, &amqp10.Message{Value: uint64(7), Footer: amqp10.Annotations{"x-footer": "kept"}}, nil))
 	receiver, m := f.receiveAMQP10(session)
 	check(f.t, receiver.ModifyMessage(ctx, m, &amqp10.ModifyMessageOptions{DeliveryFailed: true, Annotations: amqp10.Annotations{"x-reason": "retry"}}))
-	receiver, m = f.receiveAMQP10(session) // waits until the outcome is applied
+	receiver, m = f.receiveAMQP10(session) // the redelivery shows that the modified outcome has been applied
 	check(f.t, receiver.ReleaseMessage(ctx, m))
 }
 

@@ -89,7 +89,7 @@ func buildRelease(root, commit string) (build, error) {
 		return build{}, fmt.Errorf("build release %s: %w\n%s", commit[:7], err, out)
 	}
 	if err := os.Rename(work, dir); err != nil {
-		if _, missing := os.Stat(b.binary); missing != nil { // otherwise a concurrent run finished first
+		if _, missing := os.Stat(b.binary); missing != nil { // if the binary exists, a concurrent run cached it first, which is fine
 			return build{}, fmt.Errorf("cache release %s (remove %s and retry): %w", commit[:7], dir, err)
 		}
 	}

@@ -15,8 +15,8 @@ var (
 	variableName = regexp.MustCompile(`\b(?:WARREN|RABBITMQ)_[A-Z0-9_]+\b`)
 )
 
-// Candidates come from the release's settings reference. Each build is then given all of them, and
-// a name counts as read if `config show` names it as the source of a value or of an invalid value.
+// The test takes setting and variable names from the release's settings reference, and sets all of them for each build. A build reads a
+// name if `config show` reports that name as the source of a value, valid or not.
 func TestReleasedSettingsAndVariablesAreRead(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		reference := released.run(t, "warren", nil, "config", "reference").stdout
@@ -31,9 +31,9 @@ func TestReleasedSettingsAndVariablesAreRead(t *testing.T) {
 		for _, v := range slices.Clone(variables) {
 			variables = append(variables, v+"_FILE")
 		}
-		// These select the files to read, and their errors would hide all other names.
+		// Skip the variables that select configuration files. A bad path would fail the command before it reports other names.
 		variables = slices.DeleteFunc(variables, func(v string) bool { return strings.Contains(v, "_CONFIG") && !strings.Contains(v, "DECODER") })
-		// The reference names this one as an example of the variables that are ignored.
+		// Skip this variable, which the reference mentions only as an example of an ignored one.
 		variables = slices.DeleteFunc(variables, func(v string) bool { return v == "RABBITMQ_SERVICE_HOST" })
 
 		keys, variables = slices.Compact(slices.Sorted(slices.Values(keys))), slices.Compact(slices.Sorted(slices.Values(variables)))
@@ -78,7 +78,7 @@ func (b build) readSettings(t *testing.T, keys, variables []string) names {
 		return variables, b.run(t, "warren", env, "config", "show", "--config", "none")
 	})
 
-	// The variables that select configuration files.
+	// Test the variables that select configuration files separately.
 	check(t, os.WriteFile(file, []byte("heartbeat = 7\n"), 0o600))
 	for _, v := range []string{"WARREN_CONFIG", "RABBITMQ_CONFIG_FILE", "RABBITMQ_CONFIG_FILES"} {
 		if strings.Contains(b.run(t, "warren", []string{v + "=" + file}, "config", "show").stdout, "probe.conf:1") {
@@ -91,10 +91,10 @@ func (b build) readSettings(t *testing.T, keys, variables []string) names {
 // probeValue is long enough for a cluster secret. It does not matter that most settings reject it.
 const probeValue = "probe-probe-probe-probe-probe-probe"
 
-// probeValues are tried in turn, because `config show` omits the invalid settings of a plugin that is off.
+// probeValues are tried in turn to find a valid value, because `config show` omits invalid settings of a disabled plugin.
 var probeValues = []string{probeValue, "true", "5", "20000", "amqp_1_0", "quorum", "distinguished_name", "dns", "verify_peer", "binary"}
 
-// valueFor returns value, except for the settings that would ignore it with a warning.
+// valueFor returns value, or a valid substitute for the settings that would ignore an invalid value with only a warning.
 func valueFor(name, value string) string {
 	switch {
 	case strings.HasSuffix(name, ".versions.1"):
@@ -109,9 +109,9 @@ func valueFor(name, value string) string {
 
 var sourceName = regexp.MustCompile(`probe\.conf:\d+|` + variableName.String())
 
-// probe adds the candidates that a build reads. show gives it the candidates, and returns how the
-// output would name the source of each. One name can hide another: an alias of the same setting
-// wins, or an error ends the command. So probe tries the unseen names again, in halves if needed.
+// probe finds the candidate names that a build reads, and adds them to the set. The show callback runs the build with the candidates set,
+// and returns its output and the label that each candidate would have there. One name can hide another, by overriding it as an alias or by
+// causing an error. So probe retries the unseen names, in halves if needed.
 func probe(read names, candidates []string, show func([]string) (sources []string, out output)) {
 	if len(candidates) == 0 {
 		return
@@ -129,8 +129,8 @@ func probe(read names, candidates []string, show func([]string) (sources []strin
 	switch {
 	case len(rest) < len(candidates):
 		probe(read, rest, show)
-	case out.code == 0 && !strings.Contains(out.stdout, probeValue): // none of them has an effect
-	case len(rest) == 1: // it has an effect, although the output does not name it
+	case out.code == 0 && !strings.Contains(out.stdout, probeValue): // none of the remaining names has an effect
+	case len(rest) == 1: // the one remaining name has an effect, although the output does not mention it
 		read[rest[0]] = true
 	default:
 		probe(read, rest[:len(rest)/2], show)

@@ -65,7 +65,7 @@ func (released names) missing(current names) error {
 	return fmt.Errorf("%d of %d released names are missing from the current build:\n\t%s", len(lost), len(released), strings.Join(lost, "\n\t"))
 }
 
-// require guards against a collector that silently stops finding names.
+// require fails unless n contains the sample names. This catches test code that silently stops finding names.
 func (n names) require(t *testing.T, samples ...string) {
 	t.Helper()
 	for _, name := range samples {
@@ -125,7 +125,7 @@ func (b build) ctl(t *testing.T, n *cluster.Node, args ...string) {
 // newCluster prepares nodes that run b. It does not start them.
 func newCluster(t *testing.T, b build, o cluster.Options) *cluster.Warren {
 	if o.Size == 1 {
-		o.Args = append(slices.Clip(o.Args), "--seeds", "") // with seeds, a new node first looks for others for 5 s
+		o.Args = append(slices.Clip(o.Args), "--seeds", "") // no seeds, or a new node would first search for peers for 5 s
 	}
 	w, err := cluster.New(o)
 	check(t, err)
@@ -150,7 +150,7 @@ func request(t *testing.T, addr, method, path, body string) (int, []byte) {
 	check(t, err)
 	req.SetBasicAuth("guest", "guest")
 	req.Header.Set("Content-Type", "application/json")
-	req.Close = true // nodes restart between requests
+	req.Close = true // no keep-alive, because nodes restart between requests
 	resp, err := http.DefaultClient.Do(req)
 	check(t, err)
 	defer resp.Body.Close()

@@ -15,7 +15,7 @@ const (
 	backlogShort    = 300_000
 	backlogBody     = 1 << 10
 	backlogSmall    = 30_000    // messages in a baseline run
-	backlogRSS      = 300 << 20 // bytes above idle, each node
+	backlogRSS      = 300 << 20 // allowed RSS growth of each node over its idle RSS, in bytes
 	backlogDisk     = 1.2       // disk use of each node, as a multiple of the payload
 	backlogSlack    = 256 << 20 // allowance for preallocated segments in the short form, whose backlog is small
 	backlogDrain    = 0.8       // minimum fraction of the baseline drain rate
@@ -157,7 +157,7 @@ func (b *backlogRun) restarts(ctx context.Context, r *run) error {
 		if err := n.AwaitReady(ctx); err != nil {
 			return err
 		}
-		if err := n.AwaitProbe(ctx, "ready", cluster.Well); err != nil { // its replicas have caught up
+		if err := n.AwaitProbe(ctx, "ready", cluster.Well); err != nil { // the probe passes once the node's replicas have caught up
 			return err
 		}
 		return b.turn(ctx, n)

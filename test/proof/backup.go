@@ -110,7 +110,7 @@ func (b *backupProof) target(ctx context.Context, w *cluster.Warren) error {
 			return fmt.Errorf("%s has %d messages, want %d", q[0], got[q[0]].messages, b.each)
 		}
 	}
-	// This check does not rely on the backup format.
+	// Also consume one queue over AMQP, as a check that does not rely on the backup format.
 	if err := (&pump{queue: backedUpQueues[0][0], size: backupMessageBytes, window: 500}).drain(ctx, w.Nodes[2], b.each); err != nil {
 		return err
 	}
@@ -289,7 +289,7 @@ func (b *backupProof) digest(file io.Reader) (map[string]queueDigest, error) {
 			}
 			fields := *m
 			if fields.Body = nil; section.Kind != backup.KindStream {
-				fields.Seq = 0 // only streams keep their sequence numbers
+				fields.Seq = 0 // a restore preserves sequence numbers only for streams
 			}
 			fmt.Fprintf(&hash, "%v", fields)
 			hash.Write(m.Body)

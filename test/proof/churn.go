@@ -15,12 +15,12 @@ const (
 	churnBody         = 16 << 10
 	churnWindow       = 1_000 // messages in flight
 	churnGiB          = 100   // total payload, unless churnTime ends the run first
-	churnShort        = 2     // GiB
+	churnShort        = 2     // total payload in the proof's short form, in GiB
 	churnTime         = time.Hour
 	churnChunk        = 1 << 30           // payload bytes between checks of the clock
 	churnSlack        = int64(256) << 20  // disk allowance per node, on top of twice the live bytes
 	churnSamplePeriod = time.Second / 5   // sampling interval for disk use
-	churnOverhead     = 500 * churnWindow // per-message overhead that counts as live bytes
+	churnOverhead     = 500 * churnWindow // 500 bytes of overhead per message in flight, counted as live bytes
 )
 
 // churn sends a large volume through a queue whose first message stays unacknowledged, and monitors disk usage. The -n flag

@@ -36,8 +36,8 @@ type flipCase struct {
 	restart  bool // detect the corruption by restarting after kill -9, not by a delivery
 }
 
-// The short form runs only the first case. A restart reads only the footer of a sealed segment, so it cannot detect a
-// flip there.
+// The proof's short form runs only the first case. No case expects a restart to detect a flip in a sealed segment, because a restart reads
+// only that segment's footer.
 var flipCases = []flipCase{
 	{segment: oldestSegment},
 	{segment: middleSegment},
@@ -79,7 +79,7 @@ func corruption(ctx context.Context, r *run) error {
 func checkBitFlip(ctx context.Context, r *run, d flipCase) error {
 	var o cluster.Options
 	if d.segment == openSegment {
-		o.Args = []string{"--log-cache", "4MiB"} // the default cache holds the entire segment, so no read would reach the disk
+		o.Args = []string{"--log-cache", "4MiB"} // shrink the cache, or it would hold the whole segment and no read would reach the disk
 	}
 	return withCluster(ctx, r, o, func(w *cluster.Warren) error {
 		p := &pump{queue: "rotten", size: flipBody, window: 4000, deaths: 1}

@@ -104,7 +104,7 @@ func use(ctx context.Context, w *cluster.Warren) error {
 	if err != nil {
 		return err
 	}
-	each := (len(s.Groups) + len(w.Nodes) - 1) / len(w.Nodes) // a new queue joins the emptiest group led by the declaring node
+	each := (len(s.Groups) + len(w.Nodes) - 1) / len(w.Nodes) // queues per node; they cover all groups, because each joins the node's emptiest group
 	for i, n := range w.Nodes {
 		for k := range each {
 			p := &pump{queue: fmt.Sprintf("used.%d.%d", i, k), size: warmBody, window: 2 * ackEvery}

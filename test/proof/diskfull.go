@@ -14,7 +14,7 @@ import (
 
 const (
 	smallDisk      = "700M"
-	shortFree      = int64(150) << 20 // low enough for a disk alarm, but enough for new segments
+	shortFree      = int64(150) << 20 // free space that raises a disk alarm, but still fits new segments
 	fullRate       = 300              // messages per second for each queue
 	fullSize       = 1 << 10
 	fullGap        = 5 * time.Second  // longest gap between confirms while one disk is low or full
@@ -22,7 +22,7 @@ const (
 	fullAnswer     = 10 * time.Second // time limit for blocking or unblocking publishers
 	bulkBody       = 16 << 10
 	bulkMessages   = 10_000 // spans several segments, so a segment write must fail on the full disk
-	pileMessages   = 50_000 // more than the disks hold
+	pileMessages   = 50_000 // more messages than fit on the disks
 	pileAnswer     = 2 * time.Minute
 	stockMessages  = 2000
 	quietFor       = 300 * time.Millisecond

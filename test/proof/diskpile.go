@@ -65,7 +65,7 @@ func (f *fullRun) listen(ctx context.Context, queue string) (*blockable, error) 
 func (b *blockable) await(ctx context.Context, active bool, limit time.Duration) error {
 	late := time.After(limit)
 	for {
-		if active { // only a publish triggers blocking, and the broker then stops reading
+		if active { // the broker blocks a connection only when it publishes
 			if err := b.channel.PublishWithContext(ctx, "", b.queue, false, false, amqp.Publishing{}); err != nil {
 				return fmt.Errorf("publish: %w", err)
 			}

@@ -26,7 +26,7 @@ const (
 	elasticStop     = 20 * time.Second
 	elasticFounding = 3
 	elasticQueues   = 240 // idle queues, spread over all groups
-	elasticUneven   = 25  // allowed difference in queues led per node; a queue group moves just over 20 at once
+	elasticUneven   = 25  // allowed difference in queues led per node; queues move in groups of just over 20
 )
 
 // elasticRun is a cluster in which nodes are added and removed under load.
@@ -91,7 +91,7 @@ func (e *elasticRun) all(ctx context.Context) error {
 	}
 	rate := float64(e.confirmed()-before) / time.Since(begin).Seconds()
 	e.printf("%.0f confirms per second meanwhile", rate)
-	if rate < elasticKeptUp*elasticRate && !e.short { // a throughput check needs an idle machine
+	if rate < elasticKeptUp*elasticRate && !e.short { // skipped in the short form, which may run on a busy machine
 		return fmt.Errorf("%.0f confirms per second, of %d", rate, elasticRate)
 	}
 	for _, l := range e.lanes {

@@ -19,7 +19,7 @@ const (
 	expiryLongest  = 8 * time.Second       // TTL of the first expiring message
 	expiryStep     = 20 * time.Millisecond // each later TTL is shorter by this much
 	expiryLate     = time.Second
-	expiryLateBusy = 3 * time.Second // the short form may run on a busy machine
+	expiryLateBusy = 3 * time.Second // allowed lateness in the proof's short form, which may run on a busy machine
 )
 
 // expiry lets messages expire in reverse order behind a backlog, in a replicated and in a transient queue. It measures

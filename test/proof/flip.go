@@ -13,7 +13,7 @@ import (
 // segmentAge selects the segment to corrupt.
 type segmentAge struct {
 	name    string
-	message uint64 // the message to corrupt; the oldest segment is corrupted in its middle instead
+	message uint64 // the message to corrupt; unused for the oldest segment, which is hit in the middle
 	past    int    // number of messages to consume to get past the corruption
 }
 

@@ -35,7 +35,7 @@ const (
 	floodBody      = 1 << 10
 	settledSamples = 3
 	drainedWithin  = 60 * time.Second
-	stableLimit    = 5 * time.Minute // an idle Go process collects every two minutes and releases memory gradually
+	stableLimit    = 5 * time.Minute // long, because an idle Go process runs a GC only every two minutes
 )
 
 // floodCase describes the clients and the memory budget of one flood.
@@ -48,7 +48,7 @@ type floodCase struct {
 }
 
 func floods() []floodCase {
-	const under = 2 * 3 * sessionBytes // each of three edge nodes keeps a copy, and a second copy is in flight or on the leader
+	const under = 2 * 3 * sessionBytes // 2 copies of unconfirmed data (on the edge; in flight or on the leader) for 3 nodes
 	return []floodCase{
 		{
 			what:   "publishers that read nothing, to a replicated queue",
@@ -61,7 +61,7 @@ func floods() []floodCase {
 					f.client(2, floodPublisher{queue: "nowhere", mandatory: true}),
 				}
 			},
-			check: func(_ *floodRun, cs []*floodClient) error { return waits(cs[4:], 0) }, // all their messages are returned, so backpressure must stop them
+			check: func(_ *floodRun, cs []*floodClient) error { return waits(cs[4:], 0) }, // these clients never read their returned messages, so backpressure must stop them
 			after: func(ctx context.Context, f *floodRun) error { return f.settle(ctx, "flood") },
 		},
 		{

@@ -22,8 +22,8 @@ const (
 	silentLimit   = 15 * time.Second // the handshake timeout of 10 s plus a margin
 	sampleEvery   = 250 * time.Millisecond
 
-	// memorySlack is the allowed growth from the first to the last third of the run, because the runtime releases
-	// memory late.
+	// memorySlack is the allowed memory growth between the first and the last third of the run. Some growth is normal, because the Go
+	// runtime releases memory late.
 	memorySlack = 48 << 20
 	memoryLimit = 400 << 20
 )

@@ -11,7 +11,7 @@ import (
 
 const (
 	idleCPULimit = 3.0      // percent of a core, per node
-	idleRSSLimit = 60 << 20 // bytes, each node
+	idleRSSLimit = 60 << 20 // bytes per node
 	idleTime     = 20 * time.Second
 )
 

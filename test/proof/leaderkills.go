@@ -11,7 +11,7 @@ import (
 
 const (
 	killPeriod = 5 * time.Second
-	// patientHeartbeat is long enough not to time out on a busy machine. A killed node resets its connections anyway.
+	// patientHeartbeat is long enough for a busy machine. Clients still notice a kill at once, because it resets their connections.
 	patientHeartbeat = 30 * time.Second
 	// stallLimit is how long the clients may make no progress.
 	stallLimit = time.Minute

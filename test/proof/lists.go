@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	listed      = 100_000 // queues
+	listed      = 100_000 // number of queues
 	listedShort = 10_000
 	firstLimit  = time.Second // time limit for a request that must sort the list
 	pageLimit   = 200 * time.Millisecond
@@ -91,8 +91,8 @@ func listings(w *cluster.Warren, count int, oldest string) []listing {
 	page := func(what string, number int, query string) listing {
 		return api(what, fmt.Sprintf("queues?page=%d&page_size=100%s", number, query), `"item_count":100,`)
 	}
-	// The queues that got their message earliest sort first. The sort cache expires during the run, so some requests have to
-	// sort again.
+	// Sorting by average length puts the queues that got their message earliest first. The sort cache expires during the run, so repeated
+	// requests get the same time limit as a first request.
 	moving := api("the longest queues of the last minute", "queues?page=1&page_size=100&sort=messages_details.avg&sort_reverse=true&lengths_age=60&lengths_incr=1",
 		`"items":\[{"name":"queue-\d+0"`)
 	moving.pause, moving.limit = time.Second, firstLimit
@@ -143,8 +143,8 @@ func define(ctx context.Context, n *cluster.Node, names []string) error {
 	return err
 }
 
-// timed returns two latencies. first is the median of the nodes' first responses, which may have to build a sort index.
-// again is the third slowest of the repeated requests to one node.
+// timed returns two latencies. One is the median over each node's first response, which may have to build a sort index. The other is the
+// third slowest of the repeated requests to one node.
 func (l listing) timed(ctx context.Context) (first, again time.Duration, err error) {
 	var times []time.Duration
 	has, urls := regexp.MustCompile(l.has), slices.Concat(l.urls, slices.Repeat(l.urls[:1], listAsks))

@@ -173,7 +173,7 @@ func (m *minorityRun) together(ctx context.Context) error {
 		}
 	}
 	err := limited(ctx, recoveryLimit, func(ctx context.Context) error {
-		if err := m.ledger.MoreConfirmed(ctx, 1000+200); err != nil { // both windows were full
+		if err := m.ledger.MoreConfirmed(ctx, 1000+200); err != nil { // the two publishers' 500 pending messages each, plus 200 new ones
 			return err
 		}
 		m.printf("the others back: %.1f s until all that had waited was confirmed", time.Since(begin).Seconds())

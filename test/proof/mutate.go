@@ -21,8 +21,8 @@ const (
 type attacker struct {
 	addr string
 	rng  *rand.Rand
-	sent int64 // bytes
-	done int   // connections
+	sent int64 // bytes sent
+	done int   // connections completed
 }
 
 // run attacks until ctx ends.
@@ -122,10 +122,10 @@ func (a *attacker) session() []byte {
 			}
 		case 4:
 			if len(frames[i]) > 2 {
-				frames[i][2] = byte(a.rng.IntN(4)) // the channel
+				frames[i][2] = byte(a.rng.IntN(4)) // change the frame's channel number
 			}
 		case 5:
-			if !declares(frames[i]) { // each mutated name would leave a new queue behind
+			if !declares(frames[i]) { // do not mutate declares, because each new name would leave a queue behind
 				frames[i] = a.flip(frames[i], 1+a.rng.IntN(3))
 			}
 		}

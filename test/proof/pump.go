@@ -16,7 +16,7 @@ import (
 
 const (
 	pumpHeartbeat = 10 * time.Second
-	ackEvery      = 250 // messages
+	ackEvery      = 250 // messages per acknowledgement
 )
 
 // markBlock is how many undelivered messages a new leader may flag as redelivered, because it does not know exactly how

@@ -21,10 +21,10 @@ const (
 	manyQueues      = 20_000
 	manyQueuesShort = 1_000
 	declaresLimit   = 1_000            // minimum declares per second
-	deliverLimit    = 5 * time.Second  // from the death of a node until every queue has delivered again
-	coldLimit       = 30 * time.Second // from the start of all nodes until every queue has delivered
+	deliverLimit    = 5 * time.Second  // time limit from a node's death until every queue has delivered again
+	coldLimit       = 30 * time.Second // time limit from starting all nodes until every queue has delivered
 	manyCPULimit    = 5.0              // percent of a core, per idle node
-	manyRSSLimit    = 1 << 30          // bytes, each node
+	manyRSSLimit    = 1 << 30          // bytes per node
 	declarers       = 128              // channels that declare at once
 	fleetHeartbeat  = 10 * time.Second
 	fleetSize       = 24               // number of consumer connections, and of publisher connections
@@ -82,7 +82,7 @@ func (f *fleet) declared(ctx context.Context, r *run, w *cluster.Warren) error {
 	took := time.Since(begin)
 	rate := float64(len(f.names)) / took.Seconds()
 	r.printf("declared %d queues in %.1f s: %.0f per second (at least %d)", len(f.names), took.Seconds(), rate, declaresLimit)
-	if rate < declaresLimit && !r.short && f.times == 1 { // a throughput check needs an idle machine
+	if rate < declaresLimit && !r.short && f.times == 1 { // skipped in the short form, which may run on a busy machine
 		return fmt.Errorf("%.0f declares per second", rate)
 	}
 	return nil
@@ -188,7 +188,7 @@ func (f *fleet) publish(ctx context.Context, addrs []string, message func(queue 
 // served checks that every queue delivers a message.
 func (f *fleet) served(ctx context.Context, r *run, w *cluster.Warren) error {
 	begin := time.Now()
-	addrs := w.Addrs()[:2] // the third node will be killed
+	addrs := w.Addrs()[:2] // avoid the third node, which will be killed
 	if err := f.consume(ctx, addrs); err != nil {
 		return err
 	}

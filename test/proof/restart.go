@@ -12,7 +12,7 @@ import (
 
 const (
 	restartRate  = 400              // messages per second for each publisher
-	servingLimit = 15 * time.Second // from the last process's start to a confirm on every queue
+	servingLimit = 15 * time.Second // time limit from starting the last node until every queue has confirmed
 )
 
 // orders is every order in which three nodes can be started.

@@ -15,7 +15,7 @@ const (
 	returningBacklog = 20_000 // unconsumed messages, whose bodies the snapshot must carry
 	returningChunk   = 25_000 // messages per chunk of traffic while the node is down
 	returningChunks  = 6
-	returningShort   = 2 // chunks; still more than a log retains for a lagging follower
+	returningShort   = 2 // chunks in the short form; still more than a log retains for a lagging follower
 	returningSlack   = int64(256) << 20
 )
 

@@ -119,7 +119,7 @@ func checkRejected(ctx context.Context, r *run, w *cluster.Warren, what string, 
 func repeats(lines []string) bool {
 	said := make(map[string]bool)
 	for _, line := range lines {
-		_, text, _ := strings.Cut(line, " msg=") // without the time
+		_, text, _ := strings.Cut(line, " msg=") // strip the timestamp
 		text, _, _ = strings.Cut(text, " error=")
 		if said[text] {
 			return true

@@ -37,7 +37,7 @@ func runVolume(ctx context.Context, r *run, name string, v workload.Volume, queu
 		clients := workload.New(rec, w.Addrs(), []string{name}, rand.Uint64())
 		clients.Volume = v
 		clients.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			host, _, _ := net.SplitHostPort(addr) // each host already includes its AMQP port
+			host, _, _ := net.SplitHostPort(addr) // strip the port that the workload appends; each "host" here is already host:port
 			return new(net.Dialer).DialContext(ctx, network, host)
 		}
 		if err := declareApart(ctx, w, clients, queues); err != nil {
@@ -52,15 +52,15 @@ func runVolume(ctx context.Context, r *run, name string, v workload.Volume, queu
 			return v.Messages - left
 		}, v.Messages)
 		final := history.Event{Type: history.Checkpoint, Since: rec.Now(), Final: true}
-		stalled = errors.Join(stalled, limited(ctx, stallLimit, w.AwaitHome)) // a leader change could repeat a delivery
+		stalled = errors.Join(stalled, limited(ctx, stallLimit, w.AwaitHome)) // let leaders settle first; a change during the drain could repeat a delivery
 		clients.Drain()
 		for len(rec.Overdue(final)) > 0 && rec.Now() < final.Since+drainLimit && ctx.Err() == nil {
 			time.Sleep(time.Second)
 		}
-		// If an acknowledgement was lost, the key ownership check needs the redelivery to be acknowledged. Wait for that.
+		// Let the clients acknowledge messages that were redelivered after a lost ack. The key ownership check needs those acks.
 		time.Sleep(2 * time.Second)
 		working.stop()
-		time.Sleep(time.Second) // until the broker has requeued any message that a client still held
+		time.Sleep(time.Second) // wait for the broker to requeue any message that a client still held
 		depths, depthErr := clients.Depths(ctx)
 		for queue, count := range depths {
 			rec.Record(history.Event{Type: history.Depth, Queue: queue, Count: count})

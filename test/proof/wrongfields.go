@@ -51,7 +51,7 @@ func header(channel, class uint16, size uint64) []byte {
 func content(m wire.Method, p wire.Properties, body string) []byte {
 	props, err := p.Append(nil)
 	if err != nil {
-		panic(err) // the properties are constants
+		panic(err) // cannot happen, because the properties are constants
 	}
 	return wire.AppendContent(methods(1, m), 1, 131072, 60, props, []byte(body))
 }

@@ -100,14 +100,14 @@ func (c *client) declareExchange(e exchange) {
 func (b *Built) fill(q queue) {
 	c := b.client
 	for _, m := range q.backlog {
-		c.publish(b.began, m) // one by one, so that batching cannot affect what a length limit drops
+		c.publish(b.began, m) // publish one at a time, so that batching cannot affect what a length limit drops
 	}
 	fetch := func(count int, settle func(amqp.Delivery) error) {
 		for range count {
 			d, ok, err := c.ch.Get(q.Name, false)
 			c.check(err)
 			if ok {
-				b.requeued[q.Name+" "+d.MessageId] = true // if it stays in the queue
+				b.requeued[q.Name+" "+d.MessageId] = true // matters only if the message stays in the queue
 				c.check(settle(d))
 			}
 		}

@@ -11,7 +11,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// Most scheduled messages are due in this interval, measured from the start of Build. Build has returned by then.
+// Most scheduled messages are due between these two times, measured from the start of Build. Build returns before the first.
 const (
 	firstDue = 6 * time.Second
 	lastDue  = firstDue + 200*time.Millisecond

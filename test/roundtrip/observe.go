@@ -33,7 +33,7 @@ func (b *Built) Observe(t testing.TB, broker Broker) Observation {
 		o.awaitReleases()
 	}
 	o.readPolicies()
-	for _, q := range slices.Backward(b.queues) { // a mirror is read before its stream gets an end marker
+	for _, q := range slices.Backward(b.queues) { // reverse order, to read a shovel's target before its source stream gets an end marker
 		o.readBacklog(q)
 	}
 	for _, q := range b.queues {
@@ -66,7 +66,7 @@ func (o observer) awaitReleases() {
 		var scheduled struct{ Messages []object }
 		o.request("GET", "queues/"+o.VHost+"/"+q.Name+"/scheduled", nil, &scheduled)
 		for _, m := range scheduled.Messages {
-			delete(m, "number") // only streams keep their sequence numbers
+			delete(m, "number") // a copy preserves sequence numbers only for streams
 			o.seen.add(Subject{Scheduled, q.Name}, newRecord(fmt.Sprint(m["message_id"]), m))
 		}
 	}
@@ -84,7 +84,7 @@ func (o observer) readPolicies() {
 func (o observer) readBacklog(q queue) {
 	subject := Subject{Messages, q.Name}
 	if q.Stream {
-		o.publish(o.built.began, q.probes...) // a stream is read once, with its probes
+		o.publish(o.built.began, q.probes...) // publish the probes now, because a stream is read only once
 		o.seen[subject] = o.records(q.Name, o.readStream(q.Name))
 		return
 	}
@@ -96,7 +96,7 @@ func (o observer) readBacklog(q queue) {
 			o.seen[subject] = append(o.seen[subject], o.records(q.Name, o.drain(q.Name))...)
 		}
 	})
-	late := o.seen[subject][min(held, len(o.seen[subject])):] // their order depends on the retry timers of their sources
+	late := o.seen[subject][min(held, len(o.seen[subject])):] // sort dead letters that arrived late, because their order depends on retry timers
 	slices.SortStableFunc(late, func(a, b Record) int { return cmp.Compare(a.ID, b.ID) })
 }
 
@@ -117,7 +117,7 @@ func (o observer) drainWithPending(q queue, drain func()) {
 	drain()
 }
 
-// probeQueue shows the effect of an empty queue's bindings, limits, deduplication window and dead-letter target.
+// probeQueue publishes probes to an empty queue, to observe its bindings, limits, deduplication and dead-lettering.
 func (o observer) probeQueue(q queue) {
 	if q.Stream || q.MirrorOf != "" {
 		return
@@ -147,7 +147,7 @@ func (o observer) noteArrivals(subject Subject, queue string, deliveries []amqp.
 func (o observer) records(queue string, deliveries []amqp.Delivery) (records []Record) {
 	for _, d := range deliveries {
 		d.Acknowledger, d.ConsumerTag, d.DeliveryTag, d.MessageCount = nil, "", 0, 0
-		d.Redelivered = d.Redelivered && o.built.requeued[queue+" "+d.MessageId] // a broker may also flag other messages
+		d.Redelivered = d.Redelivered && o.built.requeued[queue+" "+d.MessageId] // compare the flag only for messages that Build requeued; brokers may set it on others
 		records = append(records, newRecord(cmp.Or(d.MessageId, string(d.Body)), d))
 	}
 	return records

@@ -98,7 +98,7 @@ func (s session) build(c *client) (unfinished []mc.Packet) {
 	for i := range s.unfinished {
 		s.publish(publisher, fmt.Sprint("unfinished", i), false)
 		unfinished = append(unfinished, subscriber.next())
-		if i < s.unfinished/2 { // its PUBREL is lost
+		if i < s.unfinished/2 { // advance half of the messages to PUBREL, and treat that PUBREL as lost
 			subscriber.call(mc.Ack(packet.PUBREC, unfinished[i].ID), packet.PUBREL)
 		}
 	}

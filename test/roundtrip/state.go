@@ -97,7 +97,8 @@ func (g *generator) addQueue(drawn workload.SeamQueue) {
 	if q.MirrorOf == "" && !q.Stream && !q.expiresAtOnce() {
 		q.acked, q.rejected = g.IntN(2), g.IntN(3)
 		if g.features == AllFeatures {
-			// Disconnect raises the delivery count only on the original broker. Classic queues hide that count in AMQP 0-9-1.
+			// Only classic queues read over AMQP 0-9-1 get an unacknowledged message, because they hide the delivery count. Disconnect
+			// raises that count on the original broker but not on the copy.
 			q.requeues, q.unacked = g.IntN(3), q.Kind == "classic" && !q.readOver10 && q.MaxLength == 0 && g.oneIn(2)
 		}
 	}
@@ -127,9 +128,9 @@ func (g *generator) drawBacklog(q *queue) {
 		m := g.message("amq.topic", q.Name)
 		m.over10 = mixed && g.oneIn(2)
 		if _, decimal := m.Headers["value"].(amqp.Decimal); decimal && g.features == RabbitMQFeatures {
-			delete(m.Headers, "value") // RabbitMQ cannot convert it for a stream or an AMQP 1.0 consumer
+			delete(m.Headers, "value") // RabbitMQ cannot convert a decimal for a stream or an AMQP 1.0 consumer
 		}
-		if q.Priorities && !slices.ContainsFunc(g.deadLetterPath(*q), queue.expiresAtOnce) { // the order of expiry would depend on timing
+		if q.Priorities && !slices.ContainsFunc(g.deadLetterPath(*q), queue.expiresAtOnce) { // no priorities if messages expire on the way: their order would depend on timing
 			m.Priority = uint8(1 + g.IntN(5))
 		}
 		if g.features == AllFeatures && g.oneIn(3) {

@@ -101,7 +101,7 @@ func TestAMQP10BareMessageSurvivesByteForByte(t *testing.T) {
 		check("publishing", client.receive("q", wire10.Released{}), "x-exchange", "x-routing-key")
 		check("a requeue", client.receive("q", wire10.Modified{MessageAnnotations: wire10.Map{{Key: wire10.Symbol("x-opt-why"), Value: "busy"}}}))
 		client.Close()
-		time.Sleep(time.Second) // until the outcome is committed
+		time.Sleep(time.Second) // wait for the outcome to be committed
 
 		c.Machines[leader].Kill()
 		time.Sleep(10 * time.Second)

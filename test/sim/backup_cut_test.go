@@ -162,7 +162,7 @@ func TestABackupIsConsistentDespiteFaults(t *testing.T) {
 			var fault sync.WaitGroup
 			fault.Go(func() {
 				time.Sleep(time.Duration(30+rng.IntN(120)) * time.Millisecond)
-				if round%3 == 2 { // longer than a pause lasts
+				if round%3 == 2 { // delay requests for longer than a backup may pause a group
 					defer c.delayClass(c.linksFrom(0), otherCalls, 1200*time.Millisecond)()
 					time.Sleep(time.Second)
 					return

@@ -127,15 +127,15 @@ func TestBackupIncludesEveryMessageKindWithoutSideEffects(t *testing.T) {
 			"retained state": "on", "session device": "guest", "queue mqtt-subscription-deviceqos1": "next 1:",
 		}
 		for i, m := range append(slices.Clone(c.Machines), nil) {
-			if m == nil { // the spare joins last: it adds groups, and a backup waits for their first election
+			if m == nil { // add the spare last, because backups must then wait for its new groups to elect leaders
 				m = spareWithoutReplicas(c)
 			}
-			s.PublishTo("events", fmt.Sprint(i)) // only the leader knows that this message is committed
+			s.PublishTo("events", fmt.Sprint(i)) // when the backup starts, only the leader knows that this message is committed
 			s.AwaitConfirms(time.Second)
 			want["stream events"] = fmt.Sprintf("next %d: %s", i+2, strings.Join(numbers(0, i), " "))
 			began := time.Now()
 			wantBackup(t, takeBackup(m, "", nil), want)
-			if i < 3 && time.Since(began) > time.Second { // a new node causes leadership transfers
+			if i < 3 && time.Since(began) > time.Second { // no time limit for the spare, because its joining causes leadership transfers
 				t.Errorf("the backup through %s took %v", m.Name, time.Since(began))
 			}
 		}
@@ -162,7 +162,7 @@ func TestABackupSurvivesCompactionAndLeaderLossButNotReplicaLoss(t *testing.T) {
 		fill(16)
 		wantBackup(t, takeBackup(c.Machines[0], "", func() {
 			s.Must(&wire.QueueDelete{Queue: "q"}, &wire.QueueDeclare{Queue: "q", Durable: true})
-			time.Sleep(15 * time.Second) // the group takes a snapshot, and the log is compacted
+			time.Sleep(15 * time.Second) // wait for the group to take a snapshot and for the log to be compacted
 			c.Machines[1].Kill()
 		}), map[string]string{"queue q": "next 17: " + strings.Join(numbers(1, 16), " ")})
 
@@ -171,7 +171,7 @@ func TestABackupSurvivesCompactionAndLeaderLossButNotReplicaLoss(t *testing.T) {
 
 		c.Machines[1].Start()
 		c.AwaitReady(time.Minute)
-		// A backup of all queues would wait for the new groups, and the spare could get a replica meanwhile.
+		// Back up only q. A full backup would wait for the spare's new groups, and the spare could get a replica of q meanwhile.
 		broken := takeBackup(spareWithoutReplicas(c), "?vhost=%2F&queue=q", func() {
 			for _, m := range c.Machines {
 				m.Kill()
@@ -188,7 +188,7 @@ func TestABackupWaitsForCommittedTransactions(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		transferQueues(c, "1")
 		for _, m := range c.Machines {
-			m.SlowDisk(20 * time.Millisecond) // each step of the commit takes about that long
+			m.SlowDisk(20 * time.Millisecond) // makes each step of the commit take about 20 ms
 		}
 		s := beginTransfer(c, c.Machines[2])
 		if err := s.Send(&wire.TxCommit{}); err != nil {
@@ -246,7 +246,7 @@ func TestBackupsOverHTTPEndWhenTheyStallOrFillTheDisk(t *testing.T) {
 		defer slow.Close()
 		defer stalled.Close()
 		get("/api/warren/backup", http.StatusServiceUnavailable).Close()
-		time.Sleep(70 * time.Second) // longer than any other response may take
+		time.Sleep(70 * time.Second) // exceeds the timeout of ordinary HTTP responses, which must not apply to backups
 		if summary, err := backup.Verify(slow); err != nil || summary.Totals.Messages != 32 {
 			t.Errorf("the slow client read %+v, %v", summary, err)
 		}

@@ -141,7 +141,7 @@ func usesFeatures(workloads []string) bool {
 // It reports violations through c.failure and returns a summary.
 func (c *Cluster) campaign(seed uint64, script func(context.Context, *campaign)) string {
 	k, began := &campaign{c: c}, time.Now()
-	k.rec = history.NewRecorder(&k.events) // its clock equals that of the log
+	k.rec = history.NewRecorder(&k.events) // the recorder's timestamps match those of the simulation's log
 	var hosts []string
 	for _, m := range c.Machines {
 		hosts = append(hosts, m.host)

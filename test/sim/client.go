@@ -71,7 +71,7 @@ func (cl *Client) open() error {
 	if _, _, err := login.Handshake(cl.nc, frames); err != nil {
 		return err
 	}
-	frames.SetPayloadMax(frameMax) // Handshake allows larger frames
+	frames.SetPayloadMax(frameMax) // enforce frameMax from here on; Handshake allowed larger frames
 	go cl.read(frames)
 	return cl.CallAll(&wire.ChannelOpen{})
 }
@@ -230,7 +230,7 @@ func (cl *Client) frame(f wire.Frame, content *assembly) error {
 
 func (cl *Client) method(m wire.Method, content *assembly) error {
 	switch m := m.(type) {
-	case *wire.ConnectionBlocked, *wire.ConnectionUnblocked: // the client keeps publishing
+	case *wire.ConnectionBlocked, *wire.ConnectionUnblocked: // ignored: this client keeps publishing while blocked
 	case *wire.BasicDeliver:
 		content.method, content.got = m, nil
 	case *wire.BasicGetOk:

@@ -67,7 +67,7 @@ type Cluster struct {
 
 	delays rpcDelays
 
-	faults      outages // every fault
+	faults      outages // the periods of all faults
 	unreachable outages // machines that some other node may fail to reach
 	isolated    outages // machines that cannot reach a majority
 }

@@ -59,12 +59,12 @@ func TestEveryRequeueCountsUnderRabbitMQ42Semantics(t *testing.T) {
 		hold(c.Machines[0], false).Must(&wire.BasicRecover{Requeue: true})
 		hold(c.Machines[0], false).Must(&wire.ChannelClose{ReplyCode: 200})
 		hold(c.Machines[2], false)
-		c.Machines[2].Kill() // the consumer's node
+		c.Machines[2].Kill() // kill the consumer's node
 		time.Sleep(10 * time.Second)
 		c.Machines[2].Start()
 		c.Await(time.Minute, "the cluster is complete", c.settled)
 		s = hold(c.Machines[0], false)
-		c.Machines[1].Kill() // the leader's node; the consumer keeps its messages
+		c.Machines[1].Kill() // kill the leader's node; the consumer keeps its messages
 		time.Sleep(10 * time.Second)
 		send(s, nack)
 		send(hold(c.Machines[0], true), nack) // the sixth requeue that counts toward the limit

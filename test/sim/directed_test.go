@@ -26,7 +26,7 @@ func directed(t *testing.T, f func(t *testing.T, c *Cluster), change ...func(*Cl
 		}
 		c.Start()
 		if c.AwaitReady(time.Minute) {
-			time.Sleep(5 * time.Second) // until all groups exist
+			time.Sleep(5 * time.Second) // wait until all queue groups exist
 			if c.Await(30*time.Second, "all groups have their preferred leaders", c.settled) {
 				f(t, c)
 			}
@@ -259,7 +259,7 @@ func TestLeaderChangeDoesNotRedeliverUnackedMessages(t *testing.T) {
 				for i := range ks {
 					ks[i].Ack()
 				}
-				// A follower may learn of the last commit up to twice Raft's CommitTimeout later.
+				// Wait, because a follower can take up to twice Raft's CommitTimeout to learn of the last commit.
 				c.Await(5*time.Second, "the replicas on both sides of n2 are empty", func() bool {
 					for i, m := range c.Machines {
 						if n := m.Node(); n != nil && i != 1 && backlog(n) > 0 {
@@ -390,7 +390,7 @@ func TestPublishesTimeOutWithoutAMajority(t *testing.T) {
 		for _, m := range c.Machines[1:] {
 			m.Kill()
 		}
-		time.Sleep(5 * time.Second) // until the leader steps down
+		time.Sleep(5 * time.Second) // wait for the leader to step down
 		refused := make(chan uint64, 10)
 		p, err := c.Dial("p", c.Machines[0], events{confirmed: func(tag uint64, _, ack bool) {
 			if ack {

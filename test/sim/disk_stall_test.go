@@ -179,8 +179,7 @@ func TestNodeCanShutDownWhileDiskIsStalled(t *testing.T) {
 	})
 }
 
-// With five nodes and three replicas, two nodes must find the leader by querying the replicas, including the stalled
-// one.
+// Two of the five nodes have no replica. They must find the new leader by querying the replicas, one of which is stalled.
 func TestNodesWithoutAReplicaFindTheSuccessorOfAStalledLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewCluster(t, *seed, 5)
@@ -189,7 +188,7 @@ func TestNodesWithoutAReplicaFindTheSuccessorOfAStalledLeader(t *testing.T) {
 		if !c.AwaitReady(time.Minute) {
 			return
 		}
-		time.Sleep(15 * time.Second) // until the groups exist and are led by their preferred nodes
+		time.Sleep(15 * time.Second) // wait until the groups exist and are led by their preferred nodes
 		durable(c, "q", 0)
 		publishers := publishersOnAllNodes(c)
 		var sent []string

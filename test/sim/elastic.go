@@ -41,7 +41,7 @@ func (c *Cluster) changeMembership(rng *rand.Rand) {
 		func() bool { return c.replaceDisk(rng, c.Machines[rng.IntN(3)]) },
 		func() bool { return c.removeNode(rng, joined[0]) },
 	}
-	if rng.IntN(2) == 0 { // both at once
+	if rng.IntN(2) == 0 { // sometimes add both new nodes at once
 		changes = slices.Replace(changes, 0, 2, func() bool { return c.addNodes(rng, joined) })
 	}
 	for _, change := range changes {

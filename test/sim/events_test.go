@@ -68,7 +68,7 @@ func TestEachEventIsPublishedOnceClusterWide(t *testing.T) {
 
 		c.Machines[1].Kill()
 		time.Sleep(15 * time.Second)
-		c.Machines[1].Start() // replays all of the above
+		c.Machines[1].Start() // the node replays the changes above, but must not emit their events again
 		c.AwaitReady(time.Minute)
 		expect("queue.deleted exclusive rmq-internal")
 	}, func(c *Cluster) {

@@ -103,7 +103,7 @@ func drawFault(rng *rand.Rand, kind int, at time.Duration, machines int) Fault {
 	f := Fault{Kind: k.name, At: at, On: rng.IntN(machines), For: 200*time.Millisecond + upTo(rng, k.longest)}
 	switch f.Kind {
 	case "flip":
-		f.On = machines - 1 // repair needs an intact majority, and the first machine's log is replayed at the end
+		f.On = machines - 1 // always the last machine, so a majority and the replayed log of machine 0 stay intact
 	case "slowdisk":
 		f.With = 20*time.Millisecond + upTo(rng, 400*time.Millisecond)
 	case "slowlinks":

@@ -37,7 +37,7 @@ func TestRequeuesByTheBrokerNeverReachTheDeliveryLimit(t *testing.T) {
 				t.Fatalf("after %s, the consumer has %q, want a redelivery from each queue", after, got)
 			}
 			for name := range queues {
-				s.Must(&wire.BasicCancel{ConsumerTag: name}) // a Script fails if the broker cancels its consumer
+				s.Must(&wire.BasicCancel{ConsumerTag: name}) // cancel now, because a cancellation by the broker would fail the Script
 			}
 		}
 		for name := range queues {

@@ -86,7 +86,7 @@ func drainWithSelector10(t *testing.T, c *Cluster) {
 		k, _ := receiver10(t, c, 2, source, wire10.SenderSettled)
 		consumers = append(consumers, k)
 	}
-	// Messages that do not match the selector are stored in the subscription only if published over another protocol.
+	// Publish over AMQP 0-9-1, so that the topic subscription also stores messages that do not match its selector.
 	old := c.Publisher("publisher", c.Machines[0])
 	for _, to := range []*wire.BasicPublish{{RoutingKey: "many"}, {Exchange: "amq.topic", RoutingKey: "news"}} {
 		publishNumberedTo(old, to, 1, 320)

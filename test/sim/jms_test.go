@@ -103,7 +103,7 @@ func TestJMSClientSurvivesNodeFailure(t *testing.T) {
 	})
 }
 
-// The leader commits, but the client's node does not learn of it. With several queue groups, the commit would abort.
+// The leader commits, but the client's node never learns of it. The test uses one queue group; with more, the commit would abort.
 func TestJMSCommitWithAnUnknownResult(t *testing.T) {
 	if testing.Short() {
 		t.Skip("simulates a partition that outlasts the publish timeout")

@@ -49,7 +49,7 @@ func TestShovelsRelocateOnNodeFailureAndMaintenance(t *testing.T) {
 		c.change(first, "DELETE", "/api/warren/nodes/"+second.Name+"/maintenance", "")
 
 		heal := c.Isolate(2)
-		// The lease expires within 1 s. FenceAfter later, the node fences its shovel, which then has 2 s to stop.
+		// Wait for the lease to expire (1 s), for the node to fence its shovel (FenceAfter), and for the shovel to stop (2 s).
 		time.Sleep(time.Second + workerstate.FenceAfter + 2*time.Second)
 		awaitLinks(t, third, 0, map[string]int{first.Name + " starting": 2, third.Name + " starting": 1})
 		var links []struct{ Node, State string }
@@ -88,7 +88,7 @@ func TestAnImportedShovelStaysPausedAcrossARestart(t *testing.T) {
 		c.change(m, "POST", "/api/definitions", file)
 		time.Sleep(5 * time.Second)
 		mustCall(t, m, http.MethodDelete, "/api/warren/links/%2F/shovel/s/restart", "", http.StatusBadRequest, nil)
-		mustCall(t, m, http.MethodGet, "/api/queues/%2F/in", "", http.StatusNotFound, nil) // it never ran
+		mustCall(t, m, http.MethodGet, "/api/queues/%2F/in", "", http.StatusNotFound, nil) // the shovel never ran, or it would have declared this queue
 
 		c.change(m, "PUT", "/api/shovels/vhost/%2F/s/resume", "")
 		time.Sleep(2 * time.Second)

@@ -50,7 +50,7 @@ func TestAQueueIsUsableAfterLosingItsOnlyReplica(t *testing.T) {
 			t.Errorf("the consumer has %q", got)
 		}
 		k.Abort()
-		time.Sleep(time.Second) // until the consumer's messages are requeued
+		time.Sleep(time.Second) // wait for the consumer's messages to be requeued
 		other := c.Connect("other", c.Machines[0])
 		other.Must(&wire.BasicConsume{Queue: "single", ConsumerTag: "c"})
 		if got := other.Deliveries(6, 10*time.Second); got != "10* 11* 12* 13 14 15" {
@@ -169,7 +169,7 @@ func TestClusterRecoversFromOneSurvivingNode(t *testing.T) {
 		if err := left.Node().StandAlone(t.Context()); err == nil {
 			t.Fatal("it goes on alone though the others are there")
 		}
-		time.Sleep(5 * time.Second) // until the survivor has learned the commit index
+		time.Sleep(5 * time.Second) // wait for the survivor to learn the commit index
 		c.Machines[1].Crash()
 		c.Machines[2].Crash()
 		time.Sleep(30 * time.Second)

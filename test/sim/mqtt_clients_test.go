@@ -121,7 +121,7 @@ func (d *mqttDevice) connection(ctx context.Context, filter string, ready chan s
 	}
 }
 
-// send ignores write errors, like the handle method, because the next read will fail too.
+// send ignores write errors, because the next read fails too. The handle method does the same.
 func (d *mqttDevice) send(e *mqttExchange, again bool) {
 	switch e.publish.Dup = again; {
 	case d.client == nil:

@@ -17,7 +17,7 @@ type outages struct {
 
 type outage struct {
 	machines []*Machine
-	from, to time.Time // to is zero until the outage ends
+	from, to time.Time // the end time is zero while the outage lasts
 }
 
 func (o *outages) begin(machines ...*Machine) (end func()) {

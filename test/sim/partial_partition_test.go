@@ -30,7 +30,7 @@ func TestServiceContinuesInAPartialPartition(t *testing.T) {
 				for _, cut := range cuts {
 					c.Heal(cut[0], cut[1])
 				}
-				time.Sleep(20 * time.Second) // the direct path is in use again
+				time.Sleep(20 * time.Second) // wait for the nodes to return to their direct connection
 				far.PublishTo("durable", "3")
 				far.PublishTo("exclusive", "3")
 				far.AwaitConfirms(time.Second)

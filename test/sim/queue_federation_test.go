@@ -70,7 +70,7 @@ func TestQueuesThatFederateWithEachOtherMoveMessagesOnlyToIdleConsumers(t *testi
 		site.federateQueueFrom(c, "")
 		expect := func(when string, minHere, maxHere, total int) {
 			t.Helper()
-			time.Sleep(7 * time.Second) // longer than one poll for demand
+			time.Sleep(7 * time.Second) // longer than the interval at which the link polls for consumer demand
 			if a, b := here.readyIn("q"), there.readyIn("q"); a < minHere || a > maxHere || a+b != total {
 				t.Fatalf("%s: %d messages are here and %d there", when, a, b)
 			}

@@ -71,7 +71,7 @@ func TestRateQuotaIsEnforcedClusterWide(t *testing.T) {
 		if got, want := setup.waiting(c.Machines[0]), "flow: quota max-publish-rate (30) of vhost '/' is reached"; got != want {
 			t.Errorf("the connections are %q, want %q", got, want)
 		}
-		c.Machines[0].Kill() // the queue's leader
+		c.Machines[0].Kill() // kill the queue's leader
 		expect(a, b)
 		c.change(c.Machines[1], "DELETE", "/api/vhost-limits/%2F/max-publish-rate", "")
 		c.Await(2*time.Second, "all messages are confirmed", func() bool { return a.Confirmed()+b.Confirmed() == 1000 })
@@ -96,7 +96,7 @@ func TestAStorageQuotaSurvivesFailoverAndRestart(t *testing.T) {
 			}
 			p := c.flood(here, "q", body, 15)
 			expectBlocked("at first", p, 10)
-			if strings.HasPrefix(tenant, "vhost") { // the operator is not guest
+			if strings.HasPrefix(tenant, "vhost") { // this request is not sent as guest, so guest's user quota would not apply
 				rec := here.request("POST", "/api/exchanges/%2F/amq.default/publish",
 					`{"routing_key":"q","payload":"x","payload_encoding":"string","properties":{}}`)
 				if rec.Code != http.StatusTooManyRequests || !strings.Contains(rec.Body.String(), reason) {
@@ -170,7 +170,7 @@ func TestQuotasDelayMQTTPublishers(t *testing.T) {
 	runMQTTFlow(t, func(f *mqttFlow) {
 		f.c.change(f.c.Machines[0], "PUT", "/api/user-limits/guest/max-stored-bytes", `{"value":100000}`)
 		f.c.change(f.c.Machines[0], "PUT", "/api/user-limits/guest/max-publish-rate", `{"value":2}`)
-		f.publish(8) // as many as the device sends without waiting
+		f.publish(8) // 8 is the most that the device sends without waiting for acknowledgements
 		time.Sleep(2 * time.Second)
 		if received, _ := f.subscriber.state(); len(received) == 0 || len(received) > 5 {
 			f.t.Errorf("%d messages arrived in 2 s at 2 per second", len(received))
@@ -179,7 +179,7 @@ func TestQuotasDelayMQTTPublishers(t *testing.T) {
 	})
 }
 
-// After a partition heals, nodes confirm messages for several seconds before gossip rediscovers those nodes.
+// Quotas must hold without gossip, because after a partition a node confirms messages seconds before gossip rediscovers it.
 func TestQuotaIsEnforcedDuringGossipOutage(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		c.Connect("setup", c.Machines[0]).Must(&wire.QueueDeclare{Queue: "q", Durable: true})

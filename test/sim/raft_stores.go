@@ -53,8 +53,8 @@ func (k *raftState) clone() *raftState {
 	return &raftState{maps.Clone(k.values), maps.Clone(k.entries), k.first, k.last, slices.Clone(k.snapshots)}
 }
 
-// store is one process's view of a raftState. After the process is killed, its writes succeed but do not reach the
-// disk, because Raft panics if a write fails.
+// store is one process's view of a raftState. After the process is killed, its writes no longer reach the disk. They still report success,
+// because Raft panics if a write fails.
 type store struct {
 	p    *process
 	name string
@@ -85,7 +85,7 @@ func (s *store) write(change func(*raftState)) {
 	d := s.p.machine.disk
 	if !s.p.detached.Load() {
 		done := s.p.writes.begin()
-		_ = s.p.files.SyncDir("/gate") // only for the delay; disk errors surface in the shared log
+		_ = s.p.files.SyncDir("/gate") // called only to incur the disk's latency; the shared log reports disk errors
 		done()
 	}
 	d.mu.Lock()

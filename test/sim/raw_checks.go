@@ -103,7 +103,7 @@ func (h *holders) deliver(id copyID, to *Client) {
 	if from == nil || from == to || from.server.dead.Load() {
 		return
 	}
-	time.AfterFunc(100*time.Millisecond, func() { // the holder may be about to learn that its connection has ended
+	time.AfterFunc(100*time.Millisecond, func() { // check later, because the holder may not know yet that its connection has ended
 		reachable := h.c.unreachable.count(from.server.machine, now.Add(time.Nanosecond), now.Add(-recoveryTime)) == 0
 		if reachable && !from.endedBy(time.Now()) {
 			h.c.failure("%v was delivered while a consumer on %s held it", id, from.server.machine.Name)

@@ -147,7 +147,7 @@ type arrival struct {
 func (r *rawClients) consumer(queue string, polls bool) func(context.Context, *rand.Rand) {
 	return func(ctx context.Context, rng *rand.Rand) {
 		node, subscription := 1+rng.IntN(len(r.c.Machines)), int(r.connections.Add(1))
-		inbox := make(chan arrival, 1000) // far above the prefetch count, which starts over with each basic.consume
+		inbox := make(chan arrival, 1000) // far above the prefetch count, because each basic.consume gets a new prefetch window
 		deliver := func(cl *Client, d *wire.BasicDeliver, body string) {
 			id, intact := parseRawBody(queue, body)
 			if !intact {
@@ -186,7 +186,7 @@ func (r *rawClients) poll(cl *Client, queue string, inbox <-chan arrival, rng *r
 
 func (r *rawClients) consume(cl *Client, queue string, inbox <-chan arrival, rng *rand.Rand) {
 	subscribe, prefetch := &wire.BasicConsume{Queue: queue, ConsumerTag: "c"}, 1+rng.IntN(20)
-	if queue == expiringQueue && r.load.Err() == nil { // disconnecting requeues this consumer's unacknowledged messages
+	if queue == expiringQueue && r.load.Err() == nil { // disconnect now and then, to requeue the messages that this consumer keeps
 		prefetch = 5
 		defer context.AfterFunc(r.load, cl.Abort)()
 		defer time.AfterFunc(upTo(rng, 4*time.Second), cl.Abort).Stop()

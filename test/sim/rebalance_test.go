@@ -80,7 +80,7 @@ func rebalanceAll(t *testing.T, m *Machine) {
 	mustCall(t, m, http.MethodPost, "/api/rebalance/queues", "", http.StatusNoContent, nil)
 }
 
-// The 18 queues of these tests are in groups of 5, 5, 4 and 4.
+// The 18 queues of these tests are spread over four queue groups, which hold 5, 5, 4 and 4 queues.
 func TestRebalanceSpreadsQueuesDeclaredThroughOneNode(t *testing.T) {
 	t.Run("three nodes", func(t *testing.T) {
 		directed(t, func(t *testing.T, c *Cluster) {

@@ -42,7 +42,7 @@ func TestALiveNodeKeepsItsStateWhenPeerConnectionsAreRefused(t *testing.T) {
 			{"2 s from all, with gossip", func() { refusePeers(c, 2*time.Second, home, others...) }},
 		} {
 			fault.apply()
-			time.Sleep(30 * time.Second) // until relayed connections are direct again
+			time.Sleep(30 * time.Second) // wait for the nodes to switch from relayed back to direct connections
 			ok, err := owner.Call(&wire.QueueDeclare{Queue: "exclusive", Passive: true})
 			if err != nil || ok.(*wire.QueueDeclareOk).MessageCount != 1 {
 				t.Fatalf("after refusals for %s: %+v, %v, want the queue with its message", fault.name, ok, err)

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// lateEntries is how many log entries may be appended after the replicas are compared. Leaders remove deleted queues
-	// lazily.
+	// lateEntries is how many log entries may still be appended after the replicas are compared. Such entries occur because leaders remove
+	// deleted queues lazily.
 	lateEntries = 20
-	// lateTime is how long a message may still be delivered after its settlement was appended. The leader may have been
-	// partitioned before the commit, and a partitioned connection keeps its in-flight data.
+	// lateTime is how long a message may still be delivered after its settlement was appended. A partition can delay the commit of the
+	// settlement, and can also hold back a delivery that is already in flight.
 	lateTime = 12 * time.Second
 )
 
@@ -148,7 +148,7 @@ func (c *Cluster) verifyQueue(q *loggedQueue, events []history.Event, began time
 		}
 		byID[m.copyID] = m
 	}
-	highest := map[int]uint64{} // by the connection of a publisher or consumer
+	highest := map[int]uint64{} // keyed by publisher or consumer connection
 	for _, e := range events {
 		id := copyID{q.name, e.Client, e.Seq}
 		m, delivery := byID[id], e.Type == history.Deliver && e.Queue == q.name

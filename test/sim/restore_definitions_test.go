@@ -35,7 +35,7 @@ func TestRestoreReproducesDefinitionsExactly(t *testing.T) {
 		}
 		s.Must(&wire.QueueDelete{Queue: "q"}, &wire.ExchangeDelete{Exchange: "x"})
 		check(restore.Options{VHost: "/", Queue: "q"}, 0)
-		s.Must(&wire.ExchangeBind{Source: "amq.topic", Destination: "link"}) // it disappears with the queue, and must return
+		s.Must(&wire.ExchangeBind{Source: "amq.topic", Destination: "link"}) // deleting q auto-deleted the exchange "link"; the restore must have re-created it
 		want = export()
 		check(restore.Options{Overwrite: true}, 2)
 		if plain := string(node.must(t, "GET", "/api/definitions", "")); strings.Contains(plain, "_arguments") {

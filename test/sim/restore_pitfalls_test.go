@@ -77,7 +77,7 @@ func TestRestoreCanBeRepeatedForAQueueOlderThanTheDefaultType(t *testing.T) {
 func TestMessagesThatExpireDuringARestoreReachTheirStreamAndExpiredQueuesAreReported(t *testing.T) {
 	onOneNode(t, func(t *testing.T, c *Cluster, node restoreNode, s *Script) {
 		s.Must(&wire.QueueDeclare{Queue: "brief", Durable: true, Arguments: wire.Table{"x-expires": int32(500)}})
-		for i := range 8 { // some of these precede the stream in the backup, regardless of their groups
+		for i := range 8 { // enough queues that some come before the stream in the backup
 			s.Must(&wire.QueueDeclare{Queue: fmt.Sprint("a", i), Durable: true, Arguments: wire.Table{
 				"x-message-ttl": int32(1000), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "log"}})
 			s.PublishTo(fmt.Sprint("a", i), "expired")

@@ -68,7 +68,7 @@ func TestRestoreResumesInboundAndOutboundQoS2Flows(t *testing.T) {
 		sub.exchange(nil, "PUBREL #2", "PUBLISH #3 t=c q2 dup", "PUBLISH #4 t=c q2 dup retain")
 		resent := mc.Publish(1, "t", "a", 2)
 		resent.Dup = true
-		pub.exchange(mc.Publish(2, "t", "new", 2), "PUBREC #2") // the client completed this ID's earlier QoS flow after the backup
+		pub.exchange(mc.Publish(2, "t", "new", 2), "PUBREC #2") // reuses packet ID 2, whose earlier QoS flow completed after the backup was taken
 		pub.exchange(resent, "PUBREC #1")
 		pub.exchange(mc.Ack(packet.PUBREL, 3), "PUBCOMP #3")
 		pub.exchange(mc.Publish(3, "t", "last", 2), "PUBREC #3")
@@ -123,7 +123,7 @@ func TestARestoreKeepsDeduplicationWindows(t *testing.T) {
 		if err == nil || !status.Incomplete || p.windowStats(m, "own").IDs == 0 {
 			t.Fatalf("a restore that is interrupted within a window: %v, %+v", err, status)
 		}
-		p.publishIDs("", "own", nil, "live") // takes the place of 2
+		p.publishIDs("", "own", nil, "live") // this ID will push ID "2" out of the deduplication window
 		p.AwaitConfirms(time.Second)
 		if _, _, err := (restoreNode{m: m}).restore(t, file, restore.Options{}); err != nil {
 			t.Fatal(err)
@@ -140,7 +140,7 @@ func TestARestoredShovelContinuesAtItsOffsetAndCount(t *testing.T) {
 		c := shovelScript{cluster, t}
 		c.appendToStream(1, 3)
 		c.define(`"src-delete-after":9`)
-		c.define(`"src-delete-after":6`) // its revision differs after the restore
+		c.define(`"src-delete-after":6`) // a second definition raises the revision, so that it differs after the restore
 		c.awaitState("running", "")
 		time.Sleep(time.Second)
 		c.appendToStream(4, 6)

@@ -122,7 +122,7 @@ func inCluster(t *testing.T, size int, f func(c *Cluster)) {
 	if !c.AwaitReady(time.Minute) {
 		t.FailNow()
 	}
-	time.Sleep(5 * time.Second) // until all groups exist
+	time.Sleep(5 * time.Second) // wait until all queue groups exist
 	if !c.Await(30*time.Second, "all groups have their preferred leaders", c.settled) {
 		t.FailNow()
 	}
@@ -175,7 +175,7 @@ func fillWithEveryKind(t *testing.T, c *Cluster) {
 	defer sender.Close()
 	retained.Retain = true
 	sender.exchange(retained, "PUBACK #1")
-	time.Sleep(5 * time.Second) // for the stream's retention
+	time.Sleep(5 * time.Second) // wait for the stream's retention limit to take effect
 }
 
 func TestEveryKindOfMessageIsRestoredIntoClustersOfOtherSizes(t *testing.T) {

@@ -89,7 +89,7 @@ func (c *Cluster) delayClass(links []link, class rpcClass, by time.Duration) (re
 func (c *Cluster) delayRPCs(f Fault) {
 	class := map[string]rpcClass{"slowbeats": heartbeats, "slowappends": appends, "slowcalls": otherCalls}[f.Kind]
 	from, to := c.linksFrom(f.On), c.linksTo(f.On)
-	links := [][]link{from, to, slices.Concat(from, to)}[f.For%3] // the duration is random
+	links := [][]link{from, to, slices.Concat(from, to)}[f.For%3] // the fault's random duration also selects the direction
 	c.logger.Info("-- "+f.Kind+" begins", "links", links, "by", f.With)
 	defer c.logger.Info("-- "+f.Kind+" ends", "links", links)
 	defer c.delayClass(links, class, f.With)()
@@ -202,7 +202,7 @@ func (c *rpcConn) hold(frame []byte) (bool, error) {
 		return false, nil
 	}
 	*queue = append(*queue, heldFrame{bytes.Clone(frame), time.Now().Add(delay)})
-	if delay > 0 { // otherwise the frame is released along with the one before it
+	if delay > 0 { // a frame without a delay is released along with the held frame before it
 		time.AfterFunc(delay, func() { c.release(queue) })
 	}
 	return true, nil

@@ -10,7 +10,7 @@ import (
 // seamKinds lists the faults that only seam campaigns inject.
 var seamKinds = []string{"clockstep", "oldflip", "metalag"}
 
-// clockSettleTime is the wait between two clock jumps, so that no node ever measures a majority of skewed clocks.
+// clockSettleTime separates two clock jumps. Without it, a node's stale samples could show a majority of clocks as skewed.
 const clockSettleTime = 4 * time.Second
 
 // seamEpisodes is small, because many short campaigns cover more topologies than a few long ones.
@@ -86,7 +86,7 @@ func (m *Machine) flipSealed(f Fault) {
 	content, err := files.Peek(name)
 	if err == nil {
 		at := rng.IntN(len(content))
-		for at > 0 && content[at] == 0 { // most zeros are padding
+		for at > 0 && content[at] == 0 { // avoid zero bytes, which are mostly padding
 			at = rng.IntN(len(content))
 		}
 		m.c.logger.Info("-- a bit flips in an old segment", "node", m.Name, "file", name, "at", at)

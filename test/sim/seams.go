@@ -29,7 +29,7 @@ func SeamCampaign(tb testing.TB, seed uint64, kind string, trace bool) {
 	defer c.Close()
 	rng := rand.New(rand.NewPCG(seed, 3))
 	c.protocols, c.serveHTTP, c.stallTimeout = []string{workload.Seams}, true, scheduleStallTimeout
-	c.groupsPerNode = 1 // so that queues share groups, and idle groups cost no time
+	c.groupsPerNode = 1 // few groups make queues share them, and avoid simulating idle groups
 	c.pollPeriod = 500 * time.Millisecond
 	c.configure = func(cfg *node.Config) {
 		host := cfg.Listen[:len(cfg.Listen)-len(amqpPort)]

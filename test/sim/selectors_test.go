@@ -40,7 +40,7 @@ func expectDelivered(k *Script, what, want string) {
 	}
 }
 
-// The long gap between the selected messages makes the first leader report the positions of its readers.
+// The selector skips almost 2,000 messages in a row. That makes the first leader report how far each consumer has read.
 func TestFilteredStreamConsumersSurviveLeaderFailover(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		c.Connect("setup", c.Machines[1]).Must(&wire.QueueDeclare{Queue: "s", Durable: true, Arguments: wire.Table{"x-queue-type": "stream"}})

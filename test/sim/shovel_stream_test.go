@@ -55,7 +55,7 @@ func TestShovelRemembersItsSourceStreamOffset(t *testing.T) {
 					c.wantQueue("dst", numbers(1, length))
 				}
 
-				time.Sleep(time.Second) // for the periodic checkpoint
+				time.Sleep(time.Second) // wait for the shovel's periodic offset checkpoint
 				before := c.awaitState("running", "")
 				c.Machines[c.owner(before)].Kill()
 				c.appendToStream(3, 5)
@@ -85,7 +85,7 @@ func TestAShovelFromAStreamWaitsForItsDestinationAndCountsExactly(t *testing.T) 
 		c.wantQueue("dst", numbers(2, 60))
 
 		const replay = `"src-consumer-args":{"x-stream-offset":"first"}`
-		for range 2 { // a deleted shovel leaves no offset behind
+		for range 2 { // both rounds start at the first message, because deleting a shovel deletes its offset
 			c.change(c.up(), "DELETE", "/api/parameters/shovel/%2F/s", "")
 			c.define(replay)
 			c.awaitState("running", "")

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// The single active consumer is on the failed node and has unacknowledged messages. The test covers that node both being and
-// not being the leader.
+// The single active consumer is on the failed node and has unacknowledged messages. The test runs once with the queue's leader on that
+// node, and once with the leader elsewhere.
 func TestDeliveriesResumeAfterASilentFailure(t *testing.T) {
 	for leads := range 2 {
 		t.Run(fmt.Sprintf("n%d leads", leads+1), func(t *testing.T) {

@@ -18,7 +18,7 @@ func (s *Script) txSend(ms ...wire.Method) {
 	}
 }
 
-// commitAsParticipant adds a large message for the queue "ballast" and commits. That queue's group becomes the transaction's
+// commitAsParticipant adds a large message for the queue "ballast" and commits. The group with the most data becomes the transaction's
 // primary, so all other groups go through the prepare phase and write their messages twice.
 func (s *Script) commitAsParticipant() {
 	s.tb.Helper()
@@ -62,7 +62,7 @@ func TestDeduplicationSchedulingAndQuotasApplyToPreparedMessages(t *testing.T) {
 			wantStored(t, s, m, map[string]string{"classic": deduplicated, "stream": deduplicated, "transient": deduplicated, "bound": deduplicated, "delayed": delayed})
 		}
 
-		publish(nil, "b") // a rollback records no ID
+		publish(nil, "b") // a rolled-back publish does not record its deduplication ID
 		s.Must(&wire.TxRollback{})
 		publish(wire.Table{"x-deliver-at": due.UnixMilli()}, "s", "s")
 		publish(nil, "a", "a", "s")
@@ -165,7 +165,7 @@ func TestPreparedAckKeepsGroupKeyLockedAcrossFailover(t *testing.T) {
 		wantReceived(t, "the worker", worker, "a1")
 		other := consumeWith(c, c.Machines[2], "in", 10, nil)
 		for _, m := range c.Machines {
-			m.SlowDisk(100 * time.Millisecond) // each step of the commit takes about that long
+			m.SlowDisk(100 * time.Millisecond) // makes each step of the commit take about 100 ms
 		}
 		worker.Ack()
 		worker.PublishTo("out", "a1")

@@ -109,7 +109,7 @@ func TestTransfersWithNodesKilledDuringTheCommit(t *testing.T) {
 				transferQueues(c, bodies...)
 				for round, killed := range victims {
 					for _, m := range c.Machines {
-						m.SlowDisk(20 * time.Millisecond) // each step of the commit takes about that long
+						m.SlowDisk(20 * time.Millisecond) // makes each step of the commit take about 20 ms
 					}
 					s := beginTransfer(c, c.Machines[2])
 					result := make(chan error, 1)

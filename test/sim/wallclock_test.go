@@ -55,7 +55,7 @@ func TestClockJumpOnQueueLeaderDoesNotAffectExpiry(t *testing.T) {
 
 		wantReceived(t, "messages with a TTL of an hour", consumeWith(c, m, "hour", 10, nil), "0 1 2")
 
-		for _, step := range []time.Duration{offset, 0} { // shorter than the TTL
+		for _, step := range []time.Duration{offset, 0} { // the clock is wrong for less than the queue's TTL
 			m.SetClock(step)
 			s.PublishTo("retry", "again")
 			s.AwaitConfirms(time.Second)
@@ -87,7 +87,7 @@ func TestClockJumpDoesNotExpireMQTTState(t *testing.T) {
 				c.Machines[wrong].SetClock(offset)
 				leave("during")
 				news := mc.Publish(1, "news", "x", 1)
-				news.Retain, news.Properties = true, packet.Properties{byte(packet.MessageExpiry), 0, 0, 1, 0} // 256 s
+				news.Retain, news.Properties = true, packet.Properties{byte(packet.MessageExpiry), 0, 0, 1, 0} // a message expiry interval of 256 s
 				p := connectMQTT(t, c, wrong, mc.Persistent("publisher"), "CONNACK")
 				defer p.Close()
 				p.exchange(news, "PUBACK #1")

@@ -92,7 +92,7 @@ func (f *fixture) await(what string, done func() bool) {
 
 // get returns the body of a response, or "" if there is none.
 func (f *fixture) get(url string) string {
-	_, body, _ := httpcall.Do(f.ctx, http.DefaultClient, http.MethodGet, url, "") // the caller polls
+	_, body, _ := httpcall.Do(f.ctx, http.DefaultClient, http.MethodGet, url, "") // ignore errors, because the caller retries
 	return string(body)
 }
 
@@ -218,7 +218,7 @@ func TestGateway(t *testing.T) {
 
 	t.Log("the example of the documentation")
 	f.runExample()
-	f.runExample() // now the user is already subscribed
+	f.runExample() // the example must also work when the user is already subscribed
 
 	t.Log("commands and discovery")
 	admin, user := f.login("alice"), f.login("bob")

@@ -282,7 +282,7 @@ func (b *Backend) connect(ctx context.Context, server string, within time.Durati
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { tcp.Close() })
-	defer stop() // must run before the context is canceled
+	defer stop() // runs before the deferred cancel, which would otherwise close the socket
 	secure, raw := b.cfg.TLS.Clone(), tcp
 	secure.ServerName = cmp.Or(b.cfg.ServerName, server)
 	if b.cfg.OverTLS {

@@ -39,5 +39,5 @@ func (r *permissions) MayRoute(a auth.Access, exchange auth.Resource, routingKey
 }
 
 func (r *permissions) may(query check, what, name string, about map[string]string) (bool, error) {
-	return r.b.evaluate(context.Background(), r.user, query, what, name, about) // evaluate applies the timeout
+	return r.b.evaluate(context.Background(), r.user, query, what, name, about) // b.evaluate sets its own timeout
 }

@@ -199,7 +199,7 @@ func toBranches(t any) (check, error) {
 	}, nil
 }
 
-// toAll compiles an "and" or "or" query. Evaluation short-circuits on a result equal to the decisive argument.
+// toAll compiles an "and" query (decisive is false) or an "or" query (decisive is true). Evaluation stops at the first decisive result.
 func toAll(t any, decisive bool) (check, error) {
 	of, ok := t.(list)
 	if !ok {

@@ -47,7 +47,7 @@ func checkValue(t *testing.T, value string) {
 	}
 
 	if !utf8.ValidString(value) {
-		return // not a valid user name
+		return
 	}
 	for _, expression := range []string{`^${username}/$`, `^(?!/x/)${username}/$`, `^\\Q${username}/\\E$`} {
 		for _, name := range []string{value + "/", value + "x/", "x" + value + "/", "/", "anna/", "aXb/"} {

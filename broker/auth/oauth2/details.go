@@ -31,7 +31,7 @@ func (s *server) details(claims jwt.MapClaims) (scopes []string) {
 					scopes = append(scopes, s.ID+".tag:"+action)
 				}
 				if len(scopes) > scopesMax {
-					return scopes // already over the limit
+					return scopes // stop early, because the token already has too many scopes
 				}
 			}
 		}

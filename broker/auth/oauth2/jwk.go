@@ -59,8 +59,8 @@ type jwk struct {
 	Value string `json:"value"` // the plain secret, for UAA's type MAC
 }
 
-// verifier returns the key for verifying signatures. Its Go type restricts the signing methods, so a public key is
-// never used as an HMAC secret.
+// verifier returns the key for verifying signatures. Each signing method accepts only keys of a specific Go type, so a public key can never
+// be used as an HMAC secret.
 func (j *jwk) verifier() (any, error) {
 	part := func(text string) []byte {
 		b, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(text, "="))

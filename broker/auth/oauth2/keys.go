@@ -30,7 +30,7 @@ const (
 // works immediately.
 type keys struct {
 	given         map[string]any // statically configured keys, by kid
-	metadata, url string         // an empty url is discovered from metadata; if both are empty, nothing is fetched
+	metadata, url string         // discovery URL and JWKS URL (discovered if ""); if both are "", nothing is fetched
 	client        *http.Client
 
 	turn chan struct{} // held during a fetch

@@ -116,7 +116,7 @@ const (
 	scopesMax    = 2048 // per token
 	verifiedTime = 15 * time.Second
 	verifiedMax  = 10_000 // cached tokens
-	// clockSkew is how far the provider's clock may be ahead: a token is accepted this long before its nbf.
+	// clockSkew is how far the provider's clock may be ahead: a token is accepted this long before its "not before" (nbf) time.
 	clockSkew = time.Minute
 )
 
@@ -215,7 +215,7 @@ func (b *Backend) serverFor(claims jwt.MapClaims) (s *server, err error) {
 // expensive, and reconnecting clients and the management UI present the same token repeatedly.
 func (b *Backend) token(ctx context.Context, text string) (*token, error) {
 	digest := sha256.Sum256([]byte(text))
-	if t, ok := b.verified.Find(digest); ok && t.keys.fetchedAt().Equal(t.keysFetched) { // the signing key may have been revoked if the keys were refetched
+	if t, ok := b.verified.Find(digest); ok && t.keys.fetchedAt().Equal(t.keysFetched) { // a later key fetch may have revoked the signing key
 		return t, nil
 	}
 	t, err := b.read(ctx, text)
@@ -245,7 +245,7 @@ func (b *Backend) read(ctx context.Context, text string) (*token, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case end != nil && !time.Now().Before(end.Time): // the parser's leeway is meant for nbf only
+	case end != nil && !time.Now().Before(end.Time): // check expiry strictly: the parser's clock skew allowance is meant only for nbf
 		return nil, fmt.Errorf("%w: %w", jwt.ErrTokenInvalidClaims, jwt.ErrTokenExpired)
 	case end != nil:
 		t.expires = end.Time

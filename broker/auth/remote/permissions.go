@@ -49,7 +49,7 @@ func (r *permissions) may(address string, params url.Values) (bool, error) {
 	if r.clientID != "" {
 		params.Set("client_id", r.clientID)
 	}
-	response, err := r.b.query(context.Background(), address, params) // query applies the timeout
+	response, err := r.b.query(context.Background(), address, params) // b.query sets its own timeout
 	if err != nil {
 		return false, err
 	}

@@ -143,7 +143,7 @@ func (b *Backend) exchange(ctx context.Context, address, question string) ([]byt
 	}
 	if b.cfg.Post {
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		r.Header["Idempotency-Key"] = []string{} // not sent, but lets net/http retry on a closed connection
+		r.Header["Idempotency-Key"] = []string{} // an empty header is not sent, but lets net/http retry on a closed connection
 	}
 	resp, err := b.cfg.Client.Do(r)
 	if err != nil {

@@ -42,7 +42,7 @@ type Broker struct {
 	topology *topology.Topology
 	behind   *topology.Topology // the stale copy that View shows after Lag, or nil
 	unrouted []topology.Change  // changes withheld from Routes since Lag
-	lazy     bool               // unused queues stay until they are deleted
+	lazy     bool               // auto-delete is disabled; see KeepUnused
 	queues   map[queue.ID]*mailbox
 	events   []func()
 	wake     chan struct{}

@@ -36,7 +36,7 @@ func (l *List[O]) Len() int { return len(l.entries) - l.gaps }
 // Add appends an entry whose tag is higher than all earlier ones.
 func (l *List[O]) Add(tag, seq uint64, owner *O, at int64) {
 	if len(l.entries) == cap(l.entries) && len(l.entries) <= cap(l.backing)/2 {
-		l.entries = l.backing[:copy(l.backing[:cap(l.backing)], l.entries)] // reuse the front
+		l.entries = l.backing[:copy(l.backing[:cap(l.backing)], l.entries)] // move the entries to the front instead of growing
 	}
 	full := len(l.entries) == cap(l.entries)
 	l.entries = append(l.entries, Entry[O]{tag, seq, owner, at})

@@ -15,13 +15,13 @@ import (
 // progress.
 type limiter struct {
 	max       int
-	penalties chan struct{} // held by connections in Penalize that have released their slot
+	penalties chan struct{} // semaphore for connections that wait in Penalize without a slot
 	stopping  chan struct{} // closed when the server shuts down
 
 	mu      sync.Mutex
-	changed sync.Cond // a connection was closed or became idle, or a listener was closed
+	changed sync.Cond // signaled when a connection closes or becomes idle, or a listener closes
 	conns   map[*conn]struct{}
-	clock   uint64 // counts accepted connections and finished requests
+	clock   uint64 // logical clock; ticks for each accepted connection and finished request
 }
 
 func newLimiter(maxConns int) *limiter {
@@ -41,7 +41,7 @@ func (l *limiter) install(server *http.Server) {
 		return context.WithValue(ctx, connKey{}, connOf(c))
 	}
 	server.ConnState = func(c net.Conn, state http.ConnState) {
-		if state == http.StateHijacked { // the new owner has its own limits
+		if state == http.StateHijacked { // the handler that hijacked the connection applies its own limits
 			connOf(c).release()
 		}
 	}
@@ -49,7 +49,7 @@ func (l *limiter) install(server *http.Server) {
 	server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := r.Context().Value(connKey{}).(*conn)
 		c.addBusy(1)
-		defer c.addBusy(-1) // http.Server then waits for the rest of the body
+		defer c.addBusy(-1) // the connection counts as idle while http.Server drains any unread body
 		if r.ContentLength != 0 {
 			r.Body = body{r.Body, c}
 		}
@@ -65,7 +65,7 @@ type conn struct {
 
 	// Guarded by the limiter's mu.
 	busy      int    // requests in progress
-	idleSince uint64 // on the limiter's clock
+	idleSince uint64 // the value of limiter.clock when the connection became idle
 }
 
 func connOf(c net.Conn) *conn {

@@ -41,8 +41,8 @@ func (v *fakeConn) Close() error { v.closed = true; return nil }
 func TestEvictionOrder(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		from    []string // in the order of arrival
-		busy    []int    // indexes into from
+		from    []string // the clients' addresses, in order of arrival
+		busy    []int    // the busy clients, as indexes into the "from" list
 		evicted int
 	}{
 		{"the oldest of the address with the most", []string{"10.0.0.1", "10.0.0.2", "10.0.0.2", "10.0.0.3"}, nil, 1},

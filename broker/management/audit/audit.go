@@ -49,7 +49,7 @@ func Command(c topology.Command) (what string, attrs []any) {
 	case topology.SetPausedParameter:
 		what, attrs = Command(topology.SetParameter(c))
 		return what, append(attrs, "paused", true)
-	case topology.SetParameter: // its value may hold a password
+	case topology.SetParameter: // omit the parameter's value, which may hold a password
 		if p := c.Parameter; p.VHost != "" {
 			return "parameter.set", []any{"vhost", p.VHost, "component", p.Component, "name", p.Name}
 		}

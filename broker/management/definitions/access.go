@@ -128,7 +128,7 @@ func (i *importer) grantee(e entry) (user, vhost string, err error) {
 		return "", "", err
 	}
 	user = name[0]
-	if i.hasFailed(objectID{kind: "users", name: user}) { // an existing user of that name has other credentials or limits
+	if i.hasFailed(objectID{kind: "users", name: user}) { // do not grant access to an existing user who only shares the name
 		return "", "", spec.Invalid("the user was not imported")
 	}
 	if _, known := i.cfg.Users.User(user); !known {
@@ -138,10 +138,10 @@ func (i *importer) grantee(e entry) (user, vhost string, err error) {
 	return user, vhost, err
 }
 
-// checkRestrictions withholds a permission that would grant more access here than on the exporting broker.
+// checkRestrictions refuses a permission if a limit, operator policy or topic permission that restricts it failed to import.
 func (i *importer) checkRestrictions(user, vhost string) error {
 	const topics = "topic_permissions"
-	// A topic permission without a user or vhost could have been meant for any user or vhost.
+	// If a failed topic permission lacks its user or vhost, assume that it was meant to restrict every user or vhost.
 	if i.hasFailed(objectID{topics, vhost, user}, objectID{topics, "", user}, objectID{topics, vhost, ""}, objectID{topics, "", ""}) {
 		return spec.Invalid("withheld, because a topic permission of this user was not imported")
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 )
 
-// The lists of a definitions file. A single-vhost import reads only vhostCategories.
+// The top-level lists of a definitions file. A single-vhost import reads only vhostCategories.
 var (
 	clusterCategories = []string{"vhosts", "users", "permissions", "topic_permissions", "global_parameters"}
 	vhostCategories   = []string{"exchanges", "policies", "parameters", "queues", "bindings"}
@@ -183,14 +183,14 @@ func (i *importer) warnOfUnread() {
 		known := ofCluster || slices.Contains(vhostCategories, key)
 		empty = empty && !known
 		switch {
-		case len(list) == 0 || key == "limits": // a single-vhost export duplicates its limits parameter under this key
+		case len(list) == 0 || key == "limits": // "limits" only repeats a parameter of a single-vhost export
 		case !known:
 			i.warn(entry{category: key, index: -1}, "ignored: it is not a section of a definitions file")
 		case ofCluster && i.cfg.VHost != "":
 			i.warn(entry{category: key, index: -1}, "ignored: the import is limited to one virtual host")
 		}
 	}
-	if empty && len(i.file.Object) > 0 { // for example, a saved error response
+	if empty && len(i.file.Object) > 0 { // the file has none of the known sections; it may be a saved error response
 		i.warn(entry{category: "file", index: -1}, "it contains no definitions")
 	}
 }

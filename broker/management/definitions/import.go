@@ -83,8 +83,7 @@ type entry struct {
 	index    int
 }
 
-// importStep imports one list of entries. Steps whose entries change the meaning of other
-// objects run one entry at a time.
+// importStep imports one list of entries. Its concurrency is 1 if an entry can affect how other objects behave.
 type importStep struct {
 	entries     func() []entry
 	concurrency int
@@ -176,7 +175,7 @@ func (i *importer) record(e entry, err error) error {
 	_, invalid := errors.AsType[spec.InvalidError](err)
 	_, refused := errors.AsType[*topology.Error](err)
 	switch {
-	case errors.Is(err, policy.ErrPending): // a queue group that is down must not keep a node from starting
+	case errors.Is(err, policy.ErrPending): // stored, but a queue group is down; failing would keep the node from starting
 		i.warn(e, err.Error())
 		fallthrough
 	case err == nil:
@@ -241,9 +240,9 @@ func (i *importer) entries(category string) []entry {
 	return entries
 }
 
-// choose picks one of two entries for the same object, and reports the other if it differs.
-// The later entry wins, as if they were imported in order. A queue or exchange is never
-// overwritten, so its first entry wins, unless only the later one is durable.
+// choose picks one of two entries for the same object, and reports the other if it differs. The later entry normally wins, as if they were
+// imported in order. For a queue or exchange, the first entry wins, because an import never overwrites those. The exception is that a
+// durable entry wins over a non-durable one.
 func (i *importer) choose(first, later entry) entry {
 	keep, drop := later, first
 	if (first.category == "queues" || first.category == "exchanges") && (first.durable() || !later.durable()) {
@@ -296,7 +295,7 @@ func (i *importer) requireVHost(e entry) (string, error) {
 func (i *importer) declare(ctx context.Context, c topology.Command) error {
 	result, err := i.cfg.Topology.Apply(ctx, c)
 	change := result.Main()
-	if what, attrs := audit.Change(&change); what != "" { // a queue that is not ready yet is still created
+	if what, attrs := audit.Change(&change); what != "" { // audit even on error: the queue may be created but not ready yet
 		i.cfg.Audit(what, attrs...)
 	}
 	return err

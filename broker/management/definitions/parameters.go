@@ -45,7 +45,7 @@ func (i *importer) vhost(ctx context.Context, e entry) error {
 	if err := i.change(ctx, command); err != nil {
 		return err
 	}
-	limits := asLimits(e.Object["limits"]) // exports also list the limits as parameters
+	limits := asLimits(e.Object["limits"])
 	if object, ok := limits.(map[string]any); limits == nil || limits == "undefined" || (ok && len(object) == 0) {
 		return nil
 	}
@@ -151,7 +151,7 @@ func (i *importer) parameter(ctx context.Context, e entry) error {
 	case topology.IsLink(component):
 		return i.deferLink(e)
 	case component == spec.VHostLimitsComponent && !i.hasQueueLimit(i.vhostOf(e)):
-		// An export can have more queues than its vhost's limit, if the limit was set after they were declared.
+		// Set the limit after importing the queues. An export can exceed its own queue limit if the queues predate that limit.
 		i.mu.Lock()
 		defer i.mu.Unlock()
 		i.limits = append(i.limits, e)

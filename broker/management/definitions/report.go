@@ -37,8 +37,8 @@ type ImportReport struct {
 	Unchanged int `json:"-"`
 	// Entries counts the entries of the file by category.
 	Entries map[string]int `json:"-"`
-	// LostRestriction is set if a limit, an operator policy or a topic permission failed to import. The affected permissions
-	// in the same file were then not imported. Permissions from other sources remain.
+	// LostRestriction is set if a limit, an operator policy or a topic permission failed to import. The import then also skips the
+	// permissions that the failed entry would have restricted. Permissions from other sources remain.
 	LostRestriction bool `json:"-"`
 }
 
@@ -93,7 +93,7 @@ func (i *importer) fail(e entry, reason string) {
 	switch vhost := i.vhostOf(e); {
 	case e.category == "topic_permissions":
 		i.failed[objectID{e.category, vhost, e.String("user")}], i.report.LostRestriction = true, true
-	case e.category == "parameters" && (e.Object == nil || // an unreadable list or entry may hold limits
+	case e.category == "parameters" && (e.Object == nil || // assume that an unreadable list or entry held limits
 		e.String("component") == spec.OperatorPolicyComponent || e.String("component") == spec.VHostLimitsComponent):
 		i.failed[objectID{kind: "limits", vhost: vhost}], i.report.LostRestriction = true, true
 	default:

@@ -171,7 +171,7 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 		t.Complete(&q)
 	})
 	exported := queueTypeName(e.Object["type"])
-	if !typed && exported == "classic" && q.Type() != exported { // the queue predates the vhost's default queue type
+	if !typed && exported == "classic" && q.Type() != exported { // keep it classic, although the vhost's default type now differs
 		q.Arguments[typeArgument] = exported
 	}
 	switch {
@@ -192,7 +192,7 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 	return nil
 }
 
-// declareQueue creates a queue with the state that an exact export records.
+// declareQueue creates a queue, including the extra state in Warren's exact export format, such as "paused" and "declared_by".
 func (i *importer) declareQueue(ctx context.Context, e entry, q topology.Queue) error {
 	legacy, err := i.legacy(e)
 	if err != nil {
@@ -261,7 +261,7 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 		}
 	case !hasSource && b.Source != topology.LogExchange:
 		return i.missingExchange(vhost, b.Source)
-	case !hasSource: // exports have the bindings of the log exchange, but not the exchange
+	case !hasSource: // create the log exchange: exports list its bindings, but not the exchange itself
 		if err := i.declare(ctx, topology.DeclareExchange{Exchange: topology.NewLogExchange(vhost)}); err != nil {
 			return err
 		}

@@ -11,7 +11,7 @@ import (
 // Column is one statistic of all queues in the cluster. It is not modified once it has been returned.
 type Column struct {
 	Values map[queue.ID]float64 // omits zero values and queues whose leader did not respond
-	resume map[string]cursor    // by node; nil when nothing is left to read
+	resume map[string]cursor    // where each node continues reading; nil when nothing is left to read
 }
 
 // Partial reports whether the context ended before all head messages were read.
@@ -25,19 +25,19 @@ func (c Client) Column(ctx context.Context, name string, vhosts []string, ranges
 	maps.Copy(result.Values, from.Values)
 	for {
 		responses := c.Query(ctx, Request{Kind: column, Name: name, VHosts: vhosts, Ranges: ranges, resume: result.resume})
-		if err := ctx.Err(); err != nil { // responses may be missing
+		if err := ctx.Err(); err != nil { // discard this round, which may lack some nodes' responses
 			return result, err
 		}
 		for _, resp := range responses {
 			for _, g := range resp.Values {
 				for i := range min(len(g.Queues), len(g.Values)) {
-					if g.Values[i] != 0 { // a deposed leader may report the queue, too
+					if g.Values[i] != 0 { // a zero from a deposed leader must not overwrite the real value
 						result.Values[queue.ID(g.Queues[i])] = g.Values[i]
 					}
 				}
 			}
 		}
-		if name != HeadColumn { // older nodes also set Again for averages, with another meaning
+		if name != HeadColumn { // only HeadColumn needs more rounds; ignore the Again field that older nodes set for averages
 			return result, nil
 		}
 		result.resume = cursors(responses)

@@ -36,7 +36,7 @@ type wireSelection struct {
 // cursor tells a node which head messages are left to read from the previous round.
 type cursor struct {
 	Rest   bool                  // read only the queues in Again
-	Again  map[uint64][]queue.ID // by group
+	Again  map[uint64][]queue.ID // the queues that are still to be read, by group
 	Groups map[uint64]uint64     // groupStatus.Position by group
 }
 
@@ -44,7 +44,7 @@ type cursor struct {
 type columnStatus struct{ Groups map[uint64]groupStatus }
 
 type groupStatus struct {
-	Whole    bool       // the values replace earlier ones; older nodes keep values between requests
+	Whole    bool       // tells an older node to replace the values it has cached instead of updating them
 	Again    []queue.ID // queues whose head message has not been read
 	Position uint64     // set by older nodes, which expect it back in a cursor
 }
@@ -76,7 +76,7 @@ func decodeRequest(raw []byte) (*Request, error) {
 func encode(v any) []byte {
 	var b bytes.Buffer
 	if err := gob.NewEncoder(&b).Encode(v); err != nil {
-		panic("nodequery: " + err.Error()) // only a type that gob does not support can fail
+		panic("nodequery: " + err.Error()) // encoding fails only for a type that gob does not support
 	}
 	return b.Bytes()
 }

@@ -98,8 +98,8 @@ func (slowHeads) Column(_ context.Context, c observe.Column) map[uint64]leader.C
 	return map[uint64]leader.Column{1: {Values: []leader.Value{{Queue: 7, Value: 70}}, Unread: []queue.ID{8}}}
 }
 
-// A node of an earlier release requests the changes since a position. The response must be marked as complete, except
-// when the node continues reading head messages.
+// An older node requests only the changes since a position. This version sends all values, so it must set Whole in the response, except in
+// follow-up rounds that read the remaining head messages.
 func TestColumnIsServedToAnOlderNode(t *testing.T) {
 	respond := func(since releasedPositions) releasedResponse {
 		r := Responder{Node: "new", Observer: slowHeads{}, Logger: slog.Default()}

@@ -39,10 +39,10 @@ const (
 	Workers     Kind = "workers" // shovels and federation links
 	Rebalance   Kind = "leaders, where they shall be"
 	ResetStats  Kind = "figures, sampled anew" // Request.Name optionally selects a node
-	Tracing     Kind = "tracing"               // sets tracing of VHosts[0] to Value, on the node Name or on all
+	Tracing     Kind = "tracing"               // sets tracing of VHosts[0] to Value, on the node given in Name or on all nodes
 
 	// Only the node given in Request.Name responds to the following kinds.
-	Log            Kind = "log" // the newest Lines lines, skipping the first After lines
+	Log            Kind = "log" // up to Request.Lines newest log lines after line number Request.After
 	AdminCommand   Kind = "order"
 	Attempts       Kind = "attempts" // login attempts by protocol
 	AttemptSources Kind = "sources"  // login attempts by address and user
@@ -52,7 +52,7 @@ const (
 // Request is a query for all nodes. Its Kind decides which of the other fields apply.
 type Request struct {
 	Kind   Kind
-	Name   string       // of a vhost, connection, node, user or column
+	Name   string       // selects a vhost, connection, node, user or column, depending on Kind
 	Ranges stats.Ranges // the samples to include
 
 	Queues     []queue.ID
@@ -67,7 +67,7 @@ type Request struct {
 	Command, Value string            // an admin command and its argument
 	Leaders        map[uint64]string // maps each group to the leader chosen by a rebalance
 
-	resume map[string]cursor // by node
+	resume map[string]cursor // where each node continues reading head messages
 }
 
 // Response is one node's result. Only the requested fields are set. The field names are part of the encoding.
@@ -78,7 +78,7 @@ type Response struct {
 	Publishers int // channels that have published to the queue
 	Totals     observe.Totals
 	Exchanges  []observe.Exchange
-	JSON       [][]byte // one object each; see Collect
+	JSON       [][]byte // each element is one JSON object; see Collect
 
 	Column columnStatus            // see Client.Column
 	Values map[uint64]columnValues // the requested column's values, by group
@@ -127,7 +127,7 @@ func Collect[T any](ctx context.Context, c Client, req Request) []T {
 // Responding returns the set of nodes that currently respond to queries.
 func (c Client) Responding(ctx context.Context) map[string]bool {
 	nodes := make(map[string]bool)
-	for _, resp := range c.Query(ctx, Request{Kind: column}) { // a column query without a Name does no work
+	for _, resp := range c.Query(ctx, Request{Kind: column}) { // acts as a ping: a column query without a Name does no work
 		nodes[resp.Node] = true
 	}
 	return nodes

@@ -75,7 +75,7 @@ var queueColumns = func() map[string]observe.Column {
 func bytesOf(_ uint64, f *leader.Figures) float64    { return float64(f.Bytes) }
 func messagesOf(_ uint64, f *leader.Figures) float64 { return float64(f.Ready + f.Unacked) }
 
-// where restricts a statistic to transient queues or to replicated queues. It is 0 for the others.
+// where restricts a statistic to transient queues if inMemory is set, and otherwise to replicated queues. Other queues get 0.
 func where(inMemory bool, of statistic) statistic {
 	return func(group uint64, f *leader.Figures) float64 {
 		if (group == 0) != inMemory {
@@ -85,9 +85,9 @@ func where(inMemory bool, of statistic) statistic {
 	}
 }
 
-// since maps a time to a negative sort key, so that it sorts before queues without a timestamp, whose key is 0.
+// since returns the sort key for a time. Keys are negative, so that queues without a timestamp, whose key is 0, sort last.
 func since(at time.Time) float64 {
-	const end = 1 << 52 // milliseconds; exactly representable as a float64
+	const end = 1 << 52 // a far-future Unix time in ms, small enough to keep the float64 result exact
 	if at.IsZero() {
 		return 0
 	}

@@ -80,7 +80,7 @@ func CheckUnicode(text []byte) error {
 		}
 		switch r := unicodeEscape(text[at:]); {
 		case !utf16.IsSurrogate(r):
-			at++ // the escaped character may be a backslash
+			at++ // skip the escaped character, which may itself be a backslash
 		case utf16.DecodeRune(r, unicodeEscape(text[at+size:])) == utf8.RuneError:
 			return ErrorAt(text, at, fmt.Sprintf("%s is an unpaired surrogate, which UTF-8 cannot represent; remove it", text[at:at+size]))
 		default:

@@ -147,7 +147,7 @@ func Format(value any) string {
 // maxQuotedBytes limits how much input is quoted in an error message.
 const maxQuotedBytes = 1000
 
-// Truncate shortens a name or a reason, which can quote input of any length.
+// Truncate shortens a name or an error text, because either can contain client input of any length.
 func Truncate(text string) string {
 	if len(text) <= maxQuotedBytes {
 		return text

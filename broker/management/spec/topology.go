@@ -40,7 +40,7 @@ func VHost(name string, f Object, old topology.VHost) (v topology.VHost, reason 
 	default:
 		return v, "tags should be a list or a string, actually was " + policy.Term(tags)
 	}
-	for _, key := range []string{"defaultqueuetype", "default_queue_type"} { // RabbitMQ 3.11 uses the first spelling
+	for _, key := range []string{"defaultqueuetype", "default_queue_type"} { // RabbitMQ 3.11 spells it without underscores
 		if kind := f[key]; kind != nil && kind != "undefined" {
 			text, ok := kind.(string)
 			text = topology.QueueTypeName(text)

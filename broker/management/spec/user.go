@@ -80,7 +80,7 @@ func setPassword(f Object, hashing string, u *auth.User) (reason string) {
 		}
 		u.PasswordHash, u.HashingAlgorithm = auth.NewPasswordHash(hashing, password), hashing
 	case hasHash:
-		text, ok := f["password_hash"].(string) // null must not become an empty hash
+		text, ok := f["password_hash"].(string) // reject null, which would otherwise clear the password
 		hash, err := base64.StdEncoding.DecodeString(text)
 		if err != nil || !ok {
 			return "{not_base64," + policy.Term(f["password_hash"]) + "}"

@@ -113,7 +113,7 @@ func TestAssetsAreCachedAndTheIndexIsRevalidated(t *testing.T) {
 	}
 }
 
-// exported is the line that turns uPlot's minified script into a module. The upstream module is twice as large.
+// exported is the line appended to uPlot's minified script to make it an ES module. uPlot's own module build is twice as large.
 const exported = "export default uPlot;\n"
 
 // Vendored libraries must match the upstream files listed in checksums.txt.

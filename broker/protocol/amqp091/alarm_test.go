@@ -73,7 +73,7 @@ func TestB18Blocked(t *testing.T) {
 				t.Errorf("listed as %+v", infos)
 			}
 			time.Sleep(time.Hour)
-			a.set(b, "roomy", "") // a notification without a real change
+			a.set(b, "roomy", "") // notify the broker although no alarm has changed
 			synctest.Wait()
 			a.set(b, "short", "")
 			amqptest.Expect[*wire.ConnectionUnblocked](c, 0)

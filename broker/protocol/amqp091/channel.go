@@ -30,12 +30,12 @@ type channel struct {
 	// Guarded by the outbox.
 	mode          mode // written only by the reader, which may read it without the lock
 	shut          bool // nothing but channel.close or close-ok may be sent
-	paused        bool // by channel.flow
+	paused        bool // the client has paused deliveries with channel.flow
 	tag           uint64
 	unacked       unacked.List[subscription]
 	consumers     map[string]*consumer
 	shared        sharedPrefetch
-	timedOut      subscription // owns the deliveries that were not acknowledged in time; late acknowledgements are accepted
+	timedOut      subscription // placeholder owner of timed-out deliveries, so that late acknowledgements are accepted
 	timedOutCount int
 	outcomes      outcomes
 	subscriptions map[*subscription]struct{} // not released yet
@@ -93,7 +93,7 @@ func (ch *channel) frame(ctx context.Context, f wire.Frame) error {
 	if err != nil {
 		return err
 	}
-	ch.c.Flush() // earlier acknowledgements come first
+	ch.c.Flush() // forward buffered acknowledgements before running this method
 	return causedBy(m, ch.method(ctx, m))
 }
 
@@ -141,7 +141,7 @@ func (ch *channel) basicMethod(ctx context.Context, m wire.Method) error {
 	case *wire.BasicNack: // a requeue does not count against the delivery limit
 		return ch.settle(m.DeliveryTag, m.Multiple, ch.rejectUnless(m.Requeue, leader.Requeue))
 	case *wire.BasicRecover:
-		ch.send(&wire.BasicRecoverOk{}) // before the redeliveries, as in RabbitMQ
+		ch.send(&wire.BasicRecoverOk{}) // send recover-ok before the redeliveries, as RabbitMQ does
 		ch.recover()
 		return nil
 	case *wire.BasicRecoverAsync:
@@ -181,7 +181,7 @@ func (ch *channel) shutDown() (released []core.Subscription) {
 	subscriptions := ch.subscriptions
 	ch.subscriptions, ch.cancelled, ch.consumers, ch.unacked, ch.outcomes = nil, nil, nil, unacked.List[subscription]{}, outcomes{}
 	ch.out.mu.Unlock()
-	outcome := leader.Fail // a message may have crashed the client
+	outcome := leader.Fail // count the requeues as failed deliveries, since a message may have crashed the client
 	if ch.blameless || (ch.c.brokerEnds.Load() && !ch.c.lost.Load()) || ch.c.client.IsMover() {
 		outcome = leader.Interrupt
 	}

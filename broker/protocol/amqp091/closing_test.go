@@ -122,7 +122,7 @@ func TestChannelErrorWaitsForEarlierPublishes(t *testing.T) {
 	})
 }
 
-// A forced close interrupts the wait, and the client is not told that its publishes have arrived.
+// If an operator closes the connection while close-ok is waiting for publishes to commit, the client never gets close-ok.
 func TestAForcedCloseReplacesAPendingCloseOk(t *testing.T) {
 	for channel, m := range []wire.Method{&wire.ConnectionClose{}, &wire.ChannelClose{}} {
 		bubble(t, func(t *testing.T, b *coretest.Broker, l *core.Broker, c *amqptest.Client) {

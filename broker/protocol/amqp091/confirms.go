@@ -46,11 +46,11 @@ func (ch *channel) Confirmed(tags []uint64, err error) {
 	}
 }
 
-// confirmWindow turns outcomes into basic.ack and basic.nack frames. It sets "multiple" only if the confirm would cover no
-// pending or already confirmed tag. Otherwise a client that reorders confirms could mistake a nack for an ack. Only the
-// writer uses a confirmWindow.
+// confirmWindow turns publish outcomes into basic.ack and basic.nack frames. It sets "multiple" only for a range of tags that starts at the
+// lowest unconfirmed tag and has a single outcome. If the range spanned a tag that is confirmed separately, a client that reorders confirms
+// could mistake a nack for an ack. Only the writer uses a confirmWindow.
 type confirmWindow struct {
-	next  uint64 // every tag below is confirmed
+	next  uint64 // the lowest tag that is not confirmed yet
 	ahead []span // confirmed ranges above w.next; sorted and nonadjacent
 }
 

@@ -29,16 +29,16 @@ type conn struct {
 	channels    map[uint16]*channel
 	closeOks    pendingCloseOks
 	settling    []*subscription   // subscriptions with unflushed settlements
-	earlier     []settlement      // unflushed settlements that were followed by one with a different outcome
+	earlier     []settlement      // batches set aside when a subscription's outcome changed; Flush sends them first
 	publication *core.Publication // scratch; nil until the first publish
 	grants      []grant           // scratch
-	spareBody   []byte            // scratch for messages of several frames
+	spareBody   []byte            // reusable buffer for bodies that span several frames
 	ended       bool              // all channels are shut down
 
 	interrupted  bool      // the last read was interrupted, so silentSince must not be reset
 	silentSince  time.Time // when the reader began to wait
 	rechecked    bool      // the socket was read once more after the heartbeat timeout
-	handshakeEnd time.Time // the deadline until the connection is open
+	handshakeEnd time.Time // deadline for completing the handshake
 
 	// Guarded by the outbox.
 	ackTimer *time.Timer

@@ -200,7 +200,7 @@ func (ch *channel) stop(ctx context.Context, k *consumer, notify bool) {
 			switch {
 			case !k.NoAck:
 				unseen = unacked.AppendSeq(unseen, k.waiting[i].Seq)
-			case !ch.out.ended: // no-ack messages have already left the queue, so send them
+			case !ch.out.ended: // no-ack messages cannot be requeued, so send them to the client
 				k.put(&k.waiting[i], now)
 			}
 		}

@@ -126,8 +126,8 @@ func TestQ3GlobalPrefetchOfOneConsumer(t *testing.T) {
 	expectDeliveries(t, c, 1, 8, 50, false)
 }
 
-// Consumers of one queue with a global prefetch receive messages in order, round-robin and without requeues. Credit
-// from an early acknowledgement is reused while other messages are unacknowledged (compatibility row Q3).
+// Consumers of one queue with a global prefetch receive messages in order, round-robin and without requeues. Each acknowledgement allows
+// another delivery, even while older messages remain unacknowledged (compatibility row Q3).
 func TestQ3GlobalPrefetchOfOneQueue(t *testing.T) {
 	b, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -181,7 +181,7 @@ func TestH18NackRequeues(t *testing.T) {
 	tag := expectDeliveries(t, c, 1, 0, 3, false)
 	c.Send(1, &wire.BasicNack{DeliveryTag: tag, Multiple: true, Requeue: true})
 	tag = expectDeliveries(t, c, 1, 0, 3, true)
-	c.Send(1, &wire.BasicReject{DeliveryTag: tag - 2}) // dropped
+	c.Send(1, &wire.BasicReject{DeliveryTag: tag - 2}) // without Requeue, the message is dropped
 	expectDeliveries(t, c, 1, 3, 4, false)
 	c.Send(1, &wire.BasicReject{DeliveryTag: tag - 1, Requeue: true})
 	expectDeliveries(t, c, 1, 1, 2, true)
@@ -296,7 +296,7 @@ func (f failingCounts) Counts(ctx context.Context, q queue.ID) (uint64, int, err
 	}
 }
 
-// The queue's leader may drop the queue before this node learns of the deletion.
+// Declare must succeed even if the queue's leader has already dropped the queue and this node does not know that yet.
 func TestDeclareSucceedsDuringQueueDeletion(t *testing.T) {
 	errs := make(chan error, 2)
 	_, c := open(t, func(cfg *amqptest.Config) { cfg.Queues = failingCounts{cfg.Queues, errs} })
@@ -425,7 +425,7 @@ func TestC3CloseRequeues(t *testing.T) {
 	expectDeliveries(t, holder, 1, 0, 4, false)
 	holder.Send(1, &wire.ChannelClose{ReplyCode: 200})
 	amqptest.Expect[*wire.ChannelCloseOk](holder, 1)
-	holder.Channel(1) // handled after the old channel has closed
+	holder.Channel(1) // the broker reopens the channel only after it has finished closing the old one
 	if held := b.Held("/", "q"); held != 0 {
 		t.Errorf("%d held", held)
 	}
@@ -466,7 +466,7 @@ func TestE3ExclusiveQueues(t *testing.T) {
 	owner.Send(0, &wire.ConnectionClose{ReplyCode: 200})
 	amqptest.Expect[*wire.ConnectionCloseOk](owner, 0)
 	owner.ExpectEOF()
-	for range 1000 { // poll, because other connections are not notified
+	for range 1000 { // poll, because nothing notifies other connections of the deletion
 		other.Send(1, &wire.QueueDeclare{Queue: name, Passive: true})
 		m := amqptest.Expect[*wire.ChannelClose](other, 1)
 		other.Send(1, &wire.ChannelCloseOk{})

@@ -19,18 +19,18 @@ type consumer struct {
 	// Used only by the writer.
 	written                int64 // bytes sent but not yet refunded as credit
 	delivered, redelivered int   // not yet added to the statistics
-	intercepted            bool  // whether interceptors applied at the first uncounted delivery
+	intercepted            bool  // cached result of Intercepted, refreshed for each write
 
 	// Guarded by the outbox.
 	pool      *pool             // nil for no-ack, stream and browse consumers, which do not use the global prefetch
 	granted   int               // message credit currently granted to the queue's leader
-	waiting   []leader.Delivery // arrived before consume-ok or, without a pool, while the channel is paused
-	stopped   bool              // its byte credit is withdrawn
+	waiting   []leader.Delivery // deliveries buffered until consume-ok is sent or the paused channel resumes
+	stopped   bool              // the consumer's byte credit was withdrawn to pause deliveries
 	started   bool              // consume-ok is sent
 	returning int               // number of goroutines requeuing unsent messages
-	refusing  bool              // if set, deliveries are requeued until credit runs out, to preserve order
+	refusing  bool              // a delivery was requeued; to keep order, so are later ones until the credit runs out
 	grouped   bool              // its queue has message groups, so a paused channel must not requeue deliveries out of order
-	cancelled bool              // by the broker
+	cancelled bool              // the broker has canceled the consumer
 	timedOut  bool              // cancelled because it did not acknowledge in time
 }
 
@@ -68,13 +68,13 @@ func (k *consumer) Deliver(ds []leader.Delivery) {
 	gates := k.ch.updateGates()
 	wake := o.needsWake()
 	o.mu.Unlock()
-	give(gates) // before the client can react to the delivery
+	give(gates) // send these credit changes before the client can see the delivery and react to it
 	o.wakeWriter(wake)
 	if unseen != nil {
 		k.sub.Settle(leader.Unseen, unseen)
 		o.mu.Lock()
 		k.returning--
-		more = k.topUp() // grant credit only now, so that later messages cannot overtake these
+		more = k.topUp() // grant credit after the requeue, so that newer messages cannot overtake the requeued ones
 		o.mu.Unlock()
 	}
 	k.credit(more, bytes)
@@ -135,8 +135,8 @@ func (k *consumer) target() int {
 	return k.room()
 }
 
-// topUp computes a grant of missing message credit for k or another member of k's pool. The caller sends the grant to the
-// leader. To preserve the queue's order, no credit is granted while messages are being requeued.
+// topUp computes how much more message credit k, or another member of its pool, should get. The caller sends the grant to the leader.
+// Nothing is granted while messages are being requeued, because newer messages could overtake them.
 func (k *consumer) topUp() grant {
 	if k.NoAck || k.ended {
 		return grant{}

@@ -10,7 +10,7 @@ import (
 type content struct {
 	state    contentState
 	publish  wire.BasicPublish
-	header   wire.ContentHeader // borrowed from raw
+	header   wire.ContentHeader // points into the raw field
 	raw      []byte
 	body     []byte // the body received so far, if it spans several frames
 	reserved uint64 // bytes of raw and body that count against AssemblyBytes
@@ -25,7 +25,7 @@ const (
 )
 
 const (
-	bodyFirst  = 256 << 10 // capacity for a body's first frames, whatever size was announced
+	bodyFirst  = 256 << 10 // most capacity allocated up front for a body, however large its announced size
 	bodyKept   = 256 << 10 // largest body buffer that a connection keeps for reuse
 	headerKept = 4 << 10   // largest header buffer that a channel keeps for reuse
 )

@@ -24,7 +24,7 @@ func TestClientActivityIsCounted(t *testing.T) {
 	for confirmed := uint64(0); confirmed < 3; {
 		confirmed = amqptest.Expect[*wire.BasicAck](c, 1).DeliveryTag
 	}
-	c.Publish(1, &wire.BasicPublish{RoutingKey: "nowhere"}, wire.Properties{}, string(make([]byte, 101))) // is confirmed at once
+	c.Publish(1, &wire.BasicPublish{RoutingKey: "nowhere"}, wire.Properties{}, string(make([]byte, 101))) // an unroutable message is confirmed at once
 	amqptest.Expect[*wire.BasicAck](c, 1)
 	c.Publish(1, &wire.BasicPublish{RoutingKey: "nowhere", Mandatory: true}, wire.Properties{}, "")
 	amqptest.Expect[*wire.BasicReturn](c, 1)

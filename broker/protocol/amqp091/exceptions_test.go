@@ -200,7 +200,7 @@ func TestA6SimultaneousConnectionClose(t *testing.T) {
 		amqptest.Expect[*wire.ConnectionClose](c, 0)
 		c.Send(0, &wire.ConnectionClose{ReplyCode: 200})
 		amqptest.Expect[*wire.ConnectionCloseOk](c, 0)
-		c.Send(1, &wire.ChannelOpen{}) // discarded
+		c.Send(1, &wire.ChannelOpen{}) // the closing connection discards this frame
 		c.Send(0, &wire.ConnectionCloseOk{})
 		c.ExpectEOF()
 	}
@@ -235,7 +235,7 @@ func TestA4PanicClosesOnlyOneConnection(t *testing.T) {
 		t.Errorf("connection.close %d %q", m.ReplyCode, m.ReplyText)
 	}
 	more := wire.AppendContent(wire.AppendMethodFrame(nil, 1, &wire.BasicPublish{RoutingKey: "q"}), 1, 131072, wire.ClassBasic, []byte{0, 0}, make([]byte, 100_000))
-	for range 64 { // the client may still be writing when it is closed
+	for range 64 { // the client may still be writing when the broker closes the connection
 		if _, err := c.Conn.Write(more); err != nil {
 			t.Fatalf("the socket ends before the client has answered: %v", err)
 		}

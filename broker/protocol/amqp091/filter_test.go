@@ -66,7 +66,7 @@ func TestFiltersAndBrowsersNeedLevel3(t *testing.T) {
 	}
 }
 
-// A channel requeues deliveries that exceed the global prefetch. A browser would never receive those messages again.
+// Global prefetch requeues surplus deliveries. An x-browse consumer is offered each message only once, so it would miss them.
 func TestManualAckBrowserCannotUseGlobalPrefetch(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})

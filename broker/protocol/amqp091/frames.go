@@ -61,7 +61,7 @@ func (c *conn) openChannel(ctx context.Context, f wire.Frame) error {
 	switch m.(type) {
 	case *wire.ChannelOpen:
 	case *wire.ChannelCloseOk:
-		return nil // for a channel that both sides closed at the same time
+		return nil // ignore it: a late close-ok arrives if both sides closed the channel at once
 	default:
 		return causedBy(m, protocolError(wire.ChannelError, "expected 'channel.open'"))
 	}

@@ -131,8 +131,8 @@ func (c *conn) login(ctx context.Context, socket *listener.Conn, m *wire.Connect
 	return errors.Join(fmt.Errorf("login refused: %w", err), c.refuseLogin(ctx, m.Mechanism, notify))
 }
 
-// refuseLogin always holds the connection for LoginPenalty, to slow down password guessing. As in RabbitMQ, clients that
-// support failure notifications get one immediately, because some would time out before the penalty ends.
+// refuseLogin keeps the socket open for LoginPenalty, to slow down password guessing. If notify is set, it sends the refusal before that
+// wait, as RabbitMQ does, because some clients would time out during the wait.
 func (c *conn) refuseLogin(ctx context.Context, mechanism string, notify bool) (err error) {
 	penaltyEnd := time.Now().Add(c.limits.LoginPenalty)
 	if notify {

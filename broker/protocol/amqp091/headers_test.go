@@ -17,7 +17,7 @@ func TestA13HeadersStayAsTheyWereSent(t *testing.T) {
 		c.Declare(1, &wire.QueueDeclare{Queue: q, Durable: true, Arguments: wire.Table{"x-queue-type": "quorum"}})
 	}
 	properties := func(headers ...wire.Entry) []byte {
-		p, err := wire.JoinTable([]byte{0x31, 0x00}, headers) // headers, delivery mode, expiration
+		p, err := wire.JoinTable([]byte{0x31, 0x00}, headers) // property flags: headers, delivery mode and expiration
 		if err != nil {
 			t.Fatal(err)
 		}

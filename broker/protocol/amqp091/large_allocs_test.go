@@ -1,6 +1,6 @@
 //go:build !race
 
-// The race detector makes sync.Pool drop buffers at random.
+// These tests are excluded under the race detector, which makes sync.Pool drop buffers at random and so adds allocations.
 
 package amqp091_test
 
@@ -51,7 +51,7 @@ func TestAllocationsOfLargePublish(t *testing.T) {
 			c.Declare(1, &wire.QueueDeclare{Queue: "orders"})
 			frames := wire.AppendMethodFrame(nil, 1, &wire.BasicPublish{RoutingKey: "orders"})
 			frames = wire.AppendContent(frames, 1, 131072, wire.ClassBasic, []byte{0x10, 0, 2}, make([]byte, size))
-			frames = wire.AppendMethodFrame(frames, 1, &wire.BasicQos{}) // its reply follows the publish
+			frames = wire.AppendMethodFrame(frames, 1, &wire.BasicQos{}) // qos-ok tells the test that the publish has been handled
 			checkBodiesAreNotAllocated(t, func() {
 				c.Write(frames)
 				amqptest.Expect[*wire.BasicQosOk](c, 1)

@@ -224,7 +224,7 @@ func (l *partitionLease) Counts(ctx context.Context, id queue.ID) (uint64, int, 
 	return l.Queues.Counts(ctx, id)
 }
 
-// The lease still covers a declare that arrives just after a partition begins.
+// A partition begins during a declare that has passed the lease check. The declare must fail instead of retrying under that lease.
 func TestADeclareIsNotRetriedWithoutAMajority(t *testing.T) {
 	_, c := open(t, func(cfg *amqptest.Config) {
 		l := &partitionLease{Queues: cfg.Queues}

@@ -103,7 +103,7 @@ func TestInputAfterACloseIsDiscardedWithinLimits(t *testing.T) {
 			login.Response = []byte("\x00guest\x00wrong")
 			c.Send(0, login)
 			acceptClose(c)
-			time.Sleep(3 * time.Second) // the login penalty
+			time.Sleep(3 * time.Second) // wait out the delay after a failed login
 		}, time.Second, 1 << 20},
 	}
 	for _, test := range tests {

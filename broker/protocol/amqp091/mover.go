@@ -8,8 +8,8 @@ import (
 // moverConfirmTimeout limits the wait for earlier confirms before an error is sent. It is longer than a leader election.
 const moverConfirmTimeout = 30 * time.Second
 
-// confirmBeforeError sends the outstanding confirms of a shovel, federation link or migration before an error closes
-// its channel or connection. Otherwise one refused message would make the client republish earlier messages that are
+// confirmBeforeError sends the outstanding confirms before an error closes the channel or connection of a shovel, federation link or
+// migration. These clients republish everything unconfirmed, so one refused message would otherwise duplicate earlier messages that are
 // already stored.
 func (c *conn) confirmBeforeError(ctx context.Context) {
 	if !c.client.IsMover() {
@@ -20,7 +20,7 @@ func (c *conn) confirmBeforeError(ctx context.Context) {
 	c.client.Flush()
 	for _, ch := range c.channels {
 		if ch.mode.confirms && !ch.closing && ch.session.AwaitEffects(ctx) != nil {
-			return // the client treats the rest as unconfirmed
+			return // give up; the client treats its remaining publishes as unconfirmed
 		}
 	}
 	c.out.awaitConfirmsTaken(ctx)

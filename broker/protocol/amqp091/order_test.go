@@ -43,7 +43,7 @@ type randomClient struct {
 	rng *rand.Rand
 
 	open     []taken
-	next     map[string]int   // number of the next first delivery
+	next     map[string]int   // by queue: the next message that should be delivered for the first time
 	requeued map[string][]int // requeued by the client and not yet redelivered
 	limit    int
 	paused   bool

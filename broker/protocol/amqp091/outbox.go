@@ -122,8 +122,8 @@ type confirms struct {
 	outcomes outcomes
 }
 
-// take moves the pending output into b, and reuses the memory of b. written is the number of response bytes
-// that the writer has written since the last call.
+// take moves the pending output into b, reusing b's memory. The "written" argument is the number of response bytes that the writer has sent
+// since the last call.
 func (o *outbox) take(b *batch, written int) (some bool) {
 	clear(b.items)
 	clear(b.confirms)

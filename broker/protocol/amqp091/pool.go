@@ -5,10 +5,10 @@ import "slices"
 // sharedPrefetch is a channel's global prefetch (basic.qos with global set). The outbox guards it and its pools.
 type sharedPrefetch struct {
 	limit     int // 0: none; written only by the reader, which may read it without the lock
-	unacked   int // deliveries of the consumers in pools
+	unacked   int // number of unacknowledged deliveries that count against the limit
 	consumers int // number of consumers in all pools
 	pools     map[string]*pool
-	gatesShut bool // gated consumers are paused because the limit is used up
+	gatesShut bool // the limit is reached, so no-ack consumers with consumer.gated set are paused
 }
 
 func (s *sharedPrefetch) usedUp() bool { return s.limit > 0 && s.unacked >= s.limit }
@@ -59,8 +59,8 @@ func (p *pool) idle() bool {
 	return !slices.ContainsFunc(p.members, func(k *consumer) bool { return k.granted > 0 || k.returning > 0 })
 }
 
-// free returns the pool's share of the unused global prefetch. Shares are proportional to the pools' consumer counts, but at
-// least 1. If the shares exceed the limit in total, the surplus messages are requeued as undelivered.
+// free returns the pool's share of the unused global prefetch. A share is proportional to the pool's consumer count, but at least 1. The
+// shares can therefore add up to more than the limit, in which case the surplus deliveries are requeued unsent.
 func (p *pool) free() int {
 	s := p.shared
 	free := max(s.limit-s.unacked, 0)
@@ -70,7 +70,7 @@ func (p *pool) free() int {
 	return free
 }
 
-// topUp grants the free credit round-robin, preferring the highest priority among members below their own prefetch.
+// topUp grants the pool's free credit to the highest-priority member that is below its own prefetch limit. Ties take turns.
 func (p *pool) topUp() grant {
 	free := p.free()
 	if free == 0 || !p.idle() {

@@ -57,8 +57,8 @@ func (k *consumer) windowChange() int64 {
 	return k.Window
 }
 
-// updateGates returns credit changes that pause gated consumers when the global prefetch is reached, or resume them when it
-// has room again. The caller holds the outbox lock.
+// updateGates returns the credit changes that pause no-ack consumers (see consumer.gated) when the global prefetch is reached, or resume
+// them when it has room again. The caller holds the outbox lock.
 func (ch *channel) updateGates() (grants []grant) {
 	if ch.shared.gatesShut == ch.shared.usedUp() {
 		return nil

@@ -79,7 +79,7 @@ func TestQ3GlobalPrefetchExemptions(t *testing.T) {
 			c.Message()
 		}
 		fill(c, 1, "free", 0, 2)
-		get() // does not count either
+		get() // basic.get does not count against the global prefetch
 		useUp()
 		get()
 

@@ -234,7 +234,7 @@ func TestL2FlowStateIsReported(t *testing.T) {
 			return nil
 		}
 		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
-		go fill(c, 1, "q", 0, 1) // a pipe has no buffer
+		go fill(c, 1, "q", 0, 1) // in a goroutine, because the pipe is unbuffered
 		for _, want := range []string{"running", "flow", "running"} {
 			time.Sleep(400 * time.Millisecond)
 			if state := l.Connections("")[0].State; state != want {

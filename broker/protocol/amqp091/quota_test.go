@@ -23,7 +23,7 @@ func TestAFullStorageQuotaSendsConnectionBlocked(t *testing.T) {
 		quotas.Set(vhost, map[string]int64{topology.MaxStoredBytes: 10})
 		for round := range uint64(2) {
 			report(10)
-			go fill(c, 1, "q", 0, 1) // a pipe has no buffer
+			go fill(c, 1, "q", 0, 1) // in a goroutine, because the pipe is unbuffered
 			if m := amqptest.Expect[*wire.ConnectionBlocked](c, 0); m.Reason != "quota max-stored-bytes (10) of vhost '/' is reached" {
 				t.Errorf("the reason is %q", m.Reason)
 			}

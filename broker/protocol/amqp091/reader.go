@@ -26,7 +26,7 @@ func (s source) Read(p []byte) (int, error) {
 		return 0, err
 	}
 	if (c.closing.Load() != 0 && !c.ended) || c.client.Woken() {
-		return 0, os.ErrDeadlineExceeded // SetReadDeadline may have overwritten an Interrupt
+		return 0, os.ErrDeadlineExceeded // SetReadDeadline may have replaced the expired deadline that Interrupt set
 	}
 	n, err := c.nc.Read(p)
 	if c.shouldRecheck(err) {
@@ -51,7 +51,7 @@ func (c *conn) shouldRecheck(err error) bool {
 	if c.nc.SetReadDeadline(time.Now().Add(recheckTimeout)) != nil {
 		return false
 	}
-	return c.isHeartbeatTimeout(err) // again, because an Interrupt may have been overwritten
+	return c.isHeartbeatTimeout(err) // check again, because SetReadDeadline may have undone a concurrent Interrupt
 }
 
 func (c *conn) isHeartbeatTimeout(err error) bool {
@@ -87,7 +87,7 @@ func (c *conn) read(ctx context.Context) error {
 		f, err := c.frames.ReadFrame()
 		closing := c.closing.Load() != 0
 		if closing && !c.ended {
-			c.endChannels() // requeues do not wait for the client's response
+			c.endChannels() // requeue unacknowledged messages now, without waiting for close-ok
 		}
 		switch {
 		case c.wasWoken(err):
@@ -175,7 +175,7 @@ func (c *conn) whileClosing(f wire.Frame) (closed bool, err error) {
 		return true, nil
 	case wire.KeyConnectionClose:
 		if c.written != nil {
-			<-c.written // connection.close was the writer's last frame
+			<-c.written // wait for the writer to send connection.close and exit, then write directly
 		}
 		if err := c.nc.SetWriteDeadline(c.readDeadline()); err != nil {
 			return false, err

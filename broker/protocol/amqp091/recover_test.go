@@ -22,7 +22,7 @@ func TestRecoverOkPrecedesRedeliveries(t *testing.T) {
 		c.Send(1, &wire.BasicRecover{Requeue: true})
 		amqptest.Expect[*wire.BasicRecoverOk](c, 1)
 		expectDeliveries(t, c, 1, 0, 1, true)
-		time.Sleep(time.Second) // until Settle has returned
+		time.Sleep(time.Second) // wait for the slow Settle call to return
 	}, func(cfg *amqptest.Config) { cfg.Queues = slowQueues{cfg.Queues} })
 }
 

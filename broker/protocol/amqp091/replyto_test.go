@@ -44,7 +44,7 @@ func TestM2RequestsStayAsTheyWereSent(t *testing.T) {
 	c.Declare(1, &wire.QueueDeclare{Queue: "requests", Durable: true})
 	c.Consume(1, &wire.BasicConsume{Queue: "amq.rabbitmq.reply-to", NoAck: true})
 	headers := []wire.Entry{{Key: "z", Value: []byte("V")}, {Key: "a", Value: []byte("s\x00\x01")}, {Key: "z", Value: []byte("t\x01")}}
-	sent, err := wire.JoinTable([]byte{0x22, 0x00}, headers) // headers, reply-to
+	sent, err := wire.JoinTable([]byte{0x22, 0x00}, headers) // property flags: headers and reply-to
 	if err != nil {
 		t.Fatal(err)
 	}

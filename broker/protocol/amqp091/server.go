@@ -93,7 +93,7 @@ func (c *conn) run(ctx context.Context, socket *listener.Conn) {
 	err := c.guarded(func() error { return c.read(ctx) })
 	c.endChannels()
 	if errors.Is(err, errPanic) {
-		err = c.guarded(func() error { c.drain(); return nil }) // otherwise the client might not receive connection.close
+		err = c.guarded(func() error { c.drain(); return nil }) // closing with unread input could reset the socket before the client reads connection.close
 	}
 	if err != nil {
 		c.client.Logger().Info("connection lost", "user", user, "error", err)

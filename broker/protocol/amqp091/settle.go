@@ -89,7 +89,7 @@ func (ch *channel) recover() {
 func (ch *channel) gather(d delivery, outcome leader.Answer) {
 	c, s := ch.c, d.Owner
 	if s == &ch.timedOut {
-		ch.timedOutCount-- // it has already gone back to its queue
+		ch.timedOutCount-- // the delivery timed out and was already requeued
 		return
 	}
 	s.unacked--

@@ -34,8 +34,8 @@ func (w *writer) noteFresh(d *leader.Delivery, flagOffset int) {
 	}
 }
 
-// flagStale sets the redelivered flag on the buffered deliveries whose lease has expired, because another
-// consumer may have received them. It runs right before the write, so it covers every earlier wait.
+// flagStale sets the redelivered flag on buffered deliveries whose leader lease has expired, because another consumer may have received the
+// same messages. It runs right before the write, to catch leases that expired while a delivery was waiting.
 func (w *writer) flagStale() {
 	if len(w.fresh) == 0 {
 		return

@@ -43,7 +43,7 @@ func (s leasedSink) Deliver(ds []leader.Delivery) {
 }
 
 func TestDeliveriesWithAnExpiredLeaseAreMarkedRedelivered(t *testing.T) {
-	large := strings.Repeat("x", 100<<10) // written in several parts
+	large := strings.Repeat("x", 100<<10) // large enough to need several socket writes
 	bodies := []string{"fresh", "stale", "fresh" + large, "stale" + large, "stale", "fresh"}
 	_, c := open(t, func(cfg *amqptest.Config) { cfg.Queues = leasedQueues{cfg.Queues} })
 	for _, name := range []string{"get", "consume"} {

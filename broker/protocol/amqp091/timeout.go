@@ -70,7 +70,7 @@ func (ch *channel) expire(ctx context.Context, now int64) error {
 	if err != nil {
 		return err
 	}
-	for _, k := range slow { // stop them first, or they would receive the requeued messages
+	for _, k := range slow { // stop the slow consumers first, or they would receive the requeued messages again
 		ch.session.Logger().Warn("consumer cancelled: delivery acknowledgement timed out", "consumer", k.Tag, "timeout", k.timeout)
 		ch.stop(ctx, k, true)
 		if k.HasGroups() {
@@ -89,8 +89,8 @@ func (ch *channel) expire(ctx context.Context, now int64) error {
 	return nil
 }
 
-// takeRemaining times out a stopped consumer's remaining deliveries, since they may follow an overdue delivery in the same
-// message group. If an open transaction has settled any of them, its commit will fail.
+// takeRemaining marks all remaining deliveries of a stopped consumer as timed out, and returns them. This keeps message groups in order
+// when an overdue delivery is requeued. If an open transaction has settled any of them, its commit will fail.
 func (ch *channel) takeRemaining(k *consumer) (taken []delivery) {
 	ch.out.mu.Lock()
 	defer ch.out.mu.Unlock()
@@ -112,8 +112,8 @@ func (ch *channel) takeRemaining(k *consumer) (taken []delivery) {
 	return taken
 }
 
-// takeOverdue returns the overdue deliveries and their consumers. It fails if a delivery has no consumer that
-// could be cancelled, or if the channel has a failure.
+// takeOverdue returns the overdue deliveries and their consumers. It returns an error if the channel must close instead: either ch.failure
+// is set, or an overdue delivery has no consumer that can be canceled, as with basic.get.
 func (ch *channel) takeOverdue(now int64) (overdue []delivery, slow []*consumer, err error) {
 	ch.out.mu.Lock()
 	defer ch.out.mu.Unlock()

@@ -148,7 +148,7 @@ func TestA11ConsumerTimeoutsDoNotMaskMissedHeartbeats(t *testing.T) {
 		c.Channel(1)
 		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
 		fill(c, 1, "q", 0, 1)
-		for i := range 30 { // each is due a second after the last
+		for i := range 30 { // the deliveries time out one second apart
 			c.Send(1, &wire.BasicConsume{Queue: "q", Arguments: wire.Table{"x-consumer-timeout": int64(1000 * (i + 1))}})
 		}
 		go func() {

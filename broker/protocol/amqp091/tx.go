@@ -90,7 +90,7 @@ func (ch *channel) commit(ctx context.Context, settlements []txSettlement) error
 func (ch *channel) prematureMethod() error {
 	channel, method, err := ch.c.frames.Peek()
 	if err != nil || channel != ch.id || method == 0 || method == wire.KeyChannelClose || method == wire.KeyChannelOpen {
-		return nil // the next read will repeat any error
+		return nil // if Peek failed, the next read reports the same error
 	}
 	class, id := method.IDs()
 	return &wire.Error{Code: wire.ChannelError, Text: "unexpected command while processing 'tx.commit'", ClassID: class, MethodID: id}

@@ -14,7 +14,7 @@ const (
 	writeBytes     = 64 << 10  // bytes to buffer before writing
 	writeBytesKept = 256 << 10 // largest buffer kept for reuse
 	wholeBodyMax   = 32 << 10  // larger bodies are encoded frame by frame
-	deadlineBytes  = 256 << 10 // the most that a client must read within one write timeout
+	deadlineBytes  = 256 << 10 // writes are split into chunks of this size, each with its own timeout
 
 	trimAfter = 30 * time.Second // idle check interval for a connection without heartbeats
 )
@@ -23,7 +23,7 @@ const (
 type writer struct {
 	nc        net.Conn
 	out       *outbox
-	sent      func(bytes int) // counts a write
+	sent      func(bytes int) // called to add each write to the traffic statistics
 	frameMax  uint32
 	heartbeat time.Duration // idle time before a heartbeat is sent; 0: never
 	timeout   time.Duration // per write
@@ -33,7 +33,7 @@ type writer struct {
 	responses int             // bytes of frames in buf or written since the last take
 	consumers []*consumer     // consumers with deliveries in buf
 	fresh     []freshDelivery // deliveries in buf without the redelivered flag
-	wrote     bool            // since the last tick
+	wrote     bool            // something was written since the last tick
 }
 
 // run writes until the outbox has ended and is empty, or the socket fails.
@@ -172,7 +172,7 @@ func (w *writer) flushFull() error {
 	return w.flush()
 }
 
-// flush writes the buffer and returns the byte credit for the deliveries in it.
+// flush writes the buffer, and refunds the byte credit of the written deliveries to their queues.
 func (w *writer) flush() error {
 	if len(w.buf) == 0 {
 		return nil

@@ -15,7 +15,7 @@ import (
 type addressKind uint8
 
 const (
-	addressNone addressKind = iota // the anonymous relay
+	addressNone addressKind = iota // no address: each message names its own destination (the anonymous relay)
 	addressExchange
 	addressQueue
 )
@@ -33,7 +33,7 @@ type address struct {
 // maxNameBytes is the longest name or routing key.
 const maxNameBytes = 255
 
-// parseAddress parses an address of version 2 or, if that is permitted, version 1.
+// parseAddress parses an address in RabbitMQ's v2 format or, if that is permitted, in the older v1 format.
 func (c *conn) parseAddress(text string) (address, error) {
 	a, ok := parseAddressV2(text)
 	if !strings.HasPrefix(text, "/exchanges/") && !strings.HasPrefix(text, "/queues/") {
@@ -120,7 +120,7 @@ func (s *session) declareV1Queue(ctx context.Context, name string, terminusDurab
 		Name: name, Durable: terminusDurable != 0, Arguments: map[string]any{"x-queue-type": "classic"}, SkipCounts: true,
 	})
 	if err != nil && client.CheckQueueExists(ctx, name) == nil {
-		return nil // another client has just declared it differently
+		return nil // another client has just declared the queue with other settings, so use that queue
 	}
 	return err
 }

@@ -2,8 +2,8 @@ package amqp10
 
 import "github.com/warrenmq/warren/broker/wire10"
 
-// A link retains its decoded attach frame, which can be 40 times the encoded size. The link limits bound the memory used by
-// small frames. maxExcessAttachBytes bounds the extra memory used by larger frames on one connection.
+// A link retains its decoded attach frame, which can be 40 times the encoded size. Each link may use smallAttachBytes for it, and the
+// number of links is limited. Anything beyond that counts toward maxExcessAttachBytes, a limit per connection.
 const (
 	smallAttachBytes     = 2 << 10
 	maxExcessAttachBytes = 8 << 20

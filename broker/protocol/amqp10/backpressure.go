@@ -11,9 +11,9 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// When a message must wait for a queue, an alarm or a quota, its link holds it and all later messages, and gets no more
-// credit. The server keeps reading the connection. Credit does not limit bytes, so two thresholds apply to a connection's
-// held bytes: above the first, the server stops renewing session windows, and above the second, it stops reading.
+// When a message must wait for a queue, an alarm or a quota, its link buffers ("holds") it and all later messages, and gets no more credit.
+// The server keeps reading the connection. Credit limits only the message count, so a connection's held bytes have two thresholds: above
+// the first, the server stops renewing session windows, and above the second, it stops reading.
 
 // heldOverhead is the approximate memory of a held message beside its payload.
 const heldOverhead = 128
@@ -162,8 +162,8 @@ func (s *session) renewWindowLocked() {
 	}
 }
 
-// awaitBacklog blocks the reader while the connection is over its held-bytes limit, or holds any bytes while the node is over
-// the node-wide limit.
+// awaitBacklog blocks the reader while this connection's held messages exceed the per-connection byte limit. While the node-wide limit is
+// exceeded, holding any message at all blocks the reader.
 func (c *conn) awaitBacklog(ctx context.Context) {
 	for c.resumeLinks(ctx); c.backlog.bytes > 0; {
 		relief, exceeded := c.server.held.exceeds(c.limits.AssemblyTotal)

@@ -167,7 +167,7 @@ func TestCloseFlushesHeldMessagesOfEveryUnblockedLink(t *testing.T) {
 			}
 			c.Send(0, ending)
 			time.Sleep(time.Second)
-			r.Put("/", "q", "b") // the client no longer reads messages
+			r.Put("/", "q", "b") // this message must not be delivered to the closing client
 			free()
 			if f := c.Next(); f.Body.Code() != ending.Code() || r.ready("slow") != 16 {
 				t.Errorf("%T: got %v with %d messages", ending, f, r.ready("slow"))
@@ -218,7 +218,7 @@ func TestReadingResumesWhenTheNodeBacklogShrinks(t *testing.T) {
 	})
 }
 
-// The core would count a failed presettled message as pending for as long as its session exists.
+// The session must end, because package core would otherwise wait forever for the failed message's outcome.
 func TestAFailedPresettledPublishEndsItsSession(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.declare("q")

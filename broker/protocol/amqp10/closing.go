@@ -24,7 +24,7 @@ type ending struct {
 	closed    bool  // the client sent a closing detach
 	lost      bool  // the socket has failed, so nothing waits for a response
 	blameless bool  // the broker closes the connection, and the client is not at fault
-	err       error // nil if byClient
+	err       error // the cause; nil if the client ended the link
 }
 
 // byBroker reports whether the broker ends the link through no fault of the application.
@@ -68,7 +68,7 @@ func (s *session) awaitRelease(sub core.Subscription) { s.released = append(s.re
 // awaitEffects waits for the publishes and settlements of a stopped session. Any goroutine may call it.
 func (s *session) awaitEffects(ctx context.Context) {
 	s.c.client.AwaitReleased(ctx, s.released)
-	_ = s.c.client.AwaitClosed(ctx, s.released, s.core) // it logs a timeout, and the standard has no way to report one
+	_ = s.c.client.AwaitClosed(ctx, s.released, s.core) // AwaitClosed logs a timeout, and AMQP 1.0 cannot report one to the client
 }
 
 // end stops the session and sends an end frame. It waits in a separate goroutine, so other sessions are not blocked.
@@ -81,7 +81,7 @@ func (s *session) end(ctx context.Context, why ending, reason *wire10.Error) {
 		s.awaitEffects(bounded)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if ctx.Err() == nil { // otherwise the connection closes with its own reason
+		if ctx.Err() == nil { // skip the end frame if the whole connection is closing
 			s.sendFrameLocked(&wire10.End{Error: c.fit(reason)})
 		}
 		s.ended = true

@@ -10,15 +10,15 @@ import (
 
 // commitQueue runs a session's commits one at a time, without blocking the reader. Only the reader uses it.
 //
-// A declare also waits for the running commit. Qpid JMS sends a declare right after each commit, and would use the new
-// transaction even if the commit then detached the coordinator. A commit that is waiting for held messages does not block
-// other requests, so other transactions can acknowledge messages during an alarm.
+// Declaring a transaction also waits for the running commit, whose failure may detach the coordinator link. Qpid JMS declares right after
+// each commit, and would keep using the new transaction despite that detach. A commit whose messages are held by backpressure does not
+// block other requests, so other transactions can acknowledge messages during an alarm.
 type commitQueue struct {
 	waiting []coordinatorRequest // bounded by the coordinators' link credit
 	running *core.BackgroundCommit
 	current coordinatorRequest // the request being committed
 	delayed []*publisher       // links that hold a message until the running commit ends
-	overdue bool               // a wait for the running commit has timed out, and is not repeated
+	overdue bool               // waiting for the running commit has timed out once, so do not wait for it again
 }
 
 // delays reports whether a message must wait, because it would overtake the running commit.

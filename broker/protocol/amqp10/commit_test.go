@@ -198,7 +198,7 @@ func TestCommitWaitsForEarlierUnconfirmedMessages(t *testing.T) {
 	})
 }
 
-// Qpid JMS sends the next declare right after a commit, and treats a rejected commit as a rollback.
+// A commit with an unknown result must not be rejected, because Qpid JMS would assume that it was rolled back.
 func TestUnknownCommitResultDetachesTheCoordinator(t *testing.T) {
 	for _, result := range []error{leader.ErrTxUnknown, leader.ErrTxUnfinished} {
 		run(t, func(t *testing.T, r *rig) {

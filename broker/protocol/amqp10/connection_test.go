@@ -88,7 +88,7 @@ func TestIdleTimeoutsInBothDirections(t *testing.T) {
 		c := amqp10test.New(t, r.dial())
 		c.Login("guest", "guest")
 		c.Open(&wire10.Open{IdleTimeout: 2000})
-		for range 40 { // longer than the server's timeout
+		for range 40 { // about 40 s in total, which exceeds the server's idle timeout
 			if f, err := c.Read(time.Second + time.Millisecond); err != nil || f.Body != nil {
 				t.Fatalf("%v, %v; want a heartbeat", f, err)
 			}

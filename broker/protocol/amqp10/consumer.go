@@ -23,7 +23,7 @@ type consumer struct {
 	core *core.Consumer
 	plan sourcePlan
 	jms  bool // the link belongs to a JMS client
-	// replies is the session of a direct reply-to link, or nil. A core session has only one reply address.
+	// replies is set only for a direct reply-to link, which needs its own core session because each has just one reply address.
 	replies *core.Session
 
 	progress progress
@@ -32,7 +32,7 @@ type consumer struct {
 	creditState
 	queued  []uint64 // tags of the deliveries that were passed to the session
 	sent    int      // number of queued deliveries that are fully encoded
-	failure error    // why no more deliveries are encoded
+	failure error    // if set, no more deliveries are encoded
 	closed  bool
 }
 
@@ -118,12 +118,12 @@ func (k *consumer) sendLocked(d *core.Delivery) {
 // maxSentBatch is how many pre-settled deliveries are acknowledged together while more are waiting to be sent.
 const maxSentBatch = 256
 
-// encode runs right before the write, so the first-acquirer flag reflects the delivery lease at that time.
+// encode runs right before the write, so it can clear first-acquirer if the leader's lease expired while the message waited.
 func (k *consumer) encode(dst []byte, o *outgoing, now time.Time) (head []byte, rest [3][]byte, err error) {
 	d := &o.delivery
 	redelivered, failed := d.MayBeDuplicate(now), d.Failed
-	// Qpid JMS derives JMSRedelivered only from the delivery count, so JMS clients need a nonzero count even if no delivery
-	// failed. After a failover, the same applies to any client whose default outcome counts lost deliveries.
+	// Report a delivery count of at least 1 to Qpid JMS, which derives JMSRedelivered only from that count. After a failover, do the same
+	// for any client whose default outcome treats a lost delivery as failed.
 	if redelivered && !k.core.Browse && (k.jms || (d.Returned == 0 && k.answerFor(nil) == leader.Fail)) {
 		failed = max(failed, 1)
 	}
@@ -174,7 +174,7 @@ func (k *consumer) close(ctx context.Context, why ending) {
 	s.mu.Lock()
 	k.closed = true
 	if k.replies == nil {
-		k.core.AddCredit(-k.granted) // otherwise the requeued messages would be redelivered to this link
+		k.core.AddCredit(-k.granted) // revoke the credit first, or the requeued messages would come back to this link
 	}
 	k.flushSentLocked()
 	k.core.SettleNow(leader.Unseen, k.queued...)
@@ -190,7 +190,7 @@ func (k *consumer) close(ctx context.Context, why ending) {
 		s.awaitRelease(released[0])
 	case why.byClient:
 		client.AwaitReleased(ctx, released)
-		_ = client.AwaitClosed(ctx, released) // it logs a timeout, and the node keeps retrying
+		_ = client.AwaitClosed(ctx, released) // AwaitClosed logs a timeout, and the node keeps retrying in the background
 	}
 	k.release(ctx, why.closed)
 }

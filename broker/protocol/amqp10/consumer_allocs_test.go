@@ -78,7 +78,7 @@ func TestAllocationsOfDeliveryAndDisposition(t *testing.T) {
 				if n > burst/10 {
 					t.Errorf("more than %d allocations", burst/10)
 				}
-				if got := q.acked.Load(); got != (runs+1)*burst { // AllocsPerRun warms up once
+				if got := q.acked.Load(); got != (runs+1)*burst { // +1 for the warm-up run of AllocsPerRun
 					t.Errorf("%d messages were acknowledged, want %d", got, (runs+1)*burst)
 				}
 			})

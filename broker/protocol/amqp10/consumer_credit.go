@@ -12,12 +12,12 @@ import (
 
 // creditState keeps the consumer's credit on the queue leader equal to the link's credit.
 //
-// When the client lowers its credit, deliveries may be in flight from the leader or waiting for the session window. The link
-// holds them, and sends them first if it gets credit again. It also requests the leader's ready count. The response arrives
-// after the last in-flight delivery, so the link can then requeue all held deliveries in order.
+// When the client lowers its credit, deliveries may be in flight from the leader or waiting for the session window. The link holds them,
+// and sends them first if it gets credit again. It also requests the leader's ready count, as a barrier: the response arrives after the
+// last in-flight delivery, so the link can then requeue all held deliveries in order.
 type creditState struct {
 	granted int             // credit given to the leader, less the deliveries that have arrived
-	held    []core.Delivery // only while the link has no credit
+	held    []core.Delivery // deliveries waiting for link credit; empty while the link has credit
 
 	drainWanted bool // the client's last flow asked for a drain that has not begun
 	draining    bool // the leader has not responded to a drain yet
@@ -34,7 +34,7 @@ func (k *consumer) flow(_ context.Context, f *wire10.Flow) error {
 		return linkErrorf(wire10.NotImplemented, "transactional acquisition is not supported; settle the deliveries in the transaction instead")
 	}
 	if f.Drain || f.Echo {
-		l.s.c.client.Flush() // the response reflects the client's earlier dispositions
+		l.s.c.client.Flush() // forward earlier settlements first, so that the flow response reflects them
 	}
 	l.s.mu.Lock()
 	defer l.s.mu.Unlock()
@@ -57,8 +57,8 @@ func (k *consumer) flow(_ context.Context, f *wire10.Flow) error {
 	return nil
 }
 
-// setCreditLocked applies the credit of a flow. Deliveries that the client had not seen when it sent the flow count
-// against that credit. Delivery counts are serial numbers.
+// setCreditLocked applies the credit from a flow frame. Deliveries that the client had not seen when it sent the frame count against that
+// credit. Delivery counts wrap around at 32 bits.
 func (k *consumer) setCreditLocked(clientCount, credit uint32) {
 	l := k.l
 	unseen := uint32(max(int32(l.deliveryCount-clientCount), 0))
@@ -128,7 +128,7 @@ func (k *consumer) advanceLocked() {
 // maxGranted limits the credit that is passed on at a time, so that it fits an int on every platform.
 const maxGranted = 1 << 30
 
-// grantLocked adjusts the credit granted to the leader. It adds no credit during a drain, which would revoke it.
+// grantLocked adjusts the credit granted to the leader. It adds none during a drain, because the drain would revoke the new credit.
 func (k *consumer) grantLocked() {
 	if change := int(min(k.l.credit, maxGranted)) - k.granted; change < 0 || (change > 0 && !k.draining) {
 		k.granted += change
@@ -147,9 +147,9 @@ func (k *consumer) drained(unused int, ready uint64) {
 		k.returnHeldLocked()
 	}
 	switch {
-	case k.superseded: // the client's latest flow applies
+	case k.superseded: // a newer flow frame has replaced the drain request, so do not respond to it
 		k.superseded = false
-	case unused == 0 && k.l.credit > 0: // skipped deliveries have used the leader's credit
+	case unused == 0 && k.l.credit > 0: // skipped deliveries used up the leader's credit but not the link's, so drain again
 		k.drainWanted = true
 	default:
 		k.respondLocked(ready, true)
@@ -184,8 +184,8 @@ func (k *consumer) respondLocked(available uint64, drain bool) {
 	l.sendFlowLocked(linkFlow{deliveryCount: l.deliveryCount, credit: l.credit, available: wire10.Some(uint32(min(available, 1<<32-1))), drain: drain})
 }
 
-// readsOnly reports whether the link reads a stream or browses a queue. Such a link keeps its held messages, because they
-// would not be redelivered and no other consumer is waiting for them.
+// readsOnly reports whether the link reads a stream or browses a queue. Such a link never requeues the messages that it holds for lack of
+// credit: it would not receive them again, and holding them blocks no other consumer.
 func (k *consumer) readsOnly() bool { return k.core.Browse || k.core.Type == stats.Stream }
 
 // Direct reply-to normally has no buffer. However, clients grant their initial credit asynchronously, so a fast reply can
@@ -221,7 +221,7 @@ func (k *consumer) holdLocked(d *core.Delivery) {
 	}
 	k.held = append(k.held, *d)
 	if k.readsOnly() {
-		k.core.SettleNow(leader.Unseen, d.Tag) // so that it does not time out
+		k.core.SettleNow(leader.Unseen, d.Tag) // settle it in the core, so that holding it cannot trigger the consumer timeout
 	}
 }
 

@@ -2,7 +2,7 @@ package amqp10_test
 
 import "testing"
 
-// Held messages exhaust the link's byte credit, so the drain would stall unless they were requeued.
+// Deliveries beyond the lowered credit must be requeued. If the link held them, they would use up its byte credit and stall the drain.
 func TestCreditLoweredDuringADrainReturnsTheMessages(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.coreCfg.DeliveryWindow = 1

@@ -20,7 +20,7 @@ func (k *consumer) settle(_ context.Context, tags []uint64, state wire10.Deliver
 	return k.applyOutcome(tags, state)
 }
 
-// outcomeOf returns the source's default outcome for a state that is not an outcome.
+// outcomeOf returns state if it is a terminal outcome, and the source's default outcome otherwise.
 func (k *consumer) outcomeOf(state wire10.DeliveryState) wire10.DeliveryState {
 	switch state.(type) {
 	case wire10.Accepted, wire10.Rejected, wire10.Released, wire10.Modified:
@@ -54,7 +54,7 @@ func (k *consumer) answerAtEnd(why ending) leader.Answer {
 	case why.byBroker(), k.l.s.c.client.IsMover():
 	case why.byClient && k.jms: // a JMS client settles every message the application saw; the rest were only prefetched
 	case why.scope != linkScope && !why.byClient, k.answerFor(nil) == leader.Fail:
-		return leader.Fail // a message may have crashed the client
+		return leader.Fail // count a failed delivery, since a message may have crashed the client
 	}
 	return leader.Interrupt
 }
@@ -72,7 +72,7 @@ func (k *consumer) applyOutcome(tags []uint64, state wire10.DeliveryState) (err 
 	if answer == leader.Requeue && len(annotations) == 0 && k.releasesPrefetch() {
 		answer = leader.Interrupt
 	}
-	// A classic queue counts a plain requeue as a failed delivery.
+	// On a classic queue, requeue with Modify, because Settle would count the requeue as a failed delivery.
 	modify := len(annotations) > 0 || (answer == leader.Requeue && k.core.Type == stats.Classic)
 	for _, tag := range tags {
 		if !modify {
@@ -84,10 +84,10 @@ func (k *consumer) applyOutcome(tags []uint64, state wire10.DeliveryState) (err 
 	return nil
 }
 
-// releasesPrefetch reports whether messages released now were only prefetched, and never reached the application. Qpid JMS
-// stops a link before releasing prefetched messages. A release on a link with credit means a listener threw.
+// releasesPrefetch reports whether messages released now were only prefetched, and never reached the application. Qpid JMS takes away a
+// link's credit before it releases those. A release while the link has credit means that a MessageListener threw.
 //
-// The result is false below level 4, where a classic queue would count leader.Interrupt as a failed delivery.
+// The result is false below cluster level 4, where a classic queue would count leader.Interrupt as a failed delivery.
 func (k *consumer) releasesPrefetch() (yes bool) {
 	s := k.l.s
 	s.mu.Lock()

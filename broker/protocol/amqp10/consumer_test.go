@@ -115,8 +115,8 @@ func TestConsumerCreditCountsAgainstTheDeliveryCount(t *testing.T) {
 		if d := c.ExpectBodies("a b"); d.Settled || !d.Header.FirstAcquirer {
 			t.Errorf("transfer %+v with header %+v", d.Transfer, d.Header)
 		}
-		c.Settle(0, 1, wire10.Accepted{}) // restores no credit
-		c.Credit(0, 0, 2)                 // as if sent before the transfers arrived
+		c.Settle(0, 1, wire10.Accepted{}) // settling does not restore link credit
+		c.Credit(0, 0, 2)                 // a stale delivery count, as if this flow was sent before the transfers arrived
 		c.ExpectNothing()
 		c.Credit(0, 1, 2)
 		c.ExpectBodies("c")
@@ -141,7 +141,7 @@ func TestConsumerDrainAndEcho(t *testing.T) {
 		c.Drain(0, 1, 1)
 		c.ExpectBodies("b")
 		c.ExpectDrained(2, 1)
-		c.Drain(0, 2, math.MaxUint32-2) // takes the delivery count to the end of its range
+		c.Drain(0, 2, math.MaxUint32-2) // advances the delivery count to MaxUint32, just before it wraps around
 		c.ExpectBodies("c")
 		c.ExpectDrained(math.MaxUint32, 0)
 		r.fillQueue("d e f")
@@ -416,7 +416,7 @@ func TestConsumerTimeoutReleasesDeliveriesAndKeepsTheLink(t *testing.T) {
 			if d.First != first || d.Last.Value != first+1 || !d.Settled || d.State != (wire10.Released{}) || time.Since(began) != 5*time.Second {
 				t.Fatalf("got %+v after %v", d, time.Since(began))
 			}
-			c.Settle(first, first+1, wire10.Accepted{}) // too late
+			c.Settle(first, first+1, wire10.Accepted{}) // ignored, because the timeout has already requeued the messages
 			r.expectQueue(2, 0)
 			c.Credit(0, first+2, 1)
 			c.ExpectBodies("a")

@@ -8,12 +8,12 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// timedOut is called when a delivery reaches the consumer timeout. It either releases the client's unsettled deliveries, or
-// returns false to detach the link, which makes the client drop its prefetched messages.
+// timedOut is called when a delivery reaches the consumer timeout. It either releases the client's unsettled deliveries, or returns false
+// to detach the link, which makes the client drop its prefetched messages.
 //
-// The link is detached for Qpid JMS, which still processes released messages, even outside its transaction. It is also
-// detached with message groups, where an in-flight message would overtake the released ones, and if the overdue delivery is
-// still unsent or in an open transaction.
+// Releasing is not always enough. Qpid JMS would still process the released messages, even outside its transaction. With message groups, an
+// in-flight message would overtake the released ones. A delivery that is still unsent or in an open transaction cannot be released at all.
+// In these cases, the link is detached.
 func (k *consumer) timedOut() bool {
 	if k.jms || k.core.HasGroups() {
 		return false
@@ -27,8 +27,8 @@ func (k *consumer) timedOut() bool {
 	return len(tags) > 0
 }
 
-// progress distinguishes a stuck consumer from a slow one that has prefetched too much. A slow consumer may keep processing
-// the released deliveries, so their redeliveries would time out as well, in an endless loop.
+// progress distinguishes a stuck consumer from a slow one that has prefetched too much. Releasing deliveries does not help a slow consumer:
+// it may keep processing its prefetched copies, so the redeliveries would time out as well, in an endless loop.
 type progress struct {
 	mu        sync.Mutex
 	settledAt time.Time
@@ -41,8 +41,8 @@ func (p *progress) settled() {
 	p.settledAt, p.released = time.Now(), false
 }
 
-// beginRelease records a consumer timeout. It reports whether this is the first consecutive timeout and the client
-// settled nothing during the timeout period.
+// beginRelease records a consumer timeout and reports whether the deliveries may be released. They may if the client has settled nothing
+// for a full timeout period, but only once until the client settles again.
 func (p *progress) beginRelease(timeout time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -85,7 +85,7 @@ func (r coordinatorRequest) respond(ctx context.Context, outcome wire10.Delivery
 	if refusal, ok := errors.AsType[*wire10.Error](err); ok && r.mayReject() {
 		outcome = wire10.Rejected{Error: r.l.s.c.fit(refusal)}
 	} else if err != nil {
-		r.l.fail(context.WithoutCancel(ctx), asRefusal(err)) // ctx may belong to another link's detach
+		r.l.fail(context.WithoutCancel(ctx), asRefusal(err)) // ctx may carry the deadline of another link's detach, which must not apply here
 		return
 	}
 	r.l.finish(r.deliveryID, false, outcome)

@@ -73,10 +73,10 @@ func (s *session) answerDisposition(state wire10.DeliveryState) {
 	if len(applied) == 0 {
 		return
 	}
-	s.c.client.Flush() // the client may act on the response through another connection
+	s.c.client.Flush() // forward the settlements first: the client may next use the queue from another connection
 	state = s.c.echo(state)
 	if len(applied) > 1 {
-		state = withoutDetails(state) // otherwise one frame could trigger thousands of large responses
+		state = withoutDetails(state) // repeating the details for every range could produce thousands of large frames
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

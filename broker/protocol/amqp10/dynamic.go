@@ -20,8 +20,8 @@ var dynamicNodeProperties = wire10.Map{
 	{Key: wire10.Symbol("supported-dist-modes"), Value: []wire10.Symbol{wire10.DistributionMove}},
 }
 
-// dynamicPrefix returns the name prefix of a link's dynamic queue. The standard recommends including the container ID and the
-// link name. They are omitted if long, because every request may carry the address.
+// dynamicPrefix returns the name prefix of a link's dynamic queue. The standard recommends including the container ID and the link name.
+// They are omitted if long, because a client may send the queue's address as the reply-to of every request.
 func dynamicPrefix(l *link) string {
 	if container := l.s.c.open.ContainerID; len(container)+len(l.name) < 150 {
 		return "amq.dyn-" + container + "-" + l.name

@@ -100,7 +100,7 @@ func (c *conn) login(ctx context.Context) error {
 		return err
 	}
 	attempt.Mechanism, attempt.Response = string(init.Mechanism), init.InitialResponse
-	if (attempt.Mechanism == auth.Plain || attempt.Mechanism == auth.AMQPlain) && len(attempt.Response) == 0 { // SASL lets a client wait for an empty challenge
+	if (attempt.Mechanism == auth.Plain || attempt.Mechanism == auth.AMQPlain) && len(attempt.Response) == 0 { // SASL lets a client withhold its credentials until it gets an empty challenge
 		if err := c.writeFrame(&wire10.SASLChallenge{Challenge: []byte{}}); err != nil {
 			return err
 		}
@@ -176,7 +176,7 @@ func (c *conn) acceptOpen(ctx context.Context, reply *wire10.Open) error {
 	}
 	c.nc.AwaitServer()
 	if err := c.client.Open(ctx, vhost); err != nil {
-		// As in RabbitMQ, no open frame is sent, because several clients report success as soon as they receive one.
+		// As in RabbitMQ, refuse without sending an open frame, because several clients take that frame to mean success.
 		c.penalize(ctx)
 		return refusal{err}
 	}

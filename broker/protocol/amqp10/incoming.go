@@ -10,7 +10,7 @@ import (
 type incoming struct {
 	id      uint32
 	settled bool
-	state   wire10.DeliveryState // nil, or the transaction
+	state   wire10.DeliveryState // the transactional state, or nil outside a transaction
 	tag     []byte
 	payload []byte
 }
@@ -72,7 +72,7 @@ func (l *link) transfer(ctx context.Context, t *wire10.Transfer, payload []byte)
 	d := &c.incoming
 	defer func() { *d = incoming{} }()
 	*d = incoming{id: t.DeliveryID.Value, settled: t.Settled, tag: t.DeliveryTag, payload: payload}
-	if state, ok := t.State.(wire10.TransactionalState); ok { // a sender's outcome means nothing here, and may be large
+	if state, ok := t.State.(wire10.TransactionalState); ok { // keep only the transaction ID; a sender's outcome is unused and may be large
 		if len(state.TxnID) > maxTxnIDBytes {
 			return linkErrorf(wire10.TransactionUnknownID, "txn-id has %d bytes, and the maximum is %d", len(state.TxnID), maxTxnIDBytes)
 		}
@@ -174,7 +174,7 @@ func (l *link) finishLocked(id uint32, settled bool, state wire10.DeliveryState)
 	l.grantLocked()
 }
 
-// grantLocked renews the credit when half of it is used, unless a whole window of deliveries has no outcome yet.
+// grantLocked renews the link credit when half of it is used, unless creditWindow or more deliveries still await their outcome.
 func (l *link) grantLocked() {
 	if l.credit <= l.creditWindow/2 && l.unfinished < int(l.creditWindow) && !l.paused && !l.detached {
 		l.credit = l.creditWindow

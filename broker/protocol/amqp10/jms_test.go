@@ -65,7 +65,7 @@ func TestJMSDurableSubscription(t *testing.T) {
 		p.Produce(0, "t", "topic")
 		wantCondition(t, j.Consume(1, "sub", source("")), "")
 		wantCondition(t, j.Consume(2, "sub", source("")), wire10.ResourceLocked)
-		wantCondition(t, p.Consume(2, "sub", nil), wire10.NotFound) // another client ID
+		wantCondition(t, p.Consume(2, "sub", nil), wire10.NotFound) // the subscription is not visible to a different client ID
 		j.Close()
 		putTexts(p, 0, nil, "offline")
 
@@ -161,7 +161,7 @@ func TestJMSTransactions(t *testing.T) {
 		wantCondition(t, j.Discharge(0, first, false), wire10.TransactionUnknownID)
 
 		j.Take(2, j.Declare(0), "kept!")
-		j.Leave(0, true) // rolls back
+		j.Leave(0, true) // detaching the coordinator rolls the transaction back
 		j.Coordinate(0)
 		last := j.Declare(0)
 		j.Take(2, last, "kept!!")

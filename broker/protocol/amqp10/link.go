@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// link holds the state common to all links. An opener adds the behavior.
+// link holds the state common to all links. A function from openers.go adds the receiver or sender that gives it its behavior.
 type link struct {
 	s      *session
 	name   string
@@ -60,7 +60,7 @@ type sender interface {
 	// encode appends the first sections of a message to dst, and returns the others without copying them. The writer
 	// calls it right before the write, with session.mu held.
 	encode(dst []byte, o *outgoing, now time.Time) (head []byte, rest [3][]byte, err error)
-	// encoded is called after the last frame of a message from encode, also with session.mu held.
+	// encoded is called, with session.mu held, once the last frame of a message that encode produced has been built.
 	encoded()
 }
 
@@ -79,7 +79,7 @@ func (s *session) attach(ctx context.Context, a *wire10.Attach, frameBytes int) 
 		return connectionErrorf(wire10.FramingError, "link handle value (%d) exceeds maximum link handle value (%d)", a.Handle, s.handleMax)
 	case s.links[a.Handle] != nil:
 		return sessionErrorf(wire10.HandleInUse, "link handle %d is already in use", a.Handle)
-	case excess > 0 && excess+s.c.excessAttachBytes() > maxExcessAttachBytes: // even a refused link would retain its attach frame
+	case excess > 0 && excess+s.c.excessAttachBytes() > maxExcessAttachBytes: // end the session, because a link that is merely refused still retains its attach frame
 		return sessionErrorf(wire10.ResourceLimitExceeded,
 			"the filters and properties of the connection's links need more than %d bytes of memory, not counting %d for each link; "+
 				"use shorter filters and properties, or more connections", maxExcessAttachBytes, smallAttachBytes)

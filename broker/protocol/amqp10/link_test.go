@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// Each link retains its attach frame in memory, and attaching an anonymous relay requires no permission.
+// Without this limit, any user could exhaust memory: links retain their attach frames, and an anonymous relay needs no permission.
 func TestLargeAttachFramesAreLimitedPerConnection(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c := r.connect()
@@ -23,7 +23,7 @@ func TestLargeAttachFramesAreLimitedPerConnection(t *testing.T) {
 			amqp10test.Expect[*wire10.Flow](c)
 		}
 		c.Begin(1)
-		c.AttachSender(0, "") // a small one does not count
+		c.AttachSender(0, "") // a small attach frame does not count toward the limit
 		attach(1)
 		expectCondition(t, amqp10test.Expect[*wire10.End](c).Error, wire10.ResourceLimitExceeded)
 

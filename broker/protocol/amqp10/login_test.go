@@ -94,7 +94,7 @@ func TestAnExpiredTokenClosesEvenABlockedConnection(t *testing.T) {
 		c, began := consume(), time.Now()
 		c.ExpectBodies("a")
 		c.AttachSender(1, "/queues/stuck")
-		for range 5 { // the server stops reading
+		for range 5 { // send enough blocked messages that the server stops reading
 			publishPresettled(c, 1, amqp10test.Data(string(make([]byte, 900))))
 		}
 		expectCondition(t, amqp10test.Expect[*wire10.Close](c).Error, wire10.UnauthorizedAccess)

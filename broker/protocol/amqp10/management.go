@@ -96,7 +96,7 @@ func (r managementRequests) receive(ctx context.Context, d *incoming) error {
 		return linkErrorf(wire10.NotImplemented, "a management request cannot be part of a transaction")
 	case responses == nil:
 		return sessionErrorf(wire10.PreconditionFailed, "received transfer on half open management link pair")
-	case responses.credit == 0: // only the reader changes it
+	case responses.credit == 0: // no lock is needed, because only the reader changes this credit
 		return sessionErrorf(wire10.PreconditionFailed, "insufficient credit (0) for the management link to the client; grant credit before a request")
 	}
 	id, settled := d.id, d.settled

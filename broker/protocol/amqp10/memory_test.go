@@ -22,7 +22,7 @@ func costlyMap(n int) wire10.Map {
 func liveBytes() int64 {
 	synctest.Wait()
 	runtime.GC()
-	runtime.GC() // empties the pools
+	runtime.GC() // a second collection empties the sync.Pools
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc)
@@ -54,7 +54,7 @@ func TestAttachFramesAreLimitedByDecodedSize(t *testing.T) {
 }
 
 func TestPendingDeliveriesKeepNoDecodedValues(t *testing.T) {
-	costly := costlyMap(25_000) // 1 MB
+	costly := costlyMap(25_000) // 1 MB when decoded
 	state := wire10.Modified{MessageAnnotations: costly}
 	for name, send := range map[string]func(c *amqp10test.Client, handle uint32){
 		"held": func(c *amqp10test.Client, _ uint32) {

@@ -51,8 +51,8 @@ type sendQueue struct {
 	first         int
 	responseBytes int
 	started       bool      // some frames of the first item are written
-	parts         [4][]byte // the rest of that item
-	tag           [8]byte   // its delivery tag; a local array would escape
+	parts         [4][]byte // the unwritten remainder of the first item
+	tag           [8]byte   // the first item's delivery tag; a local array would escape to the heap
 }
 
 var queueArrays = sync.Pool{New: func() any { return new([]queued) }}
@@ -124,7 +124,7 @@ func (l *link) sendFlowLocked(f linkFlow) {
 		l.sendFlowNowLocked(f)
 		return
 	}
-	flow := f // only this copy escapes
+	flow := f // copy f, so that the heap allocation happens only on this path
 	l.enqueueLocked(&queued{link: l, flow: &flow})
 }
 
@@ -158,8 +158,8 @@ func (s *session) appendOutput(dst []byte, b *batch, now time.Time) []byte {
 	return dst
 }
 
-// appendQueuedLocked appends queued items while the client's window is open, for one turn. b may be nil if no
-// delivery is queued.
+// appendQueuedLocked appends queued items until the client's window closes or about turnBytes have been added. b may be nil if no delivery
+// is queued.
 func (s *session) appendQueuedLocked(dst []byte, b *batch, now time.Time) []byte {
 	q, limit := &s.queue, len(dst)+turnBytes
 	for !q.empty() {
@@ -191,7 +191,7 @@ func (s *session) appendQueuedLocked(dst []byte, b *batch, now time.Time) []byte
 			}
 			q.pop()
 		case first && item.payload == nil:
-			q.parts[0] = slices.Clone(q.parts[0]) // it points into the batch
+			q.parts[0] = slices.Clone(q.parts[0]) // parts[0] points into the batch's scratch buffer, which will be reused
 		}
 	}
 	return dst

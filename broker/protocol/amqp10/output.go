@@ -31,7 +31,7 @@ var batches = sync.Pool{New: func() any { return new(batch) }}
 type encoder struct {
 	c     *conn
 	batch *batch      // nil between writes
-	wrote atomic.Bool // since the last heartbeat check
+	wrote atomic.Bool // something was written since the last heartbeat check
 }
 
 func (e *encoder) Encode(out *socket.Output, o *output) {

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// A client cannot tell that the server is still holding its presettled messages. A detach, end or close is therefore
-// postponed until they are published, or CallTimeout passes without progress. Other links and sessions continue.
+// Presettled messages get no outcome, so a client cannot tell that backpressure is still holding them. Its detach, end or close is
+// therefore postponed until they are published, or CallTimeout passes without progress. Other links and sessions continue.
 
 // postponed is a client's frame that waits for held messages. Only the reader uses it.
 type postponed struct {
@@ -99,7 +99,7 @@ func (c *conn) finishPostponed(ctx context.Context) {
 	}
 }
 
-// precedes reports whether a frame reuses the handle or the channel that p has yet to free.
+// precedes reports whether p must finish before the frame is handled, because the frame reuses the handle or channel that p frees.
 func (p *postponed) precedes(channel uint16, frame wire10.Performative) bool {
 	if channel != p.channel || !p.handle.Set {
 		return channel == p.channel

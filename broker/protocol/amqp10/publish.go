@@ -25,9 +25,9 @@ type publisher struct {
 	presettled int          // how many of the held messages are presettled
 
 	watching bool     // the link is detached when its target queue is deleted
-	queueID  queue.ID // that queue's ID
+	queueID  queue.ID // ID of the watched target queue
 
-	// The last address on an anonymous relay, because consecutive messages often have the same one.
+	// An anonymous relay caches the last "to" address, because consecutive messages often have the same one.
 	lastTo     string
 	lastParsed address
 }
@@ -102,7 +102,7 @@ func (p *publisher) attempt(ctx context.Context, d *incoming) error {
 		c.scratch = new(publishScratch)
 	}
 	pub := &c.scratch.publication
-	defer func() { pub.Message.Body = nil }() // it may point into a large buffer
+	defer func() { pub.Message.Body = nil }() // Body may point into a large buffer, which must not be kept alive
 	if err := p.prepare(ctx, d, c.scratch); err != nil {
 		return p.reject(d, err)
 	}
@@ -231,10 +231,10 @@ func (p *publisher) publish(ctx context.Context, d *incoming, pub *core.Publicat
 	if !d.settled && !unroutable {
 		tag = p.track(d.id)
 	} else if !d.settled {
-		l.s.core.Count(stats.NoQueue, stats.PublishConfirm, 1) // the core counts only messages with a tag
+		l.s.core.Count(stats.NoQueue, stats.PublishConfirm, 1) // count it here, because the core counts only messages that have a confirm tag
 	}
 	if err := l.s.core.Publish(ctx, pub, tag); err != nil {
-		return atLeast(sessionScope, err) // the core's session would wait for this message's outcome forever
+		return atLeast(sessionScope, err) // end the session, or the core would wait forever for this message's outcome
 	}
 	if tag == 0 {
 		l.finish(d.id, d.settled, wire10.Released{})

@@ -110,7 +110,7 @@ func TestOutcomesAreSentAfterConfirmsAndBeforeSessionEnd(t *testing.T) {
 		}
 		c.Send(0, &wire10.End{})
 		c.ExpectNothing()
-		c.Begin(1) // the connection is still read
+		c.Begin(1) // the server still reads from the connection
 		for tag, err := range map[uint64]error{1: confirm.ErrRefused, 3: errors.New("no leader")} {
 			r.ReleaseConfirms(err, tag)
 			info := expectOutcome[wire10.Rejected](t, c, uint32(tag-1)).Error.Info

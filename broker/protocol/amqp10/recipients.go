@@ -25,12 +25,12 @@ func (c *conn) narrowRecipients(pub *core.Publication) {
 	}
 	temporary := isTemporaryTopic(m.RoutingKey)
 	if temporary {
-		route.Delayed, route.Silent = nil, 0 // the queues that Silent counts are not subscriptions
+		route.Delayed, route.Silent = nil, 0 // delay queues and recent-history queues (Silent) are not subscriptions
 	}
 	if len(route.Queues) == 0 {
 		return
 	}
-	var subscriptions map[queue.ID]terms // only those that may refuse the message, or those of the temporary topic
+	var subscriptions map[queue.ID]terms // the subscriptions with a filter or no-local; for a temporary topic, all of them
 	c.limits.Definitions.View(func(t *topology.Topology) {
 		for _, id := range route.Queues {
 			q := t.QueueByID(id)
@@ -69,14 +69,14 @@ type selectorCache struct {
 	filters map[string]*filter.Filter // by text; nil for an invalid one
 	size    int
 	cleared time.Time
-	timed   bool // the current match has read the clock
+	timed   bool // the filter being evaluated has read the clock, so its result may change later
 }
 
 const (
 	// The size of a cache counts each filter's text, and selectorOverhead for its compiled form.
 	maxSelectorCache = 256 << 10
 	selectorOverhead = 256
-	// selectorCacheAge is how long a full cache is kept, which limits the time spent on compiling.
+	// selectorCacheAge is the minimum age at which a full cache is cleared. It limits how often filters are recompiled.
 	selectorCacheAge = time.Minute
 )
 
@@ -113,7 +113,7 @@ func (c *selectorCache) add(text string) *filter.Filter {
 	}
 	f, err := filter.Load(text, nil, c.now)
 	if err != nil {
-		f = nil // subscribers' filters are validated, so this queue was declared some other way
+		f = nil // skip the invalid filter; attach validates filters, so this queue was declared another way
 	}
 	c.filters[text], c.size = f, c.size+size
 	return f

@@ -25,7 +25,7 @@ func New(b *core.Broker, cfg Config) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	b.Config().Stats.ForProtocol(protocolLabel) // so that its series start at 0
+	b.Config().Stats.ForProtocol(protocolLabel) // export the protocol's metrics from the start, at 0
 	return &Server{broker: b, cfg: cfg.withDefaults()}, nil
 }
 

@@ -27,11 +27,11 @@ type session struct {
 
 	// Used only by the reader.
 	stopped      bool                // its links have ended, and frames other than end are discarded
-	released     []core.Subscription // awaited when the session ends
+	released     []core.Subscription // closed subscriptions, whose requeues must commit before the session ends
 	transactions transactions
 	commits      commitQueue
 	settling     settleScratch
-	excessBytes  int // sum over its links
+	excessBytes  int // sum of link.excessBytes over the session's links
 
 	mu    sync.Mutex
 	links map[uint32]*link // by handle, until both sides have detached; changed only by the reader
@@ -46,7 +46,7 @@ type session struct {
 	scheduled  bool               // the writer will call appendOutput
 	deliveries uint64             // the next delivery ID, without wrapping around
 	unsettled  unacked.List[link] // Tag is the unwrapped delivery ID; Seq is the link's delivery tag
-	revokedEnd uint64             // all deliveries that the server has revoked have lower IDs
+	revokedEnd uint64             // exclusive upper bound on the IDs of deliveries that the server has requeued by itself
 	publishes  pendingPublishes
 }
 

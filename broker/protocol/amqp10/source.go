@@ -14,7 +14,7 @@ import (
 type sourcePlan struct {
 	link    *link
 	answer  *wire10.Source      // source for the server's attach frame
-	queue   string              // to consume from
+	queue   string              // name of the queue to consume from
 	options core.ConsumeOptions // Arguments is never nil
 	// subscription is set for a topic subscription's queue, where distribution mode "copy" does not mean browsing.
 	subscription bool

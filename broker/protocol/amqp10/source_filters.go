@@ -36,7 +36,7 @@ var sourceFilters = []sourceFilter{
 	{name: "apache.org:no-local-filter:list", code: 0x468C_0000_0003, apply: applyNoLocal},
 }
 
-// applyFilters applies every filter of the client's source and lists it in the answer, or fails.
+// applyFilters applies every filter of the client's source and repeats it in the server's attach frame, or fails.
 func (p *sourcePlan) applyFilters() error {
 	var seen []*sourceFilter
 	for _, entry := range p.link.attach.Source.Filter {

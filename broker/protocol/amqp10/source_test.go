@@ -55,7 +55,7 @@ func TestRefusedSources(t *testing.T) {
 				{Address: wire10.Some("/queues/q"), Outcomes: []wire10.Symbol{"example:outcome"}},
 				{Address: wire10.Some("/queues/q"), DistributionMode: "example"},
 				{Dynamic: true},
-				{Dynamic: true, ExpiryPolicy: wire10.ExpiryLinkDetach, Capabilities: []wire10.Symbol{"rabbitmq:volatile-queue"}}, // not settled
+				{Dynamic: true, ExpiryPolicy: wire10.ExpiryLinkDetach, Capabilities: []wire10.Symbol{"rabbitmq:volatile-queue"}}, // refused because the link is not presettled
 			},
 		} {
 			for _, source := range sources {
@@ -172,7 +172,7 @@ func TestDirectRepliesWithoutCreditAreDropped(t *testing.T) {
 			amqp10test.Expect[*wire10.Disposition](responder)
 			synctest.Wait()
 		}
-		respond("early") // before the first flow
+		respond("early") // this reply arrives before the client has granted any credit
 		respond("beyond the first credit")
 		c.Credit(0, 0, 1)
 		c.ExpectBodies("early")

@@ -25,7 +25,7 @@ const (
 // subscriptionPrefix begins the name of each subscription's queue.
 const subscriptionPrefix = "jms-subscription-"
 
-// The queue arguments that hold a subscription's terms.
+// The queue arguments that store which messages a subscription receives. See the terms type.
 const (
 	topicArgument   = "x-jms-topic"
 	filtersArgument = "x-jms-filters"
@@ -39,7 +39,7 @@ type subscription struct {
 	name    string // as the client knows it
 	queue   string
 	durable bool
-	created bool // by this attach
+	created bool // this attach created the subscription's queue
 	terms
 }
 
@@ -200,9 +200,9 @@ func resumeSubscription(ctx context.Context, s *session, p *sourcePlan) error {
 func (sub *subscription) releaseWithLink(p *sourcePlan) {
 	p.release = func(ctx context.Context, closed bool) {
 		if refused := p.link.sender == nil; refused && sub.created {
-			sub.discard(ctx) // the client is unaware of the subscription, so its queue would grow forever
+			sub.discard(ctx) // the attach was refused, so the new queue would fill up with no client to read it
 		} else if err := sub.release(ctx, closed); err != nil {
-			p.link.sendError(classify(err)) // as the response to the client's detach
+			p.link.sendError(classify(err)) // report the error in the response to the client's detach
 		}
 	}
 }
@@ -229,7 +229,7 @@ func (sub *subscription) find(ctx context.Context) (core.QueueInfo, error) {
 	return info, err
 }
 
-// declare creates or resumes the subscription. It always binds, because a failure may have interrupted the creation.
+// declare creates or resumes the subscription. It binds even an existing queue, in case an earlier attempt failed before binding.
 func (sub *subscription) declare(ctx context.Context, options core.ConsumeOptions) error {
 	client, named := sub.s.c.client, sub.durable || sub.shared
 	binding := topology.Binding{VHost: client.Info.VHost, Source: topicExchange, Destination: sub.queue, RoutingKey: sub.topic}
@@ -261,7 +261,7 @@ func (sub *subscription) declare(ctx context.Context, options core.ConsumeOption
 	return err
 }
 
-// deleteIfChanged deletes an existing subscription of the same name that has other terms, as JMS requires.
+// deleteIfChanged deletes an existing subscription of the same name if its settings (see terms) differ, as JMS requires.
 func (sub *subscription) deleteIfChanged(ctx context.Context, options core.ConsumeOptions) error {
 	existing, err := sub.find(ctx)
 	if err != nil || existing.Queue == nil {
@@ -309,19 +309,19 @@ func (sub *subscription) release(ctx context.Context, closed bool) error {
 // delete deletes the subscription unless it has a consumer.
 func (sub *subscription) delete(ctx context.Context) error {
 	_, err := sub.s.core.DeleteQueue(ctx, sub.queue, true, false)
-	if errors.Is(err, topology.ErrPreconditionFailed) { // if-unused is the only condition
+	if errors.Is(err, topology.ErrPreconditionFailed) { // the only precondition is if-unused, so the queue has a consumer
 		return sub.inUse()
 	}
 	return err
 }
 
-// discard is like delete, for a caller that cannot report a failure. Without a first consumer, not even an auto-delete
-// queue would go away by itself.
+// discard deletes the subscription and only logs a failure. Auto-delete is not enough, because it never removes a queue that has not had a
+// consumer.
 func (sub *subscription) discard(ctx context.Context) {
 	if ctx.Err() != nil {
 		return // the connection is gone, which ends its consumers and deletes its exclusive queues
 	}
-	// A queue that has another consumer, or a durable one that has messages, is meant to stay.
+	// A failed precondition is expected: the queue must stay if it has another consumer, or is durable and has messages.
 	if _, err := sub.s.core.DeleteQueue(ctx, sub.queue, true, sub.durable); err != nil && !errors.Is(err, topology.ErrPreconditionFailed) {
 		sub.s.core.Logger().Warn("cannot delete the queue of a topic subscription", "queue", sub.queue, "error", err)
 	}

@@ -45,8 +45,8 @@ func (l *link) scopeJMSRefusal(err error) error {
 	return &f
 }
 
-// isJMSAttach reports whether an attach comes from a JMS client. RabbitMQ's own clients also use temporary queues, so for
-// such a queue only the link name identifies Qpid JMS.
+// isJMSAttach reports whether an attach comes from a JMS client. The temporary-queue capability does not prove that, because RabbitMQ's own
+// clients use it too. For such a link, Qpid JMS is recognized only by the link name.
 func isJMSAttach(a *wire10.Attach) bool {
 	var capabilities []wire10.Symbol
 	switch {
@@ -96,8 +96,8 @@ func (c *conn) sourceTopic(source *wire10.Source) (string, error) {
 	return a.key, nil
 }
 
-// checkPlainSource refuses a source without a topic capability that would bind to a temporary topic. Its queue would
-// get no messages.
+// checkPlainSource refuses a source that reaches a temporary topic through a plain exchange address. The link would get no messages,
+// because a temporary topic delivers only to its own JMS subscriptions.
 func (c *conn) checkPlainSource(source *wire10.Source) error {
 	if a, ok := parseAddressV1(source.Address.Value); ok && a.exchange == topicExchange && isTemporaryTopic(a.key) {
 		return linkErrorf(wire10.NotFound, "only its own connection can subscribe to temporary topic '%s', with the capability '%s'", a.key, capabilityTemporaryTopic)

@@ -106,7 +106,7 @@ func (k *consumer) settleInTransaction(tags []uint64, state wire10.Transactional
 	if err != nil {
 		return err
 	}
-	if k.core.Browse || k.core.Type == stats.Stream { // an outcome changes nothing in the queue
+	if k.core.Browse || k.core.Type == stats.Stream { // settling does not change a stream or a browsed queue, so it need not wait for the commit
 		return k.applyOutcome(tags, state.Outcome)
 	}
 	size := uint64(txSettlementBytes + txTagBytes*len(tags))
@@ -141,8 +141,8 @@ func (tx *transaction) prepareCommit() error {
 	return nil
 }
 
-// finishCommit ends the transaction. It returns a *wire10.Error only if nothing was committed, because a client
-// concludes from a rejected discharge that it can repeat the transaction.
+// finishCommit ends the transaction. It returns a *wire10.Error only if nothing was committed. That error type rejects the discharge, which
+// tells the client that it can safely repeat the transaction.
 func (tx *transaction) finishCommit(commit *core.BackgroundCommit) error {
 	err := commit.Finish(func() {
 		for _, t := range tx.settlements {
@@ -159,7 +159,7 @@ func (tx *transaction) finishCommit(commit *core.BackgroundCommit) error {
 		tx.abort()
 		return wire10.Errorf(wire10.TransactionRollback, "%s", core.Classify(err).Text)
 	}
-	tx.abort() // the queues ignore the requeue of a message that the commit has removed
+	tx.abort() // safe even if the commit succeeded: queues ignore the requeue of a removed message
 	return asRefusal(linkErrorf(wire10.InternalError, "%s", classify(err).reason.Description))
 }
 
@@ -198,7 +198,7 @@ func (tx *transaction) abort() {
 	tx.rollback()
 }
 
-// rollback ends the transaction without effect. The client has settled its deliveries, so they go back to their queues.
+// rollback ends the transaction without effect. It requeues the deliveries settled in it, because the client no longer tracks them.
 func (tx *transaction) rollback() {
 	tx.work.Rollback()
 	for _, t := range tx.settlements {

@@ -40,7 +40,7 @@ func TestCommitFailsIfItSettlesARequeuedDelivery(t *testing.T) {
 				wantCondition(t, j.Consume(3, "again", sourceAt("/queues/q")), "")
 				txn = j.Declare(0)
 				j.Take(3, txn, "a")
-				j.Settle(1, 1, wire10.TransactionalState{TxnID: txn, Outcome: wire10.Accepted{}}) // a repeat is harmless
+				j.Settle(1, 1, wire10.TransactionalState{TxnID: txn, Outcome: wire10.Accepted{}}) // settling the same delivery again is harmless
 				wantCondition(t, j.Discharge(0, txn, false), "")
 				r.expectQueue(0, 0)
 			})
@@ -71,8 +71,8 @@ func TestDeliveryCannotChangeItsTransaction(t *testing.T) {
 	}
 }
 
-// Qpid JMS keeps a prefetched message that the server has released, and does not settle it in the transaction. The
-// commit would then succeed, and the message would be processed twice.
+// Releasing the timed-out message is not enough. Qpid JMS would still process its prefetched copy, without settling it in the transaction.
+// The commit would then succeed, and the message would be processed twice.
 func TestConsumerTimeoutDetachesATransactedJMSConsumer(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.fillQueue("a")

@@ -159,7 +159,7 @@ func FuzzConnection(f *testing.F) {
 			c := r.connect()
 			go c.Conn.Write(input) // it fails if the server closes first
 			for {
-				frame, err := c.Read(10 * time.Minute) // the idle timeout comes first
+				frame, err := c.Read(10 * time.Minute) // the server's idle timeout closes the connection before this limit
 				if err == io.EOF {
 					break
 				} else if err != nil {

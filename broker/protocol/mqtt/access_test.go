@@ -18,7 +18,7 @@ func TestEndingASessionNeedsConfigurePermission(t *testing.T) {
 			r.publish(mc.Publish(1, "a", "kept", 1))
 			r.Allow("", ".*", ".*")
 			r.open(v5, mc.Clean("c"), "CONNACK 0x87", closed)
-			r.open(v5, packet.Connect{ClientID: "c"}, "CONNACK 0x87", closed) // with the expiry 0
+			r.open(v5, packet.Connect{ClientID: "c"}, "CONNACK 0x87", closed) // the default session expiry of 0 would also end the session
 			c := r.open(v5, mc.Persistent("c"), "CONNACK present")
 			c.next()
 			c.send(&packet.Control{Type: packet.DISCONNECT, Properties: number(packet.SessionExpiry, 0)}).expect("DISCONNECT 0x87", closed)

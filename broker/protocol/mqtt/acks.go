@@ -24,12 +24,12 @@ type acks struct {
 
 	mu       sync.Mutex
 	pending  fifo[pendingAck]
-	sent     uint64 // pending.at(i) has the tag sent+1+i
+	sent     uint64 // number of acknowledgements sent; pending.at(i) has the tag sent+1+i
 	inFlight int    // messages that count against receiveMaximum
 
 	unreleased map[uint16]exchange // by packet ID
 	nextNumber uint64
-	unstaged   uint64 // exchanges with a lower number are not in the connection's batch
+	unstaged   uint64 // QoS 2 messages numbered below this have already left conn.batch
 }
 
 type pendingAck struct {
@@ -79,7 +79,7 @@ func (a *acks) expect(qos uint8, id uint16, dup bool) (r receipt, err error) {
 	ack := pendingAck{kind: packet.PUBACK, id: id}
 	if qos == 2 {
 		e, known := a.unreleased[id]
-		// The client may have finished this exchange after the backup was taken, and be reusing the ID for a new message.
+		// An exchange restored from a backup may have finished since. Without DUP, assume that a new message is reusing the ID.
 		if !dup && !e.current && mqttstate.IsRestored(e.number) {
 			known = false
 		}
@@ -174,8 +174,8 @@ func (a *acks) Confirmed(tags []uint64, err error) {
 	a.sendReady()
 }
 
-// fail reports a refusal with a reason code. It closes the connection instead if the client cannot be told, or if the
-// outcome is unknown. The client then resends the message.
+// fail reports a refused publish with a reason code. If the client cannot receive one, or the outcome is unknown, fail closes the
+// connection instead, which makes the client resend the message.
 func (a *acks) fail(tag uint64, err error) {
 	c, reason := a.conn, reasonOf(err)
 	if c.version != packet.V5 || (reason != packet.QuotaExceeded && reason != packet.NotAuthorized) {

@@ -21,10 +21,10 @@ const (
 type backlog struct {
 	messages   int // not written yet
 	bytes      int64
-	progressed time.Time // when the last write ended, or the backlog began
+	progressed time.Time // when the last write ended, or the backlog became nonempty
 	dropped    uint64
 
-	held     []item // from the feed, while the outbox is paused
+	held     []item // feed messages that arrived while the outbox was paused
 	retained fifo[retainedMessage]
 	// superseded holds the topics for which the feed has delivered a message newer than the pending retained message.
 	superseded map[string]struct{}
@@ -126,7 +126,7 @@ func directGrant(m *convert.Message) grant {
 	return grant{matched: true, queued: true, qos: m.QoS, retain: m.Retain, ids: subscriptionIDs{first: m.Direct.SubscriptionID}}
 }
 
-// written reports that messages of the backlog have been written to the socket.
+// written removes messages from the backlog's counts after they have been written to the socket.
 func (b *outbox) written(messages int, bytes int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

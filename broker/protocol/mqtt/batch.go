@@ -36,7 +36,7 @@ func (c *conn) openBatch() *batch {
 
 // stage adds a message to the batch.
 func (c *conn) stage(ctx context.Context, in *incoming) error {
-	if in.Retain { // check it before it is stored
+	if in.Retain { // run the publish checks now, because a retained message is stored before it is routed
 		if err := c.route(ctx, in, (*core.Session).Check); err != nil {
 			return c.reject(in, err)
 		}
@@ -50,9 +50,9 @@ func (c *conn) stage(ctx context.Context, in *incoming) error {
 	return nil
 }
 
-// commit applies the batch. Retained messages are stored before they are published, so a new subscriber receives each one
-// live, as a retained message, or both. They are also stored before their packet IDs are recorded, so a resend need not store
-// them again.
+// commit stores the batch's retained messages, records its packet IDs, and then publishes. Storing before publishing ensures that a new
+// subscriber gets each message live, as a retained message, or both. Storing before recording ensures that a resent message with a known
+// packet ID is already stored.
 func (c *conn) commit(ctx context.Context) error {
 	b := c.batch
 	if b == nil {
@@ -70,7 +70,7 @@ func (c *conn) commit(ctx context.Context) error {
 		return err
 	}
 	clear(b.messages)
-	*b = batch{messages: b.messages[:0]} // the Store may keep the update's slices
+	*b = batch{messages: b.messages[:0]} // do not reuse the slices of b.update, because the Store may retain them
 	batches.Put(b)
 	return nil
 }
@@ -110,7 +110,7 @@ func (c *conn) storeRetained(ctx context.Context, messages []staged) error {
 			if reasonOf(o.err) != packet.QuotaExceeded {
 				return o.err
 			}
-			// A QoS 0 message still reaches the current subscribers, since its publisher cannot be told.
+			// A QoS 0 publisher cannot be told of the failure, so its message is still published, just not retained.
 			c.deny("retained message", o.err)
 			if o.m.QoS > 0 {
 				o.m.refused = true

@@ -24,7 +24,7 @@ const (
 func (c *conn) binding(s *subscription, queueName string) topology.Binding {
 	converter := c.server.converter
 	b := topology.Binding{VHost: c.key.VHost, Source: converter.Exchange, Destination: queueName, RoutingKey: converter.BindingKey(s.filter)}
-	if s.share != "" { // all members use the same binding
+	if s.share != "" { // all members of a shared subscription use one binding, so it carries no options
 		return b
 	}
 	options := map[string]any{
@@ -54,7 +54,7 @@ func (c *conn) storedSubscriptions(queueName string, qos uint8) map[string]*subs
 			filter = c.server.converter.Filter(b.RoutingKey)
 		}
 		if b.Source != c.server.cfg.Exchange || topicfilter.ValidateFilter(filter) != nil {
-			continue // an operator's binding
+			continue // not a subscription: an operator added this binding
 		}
 		s := &subscription{filter: filter, options: packet.Options(qos), queued: true}
 		if options, ok := b.Arguments[optionsArgument].(map[string]any); ok {
@@ -104,7 +104,7 @@ func (c *conn) unbind(ctx context.Context, s, replacement *subscription) error {
 	return nil
 }
 
-// mergeQoS0Queue moves the subscriptions from RabbitMQ's QoS 0 queue to the session queue, then deletes the former.
+// mergeQoS0Queue moves the subscriptions of a QoS 0 queue imported from RabbitMQ to the session queue, and deletes the QoS 0 queue.
 func (c *conn) mergeQoS0Queue(ctx context.Context, imported *topology.Queue) error {
 	name := mqttstate.QueueName(c.key.ClientID)
 	if err := c.declareQueue(ctx, name, true); err != nil {

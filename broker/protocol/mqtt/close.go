@@ -53,7 +53,7 @@ func (c *conn) close(cause error, connected bool) {
 		return
 	}
 	c.logClose(cause)
-	c.awaitPublishes() // their acknowledgements precede DISCONNECT, and the messages precede the will
+	c.awaitPublishes() // publishes must be acknowledged before DISCONNECT, and stored before the will
 	written := c.out.Close(c.farewell(cause)...)
 	c.cleanUp(cause)
 	if !errors.Is(cause, errSocket) {
@@ -69,7 +69,7 @@ func (c *conn) awaitPublishes() {
 	if c.core.HasEffectsPending() {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
-		c.client.AwaitClosed(ctx, nil, c.core) // logs a timeout itself
+		c.client.AwaitClosed(ctx, nil, c.core) // AwaitClosed logs a timeout, so its error is ignored
 	}
 }
 

@@ -63,8 +63,8 @@ const NeverExpires = math.MaxUint32
 
 const (
 	minPacketSize = 16
-	maxPacketSize = 268_435_455 + 5 // the largest remaining length, and the fixed header
-	// maxPrefetch keeps the messages in flight well below the number of packet IDs that one source has.
+	maxPacketSize = 268_435_455 + 5 // MQTT's maximum Remaining Length, plus 5 bytes of fixed header
+	// maxPrefetch keeps the number of messages in flight well below the size of each packet ID range (see queueIDs).
 	maxPrefetch = 8192
 )
 

@@ -19,7 +19,7 @@ import (
 const (
 	// stopGrace is how long a connection that was told to stop may finish the packets that it has received.
 	stopGrace = time.Second
-	// lastReadTimeout is how long a stopping connection waits for a last packet. A DISCONNECT would cancel the will.
+	// lastReadTimeout is how long a stopping connection waits for one more packet, in case it is a DISCONNECT that cancels the will.
 	lastReadTimeout = 10 * time.Millisecond
 )
 
@@ -46,7 +46,7 @@ type conn struct {
 	out     output
 	acks    acks
 	box     outbox
-	// feedSerial is the last message that the feed has offered. It is guarded by feed.mu.
+	// feedSerial identifies the last feed message offered to this client, so that none is offered twice. Guarded by feed.mu.
 	feedSerial uint64
 
 	cancel   context.CancelFunc
@@ -85,8 +85,8 @@ func (c *conn) serve(node context.Context) {
 	}
 }
 
-// onOwnStack runs f on a new goroutine and waits for it. Deep calls then do not grow the stack of the connection's
-// goroutine, which is most of the memory of an idle connection.
+// onOwnStack runs f on a new goroutine and waits for it, so that deep calls do not grow the stack of the connection's goroutine. That stack
+// accounts for most of an idle connection's memory.
 func onOwnStack(f func() error) error {
 	result := make(chan error, 1)
 	var panicked error

@@ -21,9 +21,9 @@ type clientSettings struct {
 	cleanStart bool
 	bridge     bool
 	assignedID bool   // the server chose the client ID
-	tokenAuth  bool   // the client named tokenMethod, so it may send AUTH
+	tokenAuth  bool   // the client chose tokenMethod as its Authentication Method, so it may send AUTH
 	expiry     uint32 // session expiry interval, in seconds
-	window     int    // how many QoS 1 and 2 messages it may have in flight from the server
+	window     int    // maximum number of unacknowledged QoS 1 and 2 messages sent to the client
 	willTopic  string
 
 	userProperties map[string]any // for listings; nil if there are none

@@ -93,7 +93,7 @@ func TestInvalidPacketsCloseTheConnection(t *testing.T) {
 		c := r.dial(v3)
 		c.write([]byte("GET / HTTP/1.1\r\n"))
 		c.expect(closed)
-		r.dial(v3).expect(closed) // after the login timeout
+		r.dial(v3).expect(closed) // a client that sends nothing is closed after the login timeout
 	})
 }
 
@@ -244,7 +244,7 @@ func TestTakeover(t *testing.T) {
 func TestConcurrentTakeoversHaveOneWinner(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.cluster.TakeOver = func(ctx context.Context, vhost, id string, rank uint64) bool {
-			return !r.server.Yield(ctx, vhost, id, rank-1) // a rival on another node, with a lower rank
+			return !r.server.Yield(ctx, vhost, id, rank-1) // simulate a lower-ranked connection on another node that wants the same ID
 		}
 		r.connect(v5, mc.Clean("c")).expectOnly()
 	})

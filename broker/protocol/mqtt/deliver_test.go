@@ -156,7 +156,7 @@ func TestPacketIDIsReusedOnlyAfterItsMessageIsSettled(t *testing.T) {
 		r.publish(mc.Publish(1, "a", "first", 1))
 		c.expect("PUBLISH #1 a=first q1")
 		to := []queue.ID{r.Queue("/", mqttstate.QueueName("c")).ID}
-		for range queueIDs - 1 { // messages that match no filter only use up sequence numbers
+		for range queueIDs - 1 { // advance the sequence numbers with unmatched messages, until packet ID 1 comes up again
 			if err := r.Publish(t.Context(), to, &queue.Message{Exchange: "amq.topic", RoutingKey: "b", Properties: []byte{0, 0}}, confirm.Receipt{}); err != nil {
 				t.Fatal(err)
 			}
@@ -176,7 +176,7 @@ func TestSessionExpiry(t *testing.T) {
 		c := r.subscriber(v5, mc.Persistent("c"), "a", 1)
 		c.send(&packet.Control{Type: packet.DISCONNECT, Properties: number(packet.SessionExpiry, 5)}).expect(closed)
 		time.Sleep(4 * time.Second)
-		r.open(v5, packet.Connect{ClientID: "c"}, "CONNACK present").drop() // with the expiry 0
+		r.open(v5, packet.Connect{ClientID: "c"}, "CONNACK present").drop() // resume with the default session expiry of 0
 		if r.record("c") != nil || r.Queue("/", mqttstate.QueueName("c")) != nil {
 			t.Error("the session has outlived its connection")
 		}

@@ -70,7 +70,7 @@ func (f *feed) open() {
 	ctx, cancel := context.WithTimeout(context.Background(), s.node.CallTimeout)
 	defer cancel()
 	f.queue = result.Queue
-	f.mu.Lock() // Deliver needs f.sub. No message arrives meanwhile, because the queue has no bindings yet.
+	f.mu.Lock() // Deliver must wait for f.sub; it cannot block Subscribe, as the queue has no bindings yet
 	defer f.mu.Unlock()
 	consumer := leader.Consumer{Tag: consumerTag, NoAck: true, Messages: -1, Bytes: feedCredit, Since: time.Now()}
 	if f.sub, err = s.node.Queues.Subscribe(ctx, f.queue.ID, consumer, f); err != nil {
@@ -87,7 +87,7 @@ func (f *feed) close() {
 	if f.err == nil {
 		f.sub.Release(leader.Ack)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout) // a node without a majority must stop promptly
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout) // use a short timeout, so that a node without a majority still stops promptly
 	defer cancel()
 	if err := f.server.deleteQueue(ctx, f.queue); err != nil {
 		f.server.node.Logger.Warn("cannot delete the unused queue for QoS 0 subscriptions", "vhost", f.vhost, "queue", f.queue.Name, "error", err)
@@ -156,7 +156,7 @@ func (f *feed) Deliver(ds []leader.Delivery) {
 	f.sub.Credit(0, bytes)
 }
 
-// Cancelled implements core.Deliveries. The clients reconnect, and their subscriptions make a new feed.
+// Cancelled implements core.Deliveries. It disconnects the feed's clients. A new feed is created when they subscribe again.
 func (f *feed) Cancelled(error) {
 	f.server.feeds.forget(f)
 	f.mu.Lock()

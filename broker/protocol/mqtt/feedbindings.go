@@ -17,14 +17,14 @@ type feedBinding struct {
 	// Guarded by feeds.mu.
 	established bool
 	users       int
-	linger      *time.Timer // runs while there are no users
+	linger      *time.Timer // delays the binding's removal while no subscription uses it
 }
 
 // A new key is widened with a wildcard once the wider key would cover this many existing bindings. For example, subscriptions
 // to devices/1/cmd, devices/2/cmd and so on eventually share the binding devices.*.cmd.
 const (
-	widenWordAt   = 16  // one word becomes *
-	widenPrefixAt = 256 // the words after a prefix become #
+	widenWordAt   = 16  // threshold for replacing one word with *
+	widenPrefixAt = 256 // threshold for replacing all words after a prefix with #
 	// maxWidenedWords is how many leading words of a key are considered.
 	maxWidenedWords = 8
 )
@@ -45,7 +45,7 @@ func widerKeys(key string) (keys []widerKey) {
 	words := strings.Split(key, ".")
 	n := min(len(words), maxWidenedWords)
 	for i, word := range words[:n] {
-		if word != "*" && word != "#" && word != "" { // an empty word could make the key too long
+		if word != "*" && word != "#" && word != "" { // replacing an empty word with * could push the key over the length limit
 			wider := slices.Clone(words)
 			wider[i] = "*"
 			keys = append(keys, widerKey{strings.Join(wider, "."), widenWordAt})

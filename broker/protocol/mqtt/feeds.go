@@ -18,7 +18,7 @@ type feeds struct {
 
 	mu      sync.Mutex
 	byVHost map[string]*feed
-	serial  int64 // the last binding's serial
+	serial  int64 // serial number of the most recently created binding
 	tasks   sync.WaitGroup
 }
 
@@ -57,12 +57,12 @@ func (fs *feeds) acquire(vhost, key string) (*feed, *feedBinding) {
 		fs.tasks.Go(f.open)
 	}
 	b, key := f.bindings.find(key)
-	if b != nil && b.established && !s.bound(&b.Binding) { // an operator has removed it, or its exchange
+	if b != nil && b.established && !s.bound(&b.Binding) { // an operator has removed the binding or its exchange
 		f.bindings.remove(b)
 		b = nil
 	}
 	if b == nil {
-		// The serial makes each binding distinct, so a late removal cannot hit its successor.
+		// The serial number makes each binding unique, so a delayed unbind cannot remove a newer binding with the same key.
 		fs.serial++
 		b = &feedBinding{ready: make(chan struct{}), Binding: topology.Binding{
 			VHost: vhost, Source: s.cfg.Exchange, RoutingKey: key, Arguments: topology.Arguments{"x-mqtt-serial": fs.serial},

@@ -11,14 +11,14 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
 
-// queueIDs is the number of packet IDs, starting at 1, reserved for the session's queue. They are derived from sequence
-// numbers, so a resumed session uses the same IDs. The remaining "local" IDs are for deliveries that do not outlive the
-// connection.
+// queueIDs is the number of packet IDs, starting at 1, reserved for the session's queue. A message's packet ID is derived from its sequence
+// number in the queue, so a resumed session resends it with the same ID. The remaining "local" IDs are for deliveries that do not outlive
+// the connection.
 const queueIDs = 3 << 14
 
 func queueID(seq uint64) uint16 { return uint16((seq-1)%queueIDs) + 1 }
 
-// localID returns an unused local packet ID. There are more of them than maxPrefetch.
+// localID returns an unused packet ID above queueIDs. One is always free, because that range is larger than maxPrefetch.
 func (b *outbox) localID() uint16 {
 	for {
 		if b.lastLocalID == math.MaxUint16 {
@@ -39,19 +39,19 @@ type flight struct {
 	qos   uint8
 	step  step
 	held  bool // delivered to this connection by the queue; false if known only from the session record
-	noted bool // the record lists it as released or pinned
+	noted bool // the session record lists the message in Released or Pinned
 }
 
 type step uint8
 
 const (
 	published step = iota // waiting for PUBACK or PUBREC
-	releasing             // waiting for the record to list it as released
+	releasing             // PUBREC has arrived; waiting for the session record to store that
 	released              // waiting for PUBCOMP
 )
 
-// outcomeAtClose returns how the message is settled if the connection ends now. A shared QoS 2 message that is in
-// flight belongs to a clean session, and must not go to another member once it was sent (MQTT 5.0, 4.8.2).
+// outcomeAtClose returns how the message is settled if the connection ends now. A QoS 2 message sent from a shared queue is never requeued,
+// because it must not go to another member (MQTT 5.0, 4.8.2). Only clean sessions have such flights.
 func (f *flight) outcomeAtClose(requeue leader.Answer) leader.Answer {
 	switch {
 	case f.from.share == nil || f.qos == 1:
@@ -80,7 +80,7 @@ func (b *outbox) acknowledged(ack *packet.Ack) error {
 	f, known := b.flights[ack.ID]
 	switch {
 	case !known:
-		// A durable session may get the message again, and PUBREL would make the client accept it twice.
+		// Send no PUBREL to a durable session: the client would forget the packet ID, and accept a redelivery as a new message.
 		if ack.Type == packet.PUBREC && !ack.Reason.Failed() && !c.session.durable {
 			c.out.sendAck(packet.PUBREL, ack.ID, packet.PacketIdentifierNotFound)
 		}
@@ -88,7 +88,7 @@ func (b *outbox) acknowledged(ack *packet.Ack) error {
 		b.finish(ack.ID, f, ack.Type == packet.PUBACK && ack.Reason.Failed())
 	case ack.Type == packet.PUBREC && f.qos == 2:
 		b.received(ack, f)
-	case !c.session.durable: // otherwise it may belong to the previous connection
+	case !c.session.durable: // a durable session ignores this ack, which may be meant for its previous connection
 		return packet.Errorf(packet.ProtocolError, "unexpected %v for the QoS %d message with packet ID %d", ack.Type, f.qos, ack.ID)
 	}
 	return nil
@@ -114,7 +114,7 @@ func (b *outbox) received(ack *packet.Ack, f flight) {
 	b.flights[ack.ID] = f
 }
 
-// released sends PUBREL for messages that the record now lists as released.
+// released sends PUBREL for the given messages, now that the session record has stored their PUBREC.
 func (b *outbox) released(deliveries []mqttstate.Delivery) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

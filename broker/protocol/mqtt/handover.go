@@ -15,9 +15,9 @@ import (
 )
 
 // A QoS 2 exchange must stay with one session, but a shared queue gives a message to another member when a node fails.
-// A durable member therefore moves each QoS 2 message to its own queue, in a handover:
+// A member with a durable session therefore moves each QoS 2 message to its own queue, in a handover:
 //
-//  1. It claims the message in the meta group. The first claim wins, and comes with a stamp.
+//  1. It claims the message in the meta group. The first claim wins, and comes with a deduplication stamp.
 //  2. It publishes the message to the winner's queue with that stamp, so the queue stores it once.
 //  3. It acknowledges the message in the shared queue, and removes the claim when that is committed.
 //
@@ -30,7 +30,7 @@ type handoverState struct {
 	running   bool
 	unclaimed seqSet // redelivered messages that no other session has claimed, and that are sent directly
 	retried   seqSet // messages that are pending again after a failed handover, and may have a claim
-	// progress counts the messages sent by the session's queue. A shared source stores the count as of its last handover.
+	// progress counts the messages sent from the session's own queue. For a shared queue, it is that count at the last handover.
 	progress int
 }
 
@@ -38,20 +38,20 @@ type handoverState struct {
 type transfer struct {
 	delivery leader.Delivery
 	message  convert.Message
-	keep     bool // this session wants it in its own queue
+	keep     bool // this session wants to move the message into its own queue
 	claim    mqttstate.Handover
-	outcome  leader.Answer // 0: send it directly
+	outcome  leader.Answer // settlement in the shared queue; 0 means send the message straight to the client
 }
 
-// keeps reports whether the session takes a message with this grant into its own queue.
+// keeps reports whether a shared subscription's message, delivered with the options in g, must move to the session's own queue.
 func (s *source) keeps(g grant) bool { return g.qos == 2 && s.box.conn.session.durable }
 
 func (s *source) needsClaim(d *leader.Delivery, m *convert.Message, g grant) bool {
 	return g.matched && m.QoS == 2 && (s.keeps(g) || (d.Redelivered && !s.handover.unclaimed.has(d.Seq)))
 }
 
-// startHandover starts a handover of the leading pending messages. It waits while the session's own queue has a backlog, so a
-// slow member leaves the messages to the others.
+// startHandover starts a handover of the messages at the front of s.pending. It holds off while the session's own queue has a backlog, so
+// that a slow member leaves the shared messages to the other members.
 func (s *source) startHandover() {
 	c := s.box.conn
 	if q := s.box.queue; q != nil && c.session.durable {
@@ -101,7 +101,7 @@ func (s *source) handOver(ctx context.Context, share *subscription, transfers []
 	for _, t := range transfers {
 		own := t.claim.ClientID == c.key.ClientID && !t.claim.Ended
 		switch {
-		case t.delivery.Lease.Expired(time.Now()): // another member may have finished it before this claim
+		case t.delivery.Lease.Expired(time.Now()): // requeue it, because another member may already have completed its handover
 		case own && !t.keep && !c.session.durable:
 			s.unclaim(share, t)
 			t.outcome = 0
@@ -183,7 +183,7 @@ func (s *Server) memberOptions(member mqttstate.Key, share *subscription) *subsc
 	return found
 }
 
-// finishHandover settles the messages, and puts those that are sent directly back at the front.
+// finishHandover settles the messages. Those that go straight to the client are put back at the front of s.pending instead.
 func (s *source) finishHandover(transfers []*transfer) {
 	b := s.box
 	grouped := s.subscriber.HasGroups()
@@ -224,8 +224,8 @@ func (s *source) returnPending() {
 	}
 }
 
-// removeClaims removes the claims of messages that have left the shared queue. If the lease has expired, the queue
-// may have ignored the acknowledgement, so the claim stays.
+// removeClaims removes the claims of messages that were acknowledged in the shared queue. If a delivery's lease has expired, the queue may
+// have ignored the acknowledgement and may redeliver the message, so that claim is kept.
 func (s *source) removeClaims(ctx context.Context, share *subscription, transfers []*transfer) error {
 	if err := s.sub.Settled(ctx); err != nil {
 		return err

@@ -27,7 +27,7 @@ type publisher struct {
 // incoming is a message from the client. Its slices are valid until the next read from the socket.
 type incoming struct {
 	convert.Message
-	at time.Time // when it arrived, if it expires
+	at time.Time // arrival time; set only if the message has an expiry
 	receipt
 }
 
@@ -44,7 +44,7 @@ func (c *conn) handlePublish(ctx context.Context, flags uint8, body []byte) erro
 	if err != nil {
 		return err
 	}
-	if p.QoS == 2 && c.batch != nil && slices.Contains(c.batch.update.Forget, p.ID) { // the client has not waited for PUBCOMP
+	if p.QoS == 2 && c.batch != nil && slices.Contains(c.batch.update.Forget, p.ID) { // the client reused the packet ID before PUBCOMP, so finish the old exchange first
 		if err := c.commit(ctx); err != nil {
 			return err
 		}
@@ -133,7 +133,7 @@ func (c *conn) route(ctx context.Context, in *incoming, step func(*core.Session,
 		return err
 	}
 	err = step(c.core, ctx, p)
-	p.Message.Blind = stored.Blind // dead-lettering routes with these keys again
+	p.Message.Blind = stored.Blind // store the BCC keys with the message, because dead-lettering routes with them again
 	return err
 }
 
@@ -163,7 +163,7 @@ func (c *conn) reject(in *incoming, err error) error {
 }
 
 func (c *conn) handlePubrel(ctx context.Context, id uint16) error {
-	if c.acks.isStaged(id) { // the client has not waited for PUBREC
+	if c.acks.isStaged(id) { // the client sent PUBREL without waiting for PUBREC, so publish the message first
 		if err := c.commit(ctx); err != nil {
 			return err
 		}

@@ -21,7 +21,7 @@ type outbox struct {
 	subs    subscriptions
 	queue   *sessionQueue // nil until a subscription needs it
 	sources []*source     // the session's queue and the shared ones
-	turn    int           // the source that is served first
+	turn    int           // index of the source to serve next, for round-robin
 	running bool          // false before CONNACK, and while subscriptions change
 	closed  bool
 	counted bool // counted as a subscriber in the metrics
@@ -162,8 +162,8 @@ func (b *outbox) counts() (unacknowledged, subscriptions int, dropped uint64) {
 	return len(b.flights), b.subs.len(), b.backlog.dropped
 }
 
-// expired reports whether a message that has not been sent before is past its expiry. The margin lets a message with
-// an interval of 0 reach the subscribers that are connected, and allows for the clocks of different nodes.
+// expired reports whether an unsent message is past its expiry time. A small margin allows for clock skew between nodes, and lets a message
+// with a Message Expiry Interval of 0 still reach the connected subscribers.
 func (b *outbox) expired(at time.Time) bool {
 	const margin = 500 * time.Millisecond
 	return !at.IsZero() && b.conn.server.node.Clock.Now().Sub(at) > margin

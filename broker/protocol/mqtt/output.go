@@ -74,7 +74,7 @@ func (it *item) appendProperties(dst packet.Properties) packet.Properties {
 
 // fits reports whether a PUBLISH packet is within the client's Maximum Packet Size.
 func (o *output) fits(it *item) bool {
-	const slack = 32 // the fixed-size fields, and one subscription identifier
+	const slack = 32 // upper bound for the fixed-size fields plus one subscription identifier
 	if len(it.topic)+len(it.properties)+len(it.payload)+5*len(it.ids.more)+slack <= o.maxPacketSize {
 		return true
 	}

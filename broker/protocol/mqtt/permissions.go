@@ -14,8 +14,8 @@ func (c *conn) checkTopic(a auth.Access, topic string) error {
 	return c.client.Identity().CheckTopicAccess(a, exchange, c.server.converter.RoutingKey(topic))
 }
 
-// checkSubscription checks read permission for a subscription's topics, and the given permissions for its queue.
-// A subscription on the feed has no queue, but needs the permissions that RabbitMQ asks for.
+// checkSubscription checks read permission for a subscription's topics, and the given permissions for its queue. A QoS 0 subscription
+// served by the node's feed has no queue of its own, but needs the same queue permissions as in RabbitMQ.
 func (c *conn) checkSubscription(s *subscription, queueAccess ...auth.Access) error {
 	name := qos0QueueName(c.key.ClientID)
 	if s.share != "" {

@@ -28,8 +28,8 @@ type registration struct {
 	done chan struct{} // closed when the connection has cleaned up
 }
 
-// takeOver closes all other connections with c's client ID, on every node that responds. generated is true if the ID is known
-// to be unique.
+// takeOver closes all other connections with c's client ID, on every node that responds. The "generated" argument is true if the server
+// chose the ID, which is then known to be unique.
 func (s *Server) takeOver(ctx context.Context, c *conn, generated bool) error {
 	r := &s.clients
 	const tieBreak = 1<<10 - 1

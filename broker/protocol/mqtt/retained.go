@@ -32,7 +32,7 @@ func (c *conn) appendRetained(ctx context.Context, list []retainedMessage, s *su
 	store := c.server.cluster.Store
 	ctx, cancel := c.client.CallContext(ctx)
 	defer cancel()
-	if err := cmp.Or(ctx.Err(), store.Sync(ctx)); err != nil { // one packet can ask for thousands of searches
+	if err := cmp.Or(ctx.Err(), store.Sync(ctx)); err != nil { // check ctx each time, because one SUBSCRIBE can trigger thousands of searches
 		return list, err
 	}
 	limit := maxPendingRetained - c.box.pendingRetained()
@@ -47,9 +47,9 @@ func (c *conn) appendRetained(ctx context.Context, list []retainedMessage, s *su
 	return list, nil
 }
 
-// enqueueRetained puts QoS 1 and 2 retained messages into a durable session's queue, so that their delivery survives a
-// disconnect. It returns the rest, to be sent from memory. During a resource alarm it returns all messages, because a
-// subscriber blocked on the alarm could not drain its queue.
+// enqueueRetained puts QoS 1 and 2 retained messages into a durable session's queue, so that their delivery survives a disconnect. It
+// returns the rest, to be sent from memory. During a resource alarm it enqueues nothing: waiting for the alarm to clear would block the
+// connection, and keep the subscriber from draining its queue.
 func (c *conn) enqueueRetained(ctx context.Context, list []retainedMessage) (others []retainedMessage, err error) {
 	if !c.session.durable || len(list) == 0 {
 		return list, nil
@@ -57,7 +57,7 @@ func (c *conn) enqueueRetained(ctx context.Context, list []retainedMessage) (oth
 	copies := c.newCopier(len(list))
 	for _, r := range list {
 		if r.qos == 0 || c.queueHasAlarm() {
-			r.qos = min(r.qos, 1) // a later connection would be unable to finish a QoS 2 exchange
+			r.qos = min(r.qos, 1) // the message is only in memory, so a QoS 2 exchange could not resume after a reconnect
 			others = append(others, r)
 			continue
 		}

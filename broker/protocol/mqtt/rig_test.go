@@ -31,7 +31,7 @@ type rig struct {
 	cfg     Config
 	coreCfg core.Config
 	cluster Cluster
-	accept  func(*listener.Conn) // stands in for TLS and WebSocket
+	accept  func(*listener.Conn) // lets a test make a connection look like TLS or WebSocket
 
 	network *memconn.Network
 	broker  *core.Broker
@@ -77,7 +77,7 @@ func (r *rig) start() {
 		defer r.server.Close()
 		return listeners.Serve(ctx, func(ctx context.Context, c *listener.Conn) {
 			defer func() {
-				if p := recover(); p != nil { // the listener would only log it
+				if p := recover(); p != nil { // fail the test, because the listener would only log the panic
 					r.t.Errorf("panic: %v", p)
 				}
 			}()

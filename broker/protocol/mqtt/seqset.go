@@ -12,7 +12,7 @@ const maxSeqRanges = 128
 // seqSet is a set of sequence numbers, as ascending ranges. When it is full, it forgets the lowest range.
 type seqSet []queue.Range
 
-// search returns the index of the first range that does not end before seq.
+// search returns the index of the first range that ends at or after seq.
 func (s seqSet) search(seq uint64) int {
 	i := len(s)
 	for i > 0 && s[i-1].Last >= seq {

@@ -23,14 +23,14 @@ type session struct {
 	generation uint64
 	durable    bool // the session's state is replicated, because it was resumed or outlives the connection
 	producer   queue.ProducerID
-	cleanStart bool // the client asked for it, or the stored session has lost its queue
+	cleanStart bool // the client set Clean Start, or the stored session has lost its queue
 
 	// Cleanup state. Used only by the connection's goroutine.
 	dropWill    bool
-	finalExpiry *uint32 // from DISCONNECT
+	finalExpiry *uint32 // the session expiry interval sent in DISCONNECT, if any
 }
 
-// qos0QueueName is RabbitMQ's queue for a client's QoS 0 subscriptions. Warren only imports it.
+// qos0QueueName returns the name of RabbitMQ's queue for a client's QoS 0 subscriptions. In Warren, only an import creates one.
 func qos0QueueName(clientID string) string { return "mqtt-subscription-" + clientID + "qos0" }
 
 // durableQueue returns a queue that can hold a stored session, or nil.
@@ -48,7 +48,7 @@ func (c *conn) openSession(ctx context.Context, w *packet.Will) (present bool, e
 	if err != nil {
 		return false, err
 	}
-	if _, err := c.findSession(ctx); err != nil { // a client without permission must not displace the session's owner
+	if _, err := c.findSession(ctx); err != nil { // check permissions first, so that an unauthorized client cannot evict the session's owner
 		return false, err
 	}
 	if err := c.server.takeOver(ctx, c, c.settings.assignedID); err != nil {
@@ -156,7 +156,7 @@ func (c *conn) openRecord(ctx context.Context, open mqttstate.Open) (mqttstate.R
 	return result, err
 }
 
-// resume restores the subscriptions and the messages in flight. imported is RabbitMQ's QoS 0 queue, or nil.
+// resume restores the subscriptions and the messages in flight. The last argument is a QoS 0 queue imported from RabbitMQ, or nil.
 func (c *conn) resume(ctx context.Context, record *mqttstate.Session, imported *topology.Queue) error {
 	if imported != nil {
 		if err := c.mergeQoS0Queue(ctx, imported); err != nil {
@@ -164,7 +164,7 @@ func (c *conn) resume(ctx context.Context, record *mqttstate.Session, imported *
 		}
 	}
 	if q := c.durableQueue(mqttstate.QueueName(c.key.ClientID)); q != nil {
-		if !record.HasQueue { // imported, or the previous connection ended right after declaring it
+		if !record.HasQueue { // the queue was imported, or the previous connection ended before recording it
 			if err := c.update(ctx, mqttstate.Update{HasQueue: true}); err != nil {
 				return err
 			}
@@ -272,7 +272,7 @@ func (c *conn) closeSession(ctx context.Context) error {
 	}
 }
 
-// unlessFenced returns err, or nil if the connection has lost its session record. The new owner finishes the work.
+// unlessFenced returns err, but ignores ErrFenced: the connection has lost its session, and the new owner finishes the work.
 func unlessFenced(err error) error {
 	if errors.Is(err, mqttstate.ErrFenced) {
 		return nil

@@ -24,21 +24,21 @@ const sweepDelay = 50 * time.Millisecond
 type sessionQueue struct {
 	*source
 
-	// resuming is true while arriving messages may have been sent by an earlier connection. After that, even messages flagged
-	// as redelivered are new to the client, unless source.absorb recognizes them.
+	// resuming is true while the queue may be redelivering messages that an earlier connection sent to the client. Once it is false, a
+	// redelivered message counts as new to the client, unless source.absorb finds that this connection sent it.
 	resuming bool
 	before   *subscriptions   // subscriptions as of CONNECT, if they changed while resuming
 	pinned   map[uint64]uint8 // QoS by sequence number, of the pinned messages that are not sent yet
 
-	acknowledged []completion        // noted messages whose acknowledgement may not be committed yet
-	uncertain    map[uint64]struct{} // noted messages that may or may not be in the queue
-	gone         []uint64            // noted messages that have left the queue
+	acknowledged []completion        // released or pinned messages whose acknowledgement may not be committed yet
+	uncertain    map[uint64]struct{} // released or pinned messages that may or may not still be in the queue
+	gone         []uint64            // released or pinned messages that have left the queue
 	sweeping     bool
 
 	// floor is the lowest sequence number that was sent and may still be redelivered, or 0 before the first send. A packet ID
 	// is reused only when the last message that used it is below the floor.
 	floor     uint64
-	nextFloor uint64 // for the next sweep
+	nextFloor uint64 // the floor that the next sweep will set
 }
 
 type completion struct {
@@ -64,7 +64,7 @@ func (c *conn) openQueue(ctx context.Context, name string, record *mqttstate.Ses
 	return nil
 }
 
-// restore loads the notes from the session record. Notes with a different queue ID are left from a deleted queue.
+// restore loads the released and pinned messages from the session record. Entries with another queue ID are from a deleted queue.
 func (q *sessionQueue) restore(record *mqttstate.Session) {
 	q.pinned = make(map[uint64]uint8, len(record.Pinned))
 	for _, p := range record.Pinned {
@@ -101,8 +101,8 @@ func (q *sessionQueue) markUncertain(seq uint64) {
 	q.uncertain[seq] = struct{}{}
 }
 
-// arrived resolves the entries in q.uncertain. The queue delivers in order, so any skipped lower sequence numbers have left
-// the queue. This holds only if d was published over MQTT, because other messages can have a higher priority.
+// arrived updates q.uncertain for a new delivery. The queue delivers in order, so uncertain messages older than d have left the queue. This
+// holds only if d was published over MQTT: a message from another protocol may have jumped ahead by priority.
 func (q *sessionQueue) arrived(d *leader.Delivery) {
 	if len(q.uncertain) == 0 {
 		return
@@ -159,14 +159,14 @@ func (q *sessionQueue) grant(d *leader.Delivery, m *convert.Message, dup bool) g
 		}
 	}
 	g := q.box.subs.match(m, c.key.ClientID)
-	if !g.matched && d.Message.Exchange != c.server.cfg.Exchange { // addressed to the queue, or through an operator's binding
+	if !g.matched && d.Message.Exchange != c.server.cfg.Exchange { // published directly to the queue, or routed by a binding that an operator added
 		return grant{matched: true, qos: min(m.QoS, 1)}
 	}
-	g.matched = g.queued || (g.matched && d.Message.Exchange == "") // otherwise the feed delivers it
+	g.matched = g.queued || (g.matched && d.Message.Exchange == "") // skip a routed message that matches only feed subscriptions; the feed delivers it
 	return g
 }
 
-// idIsFree reports whether no other message can appear with the packet ID of seq.
+// idIsFree reports whether the packet ID derived from seq is safe to use: no other message with that ID can still be delivered.
 func (q *sessionQueue) idIsFree(seq uint64) bool {
 	if _, used := q.box.flights[queueID(seq)]; used {
 		return false
@@ -187,8 +187,8 @@ func (q *sessionQueue) idIsFree(seq uint64) bool {
 	return false
 }
 
-// completed records that the client has finished acknowledging a released or pinned message. settled is false if the queue
-// has not delivered the message to this connection.
+// completed records that the client has finished acknowledging a released or pinned message. The "settled" argument is false if the message
+// could not be acknowledged in the queue, because the queue has not delivered it to this connection.
 func (q *sessionQueue) completed(seq uint64, lease *leader.Lease, settled bool) {
 	switch {
 	case !q.box.conn.session.durable:
@@ -226,8 +226,8 @@ func (q *sessionQueue) scheduleSweep() {
 	})
 }
 
-// sweep waits until the acknowledgements so far are committed. It then removes their notes and raises the floor.
-// The caller does not hold the lock.
+// sweep waits until the queue has committed the acknowledgements so far. It then removes those messages from the session record and raises
+// q.floor. The caller must not hold the lock.
 func (q *sessionQueue) sweep(ctx context.Context) error {
 	b := q.box
 	b.mu.Lock()
@@ -254,9 +254,8 @@ func (q *sessionQueue) sweep(ctx context.Context) error {
 	return nil
 }
 
-// removals returns the record update to apply once the first n acknowledgements are committed. The queue ignores an
-// acknowledgement for a message that it has already requeued, which can happen only after the delivery lease has
-// expired.
+// removals returns the session record update to apply once the first n acknowledgements are committed. If a delivery's lease has expired,
+// the queue may have requeued the message and ignored the acknowledgement. Such a message is marked as uncertain instead of gone.
 func (q *sessionQueue) removals(n int, floor uint64) mqttstate.Update {
 	now := time.Now()
 	for _, c := range q.acknowledged[:n] {
@@ -275,8 +274,8 @@ func (q *sessionQueue) removals(n int, floor uint64) mqttstate.Update {
 	return u
 }
 
-// pinInFlight is called, with the outbox paused, before a subscription is removed or changed. Messages sent under the old
-// subscription must keep their QoS if they are resent (MQTT 5.0, 3.10.4).
+// pinInFlight records the QoS of the messages in flight, because a resend must use the original QoS (MQTT 5.0, 3.10.4). It is called, with
+// the outbox paused, before a subscription is removed or changed.
 func (c *conn) pinInFlight(ctx context.Context) error {
 	b, q := &c.box, c.box.queue
 	if q == nil || !c.session.durable {
@@ -305,8 +304,8 @@ func (c *conn) pinInFlight(ctx context.Context) error {
 	return c.update(ctx, mqttstate.Update{Pin: pins})
 }
 
-// pinPending pins the redeliveries that wait to be sent, if the subscriptions have changed since CONNECT. An earlier
-// connection may have sent them. It returns the pins that the record lacks.
+// pinPending records the QoS of pending redeliveries if the subscriptions have changed since CONNECT, because an earlier connection may
+// have sent them at the old QoS. It returns the entries to add to the session record.
 func (q *sessionQueue) pinPending() (pins []mqttstate.Pinned) {
 	if q.before == nil || q.sub == nil {
 		return nil

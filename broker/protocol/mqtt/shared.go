@@ -69,8 +69,8 @@ func (c *conn) openShare(ctx context.Context, s *subscription) (err error) {
 	return nil
 }
 
-// confirmMembership runs before a shared queue is first bound. If the session ended before the queue was declared, the queue
-// has no members and would never be deleted, so it must not collect messages.
+// confirmMembership checks that the connection still owns its session before a shared queue is first bound. If the session ended before the
+// queue was declared, nothing would delete the queue, and once bound it would collect messages forever.
 func (c *conn) confirmMembership(ctx context.Context, s *subscription, queueName string) error {
 	if c.server.bound(new(c.binding(s, queueName))) {
 		return nil

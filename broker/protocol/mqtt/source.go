@@ -34,8 +34,8 @@ type source struct {
 
 	pending  fifo[leader.Delivery] // not sent yet
 	inFlight int
-	// finished are the messages that this connection is done with. A queue delivers such a message again if it has
-	// not heard from this node for a while, and the client must not get it twice.
+	// finished holds the sequence numbers of the messages that this connection is done with. The queue may redeliver them after losing
+	// contact with this node, and they must not be sent to the client twice.
 	finished seqSet
 	handover handoverState
 
@@ -75,8 +75,8 @@ func (b *outbox) add(ctx context.Context, s *source, wait bool) {
 	}
 }
 
-// attach retries until the consumer is subscribed. The session's queue has an exclusive consumer, so it attaches only
-// after the previous connection's messages are back in the queue, and gets them first.
+// attach retries until the consumer is subscribed. The session's queue is consumed exclusively, so this succeeds only after the previous
+// connection's consumer is gone. That consumer's messages are requeued by then, and are delivered first.
 func (s *source) attach(ctx context.Context) {
 	deadline := time.Now().Add(attachTimeout)
 	for pause := attachRetry; ; pause = min(2*pause, 10*attachRetry) {
@@ -168,7 +168,7 @@ func (s *source) absorb(d *leader.Delivery) bool {
 		return false
 	}
 	s.bytes += d.Cost()
-	if f.held { // otherwise the flight now holds the delivery's credit
+	if f.held { // the flight already holds one message credit, so refund the duplicate's credit
 		s.credit++
 	}
 	f.held, f.lease = true, d.Lease
@@ -208,11 +208,11 @@ func (s *source) sendNext() bool {
 	return true
 }
 
-// send sends a message, or discards it if it must not be sent. dup and noted describe earlier connections.
+// send sends or discards a message. dup means that an earlier connection may have sent it, and noted that the session record lists it.
 func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, noted bool) {
 	b := s.box
 	it := publishItem(m, g, b.conn.server.node.Clock)
-	// A new leader also flags messages that were never sent, so a flagged QoS 0 message is sent as a new one.
+	// A new leader marks even unsent messages as redelivered, so treat a redelivered QoS 0 message as new.
 	dup = dup && g.qos > 0
 	it.from, it.cost, it.dup = s, d.Cost(), dup
 	switch {
@@ -283,7 +283,7 @@ func (s *source) flush() {
 	}
 }
 
-// written returns the byte credit of messages that have been written to the socket.
+// written refunds the byte credit of messages once they are on the socket.
 func (s *source) written(bytes int64) {
 	s.box.mu.Lock()
 	defer s.box.mu.Unlock()

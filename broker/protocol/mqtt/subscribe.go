@@ -160,7 +160,7 @@ func (c *conn) declareQueue(ctx context.Context, name string, durable bool) erro
 	if existing != nil && !existing.Exclusive && durable {
 		return nil
 	}
-	if existing != nil && existing.Exclusive && existing.Owner != c.client.Info.ID { // left by a connection on an unreachable node
+	if existing != nil && existing.Exclusive && existing.Owner != c.client.Info.ID { // a connection on an unreachable node left this exclusive queue behind
 		if err := c.client.CheckQueueAccess(auth.Configure, name); err != nil {
 			return err
 		}
@@ -178,7 +178,7 @@ func (c *conn) declareQueue(ctx context.Context, name string, durable bool) erro
 	return quotaError(err)
 }
 
-// quotaError adds the reason code to an error from declaring a new queue. Only a queue limit can fail a precondition.
+// quotaError maps a failed precondition to Quota Exceeded. When a new queue is declared, the only precondition is the queue limit.
 func quotaError(err error) error {
 	if errors.Is(err, topology.ErrPreconditionFailed) {
 		return packet.Errorf(packet.QuotaExceeded, "%s", core.Classify(err).Text)

@@ -18,7 +18,7 @@ type subscription struct {
 	queued  bool   // its messages come from a queue, and not from the feed
 	id      uint32 // the subscription identifier, or 0
 
-	bindings []topology.Binding // to the session's queue; several only after an interrupted change
+	bindings []topology.Binding // bindings to the session's queue; more than one only if a change was interrupted
 	entry    *feedEntry
 	source   *source // set for a shared subscription
 }
@@ -50,7 +50,7 @@ func (ids *subscriptionIDs) appendTo(p packet.Properties) packet.Properties {
 // grant says how a message is delivered, according to all subscriptions that match it.
 type grant struct {
 	matched bool
-	queued  bool // a matching subscription uses a queue, so the queue's copy is delivered
+	queued  bool // a matching subscription uses a queue, so deliver the queue's copy and not the feed's
 	qos     uint8
 	retain  bool
 	ids     subscriptionIDs
@@ -77,7 +77,7 @@ const (
 // subscriptions is the table of a session's subscriptions. The zero value is empty.
 type subscriptions struct {
 	plain, shared []*subscription
-	index         *topicfilter.Filters[*subscription] // index over plain; nil while plain is small
+	index         *topicfilter.Filters[*subscription] // index of the non-shared subscriptions; nil while there are only a few
 }
 
 func (t *subscriptions) len() int { return len(t.plain) + len(t.shared) }

@@ -14,7 +14,7 @@ const (
 	flushBytes    = 64 << 10  // bytes to buffer before writing
 	maxKeptBytes  = 512 << 10 // a larger buffer is not recycled
 	maxCopyBytes  = 256 << 10 // a larger body is written without a copy
-	deadlineBytes = 256 << 10 // the most that a client must read within one write timeout
+	deadlineBytes = 256 << 10 // large writes are split into chunks of this size, each with its own timeout
 )
 
 // Output gathers encoded packets for one write.
@@ -66,7 +66,7 @@ func (o *Output) write(b []byte) {
 	}
 	size := deadlineBytes
 	if len(b) <= maxKeptBytes {
-		size = len(b) // gathered packets stay in one WebSocket message
+		size = len(b) // use a single write, so that the buffered packets stay in one WebSocket message
 	}
 	for part := range slices.Chunk(b, size) {
 		err := o.conn.SetWriteDeadline(time.Now().Add(o.timeout))

@@ -89,7 +89,7 @@ func (r *Reader) read(ctx context.Context, p []byte, timeout time.Duration) (int
 		if err := r.Conn.SetReadDeadline(deadline); err != nil {
 			return 0, err
 		}
-		// Both checks follow SetReadDeadline, which may have overwritten an Interrupt.
+		// SetReadDeadline may have undone a concurrent Interrupt, so check the context and the wake flag after it.
 		if ctx.Err() != nil {
 			return 0, context.Cause(ctx)
 		}
@@ -100,13 +100,13 @@ func (r *Reader) read(ctx context.Context, p []byte, timeout time.Duration) (int
 		n, err := r.Conn.Read(p)
 		if n > 0 {
 			r.Client.Received(n)
-			return n, nil // the next read returns a persistent error again
+			return n, nil // return the data now; if the error is permanent, the next read reports it
 		}
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
 			return 0, err
 		}
 		if deadline.IsZero() || time.Now().Before(deadline) {
-			continue // interrupted
+			continue // Interrupt ended the read before its deadline
 		}
 		if checked {
 			return 0, ErrIdle

@@ -31,7 +31,7 @@ func checkAllocations(t *testing.T, handled *atomic.Uint64, f func()) {
 	if limit := burst / 4; n > float64(limit) {
 		t.Errorf("more than %d allocations", limit)
 	}
-	if got, want := handled.Load(), uint64((runs+1)*burst); got != want { // AllocsPerRun warms up once
+	if got, want := handled.Load(), uint64((runs+1)*burst); got != want { // +1 for the warm-up run of AllocsPerRun
 		t.Errorf("%d messages were handled, want %d", got, want)
 	}
 }

@@ -49,7 +49,7 @@ func (c *conn) disconnect(ctx context.Context, f *frame.Frame) error {
 		return err
 	}
 	c.encoder.closing.Store(true)
-	// Shutdown deletes auto-delete queues one at a time, which is too slow for many subscriptions.
+	// Close these consumers first. Shutdown would delete their auto-delete queues one at a time, which is too slow for many.
 	for _, list := range c.subscriptions {
 		for _, s := range list {
 			if s.randomQueue && s.consumer.Queue.AutoDelete {
@@ -62,7 +62,7 @@ func (c *conn) disconnect(ctx context.Context, f *frame.Frame) error {
 		e.cause = err
 		return e
 	}
-	if ctx.Err() != nil { // a message without a receipt may have been refused
+	if ctx.Err() != nil { // ctx is canceled if a SEND that requested no receipt was refused
 		return ctx.Err()
 	}
 	c.client.DeleteExclusiveQueues()
@@ -79,7 +79,7 @@ func (c *conn) close(reason error) <-chan struct{} {
 		c.session.CloseConsumers(leader.Interrupt)
 	}
 	c.session.Close()
-	if e != nil || reason == io.EOF { // after EOF, the client may still be reading
+	if e != nil || reason == io.EOF { // EOF may be a half-close, so the client may still read its receipts
 		if refusal := c.receipts.drain(c.server.broker.Config().CallTimeout); refusal != nil {
 			e = refusal
 		}

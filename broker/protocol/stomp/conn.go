@@ -36,7 +36,7 @@ type conn struct {
 	names             wire.Interner
 	publication       core.Publication
 	properties        []byte
-	declared          map[string]struct{}                  // the queues of /queue destinations
+	declared          map[string]struct{}                  // the queues that this connection has declared for /queue destinations
 	tempQueues        map[string]string                    // client-chosen name to actual queue name
 	subscriptions     map[subscriptionName][]*subscription // only the last subscription of each name can be active
 	subscriptionCount int
@@ -149,7 +149,7 @@ func (c *conn) handleFrames(ctx context.Context, f *frame.Frame) (err error) {
 		}
 		c.writer.AwaitRoom(ctx)
 		if err := c.receipts.await(ctx, maxWaitingReceiptBytes); err != nil {
-			return endReason(ctx) // a refusal has ended ctx too
+			return endReason(ctx) // a refused SEND also cancels ctx, so ctx has the reason in every case
 		}
 	}
 }

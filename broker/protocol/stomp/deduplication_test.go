@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// On a SEND, x-cache-ttl and x-deduplication-header belong to the message.
+// On a SEND, x-cache-ttl and x-deduplication-header are message headers, not queue arguments.
 func TestDeduplicationHeadersDeclareAWindow(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		const headers = "|x-message-deduplication:true|x-cache-size:5|x-cache-ttl:1000|x-deduplication-header:17"

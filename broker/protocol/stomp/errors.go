@@ -12,7 +12,7 @@ import (
 
 // protocolError is the content of an ERROR frame.
 type protocolError struct {
-	message string // the message header
+	message string // value of the "message" header
 	detail  string // the body
 	// The optional headers, which are nil if they do not apply.
 	receiptID, subscription []byte

@@ -58,7 +58,7 @@ func isDurable(f *frame.Frame) bool { return isTrue(f, "durable") || isTrue(f, "
 // a kind of destination.
 func parseQueueSpec(f *frame.Frame, kind destinationKind) (o core.QueueSpec, err error) {
 	o.Durable = kind == kindQueue
-	// On a SEND, persistent is also the delivery mode, where any other value means false.
+	// Tolerate a non-boolean "persistent" header. On a SEND it also sets the delivery mode, where such a value means false.
 	persistent, _ := f.Header("persistent")
 	if b, ok := parseBool(persistent); ok {
 		o.Durable = b
@@ -81,13 +81,13 @@ func parseQueueSpec(f *frame.Frame, kind destinationKind) (o core.QueueSpec, err
 	return o, nil
 }
 
-// isGroupKeyArgument reports whether a header asks for message groups. On a SEND, x-group-key may instead be the
-// header that holds the message's key.
+// isGroupKeyArgument reports whether a header is the queue argument that enables message groups. On a SEND, x-group-key may instead hold
+// the message's own key, so it counts only if its value is valid for the argument.
 func isGroupKeyArgument(f *frame.Frame, name, value []byte) bool {
 	return string(name) == "x-group-key" && (string(f.Command) == "SUBSCRIBE" || queue.GroupKey(value).Valid())
 }
 
-// isWindowArgument reports whether a header configures the queue's deduplication. On a SEND, these headers belong to the message.
+// isWindowArgument reports whether a header is a queue argument for deduplication. On a SEND, the same names are message headers.
 func isWindowArgument(f *frame.Frame, name string) bool {
 	return string(f.Command) == "SUBSCRIBE" && (name == "x-cache-ttl" || name == queue.DeduplicationHeader)
 }
@@ -97,7 +97,7 @@ func argumentValue(name string, value []byte) any {
 	value = bytes.Trim(value, " ")
 	switch name {
 	case "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-member-placement-tag", queue.DeduplicationHeader:
-		return string(value) // a name can look like a number
+		return string(value) // keep a name as a string even if it looks like a number
 	}
 	if n, err := strconv.ParseInt(string(value), 10, 64); err == nil {
 		return n

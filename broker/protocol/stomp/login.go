@@ -77,7 +77,7 @@ func heartbeatInterval(text string) (time.Duration, bool) {
 	return time.Duration(max(ms/1000, 1)) * time.Second, err == nil
 }
 
-// attempt chooses the client's credentials. source is RabbitMQ's name for their origin.
+// attempt chooses the credentials to log in with. It also returns RabbitMQ's name for where they came from.
 func (c *conn) attempt(r *connectRequest) (a auth.Attempt, source string) {
 	cfg, nc := &c.server.cfg, c.nc
 	a = auth.Attempt{

@@ -22,7 +22,7 @@ type output struct {
 type encoder struct {
 	c       *conn
 	scratch []byte
-	wrote   atomic.Bool // since the last heartbeat check
+	wrote   atomic.Bool // something was written since the last heartbeat check
 	closing atomic.Bool // unacknowledged messages have been requeued
 }
 
@@ -60,7 +60,7 @@ func (e *encoder) encodeMessage(out *socket.Output, d *core.Delivery) {
 	}
 	b = append(strconv.AppendBool(append(b, "redelivered:"...), d.MayBeDuplicate(out.Now)), '\n')
 	b, err := appendPropertyHeaders(b, v, m.Properties)
-	if err != nil { // the properties were validated at publish time
+	if err != nil { // unexpected, because the properties were validated at publish time
 		c.client.Logger().Warn("delivering a message without its unreadable properties", "queue", d.Consumer.Queue.Name, "error", err)
 	}
 	out.B = frame.EndHeaders(b, len(m.Body))
@@ -103,5 +103,5 @@ func (c *conn) sendHeartbeats(interval time.Duration) (stop func()) {
 			timer.Reset(interval / 2)
 		}
 	})
-	return func() { timer.Stop() } // a running check stops when it finds the writer closed
+	return func() { timer.Stop() } // a running callback may reset the timer, but only until the writer is closed
 }

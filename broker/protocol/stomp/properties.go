@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// propertyHeaders maps the AMQP 0-9-1 properties to STOMP headers, in the order
-// of their encoding. The header table has no name.
+// propertyHeaders maps the AMQP 0-9-1 properties to STOMP header names, in wire order. The entry for the "headers" property has no STOMP
+// name.
 var propertyHeaders = [...]struct {
 	flag wire.PropertyFlags
 	name string
@@ -111,7 +111,7 @@ func appendPropertyHeaders(dst []byte, v frame.Version, properties []byte) ([]by
 		return dst, err
 	}
 	var scratch [len(replyQueuePrefix) + maxNameSize]byte
-	rest := properties[2:] // checked above, so no length can exceed it
+	rest := properties[2:] // skip the flags; ViewProperties has checked that all lengths are in bounds
 	for _, p := range &propertyHeaders {
 		if view.Present&p.flag == 0 {
 			continue

@@ -29,8 +29,8 @@ type receipts struct {
 	waiting []receipt // waiting[first] awaits its SEND's outcome and blocks the later receipts
 	first   int
 	bytes   int
-	sent    uint64        // waiting[first] has the tag sent+1
-	ids     []byte        // free memory for ids
+	sent    uint64        // number of receipts sent; waiting[first] has the tag sent+1
+	ids     []byte        // preallocated space for copies of receipt IDs
 	changed chan struct{} // not nil while the connection's goroutine waits
 }
 
@@ -137,7 +137,7 @@ func (r *receipts) drain(timeout time.Duration) *protocolError {
 // sendReceipt sends a RECEIPT for f, if f requests one.
 func (c *conn) sendReceipt(f *frame.Frame) {
 	if id, ok := f.Header("receipt"); ok {
-		c.client.Flush() // the client may act on the receipt of an ACK through another connection
+		c.client.Flush() // forward ACKs first: the client may next use the queue from another connection
 		c.receipts.add(id, true)
 	}
 }

@@ -23,7 +23,7 @@ type rig struct {
 	// These may be changed until the first client connects.
 	cfg     Config
 	coreCfg core.Config
-	accept  func(*listener.Conn) // stands in for TLS and WebSocket
+	accept  func(*listener.Conn) // lets a test make a connection look like TLS or WebSocket
 
 	network *memconn.Network
 	broker  *core.Broker

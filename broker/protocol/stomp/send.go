@@ -38,8 +38,8 @@ func (c *conn) declare(ctx context.Context, f *frame.Frame, kind destinationKind
 	return c.session.DeclareQueue(ctx, spec)
 }
 
-// declareOnce declares the queue of a /queue destination on its first use by
-// this connection. It reports whether it has relied on an earlier declaration.
+// declareOnce declares the queue of a /queue destination on its first use by this connection. It returns true if it skipped the declaration
+// because the connection had already declared the queue.
 func (c *conn) declareOnce(ctx context.Context, f *frame.Frame, d destination) (remembered bool, err error) {
 	if d.kind != kindQueue {
 		return false, nil
@@ -71,7 +71,7 @@ func (c *conn) send(ctx context.Context, f *frame.Frame) error {
 	}
 	receiptID, hasReceipt := f.Header("receipt")
 	p := &c.publication
-	defer func() { p.Message.Body = nil }() // it points into the read buffer, which may shrink
+	defer func() { p.Message.Body = nil }() // Body points into the read buffer, and would keep a replaced buffer alive
 	if err := c.prepare(ctx, f, d, hasReceipt || tx != nil); err != nil {
 		return err
 	}

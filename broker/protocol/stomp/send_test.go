@@ -196,7 +196,7 @@ func TestBufferedBytesAreBounded(t *testing.T) {
 		func(a *client) { must(a.Conn.Write([]byte("SEND\n\n" + strings.Repeat("x", 5000)))) },
 	} {
 		run(t, func(t *testing.T, r *rig) {
-			r.coreCfg.MaxMessageBytes = 1000 // allows 4000 buffered bytes
+			r.coreCfg.MaxMessageBytes = 1000 // the buffer limit is 4 times this size
 			a := r.connect()
 			for _, end := range []string{"ABORT", "COMMIT", "ABORT", "COMMIT", "ABORT", "COMMIT"} {
 				a.send("BEGIN|transaction:t", send, end+"|transaction:t")

@@ -131,7 +131,7 @@ func (c *conn) consumeNamedQueue(ctx context.Context, f *frame.Frame, s *subscri
 		if err == nil || !remembered || core.Classify(err).Kind != core.NotFound {
 			return err
 		}
-		delete(c.declared, d.key) // it was deleted since this connection declared it
+		delete(c.declared, d.key) // the queue was deleted after this connection declared it
 	}
 }
 
@@ -147,9 +147,8 @@ func ownQueueName(f *frame.Frame, key string) (name string, chosen bool) {
 	return subscriptionQueueName(key, core.RandomName()), false
 }
 
-// consumeOwnQueue declares, binds and consumes the queue of a subscription to a
-// topic or an exchange. Binding first keeps a client without the topic
-// permission from consuming the messages of an existing queue.
+// consumeOwnQueue declares, binds and consumes the queue of a subscription to a topic or an exchange. It binds before consuming because
+// Bind checks the topic permission. Otherwise an unauthorized client could receive an existing queue's messages.
 func (c *conn) consumeOwnQueue(ctx context.Context, f *frame.Frame, s *subscription, o core.ConsumeOptions) error {
 	d := s.destination
 	name, chosen := ownQueueName(f, d.key)
@@ -162,12 +161,12 @@ func (c *conn) consumeOwnQueue(ctx context.Context, f *frame.Frame, s *subscript
 	}
 	s.randomQueue = !chosen
 	named, _ := f.Header("x-queue-name")
-	o.DiscardUnselected = len(named) == 0 // subscriptions with other selectors can share a named queue
+	o.DiscardUnselected = len(named) == 0 // a named queue keeps unmatched messages, since another subscriber may select them
 	if err = c.session.Bind(ctx, topology.Binding{Source: d.exchange, Destination: q.Name, RoutingKey: d.key}); err == nil {
 		err = c.consume(ctx, s, q.Name, o)
 	}
-	if err != nil && q.Created { // without a first consumer, not even an auto-delete queue would be deleted
-		ifUnused, ifEmpty := true, chosen // another client may be using a chosen name
+	if err != nil && q.Created { // delete the new queue, because auto-delete never removes one that had no consumer
+		ifUnused, ifEmpty := true, chosen // if the name is not random, another client may be using the queue
 		if _, failed := c.session.DeleteQueue(context.WithoutCancel(ctx), q.Name, ifUnused, ifEmpty); failed != nil {
 			c.client.Logger().Warn("cannot delete the queue of a failed STOMP subscription", "queue", q.Name, "error", failed)
 		}

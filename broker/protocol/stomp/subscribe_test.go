@@ -50,7 +50,7 @@ func TestConsumerTimeoutAppliesAfterUnsubscribe(t *testing.T) {
 			c.send("UNSUBSCRIBE|id:1")
 		}
 		time.Sleep(30 * time.Minute)
-		b.expectNothing() // its message was deleted with its queue
+		b.expectNothing() // no acknowledgement timeout, because b's message was deleted with its queue
 		if n := r.ready("q"); n != 1 {
 			t.Fatalf("%d messages were requeued, want 1", n)
 		}

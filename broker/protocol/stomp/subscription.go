@@ -15,7 +15,7 @@ type subscription struct {
 	c           *conn
 	name        subscriptionName
 	destination destination
-	cumulative  bool // the ack mode is client
+	cumulative  bool // set for ack:client, where an ACK also covers earlier messages
 	randomQueue bool // the queue has a random name, so no client can subscribe to it again
 	consumer    *core.Consumer
 

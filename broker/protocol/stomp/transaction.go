@@ -20,7 +20,7 @@ type transaction struct {
 	sends            *core.Transaction
 	receipts         [][]byte // receipts for the SEND frames
 	acknowledgements []acknowledgement
-	reserved         uint64 // bytes reserved in addition to those of sends
+	reserved         uint64 // buffer bytes reserved for everything except the transaction's messages
 }
 
 // transactionOf returns the transaction that f names, or nil if it names none.

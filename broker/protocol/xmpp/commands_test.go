@@ -10,7 +10,7 @@ import (
 
 func TestCommands(t *testing.T) {
 	run(t, func(r *rig) {
-		r.Allow("^[^a]|@", "^[^a]|@", "^[^a]|@") // not amq.*
+		r.Allow("^[^a]|@", "^[^a]|@", "^[^a]|@") // deny access to the amq.* exchanges
 		s := r.connect()
 		for _, c := range [][]string{
 			{"help", "exchange.declare EXCHANGE"},
@@ -42,7 +42,7 @@ func TestCommands(t *testing.T) {
 	})
 }
 
-// If the user has not approved, the XMPP server answers a probe with "unsubscribed", which would delete the queue.
+// Probing a user who has not approved the subscription gets the reply "unsubscribed", which makes the gateway delete the user's queue.
 func TestUserWhoHasNotApprovedIsAskedAgainInsteadOfProbed(t *testing.T) {
 	run(t, func(r *rig) {
 		s := r.connect()

@@ -20,13 +20,13 @@ type Config struct {
 	Domain string // the component's domain, in lowercase
 	Secret string
 	VHost  string
-	User   string // whose permissions and limits apply
+	User   string // the broker user whose permissions and limits apply to the gateway
 
 	Senders    AllowList // may publish and subscribe
 	Commanders AllowList // may send commands
 
-	MaxStanzaSize int // in both directions
-	MaxOnline     int // subscribers that receive messages at the same time
+	MaxStanzaSize int // limit in bytes for both sent and received stanzas
+	MaxOnline     int // maximum number of subscribers that receive messages at the same time
 }
 
 // AllowList holds bare JIDs, "*@domain" for all users of a domain, or "*" for everyone.

@@ -95,7 +95,7 @@ func (c *conn) handshake() error {
 	if err != nil {
 		return fmt.Errorf("read the stream header: %w", err)
 	}
-	if id != "" { // otherwise a stream error follows
+	if id != "" { // a header without a stream ID is followed by a stream error, which is read below
 		if _, err := c.nc.Write(stanza.Handshake(id, c.cfg.Secret).Append(nil)); err != nil {
 			return err
 		}
@@ -224,7 +224,7 @@ func (c *conn) close(ctx context.Context, reason error, inputs <-chan input) {
 // send queues a stanza. Any goroutine may call it.
 func (c *conn) send(e *stanza.Element) {
 	encoded := e.Append(nil)
-	if len(encoded) > c.cfg.MaxStanzaSize { // the server might close the stream
+	if len(encoded) > c.cfg.MaxStanzaSize { // an oversized stanza might make the XMPP server close the stream
 		c.client.Logger().Warn("XMPP response dropped: it is larger than xmpp.max_stanza_size", "to", e.Attr("to"), "bytes", len(encoded))
 		return
 	}

@@ -22,10 +22,10 @@ type feed struct {
 	c          *conn
 	owner      *subscriber
 	consumer   *core.Consumer
-	to         atomic.Pointer[stanza.JID] // nil once the feed is stopped
-	cancelled  atomic.Bool                // by the broker
+	to         atomic.Pointer[stanza.JID] // the recipient; nil once the feed is stopped
+	cancelled  atomic.Bool                // the broker has canceled the consumer
 	bounced    map[uint64]bool            // delivery tags; used only by the goroutine of serve
-	outOfOrder bool                       // a message of a queue with groups has bounced, so later ones must be requeued too
+	outOfOrder bool                       // a message bounced, and later ones must be requeued too to keep message groups in order
 }
 
 func (f *feed) Deliver(ds []core.Delivery) {
@@ -103,7 +103,7 @@ func (e *encoder) encodeDelivery(out *socket.Output, o *output) {
 	start, outcome := len(out.B), leader.Ack
 	out.B = m.Append(out.B)
 	if max(len(out.B)-start, o.bodyBytes) > c.cfg.MaxStanzaSize {
-		// Sending this stanza would make the server close the stream, and so would every redelivery.
+		// The server would close the stream on this oversized stanza, and again on each redelivery, so reject the message.
 		c.client.Logger().Warn("message rejected: its stanza is larger than xmpp.max_stanza_size",
 			"queue", d.Consumer.Queue.Name, "bytes", o.bodyBytes, "limit", c.cfg.MaxStanzaSize)
 		notice := fmt.Sprintf("A message of %d bytes was not delivered, because stanzas are limited to %d bytes.", o.bodyBytes, c.cfg.MaxStanzaSize)
@@ -123,7 +123,7 @@ func (e *encoder) Written(items []output) {
 			o.delivery.Discard()
 		case o.feed != nil:
 			written.Add(&o.delivery)
-			e.c.Interrupt() // a ping is needed
+			e.c.Interrupt() // wake the connection to send the ping that confirms this delivery
 		}
 	}
 	written.Flush()

@@ -36,7 +36,7 @@ func (c *conn) handle(ctx context.Context, in input) {
 	case err != nil:
 		c.client.Logger().Debug("XMPP stanza ignored: it cannot be answered", "error", err)
 		return
-	case env.from.Domain == c.cfg.Domain: // never respond, because a response could start a loop
+	case env.from.Domain == c.cfg.Domain: // the stanza is from the gateway itself, so responding could start a loop
 		c.handleEcho(ctx, &env)
 		return
 	case env.name == "message" && env.kind == "error":
@@ -132,7 +132,7 @@ func (c *conn) address(exchange, key string) stanza.JID {
 	return stanza.JID{Local: stanza.EscapeLocal(exchange), Domain: c.cfg.Domain, Resource: stanza.EscapeResource(key)}
 }
 
-// parseAddress is the inverse of c.address. It accepts one spelling per exchange, as rosters compare JIDs literally.
+// parseAddress is the inverse of c.address. It rejects other spellings of an exchange, which a roster would treat as separate contacts.
 func parseAddress(j stanza.JID) (exchange, key string, err error) {
 	if exchange, err = parseName("exchange name", j.Local); err != nil {
 		return "", "", err

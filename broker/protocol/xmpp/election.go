@@ -7,10 +7,9 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 )
 
-// The election needs no consensus. Nodes take turns by rank, and a node connects if no reachable peer reports being
-// connected. A node that is not configured, or cannot reach the XMPP server, skips its turn. If two nodes connect anyway, the
-// XMPP server refuses one, or the node with the higher rank disconnects. Until then both consume from the same queues, and no
-// messages are lost.
+// The election needs no consensus. Nodes take turns by rank, and a node connects if no reachable peer reports being connected. A node that
+// is not configured, or cannot reach the XMPP server, skips its turn. If two nodes connect anyway, the XMPP server refuses one, or the node
+// that is later in the ranking disconnects. Until then both consume from the same queues, and no messages are lost.
 
 const (
 	electionPoll = 250 * time.Millisecond

@@ -91,7 +91,7 @@ func TestElection(t *testing.T) {
 				r.t.Fatalf("the gateway connected out of turn after %+v", excluded)
 			}
 			s := r.connect()
-			r.standing.Store(&Standing{Eligible: true, Majority: true, PeerConnected: true}) // the other node yields
+			r.standing.Store(&Standing{Eligible: true, Majority: true, PeerConnected: true}) // this node ranks first, so the connected peer is the one that must disconnect
 			time.Sleep(time.Minute)
 			if !r.announced.Load() {
 				r.t.Fatal("the gateway yielded to a node of higher rank")

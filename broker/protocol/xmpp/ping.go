@@ -25,8 +25,8 @@ type pings struct {
 	sentAt  time.Time
 	heardAt time.Time // when the last stanza was handled
 
-	stopped []*feed // closed after the next ping
-	closing []*feed // closed after the ping in flight
+	stopped []*feed // feeds to close when the next ping, which is not sent yet, returns
+	closing []*feed // feeds to close when the ping in flight returns
 }
 
 func (p *pings) idle() bool { return p.id == "" && !p.wanted }

@@ -17,13 +17,13 @@ import (
 
 const (
 	maxResources  = 16              // per subscriber
-	probeBatch    = 64              // subscribers probed per ping, so that the server sets the pace
+	probeBatch    = 64              // subscribers probed per ping round trip, so that probes cannot flood the server
 	retryInterval = 5 * time.Second // after a failed consume or a bounced delivery
 )
 
 // subscriber is a subscribed user who is online or has just gone offline.
 type subscriber struct {
-	jid       stanza.JID // bare
+	jid       stanza.JID // the bare JID, without a resource
 	resources map[string]*resource
 	feed      *feed
 	retryAt   time.Time // zero unless deliveries are paused
@@ -33,8 +33,8 @@ type subscriber struct {
 // resource is one client of a subscriber.
 type resource struct {
 	priority int
-	// exchanges is the set of exchanges that received this resource's presence. On unsubscribe, only the affected exchange
-	// receives "unavailable".
+	// exchanges is the set of exchanges to which this resource is available. Presence is tracked per exchange, because unsubscribing from
+	// one exchange sends "unavailable" only to that exchange.
 	exchanges map[string]bool
 }
 
@@ -86,7 +86,7 @@ func (c *conn) handleSubscribed(ctx context.Context, user stanza.JID, exchange, 
 	if err := c.client.RequireLease(ctx); err != nil {
 		return err
 	}
-	if key != "" || len(c.bindings(user, exchange)) == 0 { // otherwise the user is approving bindings made by a bind command
+	if key != "" || len(c.bindings(user, exchange)) == 0 { // skip this if the user is only approving bindings that a bind command has made
 		if err := c.bind(ctx, user, exchange, key, topology.Arguments{approvedArgument: true}); err != nil {
 			return err
 		}
@@ -154,7 +154,7 @@ func (c *conn) handleBounce(env *envelope) {
 	if s.feed.consumer.IsUnacked(tag) {
 		s.feed.bounced[tag] = true
 	}
-	clear(s.resources) // their presence may be stale, and the retry requests it again
+	clear(s.resources) // the known presence may be stale; the retry probes for it again
 	s.retryAt = time.Now().Add(retryInterval)
 	c.stopFeed(s)
 }
@@ -162,7 +162,7 @@ func (c *conn) handleBounce(env *envelope) {
 // updateFeed starts, redirects or stops a subscriber's deliveries, and forgets a subscriber who is offline.
 func (c *conn) updateFeed(ctx context.Context, s *subscriber) {
 	switch {
-	case s.feed != nil && s.feed.to.Load() == nil: // a new feed would overtake the messages that this one requeues
+	case s.feed != nil && s.feed.to.Load() == nil: // wait for the stopped feed to close, or a new feed would overtake its requeued messages
 	case s.feed != nil && len(s.resources) == 0:
 		c.stopFeed(s)
 	case s.feed != nil:
@@ -225,7 +225,7 @@ func (c *conn) retrySubscribers(ctx context.Context) {
 		}
 		c.updateFeed(ctx, s)
 		if time.Since(now) > tickInterval {
-			return // a queue without a leader must not keep the stream from being read
+			return // go back to reading the stream, since each leaderless queue can stall this loop
 		}
 	}
 }
@@ -243,7 +243,7 @@ func (c *conn) probeSome() {
 			if approved[exchange] {
 				c.sendPresence("", exchange, user)
 				c.sendPresence("probe", exchange, user)
-			} else { // a probe without approval is answered with "unsubscribed", which would delete the queue
+			} else { // ask for approval again; a probe would get "unsubscribed", which deletes the queue
 				c.sendPresence("subscribe", exchange, user)
 			}
 		}

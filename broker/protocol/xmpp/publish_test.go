@@ -51,7 +51,7 @@ func TestRefusedMessagesGetStanzaErrors(t *testing.T) {
 			{alice, `\0a@gw/q`, "x", "<not-acceptable"},
 			{alice, "amq.fanout@gw/" + strings.Repeat("k", 256), "x", "<not-acceptable"},
 			{alice, "amq.fanout@gw", strings.Repeat("x", MinStanzaSize), "<policy-violation"},
-			{alice, "gw/q", "x", "<forbidden|xmpp.allow_commands"}, // the default exchange has no address
+			{alice, "gw/q", "x", "<forbidden|xmpp.allow_commands"}, // a JID without a localpart is for commands, not the default exchange
 		} {
 			s.say(c[0], c[1], c[2])
 			s.expect("<message type='error' id='m1'|to='" + c[0] + "'|" + c[3])

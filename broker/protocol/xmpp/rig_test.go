@@ -117,7 +117,7 @@ func (loopback) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0,
 type stream struct {
 	t       *testing.T
 	nc      net.Conn
-	stanzas chan string // without pings; closed with the stream
+	stanzas chan string // received stanzas other than pings; closed when the stream ends
 
 	mu       sync.Mutex
 	holding  bool // if set, pings are held instead of echoed

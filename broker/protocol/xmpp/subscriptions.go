@@ -124,7 +124,7 @@ func (c *conn) bind(ctx context.Context, user stanza.JID, exchange, key string, 
 		if err != nil {
 			return err
 		}
-		if !c.isSubscription(info.Queue) { // another client has just declared it
+		if !c.isSubscription(info.Queue) { // another client has just declared an unrelated queue with this name
 			return errForeignQueue(user)
 		}
 	}

@@ -158,7 +158,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		got := evaluate(parsed, s, n)
-		if negated, err := Parse("NOT (" + text + ")"); err == nil { // it may exceed a limit
+		if negated, err := Parse("NOT (" + text + ")"); err == nil { // adding NOT can exceed a size or depth limit, so ignore errors
 			if want := map[string]string{"true": "false", "false": "true", "null": "null"}[got]; evaluate(negated, s, n) != want {
 				t.Fatalf("%q is %s, but its negation is not %s", text, got, want)
 			}

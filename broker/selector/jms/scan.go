@@ -36,7 +36,7 @@ func (p *parser) Scan(text string) (t syntax.Token, size int, problem string) {
 	case startsName(c):
 		name := leadingName(text)
 		switch upper := strings.ToUpper(name); {
-		case !keywords[upper] || len(upper) != len(name): // the lengths differ if a letter such as U+0131 becomes ASCII
+		case !keywords[upper] || len(upper) != len(name): // the length check catches non-ASCII letters, like U+0131, that uppercase to ASCII
 			t.Value = Name{Text: name}
 		case upper == "TRUE" || upper == "FALSE":
 			t.Value = upper == "TRUE"

@@ -56,7 +56,7 @@ func binaryToken(text string) (token, string) {
 	return token{Value: b}, ""
 }
 
-// numberToken parses a number. Integers over 63 bits are rounded to floats, like such values in messages.
+// numberToken parses a number. An integer too large for int64 becomes a float, as it does when read from a message.
 func numberToken(text string) (token, string) {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return token{Value: n}, ""

@@ -15,7 +15,7 @@ type cacheKey struct {
 type cache struct {
 	mu     sync.Mutex
 	blocks map[cacheKey][]byte
-	order  [cacheBlocks]cacheKey // a ring
+	order  [cacheBlocks]cacheKey // ring buffer of the cached keys, in load order
 	next   int
 }
 

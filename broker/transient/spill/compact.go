@@ -61,7 +61,7 @@ func (f *file) liveBytes(live Live) (total int64) {
 
 // compact replaces file i with one that holds only its live messages.
 func (s *Store) compact(i int, live Live) error {
-	var refs []queue.Ref // collected first, because live() holds a lock while it yields
+	var refs []queue.Ref // collect the refs before any disk I/O, because the live callback holds a lock
 	live(s.files[i].first, s.files[i].last, func(index uint64, ordinals []uint32) bool {
 		for _, ordinal := range ordinals {
 			refs = append(refs, queue.Ref{Index: index, Ordinal: ordinal})

@@ -47,8 +47,8 @@ type sample struct {
 	from, to time.Duration
 }
 
-// baseOf returns the base of a clock that read t during the sample's interval. Within the possible range, it picks the value
-// closest to the near argument, so that a network delay or a pause is never mistaken for skew.
+// baseOf returns the base (see Clock) of a clock that showed t at some moment in the sample's interval. That moment is unknown, so baseOf
+// picks the possible base closest to the near argument. A network delay or a pause is thus never mistaken for skew.
 func (s sample) baseOf(t, near int64) int64 { return min(max(near, t-int64(s.to)), t-int64(s.from)) }
 
 // New returns a Clock that follows the given wall clock until it has synchronized.

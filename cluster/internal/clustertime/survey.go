@@ -32,8 +32,8 @@ func (v survey) agreed() (base int64, ok bool) {
 	return m[0], true
 }
 
-// follow returns the possible median that is closest to the current estimate, so only a majority can move the estimate
-// far. The node's own clock is preferred if it agrees, because it is read without network delay.
+// follow returns the new estimate of the cluster time: the element of v.medians() closest to the current one. A minority of wrong clocks
+// thus cannot move it far. The local clock is used instead if it agrees, because it is read without network delay.
 func (v survey) follow(current int64) int64 {
 	next := current
 	if m := v.medians(); len(m) > 0 {

@@ -20,7 +20,7 @@ type Store struct {
 	running atomic.Bool
 }
 
-// Arm must be called after raft.NewRaft, which stores the term on its caller's goroutine.
+// Arm enables the guard. Call it only after raft.NewRaft, or a failed write there would terminate the caller's goroutine.
 func (s *Store) Arm() { s.running.Store(true) }
 
 // SetUint64 terminates Raft's main goroutine if the term cannot be stored. Returning an error would make Raft panic, and

@@ -20,8 +20,8 @@ import (
 // metaBytesMax bounds the search for a flipped bit in a snapshot's metadata, which takes quadratic time.
 const metaBytesMax = 4 << 10
 
-// EnableRepair makes List and Open correct and log a single flipped bit in a snapshot. A single-replica group has no other
-// way to recover, because the entries before a snapshot are compacted. Call it before using the store.
+// EnableRepair makes List and Open fix a single flipped bit in a snapshot, and log the repair. A single-replica group has no other way to
+// recover, because the entries before a snapshot are compacted. Call it before using the store.
 func (s *Store) EnableRepair(logger *slog.Logger) { s.repairer = &repairer{logger: logger} }
 
 // readMeta reads a snapshot's metadata file, after an attempt to repair it if it is inconsistent.

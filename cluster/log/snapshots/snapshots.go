@@ -24,7 +24,7 @@ import (
 
 const (
 	kept       = 2
-	unfinished = ".tmp" // suffix of the ID; this name and those below are defined by hashicorp/raft
+	unfinished = ".tmp" // suffix of an unfinished snapshot's ID; hashicorp/raft defines all these names
 	metaName   = "meta.json"
 	stateName  = "state.bin"
 )
@@ -138,7 +138,7 @@ func (s *Store) Create(v raft.SnapshotVersion, index, term uint64, c raft.Config
 // remove frees disk space by deleting the unfinished snapshots whose IDs match the glob pattern. It truncates their files
 // first, because deleting an open file does not free its space.
 func (s *Store) remove(ids string) error {
-	names, err := fs.Glob(os.DirFS(s.dir), ids+unfinished) // the directory's path is not part of the pattern
+	names, err := fs.Glob(os.DirFS(s.dir), ids+unfinished) // DirFS keeps glob characters in s.dir from being interpreted
 	for _, name := range names {
 		folder := filepath.Join(s.dir, name)
 		if e := os.Truncate(filepath.Join(folder, stateName), 0); !errors.Is(e, fs.ErrNotExist) {

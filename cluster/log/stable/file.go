@@ -77,8 +77,8 @@ func readFile(path string) (v values, s sum, err error) {
 	return v, s, errors.Join(err, db.Close())
 }
 
-// bbolt's two meta pages hold the roots of the last two transactions. If the newer page is corrupt, bbolt silently falls back
-// to the older page, which would lose a vote. A meta record fits in one sector, so a crash cannot tear it.
+// Layout of bbolt's two meta pages. Both are verified, because if the newer one is corrupt, bbolt silently uses the older one, which could
+// lose a vote. A crash cannot tear these single-sector records, so a bad hash always means corruption.
 const (
 	metaOffset   = 16 // after the page header
 	metaBytes    = 64 // the last 8 bytes are the FNV-1a hash of the rest

@@ -123,7 +123,7 @@ func (s *Store) change(changes ...*change) error {
 	select {
 	case err := <-done:
 		return err
-	case <-s.ended: // the disk may hang
+	case <-s.ended: // do not wait for the write, which never completes on a hung disk
 		return s.err
 	}
 }

@@ -110,7 +110,7 @@ func (m *Monitor) Run(ctx context.Context, cfg Config) error {
 		for i := range watches {
 			w := &watches[i]
 			w.poll()
-			if limit := max(timeout, w.Threshold); w.blocked > limit { // below its threshold, a source is only slow
+			if limit := max(timeout, w.Threshold); w.blocked > limit { // never exit before the source counts as stalled
 				return fmt.Errorf("disk stalled for more than %v (%s); check the volume, or raise stall_timeout", limit, w.Name)
 			}
 			if w.blocked >= w.Threshold {

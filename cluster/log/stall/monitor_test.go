@@ -88,7 +88,7 @@ func TestAProcessPauseIsNotAStall(t *testing.T) {
 		polls := 0
 		progress := func() (uint64, bool) {
 			if polls++; polls == 2 {
-				time.Sleep(5 * time.Minute) // the monitor is paused together with the operation
+				time.Sleep(5 * time.Minute) // block the monitor too, as if the whole process were paused
 			}
 			return 0, polls <= 4
 		}

@@ -22,7 +22,7 @@ type Network struct {
 	transports map[netip.AddrPort]*Transport
 	crashed    map[netip.AddrPort]bool // addresses where a dial hangs instead of being refused
 	sides      map[netip.Addr]int      // each host's side of the partition
-	cut        map[[2]netip.Addr]bool  // from, to
+	cut        map[[2]netip.Addr]bool  // blocked directions, keyed by {from, to}
 	delay      time.Duration
 	jitter     time.Duration
 	loss       float64

@@ -17,7 +17,7 @@ type Conn struct {
 	network       *Network
 	local, remote Addr
 	in, out       *flow
-	deadlines     [2]*deadline // reading, writing
+	deadlines     [2]*deadline // the read deadline and the write deadline
 	dialed        bool         // this end opened the connection
 	closed        bool
 }
@@ -140,7 +140,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 
 // told reports whether the peer's close has arrived. Writes start to fail at the same instant as reads, not earlier.
 func (c *Conn) told() bool {
-	for i := range c.in.segments { // if the latency was lowered, an earlier segment may have a later arrival time
+	for i := range c.in.segments { // check all segments, because the close cannot overtake data sent with a higher latency
 		s := &c.in.segments[i]
 		if time.Now().Before(s.due) || !c.network.passes(c.in, s) {
 			return false

@@ -140,14 +140,14 @@ func TestWriteBlocksWhileBufferIsFull(t *testing.T) {
 	})
 }
 
-// As with TCP, writes must not fail while reads still block. gRPC would pick such a connection in a busy loop.
+// As with TCP, writes must not fail while reads still block. gRPC would consider such a connection healthy and retry it in a busy loop.
 func TestWritesFailNoSoonerThanReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
 		n.Latency("b", "a", 30*time.Millisecond)
 		near, far := connect(t, n)
 		far.Close()
-		n.Cut("b", "a") // the close is still in flight
+		n.Cut("b", "a") // keep the close from reaching the other end
 		time.AfterFunc(5*time.Second, func() { n.Heal("b", "a") })
 		for range 3 {
 			if k, err := near.Write(make([]byte, bufferBytes)); k != bufferBytes || err != nil {

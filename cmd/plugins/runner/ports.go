@@ -27,15 +27,15 @@ type Port struct {
 	Serve func(ctx context.Context, e listener.Endpoint) error
 }
 
-// When is the condition under which a running plugin opens a port. A plugin enabled only by a listener setting
-// opens only the explicitly configured ports.
+// When is a condition for opening a port of a running plugin. A plugin that runs only because one of its listeners is configured does not
+// open its default ports.
 type When int
 
 // The conditions.
 const (
 	// Always opens the port unconditionally. It is used for explicitly configured addresses.
 	Always When = iota
-	// IfNamed opens a default port if enabled_plugins or an enable command names the plugin or a dependent plugin.
+	// IfNamed opens a default port if the plugin, or one that depends on it, is listed in enabled_plugins or an enable command.
 	IfNamed
 	// IfNamedInConfiguration is like IfNamed, but ignores commands. It is used if the plugin has a TLS listener,
 	// so that disabling and re-enabling the plugin by command does not open a port without TLS.

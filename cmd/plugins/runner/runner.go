@@ -144,7 +144,7 @@ func (r *Runner) Change(change plugins.Change) (plugins.Status, error) {
 	if r.closed {
 		return plugins.Status{}, errClosed
 	}
-	saved, err := plugins.Load(r.cfg.Dir) // an offline command may have changed it
+	saved, err := plugins.Load(r.cfg.Dir) // reload, because an offline command may have changed the files
 	if err != nil {
 		return plugins.Status{}, fmt.Errorf("cannot read the plugins in the data directory: %w", err)
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	attemptLimit = time.Second // JetStream does not respond to requests while a group has no leader
+	attemptLimit = time.Second // timeout per request, because a leaderless JetStream group never responds
 	retryDelay   = 20 * time.Millisecond
 )
 
@@ -132,7 +132,7 @@ func (c natsCluster) leader(group *jetstream.ClusterInfo) int {
 	return slices.IndexFunc(c.set.Nodes, func(n *cluster.Node) bool { return n.Name == group.Leader })
 }
 
-// streamOf returns the stream that holds a queue's messages, and the queue that creates this stream.
+// streamOf returns the stream that holds a queue's messages, and the index of the queue whose Declare call creates the stream.
 func streamOf(t bench.Topology, queue int) (name string, owner int) {
 	if t.Routing == bench.Direct {
 		return t.Queue(queue), queue
@@ -156,13 +156,13 @@ func (c *natsClient) Declare(ctx context.Context, t bench.Topology, queue int) e
 		if t.Routing != bench.Direct {
 			config.Subjects = []string{t.Name + ".>"}
 		}
-		if t.Routing == bench.Fanout { // a work queue allows only one consumer per subject
+		if t.Routing == bench.Fanout { // fanout needs several consumers per subject, which WorkQueuePolicy forbids
 			config.Retention = jetstream.InterestPolicy
 		}
 		if _, err := c.js.CreateStream(ctx, config); err != nil {
 			return fmt.Errorf("create stream %s: %w", stream, err)
 		}
-		if t.NoConsumer { // only the declare workload gets here, and moving the leader would slow it down
+		if t.NoConsumer { // this is the declare workload; a leader transfer would distort its timing
 			return nil
 		}
 		if err := c.takeLeadership(ctx, "STREAM.LEADER.STEPDOWN."+stream, func(ctx context.Context) (*jetstream.ClusterInfo, error) {

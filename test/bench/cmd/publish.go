@@ -61,7 +61,7 @@ func loadReports(dir string, files []string, modes ...string) (map[string]*bench
 		if reports[mode] != nil {
 			continue
 		}
-		saved, err := filepath.Glob(filepath.Join(dir, mode+"-*.json")) // sorted, and the names contain the date
+		saved, err := filepath.Glob(filepath.Join(dir, mode+"-*.json")) // Glob sorts by name, and so by date
 		if err != nil {
 			return nil, fmt.Errorf("list the results in %s: %w", dir, err)
 		}

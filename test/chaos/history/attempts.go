@@ -19,10 +19,10 @@ func checkStoredOnce(events []Event) (found []Violation) {
 	return found
 }
 
-// checkTransactions checks that a transaction's messages arrive in all their queues or in none,
-// consistent with the commit result that the client received.
+// checkTransactions checks that a transaction's messages arrive in all their queues or in none, consistent with the commit result that the
+// client received.
 //
-// If a transaction's input message was never confirmed, its outputs may be missing: the final drain does not wait.
+// If a transaction's input message was never confirmed, its outputs may be missing, because the final drain does not wait for them.
 func checkTransactions(events []Event, l *Ledger) (found []Violation) {
 	type output struct {
 		copyID

@@ -2,11 +2,11 @@ package history
 
 import "slices"
 
-// checkBrowsers requires that each browser sees all confirmed messages of its queue in order,
-// starting with the first. A missing message shows that an earlier browser has consumed it.
+// checkBrowsers requires that each browser (a non-destructive consumer) sees all confirmed messages of its queue in order, starting with
+// the first. A missing message means that an earlier browser wrongly removed it.
 func checkBrowsers(events []Event, l *Ledger) (found []Violation) {
 	confirmed := map[string][]messageID{} // by queue, in the order of publishing
-	position := map[int]int{}             // by subscription
+	position := map[int]int{}             // each subscription's position in its queue's confirmed messages
 	for _, e := range events {
 		switch m := l.messages[e.message()]; {
 		case e.Type == Publish && m.confirmed:

@@ -33,11 +33,11 @@ func checkOrigins(events []Event, l *Ledger) (found []Violation) {
 
 // checkDuplicates finds repeated deliveries that lack the redelivered flag.
 //
-// Two unflagged deliveries of a message are always a violation. An unflagged delivery after a flagged
-// one may be the original, overtaken by a redelivery to another consumer, so it is allowed within
-// readDelay. A different rule applies if the original's node was paused during the redelivery: the
-// original is allowed at any time, but only if the message was published before the pause, because
-// a process can be suspended between its last check and its write to the socket.
+// Two unflagged deliveries of a message are always a violation. An unflagged delivery that follows a flagged one is allowed within
+// readDelay, because a redelivery to another consumer can overtake the original delivery.
+//
+// A node can also be paused just before it writes the original to the socket. So if that node was paused during the redelivery, there is no
+// time limit. Instead, the message must have been published before the pause.
 func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 	type seen struct {
 		first     Event
@@ -76,9 +76,9 @@ func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 	return found
 }
 
-// checkOrder finds confirmed messages that a subscription received out of publish order. A message
-// flagged as redelivered is exempt, because it may have been requeued behind later messages. The
-// exemption does not cover a first delivery from a deferred queue, which had no earlier consumer.
+// checkOrder finds confirmed messages that a subscription received out of publish order. A message flagged as redelivered is exempt,
+// because it may have been requeued behind later messages. A message's first delivery from a Deferred queue is checked even if flagged,
+// because no earlier consumer could have requeued it.
 func checkOrder(events []Event, l *Ledger) (found []Violation) {
 	type flow struct {
 		subscription int

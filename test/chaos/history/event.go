@@ -16,21 +16,21 @@ const (
 	Declare Type = "declare"
 	// Publisher registers a Client that publishes through Node until the campaign ends. Node is 0 if the node varies.
 	Publisher Type = "publisher"
-	// Publish is recorded before Client sends message Seq through Node. If the message is
-	// confirmed, it must arrive in all Queues.
+	// Publish is recorded before Client sends message Seq through Node. If the message is confirmed, it must arrive in every queue listed
+	// in Queues.
 	Publish Type = "publish"
 	// Confirm is the basic.ack, accepted outcome, RECEIPT, PUBACK or PUBREC for message Seq of Client.
 	Confirm Type = "confirm"
 	// Unconfirmed means that a publish was rejected or its channel closed. The message may still arrive.
 	Unconfirmed Type = "unconfirmed"
-	// Deliver is message Seq of Client, received from Queue by Subscription on Node.
-	// An MQTT subscriber has a Name in place of a Subscription.
+	// Deliver records that Subscription, on Node, received message Seq of Client from Queue. An MQTT subscriber is identified by Name
+	// instead of Subscription.
 	Deliver Type = "deliver"
 	// Corrupt is a delivery from Queue with a body that no client published.
 	Corrupt Type = "corrupt"
 	// QueueLost means that the broker ended the subscription to a transient Queue on Node.
 	QueueLost Type = "queue-lost"
-	// Metadata is an Operation through Node that began at Since.
+	// Metadata records an Operation that was sent through Node. Since is its start time.
 	Metadata Type = "metadata"
 	// Depth is the Count of messages left in Queue after the final drain.
 	Depth Type = "depth"
@@ -42,7 +42,7 @@ const (
 	BadPacket Type = "bad-packet"
 	// RetainedReader announces a reader on Node for the retained messages of Client.
 	RetainedReader Type = "retained-reader"
-	// Retained is the retained message Seq of Client, received by a subscription on Node that began at Since.
+	// Retained records that a subscriber on Node received retained message Seq of Client. Since is when it subscribed.
 	Retained Type = "retained"
 	// Commit is the Outcome of transaction Attempt, which acknowledges message Seq of Client and
 	// publishes it to all Queues. A rollback has the outcome Refused.
@@ -53,7 +53,7 @@ const (
 	Cancel Type = "cancel"
 	// Reschedule records the Outcome of a request to move scheduled message Seq of Client to the new time in Due.
 	Reschedule Type = "reschedule"
-	// Browse is message Seq of Client, shown to Subscription while no consumer reads Queue.
+	// Browse records that Subscription saw message Seq of Client without consuming it. Queue has no consumer at that time.
 	Browse Type = "browse"
 	// QueuePaused is recorded after a request to pause Queue has succeeded.
 	QueuePaused Type = "queue-paused"
@@ -80,13 +80,13 @@ const (
 	Note Type = "note"
 	// Heal is recorded when the cause of a fault is removed.
 	Heal Type = "heal"
-	// Checkpoint is the deadline for work that was begun before Since. See Ledger.Overdue.
+	// Checkpoint marks a deadline: operations that began before Event.Since must be complete by now. See Ledger.Overdue.
 	Checkpoint Type = "checkpoint"
 	// Recovered means that the cluster is fully replicated again after a fault.
 	Recovered Type = "recovered"
 	// Exit means that Node's process exited without being killed by the injector.
 	Exit Type = "exit"
-	// Digests holds one sample of the Replicas of all nodes.
+	// Digests records, in Replicas, the state checksum of every replica on every node.
 	Digests Type = "digests"
 	// Aborted means that the campaign could not continue, for the reason in Detail.
 	Aborted Type = "aborted"
@@ -96,7 +96,7 @@ const (
 
 // Event is one line of a history. Nodes are numbered from 1.
 type Event struct {
-	At    time.Duration `json:"at"` // since the campaign began
+	At    time.Duration `json:"at"` // time since the campaign began
 	Type  Type          `json:"type"`
 	Since time.Duration `json:"since,omitempty"`
 	Node  int           `json:"node,omitempty"`
@@ -122,10 +122,10 @@ type Event struct {
 	Detail    string `json:"detail,omitempty"`
 	Explained bool   `json:"explained,omitempty"` // Exit: a fault allows the exit, and it was not a panic
 	Final     bool   `json:"final,omitempty"`     // Checkpoint, Digests: publishing has stopped
-	Open      bool   `json:"open,omitempty"`      // Confirm, Deliver: a QoS 2 exchange goes on until Complete
-	Present   bool   `json:"present,omitempty"`   // Resume: Session Present
+	Open      bool   `json:"open,omitempty"`      // Confirm, Deliver: a QoS 2 handshake is open until a Complete event
+	Present   bool   `json:"present,omitempty"`   // Resume: the CONNACK's Session Present flag
 
-	// The fields of the seam workload.
+	// The fields of the seam workload, which looks for message loss where features interact.
 	Round    int           `json:"round,omitempty"`
 	Target   string        `json:"target,omitempty"`
 	Action   Action        `json:"action,omitempty"`
@@ -145,11 +145,11 @@ type Rules struct {
 	Ordered bool `json:"ordered,omitempty"`
 	// Deferred queues are not consumed until the final drain.
 	Deferred bool `json:"deferred,omitempty"`
-	// DeadLetters arrive at least once, so a duplicate need not be flagged.
+	// DeadLetters marks a dead-letter target. Dead-lettering is at-least-once, so duplicates may lack the redelivered flag.
 	DeadLetters bool `json:"dead_letters,omitempty"`
-	// AtLeastOnce queues get the messages that MQTT publishers resend, so a duplicate need not be flagged.
+	// AtLeastOnce marks a queue whose MQTT publishers may resend messages, so duplicates may lack the redelivered flag.
 	AtLeastOnce bool `json:"at_least_once,omitempty"`
-	// ExactlyOnce queues never deliver a message twice, not even with a flag.
+	// ExactlyOnce queues never deliver a message twice, not even with the redelivered flag.
 	ExactlyOnce bool `json:"exactly_once,omitempty"`
 	// SessionOrdered queues deliver each publisher's messages in order across connections, ignoring redeliveries.
 	SessionOrdered bool `json:"session_ordered,omitempty"`
@@ -167,7 +167,7 @@ type Rules struct {
 	Lateness time.Duration `json:"lateness,omitempty"`
 	// RelativeTimes means that a message's delay is measured from when the broker stores the message.
 	RelativeTimes bool `json:"relative_times,omitempty"`
-	// Rate is a quota in messages per second, shared by publishers on RateNodes nodes. Burst extra messages are allowed.
+	// Rate is a quota in messages per second. RateNodes is how many nodes share it, and Burst is the allowed excess in messages.
 	Rate      int `json:"rate,omitempty"`
 	RateNodes int `json:"rate_nodes,omitempty"`
 	Burst     int `json:"burst,omitempty"`

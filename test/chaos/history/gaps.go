@@ -19,11 +19,11 @@ type FaultStats struct {
 	Count int    `json:"count"`
 	// Exits counts the processes that stopped by themselves because of the fault.
 	Exits int `json:"exits"`
-	// During is measured from the start of the fault, for clients of nodes in the majority.
+	// During holds the gaps measured from the start of the fault, for clients connected to nodes in the majority.
 	During Gaps `json:"during"`
 	// AfterHealing is measured from the Heal event until the next fault, for all clients.
 	AfterHealing Gaps `json:"after_healing"`
-	// Target is the goal for During. It is informational: missing it never fails a campaign.
+	// Target holds the desired limits for the gaps in During. Exceeding them never fails a campaign.
 	Target Gaps `json:"target"`
 }
 

@@ -2,7 +2,7 @@ package history
 
 import "slices"
 
-// group is one key of a Grouped queue. All its messages come from one publisher.
+// group identifies the messages with one key in a Grouped queue. They all come from one publisher.
 type group struct{ queue, key string }
 
 // checkKeyOrder finds messages that overtook an earlier message with the same key. A subscription may
@@ -61,7 +61,7 @@ func checkKeyOrder(events []Event, l *Ledger) (found []Violation) {
 // therefore counts a subscription as a message's holder only if it sent the only acknowledgement.
 func checkKeyOwners(events []Event, l *Ledger) (found []Violation) {
 	acks := map[copyID]int{}
-	lastDelivery := map[copyID]map[int]int{} // by subscription: the index in events
+	lastDelivery := map[copyID]map[int]int{} // index in events of the latest delivery to each subscription
 	certain := map[int]bool{}                // indexes of the deliveries that were acknowledged
 	for i, e := range events {
 		switch {

@@ -56,7 +56,7 @@ type Ledger struct {
 	delivered  map[copyID]bool
 	owed       map[copyID]bool // confirmed and not delivered
 	lostQueues map[string]bool
-	open       map[copyID]time.Duration         // start times of unfinished QoS 2 exchanges; publisher entries have no queue name
+	open       map[copyID]time.Duration         // start times of unfinished QoS 2 handshakes; a publisher's key has no queue
 	lastRead   map[retainedReader]time.Duration // when the newest successful subscription began
 }
 

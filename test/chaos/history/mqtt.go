@@ -59,7 +59,7 @@ func checkRetained(events []Event, l *Ledger) (found []Violation) {
 		at  time.Duration
 		seq int
 	}
-	confirms := map[string][]confirmation{} // by publisher; each slice is ascending in both fields
+	confirms := map[string][]confirmation{} // by publisher; sorted by both time and sequence number
 	for _, e := range events {
 		list := confirms[e.Client]
 		switch {

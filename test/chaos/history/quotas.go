@@ -2,8 +2,8 @@ package history
 
 import "time"
 
-// checkRates finds queues that confirmed more messages than their Rate and Burst allow. During a
-// fault, each of the publishers' nodes may use the whole rate.
+// checkRates finds queues that confirmed more messages than their Rate and Burst allow. During a fault, the nodes may be unable to share
+// the quota, so each node with a publisher is allowed the whole rate.
 func checkRates(events []Event, l *Ledger) (found []Violation) {
 	excess := map[string]float64{} // a leaky bucket for each queue, in messages
 	var healthy bool
@@ -36,8 +36,8 @@ func checkRates(events []Event, l *Ledger) (found []Violation) {
 	return found
 }
 
-// checkCapacities finds messages that a healthy cluster accepted for a queue that was at its
-// Capacity. During a fault, the publisher's node may not know how much is stored.
+// checkCapacities finds messages that were accepted for a queue that was at its Capacity. It checks only fault-free periods, because during
+// a fault the publisher's node may not know how much is stored.
 func checkCapacities(events []Event, l *Ledger) (found []Violation) {
 	healthy := healthyPeriods(events)
 	stored := map[string]map[messageID]bool{}

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// checkAudit compares a queue's ledger with the history. The `allowed` argument merges the paths of all messages.
+// checkAudit compares the broker's counters for a queue with the history. `allowed` is the union of all messages' possible paths.
 func (q *seamQueue) checkAudit(audit Event, allowed *paths) (found []Violation) {
 	c := audit.Counts
 	if c == nil {
@@ -98,8 +98,8 @@ func (q *seamQueue) bounds(c *Counts, forwarded bool, healthy periods) []bound {
 // attemptTime is how long a node waits for a queue's leader before it repeats a request.
 const attemptTime = 1500 * time.Millisecond
 
-// reported derives a count's bounds from the totals in the responses to one request type. A purge that the node may
-// have retried gives no upper bound, because its response counts only the last attempt.
+// reported derives the bounds of a ledger count from the message counts in the responses to one type of request. If the node may have
+// retried a purge, there is no upper bound, because the response counts only the last attempt.
 func (q *seamQueue) reported(request Type, name string, got int, healthy periods) bound {
 	b := bound{name: name, got: got}
 	for _, e := range q.events[request] {

@@ -71,7 +71,7 @@ func (p *paths) forbids(e Event) bool {
 	return !ok || e.At < earliest
 }
 
-// lastHolder returns the last queue known to have held a message. owed is false if a consumer accepted the message.
+// lastHolder returns the last queue known to have held a message, and whether the broker must still account for the message.
 func lastHolder(events []Event) (queue string, owed bool) {
 	for _, e := range events {
 		switch {
@@ -97,8 +97,8 @@ func describe(events []Event) string {
 	return b.String()
 }
 
-// discardMatching matches missing messages one-to-one with the discards in the ledgers. A discard's reason must be
-// valid for its message. A purge of 3 messages thus explains only 3 missing messages, not every earlier message.
+// discardMatching pairs each missing message with one discard counted in the broker's ledgers, whose reason must be possible for that
+// message. Each discard is used once, so a purge of 3 messages explains at most 3 missing messages.
 type discardMatching struct {
 	round    *round
 	assigned map[exit][]*paths

@@ -2,14 +2,14 @@ package history
 
 import "time"
 
-// Events of the seam workload. Each belongs to a Round, which has its own queues and numbers its messages with Seq.
-// A request began at Since, and is recorded when its Outcome is known or the client has given up.
+// Events of the seam workload, which tests how features interact. Each Round has its own queues and numbers its messages with Seq. A
+// request is recorded when its Outcome is known or the client gives up, and Since holds its start time.
 const (
 	// SeamConfigure gives Queue new Settings, by a declaration or by setting or removing its policy.
 	SeamConfigure Type = "seam-configure"
 	// SeamPublish is one attempt to publish message Seq to Queue. TTL is the per-message TTL.
 	SeamPublish Type = "seam-publish"
-	// SeamDeliver is message Seq from Queue. It is recorded before the consumer takes the Action.
+	// SeamDeliver is the delivery of message Seq from Queue. It is recorded before the consumer performs the Action.
 	SeamDeliver Type = "seam-deliver"
 	// SeamDisconnect closes the connection of a consumer of Queue, possibly with unrecorded deliveries in flight.
 	SeamDisconnect Type = "seam-disconnect"

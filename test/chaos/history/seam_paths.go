@@ -22,8 +22,8 @@ type exit struct{ queue, reason string }
 type paths struct {
 	round       *round
 	events      []Event                  // the message's events
-	arrivals    map[string]time.Duration // the earliest time at which it can be in each queue
-	forwarded   map[string]bool          // the queues that it can reach from another queue
+	arrivals    map[string]time.Duration // the earliest time at which the message can be in each queue
+	forwarded   map[string]bool          // the queues that the message can reach from another queue
 	discards    map[exit]bool
 	deadLetters map[exit]bool
 }
@@ -109,7 +109,7 @@ func (p *paths) leave(x exit, earliest time.Duration, allowedBy version) {
 	for _, v := range p.round.queues[x.queue].versions {
 		switch {
 		case earliest > allowedBy.to || v.from > allowedBy.to || v.to < allowedBy.to:
-		case v.DeadLetterTo == "" && allowedBy.DeadLetterTo != "" && x.reason == expired: // expiry waits for such a change
+		case v.DeadLetterTo == "" && allowedBy.DeadLetterTo != "" && x.reason == expired: // no discard: expiry waits for the settings change
 		case v.DeadLetterTo == "":
 			p.discards[x] = true
 		default:

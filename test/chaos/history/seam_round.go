@@ -28,7 +28,7 @@ type seamQueue struct {
 	versions []version
 }
 
-// version holds a queue's settings and the period in which they may have been in effect. These periods overlap.
+// version holds a queue's settings and the period in which they may have been in effect. Consecutive versions overlap in time.
 type version struct {
 	Settings
 	period
@@ -66,7 +66,7 @@ func (r *round) finished(request Event) time.Duration {
 	return r.end
 }
 
-// isPendingPolicy reports whether a policy change was stored, and failed only because a queue did not confirm it.
+// isPendingPolicy reports whether a policy request stored its change, but returned an error because a queue had not yet confirmed it.
 func isPendingPolicy(e Event) bool { return strings.Contains(e.Detail, policy.ErrPending.Error()) }
 
 // applied returns the time by which a queue's leader has acted on a change.
@@ -89,7 +89,7 @@ func (r *round) nextHealthy(t time.Duration) time.Duration {
 // replaced returns the time by which a queue must have stopped using the settings from the given event.
 func (r *round) replaced(q *seamQueue, old Event) time.Duration {
 	end := r.end
-	var seen []Settings // re-applying earlier settings may be a no-op that returns without waiting for the queue
+	var seen []Settings // a request that repeats one of these may return before the queue has applied it
 	for _, e := range q.events[SeamConfigure] {
 		if e.Since < r.finished(old) || e.At == old.At {
 			continue

@@ -232,7 +232,7 @@ func TestSeamCheckOfDeadLettersAndFailedDeliveries(t *testing.T) {
 			s.publish(1)
 			s.deliver("b", Accept)
 			s.audit("b", Counts{Acknowledged: 1})
-			s.request(SeamShovel, 0) // too late to explain the delivery
+			s.request(SeamShovel, 0) // the shovel starts too late to explain the delivery
 		}},
 		{"a dead letter that is dropped as a cycle", Settings{DeadLetterTo: "b"}, both, func(s *seamScript) {
 			s.publish(1)

@@ -25,8 +25,7 @@ const (
 // Disk is an ext4 file system on a loop device over a sparse image.
 type Disk struct {
 	image, dir string
-	// root is open while the disk is mounted. Every ioctl goes through it, so none can reach
-	// another file system.
+	// root is the open mount point while the disk is mounted. All ioctls use it, so they cannot hit another file system by mistake.
 	root   *os.File
 	frozen bool
 }

@@ -78,7 +78,7 @@ func firewall(id int, blocks []Block) string {
 		from := "-A INPUT -s " + nodeIP(block.From)
 		tcp, udp := "DROP", "DROP"
 		if block.Reject {
-			// The other node's rejections must get through, or REJECT would behave like DROP.
+			// Accept the other node's TCP resets. If they were blocked too, that node's REJECT rule would behave like DROP.
 			fmt.Fprintf(&b, "%s -p tcp --tcp-flags RST RST -j ACCEPT\n", from)
 			tcp, udp = "REJECT --reject-with tcp-reset", "REJECT"
 		}

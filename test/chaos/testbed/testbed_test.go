@@ -71,7 +71,7 @@ func TestInjectedDiskFaultsTakeEffect(t *testing.T) {
 		must(t, d.Thaw())
 		must(t, errors.Join(<-written, f.Sync()))
 
-		// Background writeback may save the data before the failure, but not every time.
+		// The unsynced write should be lost. Background writeback sometimes saves it first, so try up to three times.
 		lost := false
 		for attempt := 0; attempt < 3 && !lost; attempt++ {
 			must(t, errors.Join(write("synced"), f.Sync(), write("cached"), d.Fail()))
@@ -157,7 +157,7 @@ func TestFirewallDropsAndRejects(t *testing.T) {
 func TestFreedSpaceStaysFreeAfterAPowerLoss(t *testing.T) {
 	isolated(t, func(bed *Testbed) {
 		d := bed.Nodes[0].Disk
-		must(t, errors.Join(d.Fill(), d.Freeze(), d.Thaw())) // freezing syncs the filler
+		must(t, errors.Join(d.Fill(), d.Freeze(), d.Thaw())) // freezing syncs the filler file to disk
 		must(t, errors.Join(d.Free(), d.Fail(), d.Remount()))
 		if _, err := os.Stat(d.filler()); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("the filler is back after the power loss; stat returned %v", err)

@@ -68,7 +68,7 @@ func (c *Clients) withAMQP10(ctx context.Context, node int, use func(*amqp10.Ses
 	if err != nil {
 		return err
 	}
-	defer conn.Close() // only stops the client's goroutines, because the socket is closed first
+	defer conn.Close() // the socket is already closed by then, so this only stops the client's goroutines
 	defer socket.Close()
 	if err := socket.SetDeadline(time.Time{}); err != nil {
 		return err
@@ -77,8 +77,8 @@ func (c *Clients) withAMQP10(ctx context.Context, node int, use func(*amqp10.Ses
 	if err != nil {
 		return err
 	}
-	// After a power loss, a node resets the connection only when it receives a frame. The library's heartbeats are too
-	// rare for that, so send extra ones. Each frame is a single write, so frames cannot interleave.
+	// A node that restarts after a power loss resets an old connection only when a frame arrives on it. The library's heartbeats are too
+	// rare, so send extra ones. Each frame is a single write, so they cannot interleave with the library's frames.
 	var probing sync.WaitGroup
 	defer probing.Wait()
 	ctx, stop := context.WithCancel(ctx)

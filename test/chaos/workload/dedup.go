@@ -73,7 +73,7 @@ type resender struct {
 	name, exchange, key string
 	destinations        []string
 
-	connections []*publisher // by node, from 0
+	connections []*publisher // indexed by node number minus 1
 	attempts    int64
 }
 
@@ -84,7 +84,7 @@ func (r *resender) run(ctx context.Context) {
 	rng := rand.New(rand.NewPCG(r.seed, uint64(len(r.name))))
 	for seq, node := 1, 1; r.pace(ctx, slowPeriod); seq++ {
 		r.rec.Record(history.Event{Type: history.Publish, Client: r.name, Seq: seq, Node: node, Queues: r.destinations})
-		if rng.IntN(4) == 0 { // two attempts race
+		if rng.IntN(4) == 0 { // sometimes send through a second node too, so that two copies race
 			r.send(ctx, r.after(node, 1), seq)
 		}
 		for !awaitConfirm(ctx, r.send(ctx, node, seq)) {

@@ -24,7 +24,8 @@ const (
 	maxLifetime  = 6 * time.Second
 	maxLastSteps = 12
 	pingPeriod   = time.Second
-	// silenceLimit is shorter than the long node pauses, so a resumed node reads stale packets from a replaced connection.
+	// silenceLimit is how long a client waits for a silent node before it reconnects. Some node pauses last longer, so a resumed node reads
+	// stale packets from a replaced connection.
 	silenceLimit = 4 * time.Second
 )
 
@@ -70,7 +71,7 @@ func (m *mqttClient) serve(ctx context.Context, conn *mqttclient.Client) error {
 	defer stop()
 	linger := time.Duration(0)
 	if m.rng.IntN(3) == 0 {
-		linger = m.upTo(silenceLimit) // the next connection has to take the session over
+		linger = m.upTo(silenceLimit) // keep the old socket open, so that the next connection must take over the session
 	}
 	defer m.readers.Go(func() {
 		sleep(ctx, linger)

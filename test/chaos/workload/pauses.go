@@ -33,7 +33,7 @@ func (c *Clients) pauses() feature {
 				}
 			},
 			func(ctx context.Context) {
-				// A request to pause may take effect late, so the drain begins with one more request to resume.
+				// A pause request that failed may still take effect later, so resume the queue once more after the final drain starts.
 				for node, last := 1, false; !last && sleep(ctx, togglePeriod); node = c.after(node, 1) {
 					if last = c.isDraining(); !last && c.pauseQueue(ctx, node, toggledQueue) == nil {
 						sleep(ctx, togglePeriod)

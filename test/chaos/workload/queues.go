@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// measuredPeriod is also the resolution of the reported gaps.
+	// measuredPeriod is the publish interval on queues whose gaps are measured, and so the resolution of those gaps.
 	measuredPeriod = 100 * time.Millisecond
 	slowPeriod     = 300 * time.Millisecond
 	messageTTL     = 300 * time.Millisecond
@@ -30,7 +30,7 @@ type queue struct {
 	home  int // node that the queue is declared through; Warren prefers it as the leader
 
 	publisher int           // the publisher's node
-	period    time.Duration // between publishes; 0 means no publisher
+	period    time.Duration // time between publishes; 0 means no publisher
 	backlog   int           // messages that Declare publishes
 	alsoIn    string        // another queue that its messages must reach
 	readers   []reader
@@ -43,13 +43,13 @@ type queue struct {
 // reader is a set of consumers that must together receive every message of a queue.
 type reader struct {
 	name   string // name in the history; defaults to the queue name
-	nodes  []int  // one consumer on each
+	nodes  []int  // the reader has one consumer on each of these nodes
 	rules  history.Rules
 	reject bool
 	args   amqp.Table // basic.consume arguments
 	// breaks is the length of the consumers' periodic pauses, which let the queue fill up.
 	breaks time.Duration
-	// early makes the consumers subscribe immediately, even though the queue is deferred until the drain.
+	// If early is set, the consumers subscribe immediately, even if the queue's rules defer consumption until the final drain.
 	early bool
 }
 
@@ -67,7 +67,7 @@ func (c *Clients) permanentQueues() (all []queue) {
 	everywhere := []int{1, 2, 3}
 
 	for _, home := range everywhere {
-		// Whichever node fails, some clients on other nodes lose a leader and some lose a follower.
+		// Place the clients so that any node failure costs some surviving clients their queue's leader, and others a follower.
 		for i, kind := range []string{"quorum", "classic"} {
 			publisher, consumer := c.after(home, 1+i), c.after(home, 2)
 			rules := history.Rules{Ordered: true, Measured: true, PublisherNode: publisher, ConsumerNode: consumer}

@@ -17,8 +17,8 @@ const (
 // others fill the storage quotas of a virtual host and of a user, and stay blocked until the final drain.
 func (c *Clients) quotas() feature {
 	rateNodes := []int{1, 2}
-	// For each node, the documented burst is 0.5 s of the rate. One more message can be admitted
-	// on credit, and another can be waiting for its confirm.
+	// Each node may exceed the rate by its documented burst, which is 0.5 s worth of messages, plus 2 messages: one that is admitted before
+	// the quota covers it, and one that is waiting for its confirm.
 	throttled := history.Rules{Rate: quotaRate, RateNodes: len(rateNodes), Burst: len(rateNodes) * (quotaRate/2 + 2)}
 	capped := history.Rules{Ordered: true, Deferred: true, Capacity: quotaMessages + len(c.hosts)}
 	tenant := func(name string, home int, rules history.Rules) queue {

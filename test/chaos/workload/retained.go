@@ -21,7 +21,7 @@ func (c *Clients) readRetained(ctx context.Context, r mqttRole, node int) {
 			continue
 		}
 		var qos packet.Options
-		if round%8 == 7 { // rarely, because it creates a queue
+		if round%8 == 7 { // use QoS 1 rarely, because such a subscription creates a queue
 			qos = 1
 		}
 		e := history.Event{Type: history.Retained, Node: node, Since: c.rec.Now()}

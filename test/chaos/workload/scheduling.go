@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// defaultLateness is the 1 s of lateness that Warren promises not to exceed, plus a margin for an overloaded machine.
+	// defaultLateness is how late a scheduled message may arrive: the 1 s that Warren promises, plus a margin for a busy machine.
 	defaultLateness = 5 * time.Second
 	// maxDelay is the longest time between a publish or a reschedule and the message's due time.
 	maxDelay        = 4 * time.Second
@@ -27,7 +27,7 @@ func (c *Clients) scheduling() feature {
 	f := feature{queues: []queue{
 		{name: "scheduled", home: 3, args: amqp.Table{queueType: "quorum"}, readers: on(history.Rules{Lateness: c.Lateness}, 1)},
 		{name: "scheduled-stream", home: 1, args: amqp.Table{queueType: "stream"}, readers: on(history.Rules{Lateness: c.Lateness, Stream: "scheduled-stream"}, 2)},
-		// A delayed exchange forwards its messages like dead letters.
+		// A delayed exchange forwards its messages at least once, so the rules for dead letters apply.
 		{name: "delayed", home: 2, readers: on(history.Rules{Lateness: c.Lateness, DeadLetters: true, RelativeTimes: true}, 3)},
 	}}
 	schedulers := []*scheduler{

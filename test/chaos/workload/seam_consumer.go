@@ -29,7 +29,7 @@ type seamConsumer struct {
 	// The current connection.
 	protocol  string
 	node      int
-	forwardTo string // if set, an AMQP 0-9-1 consumer works in transactions
+	forwardTo string // if set, an AMQP 0-9-1 consumer uses transactions and may forward to this queue
 }
 
 func (r *SeamRound) newConsumer(q *seamQueue) *seamConsumer {
@@ -61,8 +61,8 @@ func (c *seamConsumer) drain(ctx context.Context) {
 	}
 }
 
-// recordEnd records the end of a connection. An aborted transaction is not the application's failure, so it must
-// not count toward the delivery limit.
+// recordEnd records the end of a connection. If the broker aborted a transaction, it records only a note, because the requeues that follow
+// are not the application's failure and must not count toward the delivery limit.
 func (c *seamConsumer) recordEnd(cause error) {
 	e := history.Event{Type: history.SeamDisconnect, Queue: c.q.name, Node: c.node, Name: c.protocol, Detail: cause.Error()}
 	if errors.Is(cause, errNotSent) || CommitOutcome(cause) == history.Refused {
@@ -151,7 +151,7 @@ func (c *seamConsumer) settleAMQP(s *session, d amqp.Delivery) (err error) {
 	switch action := c.decide(d.Body); action {
 	case history.Accept:
 		err = d.Ack(false)
-	case history.Forward: // omits the message ID, which the target could treat as a duplicate
+	case history.Forward: // omit the message ID, or the target could drop the message as a duplicate
 		err = errors.Join(s.Publish("", c.forwardTo, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: d.Body}), d.Ack(false))
 	default:
 		err = d.Reject(action == history.Requeue)

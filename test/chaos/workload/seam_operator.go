@@ -160,7 +160,7 @@ func (o *seamOperator) controlShovel(ctx context.Context) {
 func (o *seamOperator) onChannel(ctx context.Context, e *history.Event, methods func(*amqp.Channel) error) {
 	s, err := o.c.dial(ctx, o.node)
 	if err != nil {
-		return // nothing was requested
+		return // no request was sent, so there is nothing to record
 	}
 	defer s.close()
 	e.Node = o.node

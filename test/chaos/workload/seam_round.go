@@ -32,8 +32,8 @@ type SeamRound struct {
 	prefix string       // prefix of all object names in the round
 	seq    atomic.Int64 // the number of the last message
 
-	// streamed holds the sequence numbers of the stream's confirmed messages; delivered holds those of all deliveries. A
-	// stream keeps consumed messages, so its ledger cannot show whether the stream has been read to the end.
+	// These sets hold the sequence numbers of the stream's confirmed messages (streamed) and of all deliveries (delivered). They show
+	// whether the stream has been read to the end. Its ledger cannot show that, because a stream keeps consumed messages.
 	streamed, delivered sync.Map
 
 	stop    context.CancelFunc
@@ -57,7 +57,7 @@ func (c *Clients) StartSeamRound(ctx context.Context, number int) (*SeamRound, e
 	r.stop = stop
 	r.running.Go(func() {
 		for sleep(active, between(operator.rng, retryDelay, 1200*time.Millisecond)) {
-			operator.change(ctx) // not interrupted by the audit, so that its outcome is known
+			operator.change(ctx) // uses ctx, so that Audit does not cancel a request and leave its outcome unknown
 		}
 	})
 	for _, q := range r.backlogs {

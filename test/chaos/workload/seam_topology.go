@@ -121,7 +121,7 @@ func definition(s history.Settings, prefix string) amqp.Table {
 			keys[prefix+key] = value
 		}
 	}
-	set(true, "message-deduplication", s.Deduplicate) // always, because a policy cannot be empty
+	set(true, "message-deduplication", s.Deduplicate) // set even if false, because a policy needs at least one key
 	set(s.TTL > 0, "message-ttl", s.TTL.Milliseconds())
 	set(s.MaxLength > 0, "max-length", s.MaxLength)
 	set(s.Overflow != "", "overflow", s.Overflow)

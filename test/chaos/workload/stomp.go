@@ -100,7 +100,7 @@ func (c *Clients) publishSTOMP(ctx context.Context, f stompFlow) {
 		err = conn.Conn.SetDeadline(time.Time{})
 		for err == nil && c.pace(ctx, measuredPeriod) && !isClosed(ended) {
 			if len(waiting) == cap(waiting) {
-				_, err = conn.Conn.Write([]byte("\n")) // a node that has lost power resets the connection when it returns
+				_, err = conn.Conn.Write([]byte("\n")) // a heartbeat makes a node that restarted after a power loss reset the connection
 				continue
 			}
 			seq++

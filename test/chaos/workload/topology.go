@@ -53,7 +53,7 @@ func (c *Clients) topologyRound(ctx context.Context, p *publisher, name string, 
 	case 0:
 		exchange, key = "", name
 	case 1:
-		// A node that misses the new binding still finds a route for this message.
+		// This key also matches an older binding, so the message is routable even on a node that has not seen the new one.
 		key, destinations = "older."+name, []string{name, olderQueue}
 	}
 	err := c.request(ctx, admin, func(ch *amqp.Channel) error {
@@ -106,8 +106,8 @@ func (c *Clients) receiveThrough(ctx context.Context, node int, queue string, se
 	return false
 }
 
-// deleteQueue tries all nodes in turn until the queue is deleted, and reports whether the initial attempt succeeded. If the
-// callback first is not nil, it runs at the start of that attempt.
+// deleteQueue tries all nodes in turn until the queue is deleted, and reports whether the initial attempt succeeded. The optional callback
+// runs at the start of that attempt.
 func (c *Clients) deleteQueue(ctx context.Context, node int, name string, first func(*amqp.Channel) error) bool {
 	for attempt := 0; ; attempt++ {
 		err := c.request(ctx, c.after(node, attempt), func(ch *amqp.Channel) error {

@@ -34,7 +34,7 @@ func (c *Clients) transactions() feature {
 	}}
 	if c.Volume.Messages > 0 {
 		f.queues[0].period, f.queues[0].backlog = 0, c.Volume.Messages
-		for i, name := range outputs { // unlimited, and read after the last fault, so any second delivery is an error
+		for i, name := range outputs { // the outputs are read only after the last fault, so any second delivery is an error
 			f.queues[1+i] = queue{name: name, home: 2 + i, readers: on(history.Rules{Deferred: true, ExactlyOnce: true}, 1)}
 		}
 	}

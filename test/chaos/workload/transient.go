@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	transientMessages = 25 // per queue
+	transientMessages = 25 // messages per queue
 	transientPeriod   = 300 * time.Millisecond
 )
 

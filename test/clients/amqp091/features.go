@@ -62,7 +62,7 @@ func connectionErrors(c *client) {
 	if _, err := amqp.Dial("amqp://guest:wrong@" + c.addrs[0] + "/"); err == nil {
 		c.fatalf("logged in with a wrong password")
 	} else {
-		c.refused(err, 403, "username or password not allowed") // the library's own text for 403
+		c.refused(err, 403, "username or password not allowed") // this text comes from the client library, not from the broker
 	}
 	if _, err := amqp.Dial(c.url(0) + "nope"); err == nil {
 		c.fatalf("opened a virtual host that is not there")
@@ -127,7 +127,7 @@ func confirms(c *client) {
 func returns(c *client) {
 	ch := c.on(0)
 	c.must(ch.Confirm(false))
-	back := ch.NotifyReturn(make(chan amqp.Return)) // unbuffered, so the ack cannot overtake the return
+	back := ch.NotifyReturn(make(chan amqp.Return)) // unbuffered, so the test sees the return and the ack in their order of arrival
 	acks := ch.NotifyPublish(make(chan amqp.Confirmation))
 	key := c.unique("nowhere")
 	c.must(ch.Publish("amq.topic", key, true, false, amqp.Publishing{MessageId: "7", Body: []byte("lost")}))

@@ -48,7 +48,7 @@ var varying = []struct {
 	{regexp.MustCompile(`(127\.0\.0\.1\t)\d+`), "${1}PORT"},
 	{regexp.MustCompile(`rabbitmqctl-\w+`), "CLI"},
 	{regexp.MustCompile(`(internal_cluster_id\t)".*"`), `${1}"ID"`},
-	{regexp.MustCompile(`(│ leader +│ voter +)(│ \d+ *)+│`), "${1}│ …"}, // replica progress
+	{regexp.MustCompile(`(│ leader +│ voter +)(│ \d+ *)+│`), "${1}│ …"}, // masks the columns that show a replica's progress
 }
 
 // drawn matches VT100 line-drawing sequences.

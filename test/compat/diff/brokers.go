@@ -97,11 +97,11 @@ func runRabbitMQ(ctx context.Context, certs Certificates, prefix, release string
 }
 
 const (
-	reference = "3.10." // the release that scenario deltas are relative to
+	reference = "3.10." // the RabbitMQ release that Scenario.Delta is relative to
 	latest    = "4.2."  // the release that test/compat/latest uses
 )
 
-// checkVersion rejects an unexpected RabbitMQ release, for which every Delta would be wrong.
+// checkVersion rejects an unexpected RabbitMQ release, because each Scenario.Delta is valid for one release only.
 func (b *Broker) checkVersion(ctx context.Context, release string) error {
 	s := &S{ctx: ctx, broker: b}
 	var answer struct {

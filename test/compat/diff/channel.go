@@ -14,7 +14,7 @@ import (
 type Channel struct {
 	conn      *Conn
 	number    uint16
-	closed    bool // the close has been recorded
+	closed    bool // the channel's close is already in the transcript
 	confirmed map[uint64]string
 }
 
@@ -104,8 +104,8 @@ func (ch *Channel) await(what string, wanted func(Item) bool) Item {
 	}
 }
 
-// Quiet makes a round trip on the channel, or to each of the given queues. It then records any unread items, or that
-// there were none.
+// Quiet checks for unexpected frames. It makes one round trip on the channel and one to each of the given queues. It then records any
+// unread items, or that there were none.
 func (ch *Channel) Quiet(queues ...string) {
 	s := ch.s()
 	mark := len(s.lines)
@@ -203,7 +203,7 @@ func (ch *Channel) Confirms(n int) []string {
 		case *wire.BasicNack:
 			ch.confirm(fresh, m.DeliveryTag, m.Multiple, "nack")
 		default:
-			return nil // the close is recorded
+			return nil // the channel was closed, which the transcript already shows
 		}
 		ch.s().lines = ch.s().lines[:mark]
 	}
@@ -224,7 +224,7 @@ func (ch *Channel) confirm(fresh map[uint64]string, tag uint64, multiple bool, a
 	for t := from; t <= tag; t++ {
 		if _, ok := ch.confirmed[t]; ok {
 			if !multiple {
-				fresh[t] += "+" + answer // confirmed twice
+				fresh[t] += "+" + answer // the message was confirmed twice; record both confirms
 			}
 			continue
 		}
@@ -255,7 +255,7 @@ func (ch *Channel) Declare(m wire.QueueDeclare) Item {
 		m.Exclusive = true
 	}
 	if s := ch.s(); s.away && !m.Exclusive && ch.conn.opts.vhost == "/" {
-		s.Silently(func() { s.sideChannel().Do(&m) }) // any error is repeated by the recorded declaration
+		s.Silently(func() { s.sideChannel().Do(&m) }) // ignore errors here; the recorded declare below gets the same ones
 	}
 	ch.write(wire.AppendMethodFrame(nil, ch.number, &m))
 	return ch.Answer()

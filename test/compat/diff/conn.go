@@ -22,13 +22,13 @@ type Conn struct {
 	net  net.Conn
 	opts login
 	next uint16 // the last channel opened
-	over bool   // the close has been recorded
+	over bool   // the connection's close is already in the transcript
 	read chan struct{}
 
 	mu      sync.Mutex
 	inbox   map[uint16][]Item // by channel number; 0 is the connection
 	ended   bool              // received connection.close or EOF
-	changed chan struct{}     // closed and replaced for every item
+	changed chan struct{}     // closed and replaced whenever an item arrives, to wake waiters
 }
 
 // dial opens a socket to the node.
@@ -108,8 +108,7 @@ func (c *Conn) add(channel uint16, it Item) {
 	c.changed = make(chan struct{})
 }
 
-// take waits for the first item on the channel that matches wanted. If none arrives, it reports whether the connection
-// has closed.
+// take waits for the first item on the channel that satisfies the predicate. If none arrives, it reports whether the connection has closed.
 func (c *Conn) take(channel uint16, limit time.Duration, wanted func(Item) bool) (it Item, ok, ended bool) {
 	late := time.NewTimer(limit)
 	defer late.Stop()
@@ -137,7 +136,7 @@ func (c *Conn) take(channel uint16, limit time.Duration, wanted func(Item) bool)
 	}
 }
 
-// without returns items with element i removed. Usually i is 0 and the slice is long.
+// without returns items with element i removed. Removing the first element, the usual case, avoids copying.
 func without(items []Item, i int) []Item {
 	if i == 0 {
 		return items[1:]

@@ -74,7 +74,7 @@ func (s *S) Name(what string) string {
 // Kind returns the queue kind that this run tests.
 func (s *S) Kind() Kind { return s.kind }
 
-// OnWarren reports whether the broker is Warren. Use it only for setup, never to change the observations.
+// OnWarren reports whether the broker is Warren. Use it only for setup, never to change what the transcript records.
 func (s *S) OnWarren() bool { return s.broker.warren != nil }
 
 // Context returns a context that is canceled when the run times out.
@@ -106,7 +106,7 @@ func (s *S) Eventually(what string, so func() bool) {
 		}
 	}()
 	for named := s.named; ; {
-		s.named = named // count only the last attempt's connections
+		s.named = named // reset the count, so that retries do not change the numbering of connections
 		ok := so()
 		s.lines = s.lines[:mark]
 		if ok {
@@ -274,7 +274,7 @@ func (s *S) symbolic(line string) string {
 				n++
 			}
 			before, after := line[:i], rest[n:]
-			if strings.HasSuffix(before, `"`) && strings.HasPrefix(after, `"`) { // only one broker generates names that need quotes
+			if strings.HasSuffix(before, `"`) && strings.HasPrefix(after, `"`) { // drop the quotes, because only one of the brokers generates names that need them
 				before, after = before[:i-1], after[1:]
 			}
 			out.WriteString(before)
@@ -288,7 +288,7 @@ func (s *S) symbolic(line string) string {
 
 // symbol returns the placeholder for a generated name. Placeholders are numbered in order of first appearance.
 func (s *S) symbol(prefix, tail string) string {
-	if len(tail) < 16 { // a client-chosen name with the same prefix
+	if len(tail) < 16 { // too short for a generated name, so the client chose it
 		return prefix + tail
 	}
 	if sym, ok := s.seen[prefix+tail]; ok {

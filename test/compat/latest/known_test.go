@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/test/compat/scenarios"
 )
 
-// Every difference from the latest RabbitMQ must be documented, or justified by the source of an even newer release.
+// Every difference from the latest RabbitMQ must be documented, or cite source code of an even newer release that Warren follows.
 func TestKnownDifferencesHaveAReason(t *testing.T) {
 	b, err := os.ReadFile("known.txt")
 	if err != nil {
@@ -29,7 +29,7 @@ func TestKnownDifferencesHaveAReason(t *testing.T) {
 			continue
 		}
 		rows := append(all[i].Rows(), all[i].Differs)
-		if strings.Contains(lines, "x-stream-offset=") { // the message came from a stream
+		if strings.Contains(lines, "x-stream-offset=") { // the message came from a stream, so compatibility row N1 applies too
 			rows = append(rows, "N1")
 		}
 		if all[i].Source == "" && !slices.ContainsFunc(rows, func(row string) bool { return named[row] }) {

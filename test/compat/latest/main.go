@@ -95,7 +95,7 @@ func differences(ctx context.Context, r *diff.Runner) map[string]string {
 	var alone []*diff.Scenario
 	for _, sc := range scenarios.All() {
 		switch {
-		case sc.Faults: // RabbitMQ has only one node
+		case sc.Faults: // skip scenarios that kill nodes, because RabbitMQ runs as a single node
 		case sc.Alone:
 			alone = append(alone, &sc)
 		default:
@@ -130,7 +130,7 @@ func sections(text string) map[string]string {
 	return all
 }
 
-// judge returns an error unless found equals known.
+// judge returns an error unless the differences found are exactly the known ones.
 func judge(found, known map[string]string) error {
 	var wrong []string
 	for _, name := range slices.Sorted(maps.Keys(found)) {

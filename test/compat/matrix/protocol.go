@@ -121,7 +121,7 @@ var cited = regexp.MustCompile(`\([A-Z]\d+(, [A-Z]\d+)*\)`)
 
 // linked turns compatibility row citations such as (H1, H2) into links.
 func linked(text string) (string, error) {
-	anchors := make(map[string]string) // by row
+	anchors := make(map[string]string) // link targets by compatibility row ID
 	for _, s := range scenarios.Sections() {
 		title := strings.NewReplacer(",", "", "'", "").Replace(s.Letter + " " + s.Title)
 		for _, r := range s.Rows {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// difference is a deliberate deviation: a text in the reference broker's transcript, and the text expected from Warren. It
-// applies to MQTT versions that have the version field as a prefix. Clause numbers refer to MQTT 5.0.
+// difference is a deliberate deviation: a text in the reference broker's transcript, and the text expected from Warren. It applies to MQTT
+// versions that start with its version field ("" for all). Section numbers in reasons refer to MQTT 5.0.
 type difference struct{ version, reason, reference, warren string }
 
 // explained returns a difference in which Warren sends an MQTT 5.0 client a reason code before disconnecting it.

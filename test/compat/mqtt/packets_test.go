@@ -119,7 +119,7 @@ func describeProperties(all packet.Properties) (words []string) {
 			words = append(words, fmt.Sprintf("u:%s=%s", p.Name, p.Value))
 		case p.ID == packet.AssignedClientIdentifier && len(p.Value) > 0:
 			words = append(words, "assigned-id=*")
-		case p.ID == packet.MessageExpiry: // counts down, so compare it only in units of 100 s
+		case p.ID == packet.MessageExpiry: // the expiry interval counts down, so compare it only in units of 100 s
 			words = append(words, fmt.Sprintf("ttl=%d..%d", p.Number/100*100, p.Number/100*100+99))
 		case nameOf(numberProperties, p.ID) != "":
 			words = append(words, fmt.Sprintf("%s=%d", nameOf(numberProperties, p.ID), p.Number))

@@ -27,7 +27,7 @@ type operation struct {
 	any        bool                        // any one permission on the resource is enough
 	makes      string                      // the resource that the operation creates
 	free       string                      // why no permission is needed
-	do         func(*Channel, things) Item // the response must be the last item recorded
+	do         func(*Channel, things) Item // runs the operation; its response must be the last item that it records
 }
 
 // things maps resource placeholders to their names in this run.

@@ -74,7 +74,7 @@ func closedChannels() []Scenario {
 			ch.Close()
 			ch.Open()
 			ch.Confirm()
-			ch.Publish("", q, P{}, "b") // sequence numbers restart
+			ch.Publish("", q, P{}, "b") // confirm sequence numbers restart on the reopened channel
 			ch.Confirms(1)
 			ch.Get(q)
 		}},
@@ -164,7 +164,7 @@ func channelFlow() []Scenario {
 					return
 				}
 				s.Put(q, "a")
-				ch.Await(q, 1, 1) // a delivery in flight is requeued
+				ch.Await(q, 1, 1) // poll, because a delivery already in flight has to be requeued first
 				ch.Do(&wire.ChannelFlow{Active: true})
 				ch.Expect()
 			}},

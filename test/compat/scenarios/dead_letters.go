@@ -359,7 +359,7 @@ eventually queue q has 0 ready, 0 consumers`},
 				s.Silently(func() { it = ch.GetNoAck(full) })
 				bodies = append(bodies, string(it.Body))
 			}
-			slices.Sort(bodies[1:]) // they arrive one at a time, in any order
+			slices.Sort(bodies[1:]) // the dead letters can arrive in any order
 			s.Record("%q", bodies)
 			s.Silently(func() { ch.Await(full, 0, 0) })
 		}, Want: `["in the way" "1" "2"]`},
@@ -429,7 +429,7 @@ eventually queue q has 0 ready, 0 consumers`},
 			s.Silently(func() {
 				ch = s.Connect().Channel()
 				q = ch.Queue("q", nil)
-				s.Policy(q, "queues", 0, T{"delivery-limit": -1}) // as NServiceBus does it
+				s.Policy(q, "queues", 0, T{"delivery-limit": -1}) // NServiceBus disables the delivery limit this way
 				applied(s, q)
 				s.Put(q, "1")
 				for range 25 {

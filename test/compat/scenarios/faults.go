@@ -148,7 +148,7 @@ func faults() []Scenario {
 			again.Publish(stays, "", P{}, "a")
 			again.Confirms(1)
 			again.GetNoAck(q)
-			again.Do(&wire.ExchangeDeclare{Exchange: goes, Type: "direct"}) // the previous exchange had a different type
+			again.Do(&wire.ExchangeDeclare{Exchange: goes, Type: "direct"}) // succeeds only if the old exchange, which had another type, is gone
 			again.Publish(goes, "", P{}, "b")
 			again.Confirms(1)
 			again.GetNoAck(q)
@@ -170,7 +170,7 @@ func faults() []Scenario {
 			q := s.Name("q")
 			ch.Do(&wire.QueueDeclare{Queue: q})
 			s.Kill(2, 3)
-			s.Pause(time.Second) // until the metadata lease has expired
+			s.Pause(time.Second) // wait for the metadata lease to expire
 			ch.Publish("", q, P{}, "a")
 			ch.GetNoAck(q)
 			ch.Confirm()
@@ -203,7 +203,7 @@ func faults() []Scenario {
 			x := ch.Exchange("x", "fanout", nil)
 			s.Put(ch.Queue("q", nil), "a")
 			s.Kill(2, 3)
-			s.Pause(time.Second) // until the metadata lease has expired
+			s.Pause(time.Second) // wait for the metadata lease to expire
 			ch.Do(&wire.ExchangeDeclare{Exchange: "amq.fanout", Type: "fanout", Passive: true})
 			ch.Do(&wire.QueueDeclare{Queue: s.Name("new"), Durable: true})
 			s.Connect(Node(1)).Channel().Queue("q", nil)
@@ -228,7 +228,7 @@ func faults() []Scenario {
 			ch.Publish("", q, P{}, "a")
 			ch.Confirms(1)
 			s.Kill(2, 3)
-			s.Pause(3 * time.Second) // until the leader has stepped down
+			s.Pause(3 * time.Second) // wait for the leader to step down
 			ch.Publish("", q, P{}, "b")
 			ch.Publish("", q, P{}, "c")
 			ch.Confirms(2)

@@ -171,7 +171,7 @@ func afterChannelClose() []Scenario {
 			c := s.Connect(ManualClose())
 			ch := c.Channel()
 			ch.Do(&wire.QueueDeclare{Queue: s.Name("none"), Passive: true})
-			ch.Do(&wire.ChannelOpen{}) // wait, or RabbitMQ may process a later close-ok before it responds
+			ch.Do(&wire.ChannelOpen{}) // wait for the response, or RabbitMQ may process the close-ok below first
 			c.Send(&wire.ConnectionCloseOk{})
 			c.Next()
 		}},
@@ -188,8 +188,8 @@ func afterChannelClose() []Scenario {
 			ch.Do(&wire.TxSelect{})
 		}},
 		{Name: "A5/a close-ok that nobody asked for", Run: func(s *S) {
-			// Send no further frames. RabbitMQ's connection reader would reject them with 504, sometimes before the channel
-			// responds.
+			// Send nothing after the close-ok. RabbitMQ would reject further frames with 504, and that error would race with its response
+			// to the close-ok.
 			s.Connect().Channel().Do(&wire.ChannelCloseOk{})
 		}},
 	}

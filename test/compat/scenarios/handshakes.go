@@ -477,7 +477,7 @@ func ends() []Scenario {
 			ch := c.Channel()
 			q := ch.Queue("q", nil)
 			ch.Publish("", q, P{}, "whole")
-			s.Queue(q, 1, 0) // wait first: closing the socket would discard unread data
+			s.Queue(q, 1, 0) // wait for this message first, because Cut could discard data that is still unread
 			ch.Send(&wire.BasicPublish{RoutingKey: q})
 			ch.Header(10, P{})
 			ch.Body("half")

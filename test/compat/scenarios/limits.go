@@ -90,7 +90,7 @@ func limitsOfVHosts() []Scenario {
 	}
 }
 
-// oneAtATime tests a connection limit of 1. RabbitMQ counts a connection only shortly after open-ok, so it may admit extra
+// oneAtATime tests a connection limit of 1. RabbitMQ starts counting a connection slightly after open-ok, so it may admit extra
 // connections. The scenario closes those along with the first one.
 func oneAtATime(s *S, connect func() *Conn) {
 	first := connect()

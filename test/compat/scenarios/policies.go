@@ -245,7 +245,7 @@ func livePolicyOfMessages() []Scenario {
 			ch := s.Connect().Channel()
 			q := ch.Queue("q", nil)
 			s.Policy(q, "queues", 0, T{"expires": 300})
-			s.Pause(900 * time.Millisecond) // polling would reset the queue's expiry
+			s.Pause(900 * time.Millisecond) // sleep, because polling would reset the queue's expiry timer
 			s.Gone(q)
 		}},
 		{Name: "K5,K4/expires does not take a queue with a consumer", Kinds: Everywhere(), Run: func(s *S) {
@@ -456,14 +456,14 @@ func policiesAndArguments() (list []Scenario) {
 			q := s.Name("q")
 			s.Policy(q, "queues", 0, T{"expires": 300})
 			s.Connect().Channel().Queue("q", T{"x-expires": int32(100000)})
-			s.Pause(900 * time.Millisecond) // polling would reset the queue's expiry
+			s.Pause(900 * time.Millisecond) // sleep, because polling would reset the queue's expiry timer
 			s.Gone(q)
 		}},
 		{Name: "K3/expires where the argument's is less", Kinds: Everywhere(), Run: func(s *S) {
 			q := s.Name("q")
 			s.Policy(q, "queues", 0, T{"expires": 100000})
 			s.Connect().Channel().Queue("q", T{"x-expires": int32(300)})
-			s.Pause(900 * time.Millisecond) // polling would reset the queue's expiry
+			s.Pause(900 * time.Millisecond) // sleep, because polling would reset the queue's expiry timer
 			s.Gone(q)
 		}},
 		{Name: "K3/arguments are before a policy's dead-letter exchange and key", Kinds: Everywhere(), Run: func(s *S) {
@@ -511,7 +511,7 @@ func policiesAndArguments() (list []Scenario) {
 				ch.Publish("", q, P{}, b)
 				s.Silently(func() { ch.Confirms(1) })
 			}
-			s.Silently(func() { first = string(ch.Get(q).Body) }) // the number left depends on when the limit took effect
+			s.Silently(func() { first = string(ch.Get(q).Body) }) // not recorded, because the message count in get-ok depends on timing
 			s.Record("%q stays", first)
 		}},
 	}...)
@@ -574,7 +574,7 @@ func operatorPolicies() (list []Scenario) {
 			s.Policy(q, "queues", 0, T{"expires": 100000})
 			s.OperatorPolicy(q, "queues", 0, T{"expires": 300})
 			s.Connect().Channel().Queue("q", nil)
-			s.Pause(900 * time.Millisecond) // polling would reset the queue's expiry
+			s.Pause(900 * time.Millisecond) // sleep, because polling would reset the queue's expiry timer
 			s.Gone(q)
 		}},
 		{Name: "K2,K5/an operator's policy that is taken away", Kinds: Everywhere(), Run: func(s *S) {

@@ -188,7 +188,7 @@ func contents() []Scenario {
 		{Name: "G5/properties that are there and empty", Kinds: Everywhere(), Run: func(s *S) {
 			ch := s.Connect().Channel()
 			q := ch.Queue("q", nil)
-			ch.PublishRaw(&wire.BasicPublish{RoutingKey: q}, []byte{0xA0, 0, 0, 0, 0, 0, 0}, "hello") // content-type and an empty table of headers
+			ch.PublishRaw(&wire.BasicPublish{RoutingKey: q}, []byte{0xA0, 0, 0, 0, 0, 0, 0}, "hello") // an empty content-type and an empty headers table
 			ch.Await(q, 1, 0)
 			s.Record("% x", ch.Get(q).Raw)
 		}},

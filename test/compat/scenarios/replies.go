@@ -206,7 +206,7 @@ func replyQueues() []Scenario {
 			to := served(server, q)
 			client.Conn().Cut()
 			s.Eventually("nobody is there", func() bool {
-				it := server.Conn().Channel().Do(&wire.QueueDeclare{Queue: to, Passive: true}) // another node may see the change first
+				it := server.Conn().Channel().Do(&wire.QueueDeclare{Queue: to, Passive: true}) // poll the responder's own node, because nodes see the change at different times
 				return it.Code() == wire.NotFound
 			})
 			server.Do(&wire.QueueDeclare{Queue: to, Passive: true})

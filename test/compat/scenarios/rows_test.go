@@ -112,7 +112,7 @@ func TestTestsCitedByRowsExist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows, found := known(), make(map[string][]string) // by directory
+	rows, found := known(), make(map[string][]string) // found caches the test names of each directory
 	for id, names := range Elsewhere() {
 		if _, ok := rows[id]; !ok {
 			t.Errorf("there is no row %s", id)

@@ -64,7 +64,7 @@ func (a access) tryAll(s *S) {
 			continue
 		}
 		var answers []string
-		answered := make(map[string][]string) // user tags by response
+		answered := make(map[string][]string) // maps each response to the user tags that got it
 		changed := true
 		for i, tag := range tags() {
 			if changed {
@@ -98,7 +98,7 @@ func (a access) upgrade(line string) string {
 	for _, op := range operations() {
 		if op.what == what {
 			return tried + ": " + op.upgraded(answer, func(r right) bool {
-				return slices.Contains(a, r.access) || (op.any && len(a) > 0) || r.on == "k" // no topic is forbidden
+				return slices.Contains(a, r.access) || (op.any && len(a) > 0) || r.on == "k" // "k" is the topic routing key, which these users may always use
 			})
 		}
 	}

@@ -101,7 +101,7 @@ func connectionScenarios() []scenario {
 			s.refused("SEND|no colon", `SEND|h:\t`)
 			a := s.connect("a")
 			a.client.Write("SEND", make([]byte, 5<<20), "destination:/queue/"+s.Expand("$q"), "receipt:r")
-			go a.client.Flush() // fails if the server closes first
+			go a.client.Flush() // ignore the error: the server may close the connection in mid-frame
 			f, err := a.response()
 			s.Notef("a frame of 5 MiB is refused: %t", err != nil || f.Command == "ERROR")
 		}, differences: []difference{

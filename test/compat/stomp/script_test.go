@@ -113,7 +113,7 @@ func (p *peer) fail(frame string) {
 	p.end("r")
 }
 
-// end records the last response. Warren's ERROR must carry receiptID.
+// end records the next response and whether the connection stays open. An ERROR from Warren must carry receiptID.
 func (p *peer) end(receiptID string) {
 	f, err := p.response()
 	if err == nil {
@@ -143,7 +143,7 @@ func (p *peer) note(f stompclient.Frame) {
 		b, _, _ = strings.Cut(b, ":")
 		return cmp.Compare(a, b)
 	})
-	if length := "content-length:" + strconv.Itoa(len(f.Body)); len(f.Body) > 0 { // the client already used this header to read the body
+	if length := "content-length:" + strconv.Itoa(len(f.Body)); len(f.Body) > 0 { // omit content-length; reading the body has already verified it
 		headers = slices.DeleteFunc(headers, func(h string) bool { return h == length })
 	}
 	p.s.Notef("%s < %s|%s||%s", p.name, f.Command, strings.Join(headers, "|"), f.Body)

@@ -62,7 +62,7 @@ func (s *Script) Queue(name string) {
 		return
 	}
 	s.Check(json.Unmarshal(body, &q))
-	if q.Arguments["x-queue-type"] == "classic" { // RabbitMQ adds it
+	if q.Arguments["x-queue-type"] == "classic" { // RabbitMQ adds this argument by itself
 		delete(q.Arguments, "x-queue-type")
 	}
 	arguments, err := json.Marshal(q.Arguments)

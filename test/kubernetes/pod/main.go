@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// patience is the dial timeout. A NetworkPolicy drops packets silently.
+// patience is the dial timeout. A blocked dial fails only by timing out, because a NetworkPolicy drops packets silently.
 const patience = 3 * time.Second
 
 func main() {

@@ -39,7 +39,7 @@ func DialPatient(ctx context.Context, addr string, heartbeat time.Duration) (*Co
 				return nil, err
 			}
 			c.raw = raw
-			return raw, raw.SetDeadline(time.Now().Add(handshakeLimit)) // the library clears it after the handshake
+			return raw, raw.SetDeadline(time.Now().Add(handshakeLimit)) // the library clears this deadline after the handshake
 		},
 	})
 	if err != nil {

@@ -38,7 +38,7 @@ type Count struct {
 	Unknown     int // unconfirmed when the connection was lost
 	Delivered   int // distinct messages
 	Redelivered int // repeated deliveries
-	Late        int // out of order, because the first delivery was lost with a connection
+	Late        int // delivered out of order, because the first delivery was lost with a connection
 	Missing     int // confirmed and not delivered yet
 	Beyond      int // sent after DrawLine and confirmed
 	Connected   int // connections that consumers made

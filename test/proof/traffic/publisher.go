@@ -87,7 +87,7 @@ func (p *Publisher) open(c *Conn) (*publishing, error) {
 	}
 	return &publishing{
 		Publisher: p, ch: ch, session: p.Ledger.begin(),
-		confirms: ch.NotifyPublish(make(chan amqp.Confirmation, p.Window)), // never blocks the library's reader
+		confirms: ch.NotifyPublish(make(chan amqp.Confirmation, p.Window)), // buffers a full window, so the library's reader never blocks
 	}, nil
 }
 

@@ -14,7 +14,7 @@ type Batch struct {
 	next            Entry
 	index           map[settleKey]int // positions in next.Settlements
 	annotationBytes int               // total size of the annotations in next.Modifies
-	flights         [][]Settlement    // oldest first
+	flights         [][]Settlement    // the settlements of each entry in flight, oldest entry first
 }
 
 // Entry is the content of one log entry.
@@ -71,7 +71,7 @@ func (c *Batch) Submit(command queue.Command, done func(queue.Answer)) {
 
 // Modify adds a modification. It returns false if it had to drop the annotations.
 func (c *Batch) Modify(m queue.Modify) bool {
-	// The second limit bounds the size of the log entry.
+	// Annotations are limited per message, and also per batch to bound the size of the log entry.
 	n := len(m.Annotations)
 	fits := n <= queue.MaxAnnotationBytes && c.annotationBytes+n <= 4*queue.MaxQueueAnnotationBytes
 	if !fits {

@@ -14,7 +14,7 @@ const (
 	Rejected
 	Requeued
 	Failed      // requeued, and counted toward the delivery limit
-	Interrupted // requeued, and never counted
+	Interrupted // requeued, and never counted toward the delivery limit
 	Expired
 	Dropped      // removed by a length limit
 	Skipped      // removed by a front end
@@ -53,7 +53,7 @@ func (s *Settlement) command() queue.Command {
 		bytes = queue.UnknownBytes
 	}
 	switch s.Fate {
-	case Acked: // their order is irrelevant, and sorted ranges are applied faster
+	case Acked: // the order of acks is irrelevant, and sorted ranges are applied faster
 		s.Ranges = seqs.Merge(s.Ranges)
 	case Requeued, Failed:
 		return queue.Requeue{Queue: s.Queue, Failed: s.Fate == Failed, Ranges: s.Ranges}

@@ -45,7 +45,7 @@ type Sink interface {
 type Consumer struct {
 	tracker.Holder
 	Sink      Sink
-	Connected *bool // shared by the consumers of an edge
+	Connected *bool // whether the edge is connected; shared by all consumers of that edge
 
 	// These fields come from leader.Consumer.
 	NoAck, Exclusive, Browse bool
@@ -59,11 +59,11 @@ type Consumer struct {
 	Messages int   // message credit
 	Bytes    int64 // byte credit
 	Active   bool  // false if the consumer only holds unacknowledged messages
-	Withheld bool  // a deferred delivery was withdrawn, so later ones must be too; see Traits.StrictOrder
+	Withheld bool  // a delivery awaiting a commit was taken back, so later ones must be too (StrictOrder)
 
 	standby bool  // another consumer is the single active one
 	inRound bool  // the consumer is in Env.round
-	unsent  int   // the cost of the deliveries in the sink's next event
+	unsent  int   // byte credit used by deliveries that the sink has not sent yet
 	view    *view // set for a queue consumer that has a filter
 	reader        // used by stream consumers and browsers
 }

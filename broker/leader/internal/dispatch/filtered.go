@@ -26,9 +26,9 @@ func (f filtered) caughtUp(c *Consumer) bool {
 	return f.plain.caughtUp(c) && (c.view == nil || !c.view.scanning)
 }
 
-// view is a filtered consumer's own position in a queue. Each message up to the cursor is in the pending set, did not
-// match the filter, or was not ready when the cursor reached it. In the last case, the message joins the pending set
-// when it becomes ready again.
+// view is a filtered consumer's own position in a queue. Each message up to the cursor is in one of three states: it is in the pending set,
+// it did not match the filter, or it was not ready when the cursor reached it. A message that was not ready joins the pending set when it
+// becomes ready again.
 type view struct {
 	filter *filter.Filter
 
@@ -36,7 +36,7 @@ type view struct {
 	pending seqs.Set // the tracker.Key of each message that is not evaluated yet
 	count   uint64   // size of the pending set
 	ranked  bool     // every message goes through the pending set, which is ordered by priority
-	horizon uint64   // if ranked: how far to look before choosing a message
+	horizon uint64   // if ranked: scan up to this sequence number before choosing a message
 
 	// The remaining allowance for the current pass.
 	budget scanBudget
@@ -78,8 +78,8 @@ func (v *view) add(k tracker.Key) {
 	}
 }
 
-// checkViews resets a view if its ordering has changed, or if its consumer has had no credit for so long that most
-// of the pending messages have left the queue.
+// checkViews resets a view if the queue's ordering has changed, or if most of the view's pending messages have left the queue. The latter
+// happens when the consumer has no credit for a long time.
 func (f filtered) checkViews() {
 	q := f.q
 	for _, c := range q.consumers {
@@ -201,7 +201,7 @@ func (f filtered) nextMatching(c *Consumer) (d Delivery, ok bool) {
 	return d, false
 }
 
-// sortView adds new messages to a ranked view, without reading them. It returns false if more are left.
+// sortView adds new messages to a priority-ordered view, without reading them. It returns false if the scan budget ran out first.
 func (f filtered) sortView(v *view) bool {
 	q := f.q
 	if !v.ranked || v.cursor >= v.horizon {
@@ -245,7 +245,7 @@ func (v *view) pass(seq uint64) {
 	v.count--
 }
 
-// deliverable reports whether a message is ready. It first applies any delay or expiry to the message.
+// deliverable reports whether a message is ready. As a side effect, it postpones a delayed message and expires an overdue one.
 func (f filtered) deliverable(it *queue.Item, live bool) bool {
 	if !live || f.q.msgs.Taken(it.Seq) {
 		return false

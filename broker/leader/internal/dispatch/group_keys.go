@@ -8,20 +8,20 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 )
 
-// keyID identifies a message group. It is a hash of the key, so a long key costs no memory. If two keys collide,
-// they share an owner and an order, which is safe. A message without a key is a group of its own.
+// keyID identifies a message group. It is a hash of the key, so a long key costs no extra memory. If two keys collide, they are treated as
+// one group, which still keeps each in order. A message without a key is a group of its own.
 type keyID = uint64
 
 // keyless is set in the ID of a message without a key. The other bits are its sequence number.
 const keyless keyID = 1 << 63
 
-// keyState is one message group. It exists only while a message of the key is held or parked.
+// keyState is one message group. It exists only while one of its messages is held by a consumer or parked (waiting for delivery).
 type keyState struct {
 	id     keyID
 	parked seqs.Set // scanned messages that no consumer holds; only the first may be delivered
 
-	// held counts the delivered messages whose outcome is not yet committed. owner is nil if the count is 0, or if
-	// several consumers received the messages before groups were enabled. The key then waits until all are settled.
+	// held counts the delivered messages whose outcome is not yet committed. owner is nil if the count is 0. It is also nil if several
+	// consumers received these messages before groups were enabled; the key is then blocked until all are settled.
 	held     int
 	owner    *keyOwner
 	since    time.Time // when the owner got the key
@@ -29,14 +29,14 @@ type keyState struct {
 
 	heap  *keyHeap    // the heap that contains this key; nil if the key is not deliverable now
 	index int         // the position in heap
-	order tracker.Key // position of the first parked message; a lower bound until its priority is known
+	order tracker.Key // sort key of the first parked message; a lower bound until its priority is looked up
 }
 
 // keyOwner tracks the keys that one subscription owns.
 type keyOwner struct {
 	consumer *Consumer // set by grouped.taker
 	keys     int
-	yielding int     // how many of its keys are yielding
+	yielding int     // how many of its keys are paused for handover to another consumer
 	ready    keyHeap // its keys that have parked messages
 	served   uint64  // value of keyTable.deliveries at the owner's last delivery
 }
@@ -186,7 +186,7 @@ func (t *keyTable) countBusy(k *keyState, n int) {
 	}
 }
 
-// yield stops the deliveries of k to its owner.
+// yield pauses the deliveries of key k to its owner, so that another consumer can take over the key.
 func (k *keyState) yield() {
 	k.yielding = true
 	k.owner.yielding++

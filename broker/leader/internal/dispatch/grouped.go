@@ -27,8 +27,8 @@ type grouped struct {
 	scratch []byte
 
 	cursor   uint64
-	horizon  uint64 // with priorities: how far to scan before choosing a message
-	dropping int    // expired and dropped messages that are not committed yet; see awaitsCommit
+	horizon  uint64 // with priorities: scan up to this sequence number before choosing a message
+	dropping int    // number of uncommitted expirations and drops; see awaitsCommit
 	starving bool   // in the last pass, a consumer had credit but no message was available to it
 
 	// These fields are valid during one pass.
@@ -109,7 +109,7 @@ func (g *grouped) keyOf(seq uint64, m *queue.Message) keyID {
 // readKey reads a message to find its key.
 func (g *grouped) readKey(it *queue.Item) (keyID, bool) {
 	m, fromDisk, err := g.q.env.Store.Message(it)
-	if err != nil { // the callers cannot wait for a repair, and an unknown key would break the order
+	if err != nil { // fatal: order cannot be kept without the key, and callers cannot wait for a repair
 		g.q.env.Store.Fail(err, "queue", g.q.id, "seq", it.Seq)
 		return 0, false
 	}
@@ -136,7 +136,7 @@ func (g *grouped) Claiming(by *tracker.Holder, it queue.Item) bool {
 
 // Returning parks a message that is being requeued, so that it blocks later messages with the same key.
 func (g *grouped) Returning(seq uint64) {
-	if k := g.held[seq]; k != nil && seq <= g.cursor { // otherwise the scan will reach it
+	if k := g.held[seq]; k != nil && seq <= g.cursor { // a message past the cursor is parked when the scan reaches it
 		g.park(k, seq)
 	}
 }
@@ -146,13 +146,13 @@ func (g *grouped) Released(seq uint64) { g.release(seq) }
 func (g *grouped) Ready(seq uint64, priority uint8) {
 	g.Returning(seq)
 	g.release(seq)
-	if g.q.filters > 0 { // filtered consumers not canceled yet; they stay if groups are turned off first
+	if g.q.filters > 0 { // keep filtered consumers current, in case groups are disabled before they are canceled
 		filtered{g.plain}.Ready(seq, priority)
 	}
 }
 
-// Discarding removes a ready message that expires or is dropped. Its key is not blocked until the commit: in a queue
-// at its length limit, a key's first message may always be in the middle of being dropped.
+// Discarding unparks a ready message that expires or is dropped. It does so at once rather than at the commit. In a queue at its length
+// limit, a key's first message may always be one that is being dropped, so waiting could block the key forever.
 func (g *grouped) Discarding(f control.Fate, it queue.Item) {
 	if f == control.Expired || f == control.Dropped {
 		g.dropping++
@@ -168,7 +168,7 @@ func (g *grouped) Discarding(f control.Fate, it queue.Item) {
 // Committed releases the messages of a committed settlement.
 func (g *grouped) Committed(s *control.Settlement) {
 	if s.Fate == control.Expired || s.Fate == control.Dropped {
-		g.dropping = max(g.dropping-s.Count, 0) // some drops may predate this dispatcher
+		g.dropping = max(g.dropping-s.Count, 0) // drops that began before groups were enabled were not counted
 	}
 	for seq := range seqs.All(s.Ranges) {
 		g.release(seq)
@@ -178,7 +178,7 @@ func (g *grouped) Committed(s *control.Settlement) {
 	}
 }
 
-// Purged forgets the parked messages after a purge. The few that were published since are scanned again.
+// Purged forgets the parked messages and restarts the scan, which finds any messages published since the purge.
 func (g *grouped) Purged() {
 	g.unparkAll()
 	g.cursor, g.horizon = 0, 0

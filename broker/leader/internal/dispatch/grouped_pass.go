@@ -21,7 +21,7 @@ func (g *grouped) serve() {
 	if q.filters > 0 {
 		g.cancelFiltered()
 	}
-	if !q.beginDelivery(false) { // a requeue in flight blocks only its own key
+	if !q.beginDelivery(false) { // false: an uncommitted requeue blocks only its own key, not the whole queue
 		return
 	}
 	g.budget, g.now = scanBudget{scanMessages, scanBytes}, time.Now()
@@ -68,8 +68,8 @@ func (g *grouped) findTakers() {
 	g.share = g.busy / max(consumers, 1)
 }
 
-// cancelFiltered cancels filtered consumers that subscribed before message groups were enabled. A detached consumer
-// is canceled only when it resumes, so its view must stay bounded until then.
+// cancelFiltered cancels filtered consumers that subscribed before message groups were enabled. A detached consumer cannot be canceled
+// until it resumes, so checkViews keeps its view from growing meanwhile.
 func (g *grouped) cancelFiltered() {
 	filtered{g.plain}.checkViews()
 	for _, c := range slices.Clone(g.q.consumers) {
@@ -90,8 +90,8 @@ func (g *grouped) get(c *Consumer) (d Delivery, _ outcome) {
 	return d, empty
 }
 
-// next stores in d the first message that any of the takers may receive, and returns that consumer. It returns nil if
-// there is no such message, or if the pass must end before one is found.
+// next stores in d the first message that any of the takers (consumers with credit) may receive, and returns the recipient. It returns nil
+// if there is no such message, or if the pass must end before one is found.
 func (g *grouped) next(takers []*keyOwner, d *Delivery) *keyOwner {
 	q := g.q
 	g.unreadable = false
@@ -155,7 +155,7 @@ func (g *grouped) firstKey(takers []*keyOwner) (k *keyState, to, idlest *keyOwne
 	return k, to, idlest
 }
 
-// firstParked returns the first parked message of k if it can be delivered. Otherwise it updates the position of k.
+// firstParked returns k's first parked message if it can be delivered now. Otherwise it unparks the message, or blocks or re-sorts k.
 func (g *grouped) firstParked(k *keyState) (queue.Item, bool) {
 	q, seq := g.q, k.parked.First()
 	it, live := q.env.Store.Lookup(q.id, seq)
@@ -193,7 +193,7 @@ func (g *grouped) scanNext(takers []*keyOwner, idlest *keyOwner, d *Delivery) *k
 	}
 	if !skip {
 		g.unreadable = !q.load(&it, &d.Message)
-		if g.unreadable { // its key is unknown, so no later message may overtake it
+		if g.unreadable { // stop: the unreadable message could have any key, so no later one may overtake it
 			return nil
 		}
 	}

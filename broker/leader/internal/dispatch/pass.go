@@ -34,8 +34,8 @@ func (q *Queue) servePaused() {
 	q.gets = nil
 }
 
-// beginDelivery reports whether there is demand for messages and delivery is allowed. A dispatcher sets blocked if it
-// has its own reason to wait. If there is demand, the queue is marked as stalled until serveGets succeeds.
+// beginDelivery reports whether a consumer or get wants a message and delivery is allowed. A dispatcher passes blocked if it has its own
+// reason to wait. If a message is wanted, the queue is marked as stalled until serveGets succeeds.
 func (q *Queue) beginDelivery(blocked bool) bool {
 	if len(q.gets) == 0 && !slices.ContainsFunc(q.consumers, (*Consumer).HasCredit) {
 		return false
@@ -44,7 +44,7 @@ func (q *Queue) beginDelivery(blocked bool) bool {
 	return !blocked && q.host.MayDeliver()
 }
 
-// reserved reports whether the mark covers seq. If not, another pass follows when a new mark is committed.
+// reserved reports whether the committed mark (see tracker.Mark) allows delivering seq. If not, another pass runs once it is raised.
 func (q *Queue) reserved(seq uint64) bool {
 	q.host.Reserve(seq)
 	if !q.msgs.Mark.Covers(seq) {
@@ -101,7 +101,7 @@ func (q *Queue) serveGets() bool {
 	for ; len(q.gets) > 0; q.gets = q.gets[1:] {
 		g := q.gets[0]
 		if !g.c.Attached() {
-			continue // the edge repeats its request when it is back
+			continue // the edge is detached, and repeats the get when it reattaches
 		}
 		d, result := q.dispatcher.get(g.c)
 		switch {
@@ -112,7 +112,7 @@ func (q *Queue) serveGets() bool {
 				return false
 			}
 		case q.msgs.Mark.Raising() && q.msgs.ReadyCount() > 0:
-			return false // a message can be delivered as soon as the mark is committed
+			return false // not empty: a ready message is only waiting for the mark to commit
 		default:
 			g.c.Sink.SendEmpty()
 		}

@@ -27,7 +27,7 @@ type Host interface {
 	Serving() bool
 	// MayDeliver reports whether the lease and the mark allow deliveries. If not, another pass runs once they do.
 	MayDeliver() bool
-	// Reserve raises the mark if seq is near or above it. Another pass runs after the new mark is committed.
+	// Reserve raises the mark, the highest deliverable sequence number, if seq is near or above it. Another pass follows the commit.
 	Reserve(seq uint64)
 	// Schedule requests another pass.
 	Schedule()
@@ -46,7 +46,7 @@ type Queue struct {
 	msgs     *tracker.Queue
 
 	dispatcher dispatcher
-	isStream   bool // never reset
+	isStream   bool // once true, stays true
 	filters    int  // the number of consumers with a view
 	scanLag    scanLag
 
@@ -55,7 +55,7 @@ type Queue struct {
 	sole      *Consumer   // the single active consumer
 	gets      []pendingGet
 
-	// Browsers are kept apart, so that they are not counted, elected or waited for.
+	// Browsers have their own list, because they do not count as consumers, become the single active one, or stall the queue.
 	browsers    []*Consumer
 	browserTurn int
 }
@@ -85,7 +85,7 @@ func (q *Queue) Open(c, old *Consumer) error {
 		return q.openReader(c)
 	}
 	if c.Start != nil {
-		q.isStream = true // a queue created by a publish may not have its settings yet
+		q.isStream = true // only stream consumers set Start, and the queue's settings may not have arrived yet
 		q.choose()
 	}
 	return q.dispatcher.open(c, old)

@@ -17,7 +17,7 @@ const (
 	feedWork = 256 << 10
 	// feedAtOnce bounds the messages that are looked up while the state is locked.
 	feedAtOnce = 64
-	// skippedBytesPerStep makes the body of a skipped message count as work, because it may have been read from disk.
+	// skippedBytesPerStep is how many body bytes of a skipped message count as one step of work. The body may have been read from disk.
 	skippedBytesPerStep = 4
 )
 
@@ -91,7 +91,7 @@ func (q *Queue) read(c *Consumer) (work int) {
 		it := &next[0]
 		next = next[1:]
 		if c.Browse && q.msgs.IsReturning(it.Seq) {
-			break // the commit of the requeue schedules q again
+			break // wait for this message's requeue to commit, which schedules another pass
 		}
 		if c.Browse && !ready.Has(it) {
 			work += c.skip(it, filter.MessageWork)
@@ -159,7 +159,7 @@ func (q *Queue) countFiltered(evaluated, skipped int) {
 // position is already past the end.
 func (q *Queue) itemsAt(c *Consumer, items []queue.Item) []queue.Item {
 	n := cap(items)
-	if c.Counted && c.filter == nil && !c.Browse { // this reader never skips a message
+	if c.Counted && c.filter == nil && !c.Browse { // nothing is skipped, so look up only as many messages as the credit allows
 		n = min(n, c.Messages)
 	}
 	q.env.Store.With(q.id, func(sq *queue.Queue) {

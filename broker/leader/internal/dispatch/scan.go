@@ -7,11 +7,11 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Message groups and consumer filters both deliver out of order by skipping ready messages. Each uses its own cursor,
-// so the tracker's index stays valid for unfiltered consumers, length limits and statistics. When these users of
-// the index reach a message that was already taken out of order, they skip it.
+// Message groups and consumer filters both deliver out of order by skipping ready messages. Each uses its own cursor and leaves the
+// tracker's index unchanged. Unfiltered consumers, length limits and statistics keep using that index, and skip any message in it that was
+// already delivered out of order.
 
-// Limits on the messages that one pass may read without delivering them. The queue then yields to the group's others.
+// Limits on the messages that one pass may read without delivering them. At a limit, the pass ends so that other queues are served.
 const (
 	scanMessages = 4096
 	scanBytes    = 8 << 20
@@ -68,7 +68,7 @@ func (q *Queue) load(it *queue.Item, m *queue.Message) bool {
 	return true
 }
 
-// deliverOutOfOrder gives a reserved message to c and completes d, whose Message has been loaded.
+// deliverOutOfOrder assigns a message to c and fills in the rest of d. d.Message must be loaded, and the mark must cover the message.
 func (q *Queue) deliverOutOfOrder(c *Consumer, it *queue.Item, d *Delivery) {
 	d.Seq, d.Returned, d.Failed = it.Seq, it.Returned, it.Failed
 	d.Redelivered = q.msgs.DeliverOutOfOrder(&c.Holder, it, len(d.Message.Body), c.NoAck)

@@ -2,7 +2,7 @@ package dispatch
 
 // Subscribe adds a new consumer. It becomes a standby if the queue has, or may have, another single active consumer.
 func (q *Queue) Subscribe(c *Consumer) {
-	q.Elect() // waiting consumers come first
+	q.Elect() // existing standby consumers take precedence over c
 	q.Add(c)
 	if q.settings.SingleActive {
 		c.standby = !q.host.Serving() || q.sole != nil

@@ -31,7 +31,7 @@ type part struct {
 
 func (l *backlog) empty() bool { return len(l.parts) == 0 }
 
-// first returns the lowest number. The backlog must not be empty.
+// first returns the lowest message number. The backlog must not be empty.
 func (l *backlog) first() uint64 { return l.parts[0].first }
 
 // add inserts a message in number order.
@@ -79,7 +79,7 @@ func (l *backlog) take() (number uint64, safe []queue.ID) {
 	return number, p.safe
 }
 
-// bytes returns the memory use of a part without its numbers.
+// bytes returns the memory use of a part, excluding its set of message numbers.
 func (p *part) bytes() int { return partBytes + 2*len(p.key) }
 
 // parts is a heap ordered by each part's first message.

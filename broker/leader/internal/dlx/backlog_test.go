@@ -14,7 +14,7 @@ func TestBacklogKeepsItsOrder(t *testing.T) {
 	for seed := range uint64(5) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		var l backlog
-		var in [200_000]uint8 // the index in holders plus 1, or 0 if the number is absent
+		var in [200_000]uint8 // by message number: 1 + its index in holders, or 0 if it is not in the backlog
 		least := 0
 		add := func(n int) {
 			if in[n] > 0 {

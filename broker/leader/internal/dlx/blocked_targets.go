@@ -2,9 +2,9 @@ package dlx
 
 import "sync"
 
-// blockedTargets is the set of targets that dead-lettered messages must skip. The router checks the set just before
-// each publish. The set also counts the messages that skipped each target, because the target must stay blocked until
-// all of them are in its retry queue. Otherwise later messages would overtake them.
+// blockedTargets is the set of targets that dead-lettered messages must skip. The router checks the set just before each publish. The set
+// also counts the messages that skipped each target. A target stays blocked until all of those messages are in its retry queue, because
+// later messages would otherwise overtake them.
 type blockedTargets struct {
 	mu    sync.Mutex
 	count map[retryTarget]int // for each blocked target, the messages that skipped it and have no result yet

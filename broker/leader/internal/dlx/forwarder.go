@@ -79,7 +79,7 @@ type Forwarder struct {
 	settings *queue.Settings
 
 	pending     uint64 // number of pending messages in the state machine
-	after       uint64 // the highest number that was sent
+	after       uint64 // number of the latest dead-lettered message that was sent
 	inFlight    int    // sent and waiting for a result
 	bytes       int    // size of the messages in flight
 	failing     []*attempt
@@ -197,7 +197,7 @@ func (f *Forwarder) sendAgain() {
 			f.failing = append(f.failing, due[i:]...)
 			return
 		}
-		if _, ok := f.Lookup(m.Number); ok { // no operator has moved it
+		if _, ok := f.Lookup(m.Number); ok { // resend only if it is still pending; an operator may have moved it
 			f.send(m, retryTarget{})
 		}
 	}
@@ -248,7 +248,7 @@ func (f *Forwarder) send(m *attempt, retrying retryTarget) bool {
 	settings := f.settings
 	firstAttempt := m.tries == 0 && retrying == retryTarget{}
 	if former := f.former; former != nil && !settings.DeadLetters && firstAttempt {
-		settings = former // after the dead-letter exchange is removed, drop only messages that a target refused
+		settings = former // the dead-letter exchange was removed, but pending messages still get one attempt at it
 	}
 	f.env.Router.Route(settings, dead, func(err error) {
 		f.env.Loop.Post(func() { f.handleResult(m, size, retrying, err) })

@@ -14,8 +14,8 @@ type retryTarget struct {
 	hops   uint8
 }
 
-// retryQueue holds, in order, the dead-lettered messages that wait for one retryTarget. The first is retried with
-// backoff. Once the target accepts it, the others follow in a growing window.
+// retryQueue holds, in order, the dead-lettered messages that wait for one retryTarget. The first is retried with backoff. Once the target
+// accepts it, the others follow, with a growing number in flight at once.
 type retryQueue struct {
 	backlog
 	inFlight int

@@ -19,7 +19,7 @@ type timerHost struct {
 
 func (h *timerHost) ScheduleBy(at time.Time) { h.loop.By(&h.timer, at) }
 
-// A dead letter that skipped a silent target is parked just after that target has responded.
+// A dead letter skips an unresponsive target, but is queued for retry only after that target responds. Timers must still fire.
 func TestTimersRunAfterASilentTargetHasResponded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := &timerHost{loop: loop.New(nil, nil)}

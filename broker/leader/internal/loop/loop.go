@@ -33,7 +33,7 @@ type Loop struct {
 	touched []queue.ID
 }
 
-// New returns a loop that accepts work immediately. Fail does not log errors that match "expected".
+// New returns a loop that accepts work immediately. Loop.Fail does not log errors that match the expected argument.
 func New(logger *slog.Logger, expected error) *Loop {
 	return &Loop{Logger: logger, expected: expected, ready: make(chan struct{}, 1), closed: make(chan struct{})}
 }
@@ -56,7 +56,7 @@ func (l *Loop) Close() {
 	l.timer.Stop()
 }
 
-// Fail stops the engine, because its view of the log may be wrong.
+// Fail stops the engine. Call it after an error that may have left the engine's view of the log wrong.
 func (l *Loop) Fail(err error) {
 	if !errors.Is(err, l.expected) {
 		l.Logger.Warn("queue group operation failed; restarting message delivery for the group", "error", err)

@@ -84,7 +84,7 @@ func TestTimersFireInOrder(t *testing.T) {
 			timers[i].Do = func() { fired = append(fired, i) }
 			c.At(&timers[i], start.Add(time.Duration(10-i)*time.Second))
 		}
-		c.By(&timers[0], start.Add(20*time.Second)) // no effect, because it is set for an earlier time
+		c.By(&timers[0], start.Add(20*time.Second)) // no effect: the timer is already set for an earlier time
 		c.By(&timers[1], start.Add(time.Second))
 		c.At(&timers[2], start.Add(30*time.Second))
 		c.Cancel(&timers[3])

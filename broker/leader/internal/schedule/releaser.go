@@ -17,7 +17,7 @@ const (
 	releaseReadTime = 100 * time.Millisecond
 	// releasePause is the delay after a partial batch. It exists because each batch costs an fsync on every replica.
 	releasePause = 20 * time.Millisecond
-	// dueRecheck is the maximum interval between checks of a due time, because timers miss system clock changes.
+	// dueRecheck is the longest wait before a due time is checked again. Timers do not follow changes of the system clock.
 	dueRecheck = 30 * time.Second
 )
 
@@ -57,7 +57,7 @@ func (r *Releaser) Watch(sq *queue.Queue) {
 	due, ok := sq.NextDue()
 	switch {
 	case !ok, t != nil && t.fired:
-		return // a timer that is left over is removed when it fires
+		return // an obsolete timer need not be canceled: it is removed when it fires
 	case t == nil:
 		t = new(dueTimer)
 		t.Do = func() { t.fired, r.due = true, append(r.due, id) }
@@ -74,8 +74,8 @@ func (r *Releaser) Watch(sq *queue.Queue) {
 	r.loop.At(&t.Timer, time.Now().Add(wait))
 }
 
-// dueBy returns the cutoff time: messages due by then are released. In a delayed message exchange's queue, messages
-// are scheduled only if they arrived before the queue's settings. Those are released at once and keep their due times.
+// dueBy returns the time up to which messages are released. A delayed message exchange's queue has scheduled messages only if they arrived
+// before the queue was configured. For such a queue, all of them are released at once, and they keep their due times.
 func dueBy(sq *queue.Queue, now time.Time) int64 {
 	if sq.Settings().Delays != "" {
 		return math.MaxInt64
@@ -102,7 +102,7 @@ func (r *Releaser) ReleaseDue() {
 	})
 }
 
-// released runs after a batch completes. Its queues wait for their next due times, or move to the back of the due list.
+// released handles a completed batch. Each of the batch's queues waits for its next due time, or moves to the back of r.due.
 func (r *Releaser) released(b *releaseBatch, answers []queue.Answer, err error) {
 	if err != nil {
 		r.loop.Fail(err)

@@ -18,7 +18,7 @@ type restoreHolds struct {
 	wake func(queue.ID)
 
 	holds   map[queue.ID]*restoreHold
-	stalled stalledRestores // replaced, never modified, because a release batch reads it
+	stalled stalledRestores // copy-on-write, because a release batch reads it concurrently
 }
 
 type restoreHold struct {

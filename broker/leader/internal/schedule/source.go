@@ -28,7 +28,7 @@ type Source struct {
 	// Delayed is set for a delayed message exchange's queue, which stores ordinary messages with the delay as their TTL.
 	// In such a queue, message numbers are sequence numbers, and a search by ID must read every message.
 	Delayed bool
-	Last    uint64 // the highest number that was assigned when the Source was created
+	Last    uint64 // the queue's highest message number when the Source was created
 }
 
 // SourceOf returns the Source of a queue. The caller holds the state's lock.

@@ -49,7 +49,7 @@ func All(ranges []queue.Range) iter.Seq[uint64] {
 // Minus returns n-by, or 0 if that would be negative.
 func Minus(n, by uint64) uint64 { return n - min(n, by) }
 
-// mapKept is the peak size up to which a map is never shrunk.
+// mapKept is the number of entries that a map must have exceeded before Shrink replaces it.
 const mapKept = 4096
 
 // Shrink returns m, or a smaller copy if m is far below its peak size. Go's maps never release memory, and a queue

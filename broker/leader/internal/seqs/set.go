@@ -100,7 +100,7 @@ func (b *block) first() uint16 {
 	case b.bits == nil:
 		return b.list[0]
 	}
-	for b.bits[b.skip] == 0 { // a block is never empty
+	for b.bits[b.skip] == 0 { // terminates, because a block is never empty
 		b.skip++
 	}
 	return uint16(64*b.skip + bits.TrailingZeros64(b.bits[b.skip]))

@@ -101,7 +101,7 @@ func (r *Reader) BodySize(ref queue.Ref) int {
 	return len(m.Body)
 }
 
-// Fail logs a read error with the given attributes and stops the engine, because another replica may have the message.
+// Fail logs a read error with the given attributes, and stops the engine so that a replica that can read the message may take over.
 func (r *Reader) Fail(err error, attrs ...any) {
 	r.loop.Logger.Error("cannot read a message from the log", append(attrs, "error", err)...)
 	r.loop.Fail(err)

@@ -26,19 +26,19 @@ const (
 // unacknowledged at its deadline is skipped, and checked again if it is requeued.
 type expiryState struct {
 	timed   bool   // some message may have a TTL of its own
-	fresh   uint64 // lower numbers were already offered to waiting consumers, so they get no ExpiryGrace
+	fresh   uint64 // messages below this number get no ExpiryGrace; consumers have had their chance
 	scanned uint64 // numbers <= scanned have been checked for a per-message TTL
 	own     seqs.Heap[ttlEntry]
 	aged    uint64 // numbers <= aged have reached the queue's TTL, or were gone
 	future  futureEntries
 
 	suspended bool // expiry is paused until the settings are verified
-	revising  int  // changes in flight that remove the dead-letter exchange: see Engine.Revise
+	revising  int  // counts in-flight settings changes that remove the dead-letter exchange; see Engine.Revise
 
 }
 
-// hasTTL reports whether messages of q can expire. A queue that was created by a publish and is not configured yet
-// keeps its messages, because they may have to be dead-lettered.
+// hasTTL reports whether messages of q can expire. A publish can create a queue before its settings arrive. Until they do, nothing expires,
+// because the settings may require expired messages to be dead-lettered.
 func (q *Queue) hasTTL() bool {
 	return (q.expiry.timed || q.settings.MessageTTL.Set) && q.settings.Name != ""
 }
@@ -53,7 +53,7 @@ func (l *expiryState) over(seq uint64, deadline, now int64, wanted bool) bool {
 
 // overdue reports whether a message has passed its deadline. A new message that a consumer wants gets ExpiryGrace.
 func (l *expiryState) overdue(seq uint64, deadline, now int64, wanted bool) bool {
-	if seq <= l.aged { // even if its entry time is in the future
+	if seq <= l.aged { // the message has reached the queue's TTL, even if its enqueue time is in the future
 		deadline = min(deadline, now)
 	}
 	if wanted && seq >= l.fresh {
@@ -99,7 +99,7 @@ func (q *Queue) Expire(restoring bool) {
 	}
 }
 
-// due takes the expired messages. When there are no more, it schedules the queue for the next deadline.
+// due takes and returns the expired messages. If none are left, it schedules a pass over the queue at the next deadline.
 func (q *Queue) due(now int64) (due []queue.Item, more bool) {
 	var next int64 // the next deadline, or 0
 	q.env.Store.With(q.id, func(sq *queue.Queue) {
@@ -170,7 +170,7 @@ func (q *Queue) dueByOwn(sq *queue.Queue, now int64, due []queue.Item) ([]queue.
 		seq := l.own.Pop().seq
 		if it, live := sq.Lookup(seq); live && !q.Taken(seq) {
 			due = append(due, it)
-			q.gone[seq] = false // keeps it from being taken twice
+			q.gone[seq] = false // marks the message as taken, so that it cannot expire twice
 		}
 	}
 	return due, false

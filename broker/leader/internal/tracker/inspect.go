@@ -31,8 +31,8 @@ func (q *Queue) ready(sq *queue.Queue) uint64 {
 	return seqs.Minus(sq.Messages(), q.away(sq)+uint64(len(q.retries.until)))
 }
 
-// away counts the stored messages that are unacknowledged or being settled. It relies on the state machine's count
-// of settled messages, because a settlement may be applied before this goroutine is notified.
+// away counts the stored messages that are unacknowledged or being settled. The state machine may apply a settlement before this goroutine
+// is notified, so away uses the state machine's count of removed messages to exclude such settlements.
 func (q *Queue) away(sq *queue.Queue) uint64 {
 	settled := sq.NextSeq() - 1 - sq.Messages()
 	if q.leaving == 0 && q.pins == nil {
@@ -100,7 +100,7 @@ func (q *Queue) UnackedAfter(after uint64) []uint64 {
 			continue
 		}
 		list = append(list, seq)
-		if len(list) == unackedSortLimit { // the lower half is enough
+		if len(list) == unackedSortLimit { // the list is full: keep only its lower half
 			slices.Sort(list)
 			list = list[:unackedSortLimit/2]
 			below = list[len(list)-1]

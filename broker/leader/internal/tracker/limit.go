@@ -12,8 +12,8 @@ import (
 // dropAtOnce bounds the messages that are dropped while the state is locked.
 const dropAtOnce = 4096
 
-// EnforceLimits applies the length limits of a drop-head queue. It drops the ready messages that would be delivered
-// next. It drops nothing while the queue is stalled, because a waiting consumer is about to receive them.
+// EnforceLimits applies the length limits of a drop-head queue by dropping the ready messages that would be delivered next. It drops
+// nothing while q.Stalled is set, because a waiting consumer is about to receive those messages.
 func (q *Queue) EnforceLimits() {
 	if !q.Limited() || q.settings.Overflow != queue.DropHead || q.Stalled {
 		return
@@ -49,8 +49,8 @@ func (q *Queue) Limited() bool {
 	return q.settings.MaxLength.Set || q.settings.MaxLengthBytes.Set
 }
 
-// overflows reports whether the queue would exceed a limit after removing the given number of messages. As in RabbitMQ,
-// delayed retries count, although only ready messages can be dropped.
+// overflows reports whether the queue would exceed a limit after removing the given number of messages. As in RabbitMQ, messages in a retry
+// delay count toward the limit, although only ready messages can be dropped.
 func (q *Queue) overflows(sq *queue.Queue, fewer uint64) bool {
 	s := q.settings
 	ready := seqs.Minus(q.ready(sq), fewer)
@@ -58,8 +58,8 @@ func (q *Queue) overflows(sq *queue.Queue, fewer uint64) bool {
 		(s.MaxLengthBytes.Set && q.readyBytes(sq) > uint64(max(s.MaxLengthBytes.N, 0))))
 }
 
-// unackedReport holds the unacknowledged totals last written to the log. Only reject-publish queues write them,
-// because their length limit is enforced by the state machine and counts only ready messages.
+// unackedReport holds the count and size of unacknowledged messages, as last written to the log. Only reject-publish queues write these
+// totals. The state machine enforces their length limit, and subtracts the totals because only ready messages count.
 type unackedReport struct {
 	known           bool
 	messages, bytes uint64

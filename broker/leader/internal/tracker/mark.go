@@ -26,11 +26,11 @@ type Mark struct {
 	overtaken  uint64 // the highest number that was delivered out of order
 	seenBefore uint64 // messages up to this number are flagged as redelivered, usually due to an earlier leader
 
-	// These fields track the highest sequence number that a consumer may have seen, which belongs to a settled or an
-	// unacknowledged message. It decreases when unseen messages become ready again. To keep lookups cheap with many
-	// unacknowledged messages, their numbers greater than m.seen are kept sorted in m.above and removed lazily.
+	// These fields let highestSeen find the highest sequence number that a consumer has settled or still holds. That number drops when a
+	// delivery that never reached its client is requeued. To avoid scanning all unacknowledged messages, m.above keeps a sorted list of
+	// those greater than m.seen. Stale entries are removed from the list lazily.
 	seen   uint64   // the highest number that a consumer has settled
-	above  []uint64 // ascending; some are no longer unacknowledged
+	above  []uint64 // unacknowledged numbers greater than m.seen, ascending; may have stale entries
 	behind uint64   // highestSeen at the start of this pass, or 0 if it is not needed
 }
 
@@ -94,7 +94,7 @@ func (m *Mark) addUnacked(seq uint64, unacked unackedMap) {
 	if seq <= m.seen || seq <= m.overtaken {
 		return
 	}
-	if len(m.above) >= 2*len(unacked)+64 { // most of them are settled
+	if len(m.above) >= 2*len(unacked)+64 { // most entries of m.above are stale, so prune them
 		m.above = slices.DeleteFunc(m.above, func(seq uint64) bool { return seq <= m.seen || !unacked.has(seq) })
 		if cap(m.above) > aboveKept && cap(m.above) > 4*len(m.above) { // release unused capacity
 			m.above = slices.Clone(m.above)

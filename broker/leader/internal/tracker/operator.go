@@ -13,7 +13,7 @@ func (q *Queue) Delete(it queue.Item) {
 	q.discard(control.Deleted, it)
 }
 
-// BeginMove hides a ready message from consumers during a move. This is not a delivery, so the mark is unaffected.
+// BeginMove hides a ready message from consumers during a move. A move is not a delivery, so q.Mark is unaffected.
 func (q *Queue) BeginMove(it queue.Item, bytes int) {
 	if q.aside == nil {
 		q.aside = new(Holder)
@@ -62,7 +62,7 @@ func (q *Queue) Purge(done func(count uint64)) {
 		purge.Through, scheduled = sq.NextSeq()-1, sq.Scheduled()
 	})
 	if scheduled > 0 {
-		purge.Through = math.MaxUint64 // a release of scheduled messages may precede this entry in the log
+		purge.Through = math.MaxUint64 // also purge scheduled messages that are released before the purge applies
 		all := []queue.Range{{First: 1, Last: math.MaxUint64}}
 		q.env.Batch.Submit(queue.DropScheduled{Queue: q.id, As: queue.DiscardedPurged, Ranges: all}, func(a queue.Answer) { scheduled = a.Count })
 	}

@@ -108,8 +108,8 @@ var txFates = [...]control.Fate{
 	queue.TxAck: control.Acked, queue.TxReject: control.Rejected, queue.TxRequeue: control.Requeued, queue.TxFail: control.Failed,
 }
 
-// settleApplied does the engine's bookkeeping for a settlement that the log has already applied. It takes the path
-// of an ordinary settlement, except that the resulting commands are not proposed.
+// settleApplied does the engine's bookkeeping for a settlement that the log has already applied. It runs the same code as an ordinary
+// settlement, but does not propose the resulting commands.
 func (q *Queue) settleApplied(t *queue.TxSettlement) ([]control.Settlement, []queue.Answer) {
 	applied := q.env.Batch.Capture(func() {
 		for seq := range seqs.All(t.Ranges) {
@@ -121,10 +121,10 @@ func (q *Queue) settleApplied(t *queue.TxSettlement) ([]control.Settlement, []qu
 	answers := make([]queue.Answer, len(applied))
 	for i, s := range applied {
 		answers[i].Count = uint64(s.Count)
-		if s.Fate.Returns() { // some may have reached the delivery limit
+		if s.Fate.Returns() { // requeued messages that reached the delivery limit are gone, so count the rest
 			answers[i].Count = uint64(len(q.env.Store.Live(q.id, s.Ranges)))
 		}
 	}
-	q.lastReported.known = false // the state machine has lowered its totals
+	q.lastReported.known = false // the state machine has lowered its unacknowledged totals, so report them again
 	return applied, answers
 }

@@ -81,14 +81,14 @@ func New(env *Env, host Host, sq *queue.Queue, settings *queue.Settings, seenBef
 	q := &Queue{env: env, host: host, id: sq.ID(), settings: settings, Mark: Mark{delivered: seenBefore, seenBefore: seenBefore}}
 	q.unacked, q.gone = make(map[uint64]unackedMessage), make(map[uint64]bool)
 	q.settled = sq.NextSeq() - 1 - sq.Messages()
-	q.expiry.fresh = sq.NextSeq() // no consumer was waiting for the existing messages
+	q.expiry.fresh = sq.NextSeq() // existing messages get no ExpiryGrace, because no consumer was waiting for them
 	return q
 }
 
 // Observe replaces the observer. outOfOrder is true if the new observer uses DeliverOutOfOrder.
 func (q *Queue) Observe(o Observer, outOfOrder bool) {
 	if outOfOrder && !q.outOfOrder {
-		q.IndexLeaving() // the observer's scan starts below the cursor
+		q.IndexLeaving() // the new observer scans below the cursor, and must skip messages that are being settled
 	}
 	q.observer, q.outOfOrder = o, outOfOrder
 }

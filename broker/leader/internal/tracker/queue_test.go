@@ -27,7 +27,7 @@ func TestHighestSeen(t *testing.T) {
 			}
 		default:
 			for seq := range q.unacked {
-				if r.IntN(8) == 0 { // the latest deliveries are requeued as unseen
+				if r.IntN(8) == 0 { // requeue the latest deliveries as if they had never reached a client
 					for ; next > 0 && r.IntN(5) > 0; next-- {
 						q.removeUnacked(by, next)
 					}

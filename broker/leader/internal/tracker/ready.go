@@ -9,9 +9,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// readyIndex orders the ready messages. Each is either above the cursor or in the heap. Without priorities, the heap
-// holds only requeued messages, so a backlog costs no memory. With priorities, Queue.admit adds every message to the
-// heap. Entries for taken and removed messages are discarded lazily.
+// readyIndex orders the ready messages. Each ready message is in the heap or has a sequence number above the cursor. Without priorities,
+// the heap holds only requeued messages, so a backlog costs no memory. With priorities, Queue.admit adds every message to the heap. Heap
+// entries for messages that are no longer ready are discarded lazily.
 type readyIndex struct {
 	cursor        uint64
 	heap          seqs.Heap[Key]
@@ -143,7 +143,7 @@ func (q *Queue) take(it queue.Item) {
 		q.cursor = it.Seq
 		return
 	}
-	for len(q.heap) > 0 && q.heap[0].Seq() == it.Seq { // a message that was claimed and then requeued is in the heap twice
+	for len(q.heap) > 0 && q.heap[0].Seq() == it.Seq { // a message requeued after Claim is in the heap twice
 		q.heap.Pop()
 	}
 }
@@ -188,7 +188,7 @@ func (f *search) in(sq *queue.Queue) {
 
 // PutBack makes a message ready again.
 func (q *Queue) PutBack(seq uint64, priority uint8) {
-	if seq <= q.cursor { // otherwise the cursor will reach it
+	if seq <= q.cursor { // a message above the cursor needs no heap entry, because the cursor will reach it
 		q.heap.Push(q.key(seq, priority))
 	}
 	q.observer.Ready(seq, priority)

@@ -71,13 +71,13 @@ func (q *Queue) postpone(ranges []queue.Range) {
 	}
 }
 
-// Postponed applies any remaining retry delay to a message that an earlier leader requeued. It reports whether the
-// message was delayed. See also holdOverdue.
+// Postponed applies any remaining retry delay to a message that an earlier leader requeued. It reports whether the message must wait,
+// either for that delay or because holdOverdue has held it back.
 func (q *Queue) Postponed(it *queue.Item) bool {
 	if q.expiry.suspended && q.holdOverdue(it) {
 		return true
 	}
-	if m := it.Modification; m != nil && m.NotBefore > q.env.Since.UnixMilli() { // so no earlier leader has requeued it again
+	if m := it.Modification; m != nil && m.NotBefore > q.env.Since.UnixMilli() { // it cannot have been redelivered since
 		waits := m.NotBefore > q.env.Now().UnixMilli()
 		if waits {
 			q.retries.add(it.Seq, time.UnixMilli(m.NotBefore))
@@ -103,7 +103,7 @@ func (q *Queue) EndDelays() {
 	}
 }
 
-// dropSettledRetries runs after a purge. A purge also removes messages whose delay began while the purge was in flight.
+// dropSettledRetries forgets the delays of purged messages. It is needed for delays that began while the purge was in flight.
 func (q *Queue) dropSettledRetries() {
 	r := &q.retries
 	r.due.Keep(func(next retry) bool {

@@ -9,10 +9,10 @@ import (
 
 // settlements tracks a queue's leaving messages: those whose outcome is decided but not yet known to be applied.
 type settlements struct {
-	// gone indexes the leaving messages that could otherwise be taken again. The value is true for a requeue.
-	// Plain acknowledgements below the cursor are omitted for speed, until IndexLeaving adds them.
+	// gone holds the messages being settled that could otherwise be mistaken for ready. The value is true for a requeue. For speed, plain
+	// acknowledgements below the cursor are left out until IndexLeaving adds them.
 	gone     map[uint64]bool
-	gonePeak int // see seqs.Shrink
+	gonePeak int // peak size of the gone map, for seqs.Shrink
 
 	leaving      int
 	leavingBytes uint64 // the sum of the known body sizes
@@ -83,7 +83,7 @@ func (q *Queue) CountsReturns() bool {
 
 // unseen requeues a message that never reached a client. That needs no log entry.
 func (q *Queue) unseen(seq uint64, h unackedMessage) {
-	if q.hasPriorities && seq > q.Mark.overtaken { // later messages of its priority may have been delivered since
+	if q.hasPriorities && seq > q.Mark.overtaken { // flag it as redelivered: later messages of its priority may have been delivered
 		q.Mark.seenBefore = max(q.Mark.seenBefore, seq)
 	}
 	q.observer.Released(seq)
@@ -93,7 +93,7 @@ func (q *Queue) unseen(seq uint64, h unackedMessage) {
 
 // end adds the outcome of a taken message to the control batch.
 func (q *Queue) end(f control.Fate, seq uint64, bytes int) {
-	if seq > q.cursor || q.hasTTL() || f.Returns() || q.outOfOrder { // an edge that resumes now would still list a requeued message
+	if seq > q.cursor || q.hasTTL() || f.Returns() || q.outOfOrder { // a resuming edge must not claim a message that is being requeued
 		q.gone[seq] = f.Returns()
 	}
 	q.host.StatsChanged()
@@ -119,9 +119,9 @@ func (q *Queue) Committed(s *control.Settlement, applied uint64) {
 	q.env.Away.Add(-int64(s.Count))
 	q.leavingBytes -= s.Bytes
 	if missing := uint64(s.Count) - applied; s.Fate.Returns() {
-		q.settled += missing // these messages reached the delivery limit
+		q.settled += missing // the missing messages reached the delivery limit, so they were removed, not requeued
 	} else {
-		q.ended -= min(missing, q.ended) // these messages were already removed
+		q.ended -= min(missing, q.ended) // the missing messages had been removed before this settlement
 	}
 	if len(q.gone) > 0 {
 		q.gonePeak = max(q.gonePeak, len(q.gone))

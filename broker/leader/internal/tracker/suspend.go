@@ -50,5 +50,5 @@ func (q *Queue) EndRevision() {
 	q.expiry.restart()
 }
 
-// Revising reports whether a BeginRevision has not ended yet.
+// Revising reports whether a settings change is in flight, between BeginRevision and EndRevision.
 func (q *Queue) Revising() bool { return q.expiry.revising > 0 }

@@ -35,7 +35,7 @@ type Span struct {
 type deliveries struct {
 	unacked      unackedMap
 	unackedBytes uint64  // the sum of the known body sizes
-	unackedPeak  int     // see seqs.Shrink
+	unackedPeak  int     // peak size of the unacked map, for seqs.Shrink
 	aside        *Holder // holds the messages that an operator is moving; nil before the first move
 	pins         *pins
 	lastReported unackedReport
@@ -62,8 +62,8 @@ func (q *Queue) Deliver(to *Holder, it *queue.Item, bytes int, noAck bool) bool 
 	} else {
 		q.addUnacked(it.Seq, unackedMessage{holder: to, bytes: bytes, returned: it.Returned, priority: it.Priority})
 	}
-	// First deliveries must be in queue order. So a message that was lost in transit is also flagged as redelivered
-	// if later messages have been delivered since.
+	// Deliveries without the redelivered flag must be in queue order. So a message that never reached its client is flagged too, if later
+	// messages have been delivered in the meantime.
 	return m.Redelivered(it) || (it.Seq < m.behind && it.Seq > m.overtaken)
 }
 
@@ -150,7 +150,7 @@ func (q *Queue) EachUnacked(by *Holder, span Span, f func(seq uint64)) {
 		}
 		return
 	}
-	for _, seq := range q.unackedBy(by) { // the span is wider than the number of unacknowledged messages
+	for _, seq := range q.unackedBy(by) { // for a wide span, scanning the unacknowledged messages is cheaper
 		if span.First <= seq && seq <= span.Last {
 			visit(seq)
 		}

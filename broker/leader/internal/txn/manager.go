@@ -36,7 +36,7 @@ type Peers interface {
 	Finish(ctx context.Context, participant queue.TxTarget, id queue.TxID) error
 }
 
-// boundedLog is a Log in memory, which may have to delay new messages.
+// boundedLog is an in-memory Log of limited size, which may have no room for new messages.
 type boundedLog interface {
 	// HasRoom reports whether a transaction may add a batch of this size now.
 	HasRoom(bytes int) bool
@@ -75,8 +75,8 @@ func (m *Manager) KeepPrepared(id queue.TxID) {
 	}
 }
 
-// Step proposes a step after the transaction's earlier steps. Every result goes through the log, even a refusal by
-// the engine, because this leader may have been deposed and its successor may have committed the transaction.
+// Step proposes a step after the transaction's earlier steps. Even a refusal by the engine goes through the log before it is reported: this
+// leader may have been deposed, and the new leader may have committed the transaction.
 func (m *Manager) Step(r Request, done func(queue.TxResult, error)) {
 	id := r.Command.ID
 	if steps, busy := m.queued[id]; busy {
@@ -115,7 +115,7 @@ func (m *Manager) entry(r Request) ([]byte, error) {
 		return queue.EncodeMixed(messages, c), err
 	case c.Step != queue.TxCommit && c.Step != queue.TxPrepare:
 		return queue.EncodeCommands(c), nil
-	case m.parts[c.ID] != nil: // a repeated TxPrepare only reads the state
+	case m.parts[c.ID] != nil: // a repeated TxPrepare must change nothing, and only returns the transaction's state
 		c.Step, c.Settlements = queue.TxForget, nil
 		return queue.EncodeCommands(c), nil
 	}
@@ -132,8 +132,8 @@ func (m *Manager) entry(r Request) ([]byte, error) {
 	return queue.EncodeMixed(r.Messages, c), nil
 }
 
-// preparedMessages copies the messages of a prepared part into a new batch. A queue's messages must be in the order
-// of the log, and other messages may have been appended since the part was prepared.
+// preparedMessages copies the messages of a prepared part into a new batch. They cannot be enqueued from the original log entry: a queue's
+// messages must be in log order, and other messages may have been appended since the part was prepared.
 func (m *Manager) preparedMessages(id queue.TxID) ([]byte, error) {
 	var p *queue.PreparedPart
 	m.Log.Locked(func(s *queue.State) { p = s.PreparedPart(id) })

@@ -12,15 +12,15 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// The times in this file affect only how soon a transaction ends. Its outcome is always decided in the primary's log.
+// These durations affect only how soon a transaction ends. Its outcome is always decided in one log, called the primary.
 const (
 	// resolveAfter is how long a participant waits for a silent coordinator before it asks the primary.
 	resolveAfter = 2 * time.Second
-	// finishAfter is how long the primary keeps a decision before it finishes the participants itself.
+	// finishAfter is how long the primary waits for the coordinator to pass a decision to the participants, before doing so itself.
 	finishAfter = 5 * time.Second
-	// recordRetention is how long the results of a coordinator's last transactions are kept, at least.
+	// recordRetention is the minimum time for which the results of a coordinator's last transactions are kept.
 	recordRetention = 2 * time.Minute
-	// txCheckInterval is how often these times are checked while a transaction is unfinished.
+	// txCheckInterval is how often the timeouts above are checked while a transaction is unfinished.
 	txCheckInterval = 250 * time.Millisecond
 )
 
@@ -52,7 +52,7 @@ func (m *Manager) watch() {
 	m.Loop.By(&m.recovery.timer, time.Now().Add(txCheckInterval))
 }
 
-// check starts the recovery of overdue transactions. A log without transactions is not checked again.
+// check starts the recovery of overdue transactions. It stops rescheduling itself once the log has no transactions.
 func (m *Manager) check() {
 	r, now := &m.recovery, time.Now()
 	var (

@@ -46,7 +46,7 @@ func (s *Permissions) Routes() []api.Route {
 			Tag:   api.Administrator, VHost: api.VHostAccess,
 			Handler: s.getTopicPermissions, Query: api.Listing, Response: []TopicPermissionJSON{},
 		},
-		// The body names the exchange, as in RabbitMQ.
+		// As in RabbitMQ, a PUT takes the exchange name from the request body.
 		{
 			Match: "PUT /api/topic-permissions/{vhost}/{user} /api/topic-permissions/{vhost}/{user}/{exchange}",
 			Tag:   api.Administrator, VHost: api.VHostAccess,

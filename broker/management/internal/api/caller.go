@@ -25,7 +25,7 @@ type Caller struct {
 	Tags     []string
 	// Operator grants full access. It is set for the control socket, which file permissions protect.
 	Operator bool
-	// configured marks changes made by the node's configuration. It implies Operator.
+	// configured is set if the caller is the node's own configuration. It implies Operator.
 	configured bool
 	// Watching is set on an event stream's polling requests. They do not count as logins, and Refuse does not log them.
 	Watching bool

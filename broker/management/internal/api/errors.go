@@ -79,7 +79,7 @@ func Refuse(c *Caller, reason string) error {
 	return e
 }
 
-// AccessRefused returns the 401 for a failed permission check. Only the log shows the cause.
+// AccessRefused returns the 401 for a failed permission check. The cause is logged, but not sent to the client.
 func AccessRefused(c *Caller, cause error) error {
 	e := NotAuthorized("Access refused.")
 	e.denied = []any{"user", c.Name(), "from", c.From, "error", cause}

@@ -24,7 +24,7 @@ type Field struct {
 // Inline is the JSON tag of a map whose entries are encoded as fields of the enclosing struct.
 const Inline = "-"
 
-var knownFields sync.Map // map[string]Field by reflect.Type
+var knownFields sync.Map // caches FieldsOf: maps a reflect.Type to a map[string]Field
 
 // FieldsOf returns the fields of a struct and its embedded structs by JSON name.
 func FieldsOf(t reflect.Type) map[string]Field {

@@ -80,7 +80,7 @@ func (s *Gate) fail(w http.ResponseWriter, err error) {
 	WriteError(w, err)
 }
 
-// serve runs all checks of an endpoint, and then its handler. Clients can observe the order of the checks.
+// serve runs an endpoint's checks, and then its handler. The order of the checks matters: it decides which error a client gets.
 func (s *Gate) serve(e *Endpoint, w http.ResponseWriter, r *http.Request, p Params) error {
 	if err := s.checkRestrictions(e, r); err != nil {
 		return err

@@ -38,8 +38,8 @@ func (x *Endpoint) checkInput(rt *router, r *http.Request) (*http.Request, error
 	return r, nil
 }
 
-// checkLastSegment refuses a trailing slash that could be an empty name. Otherwise
-// DELETE /api/topic-permissions/v/u/$EXCHANGE would apply to all exchanges if the variable is not set.
+// checkLastSegment refuses a trailing slash that could stand for an empty name. Otherwise a script that sends DELETE
+// /api/topic-permissions/v/u/$EXCHANGE with the variable unset would clear the permissions on all exchanges.
 func checkLastSegment(rt *router, r *http.Request) (reason string) {
 	if r.Method != del || !strings.HasSuffix(sentPath(r), "/") {
 		return ""
@@ -52,7 +52,7 @@ func checkLastSegment(rt *router, r *http.Request) (reason string) {
 
 func (x *Endpoint) readQuery(raw string) (query url.Values, reason string) {
 	query, err := url.ParseQuery(raw)
-	if err != nil { // URL.Query would drop the parameter
+	if err != nil { // refuse a malformed parameter, which URL.Query would silently drop
 		return nil, "the query string is malformed; percent-encode its values: " + err.Error()
 	}
 	for _, name := range slices.Sorted(maps.Keys(query)) {
@@ -72,13 +72,13 @@ func (x *Endpoint) readQuery(raw string) (query url.Values, reason string) {
 	return query, ""
 }
 
-// readParameter returns a parameter value in canonical form. List routes accept unknown and empty parameters, because
-// RabbitMQ's tools send them. The route that lists messages does not, because it previews what a filter would delete.
+// readParameter returns a parameter value in canonical form. List routes accept unknown and empty parameters, which RabbitMQ's tools send.
+// The message listing rejects unknown ones, because operators use it to preview what a filter would delete.
 func (x *Endpoint) readParameter(name, value string) (standard, reason string) {
 	if (x.Method == get && x.Query != Browsing) || x.Tag == LoggingIn || slices.Contains(harmlessParameters, name) {
 		return value, ""
 	}
-	known := slices.DeleteFunc(strings.Fields(x.Query), func(name string) bool { return strings.HasPrefix(name, "X-") }) // headers
+	known := slices.DeleteFunc(strings.Fields(x.Query), func(name string) bool { return strings.HasPrefix(name, "X-") }) // X- names are headers
 	switch {
 	case !slices.Contains(known, name):
 		return "", fmt.Sprintf("unknown query parameter %q; this route takes %s", name, cmp.Or(strings.Join(known, ", "), "none"))
@@ -94,8 +94,8 @@ func (x *Endpoint) readParameter(name, value string) (standard, reason string) {
 	return value, ""
 }
 
-// narrowingFields are body fields that restrict an operation's scope. RabbitMQ-compatible routes ignore all other unknown
-// fields, because RabbitMQ's management UI sends some.
+// narrowingFields are body fields that restrict an operation's scope, so a route that does not support them must reject them.
+// RabbitMQ-compatible routes ignore all other unknown fields, because RabbitMQ's management UI sends some.
 var narrowingFields = []string{"dry_run", "dry-run", "dryRun", "filter", "numbers"}
 
 // checkBody validates the body of a DELETE, or a body that selects the objects to act on. The handler can still read the
@@ -104,7 +104,7 @@ func (x *Endpoint) checkBody(r *http.Request) (reason string) {
 	if !x.Selects && x.Method != del {
 		return ""
 	}
-	raw, err := io.ReadAll(r.Body) // bounded by ServeHTTP
+	raw, err := io.ReadAll(r.Body) // ServeHTTP limits the body size
 	if err != nil {
 		return "Exceeded HTTP request body size limit"
 	}
@@ -118,7 +118,7 @@ func (x *Endpoint) checkBody(r *http.Request) (reason string) {
 	if err := checkUniqueFields(d); err != nil {
 		return err.Error()
 	}
-	if x.Method != del && x.Body == "" { // the handler decodes a struct, and refuses unknown fields
+	if x.Method != del && x.Body == "" { // no fields are declared, because the handler itself rejects unknown ones
 		return ""
 	}
 	return x.checkFields(f)
@@ -130,7 +130,7 @@ func (x *Endpoint) checkFields(f spec.Object) (reason string) {
 		name, kind, _ := strings.Cut(field, ":")
 		kinds[name] = kind
 	}
-	strict := strings.HasPrefix(x.Pattern, "/api/warren/") || strings.Contains(x.Pattern, "/scheduled/") // not RabbitMQ's routes
+	strict := strings.HasPrefix(x.Pattern, "/api/warren/") || strings.Contains(x.Pattern, "/scheduled/") // Warren-only routes
 	for _, name := range slices.Sorted(maps.Keys(f)) {
 		kind, known := kinds[name]
 		empty := f[name] == nil || (f[name] == "" && name != "state") // warrenctl sends an empty state for ready messages

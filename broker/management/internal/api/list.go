@@ -122,7 +122,7 @@ func NameFilter(ctx context.Context, name string, expression bool) (func(string)
 	return func(s string) bool { return ctx.Err() == nil && p.Match(s) }, nil
 }
 
-// PageOf parses the paging parameters. The list's length is total before filtering and n after.
+// PageOf parses the paging parameters. n is the number of items after filtering, and total is the number before.
 func PageOf(q url.Values, n, total int) (PageJSON, error) {
 	page, err := strconv.Atoi(q.Get("page"))
 	size := defaultPageSize
@@ -193,7 +193,7 @@ func project(v reflect.Value, columns []string) any {
 		path := strings.Split(c, ".")
 		for _, key := range path[:len(path)-1] {
 			next, _ := inner[key].(map[string]any)
-			next = maps.Clone(next) // the map may be shared with the broker
+			next = maps.Clone(next) // copy before modifying, because the map may be shared with the broker
 			if next == nil {
 				next = make(map[string]any)
 			}

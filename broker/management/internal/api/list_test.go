@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Maps in a response may be shared with the broker.
+// Selecting nested columns must not modify the object's maps, which may be shared with the broker.
 func TestNestedColumnsDoNotModifyTheObject(t *testing.T) {
 	one := struct {
 		Definition map[string]any `json:"definition"`

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A node that was frozen or partitioned has stale users and definitions, and may reconnect shortly before it catches up. In
-// that window, an administrator whose access was revoked must not be able to create a new administrator.
+// A node that was frozen or partitioned has stale users and definitions until it catches up, and can submit changes before then. A read
+// barrier keeps an administrator whose access was revoked from using that window, for example to create a new administrator.
 
 // changesDefinitions reports whether a route needs a majority of the cluster. Every mutating route does, except those
 // for nodes, clients and messages, which operators need most when there is no majority.
@@ -36,7 +36,7 @@ const CatchUpTime = 4 * time.Second
 func (s *Gate) readBarrier(e *Endpoint, w http.ResponseWriter, r *http.Request, p Params) (*http.Request, error) {
 	c := CallerOf(r.Context())
 	exports := e.Method == get && slices.Contains(exportPaths, e.Pattern)
-	// An event stream polls again anyway, and the permissions of the control socket never change.
+	// Event streams need no barrier, because they poll again. Changes via the control socket need none: its access is never revoked.
 	if c.Watching || (!exports && (c.Operator || !changesDefinitions(e.Method, e.Pattern))) {
 		return r, nil
 	}

@@ -51,7 +51,7 @@ const (
 	LoggingIn                 // the credentials are in the body, and the handler checks them
 	Management                // any user tag that grants API access
 	Policymaker
-	Owner // the user in the path; other users need monitoring to read and administrator to delete
+	Owner // the user named in the path; others need the monitoring tag to read, administrator to delete
 	Monitoring
 	Administrator
 )
@@ -65,7 +65,7 @@ const (
 	VHostAccess    vhostCheck = iota + 1 // the caller needs access to the virtual host
 	VHostOrMonitor                       // the caller needs access or the monitoring tag
 	VHostOrEmpty                         // a caller without access gets an empty list, as in RabbitMQ's shovel listing
-	AnyVHost                             // no check: the route reveals no more than its variant for all virtual hosts
+	AnyVHost                             // no check: the caller can get the same data from the route for all virtual hosts
 )
 
 func (e *Endpoint) validate() error {

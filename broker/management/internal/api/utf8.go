@@ -23,7 +23,7 @@ func (s *Gate) checkNames(r *http.Request, c *Caller, p Params) (reason string) 
 		return "the query string is not valid UTF-8; percent-encode its values as UTF-8"
 	}
 	keys := slices.Sorted(maps.Keys(p))
-	if i := slices.Index(keys, "vhost"); i > 0 { // the other names are looked up within the vhost
+	if i := slices.Index(keys, "vhost"); i > 0 { // resolve the vhost first, because the other names are looked up in it
 		keys[0], keys[i] = keys[i], keys[0]
 	}
 	for _, key := range keys {
@@ -81,7 +81,7 @@ func (s *Gate) storedNames(r *http.Request, c *Caller, p Params, key string) (na
 	if inVHost && !c.CanAccess(vhost) {
 		return nil
 	}
-	route := strings.Split(sentPath(r), "/") // "", "api", the kind of object, ...
+	route := strings.Split(sentPath(r), "/") // route[2] is the kind of object, as in /api/queues
 	kind, toExchange := route[2], len(route) > 6 && route[6] == "e"
 	s.Defs.View(func(t *topology.Topology) {
 		switch {

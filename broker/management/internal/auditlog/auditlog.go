@@ -152,7 +152,7 @@ func (l *AuditLine) has(text string) bool {
 	return len(l.Changes) > 0 || !lacks(l.Details)
 }
 
-// listAudit serves the audit events of all nodes, newest first and filtered by the text parameter. MaxEvents applies.
+// listAudit serves all nodes' audit events that match the text parameter, newest first: up to MaxEvents each by operators and clients.
 func (s *Log) listAudit(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	text := r.URL.Query().Get("text")
 	list := []AuditLine{}
@@ -173,7 +173,7 @@ func (s *Log) listAudit(w http.ResponseWriter, r *http.Request, _ api.Params) er
 // declared but not ready yet.
 func (s *Log) Apply(r *http.Request, c topology.Command) (topology.Result, error) {
 	result, err := s.Defs.Apply(r.Context(), c)
-	if errors.Is(err, policy.ErrPending) { // the change is stored, but the caller audits only a success
+	if errors.Is(err, policy.ErrPending) { // the change is stored; audit it here, because the caller will see an error
 		what, attrs := audit.Command(c)
 		s.Record(r, what, attrs...)
 	}

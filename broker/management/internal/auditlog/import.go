@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
-// The first importLines changes of an import get their own lines in the audit list. Later changes share
-// lines of about sharedBytes, so that one import cannot evict all other lines.
+// Each of an import's first importLines changes gets its own line in the in-memory audit list. Later changes are packed into lines of about
+// sharedBytes bytes, so that one import cannot evict all other lines.
 const (
 	importLines = 200
 	sharedBytes = 4 << 10

@@ -117,7 +117,7 @@ func implicit(vhost, queue string) *topology.Binding {
 	return &topology.Binding{VHost: vhost, Destination: queue, RoutingKey: queue}
 }
 
-// one finds a binding by the properties key in the path.
+// one returns the binding identified by the properties key in the URL path.
 func (s between) one(p api.Params) *topology.Binding {
 	key := canonical(p["props"])
 	for _, b := range slices.Backward(s.candidates(p)) {
@@ -178,7 +178,7 @@ func (s between) del(w http.ResponseWriter, r *http.Request, p api.Params) error
 	return s.Operations.Perform(w, r, b.VHost, func(session *core.Session) (bool, error) { return false, session.Unbind(r.Context(), *b) })
 }
 
-// ofExchange lists the bindings with the path's exchange as their source or, if from is false, their destination.
+// ofExchange lists the bindings of the exchange in the URL path: outgoing ones if "from" is true, and incoming ones otherwise.
 func (s *API) ofExchange(from bool) func(context.Context, api.Params) []bindingJSON {
 	return func(_ context.Context, p api.Params) []bindingJSON {
 		list, name := []bindingJSON{}, spec.ExchangeName(p["exchange"])
@@ -226,7 +226,7 @@ func Show(b *topology.Binding) bindingJSON {
 	return j
 }
 
-// propertiesKey identifies a binding among those with the same source and destination. The hash only has to be stable.
+// propertiesKey identifies a binding among those with the same source and destination. Its hash of the arguments need only be stable.
 func propertiesKey(key string, arguments map[string]any) string {
 	switch {
 	case len(arguments) == 0 && key == "":
@@ -239,8 +239,8 @@ func propertiesKey(key string, arguments map[string]any) string {
 	return escapedKey(key) + "~" + base64.RawURLEncoding.EncodeToString(hash[:6])
 }
 
-// implicitBindings returns the bindings from the default exchange to each queue. It omits direct reply queues, because
-// knowing such a name is enough to send replies.
+// implicitBindings returns the bindings from the default exchange to each queue. It omits direct reply-to queues, because anyone who learns
+// the name of one can send replies to it.
 func implicitBindings(t *topology.Topology, vhost string) (list []bindingJSON) {
 	for _, q := range t.Queues(vhost) {
 		if !topology.IsReplyQueue(q.Name) {

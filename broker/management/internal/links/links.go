@@ -33,8 +33,7 @@ func (s *API) Routes() []api.Route {
 			Match: "GET /api/shovels /api/shovels/{vhost}", Tag: api.Monitoring, VHost: api.VHostOrEmpty, MustExist: true,
 			Handler: api.ListOf(s.shovels), Query: api.Listing, Response: []map[string]any{},
 		},
-		// RabbitMQ lets monitoring users call the next four routes, although they reveal passwords or change the
-		// cluster.
+		// The next four routes reveal passwords or change the cluster, so the monitoring tag is not enough, unlike in RabbitMQ.
 		{
 			Match: "GET /api/shovels/vhost/{vhost}/{name}", Tag: api.Policymaker, VHost: api.VHostAccess,
 			Handler: ofShovel(s.Params.Get), Response: parameters.ParameterJSON{},
@@ -141,7 +140,7 @@ func (s *API) pauseLink(component string, paused bool, event string) api.Handler
 		if !known {
 			return api.ErrMissing
 		}
-		// An older version stored the link without checking its author's access to the virtual hosts in the link's URIs.
+		// A link paused by an upgrade needs an administrator: the older version never checked its author's access to its URIs' vhosts.
 		if c := api.CallerOf(r.Context()); link.Pause == topology.PausedByUpgrade && !c.IsAdministrator() {
 			return api.Refuse(c, "Not administrator user")
 		}

@@ -55,7 +55,7 @@ func (s *API) deleteShovel(w http.ResponseWriter, r *http.Request, p api.Params)
 	value, _ := x.Value.(map[string]any)
 	switch {
 	case !found && s.Defs.HasVHost(p["vhost"]):
-		return api.Done(w, false) // as in RabbitMQ
+		return api.Done(w, false) // as in RabbitMQ, deleting a missing shovel succeeds
 	case value["internal"] == true:
 		return api.NewError(http.StatusMethodNotAllowed, "protected", fmt.Sprintf(
 			"Cannot delete protected shovel '%s' in virtual host '%s'. Use delete_shovel --force, or clear its parameter.", x.Name, x.VHost))

@@ -135,8 +135,8 @@ func showBrowsed(m *leader.Browsed, deadLettered bool, encoding string) browsedM
 	return j
 }
 
-// messageQueue finds the queue that holds the messages in the path, if the caller may read them. That is either the
-// named queue or the hidden queue of a delayed message exchange.
+// messageQueue returns the queue that the URL path refers to, if the caller may read its messages. If the path names a delayed message
+// exchange, the result is that exchange's hidden queue.
 func (s *Browser) messageQueue(r *http.Request, p api.Params) (q topology.Queue, err error) {
 	name, ofExchange := p["exchange"]
 	if ofExchange {
@@ -259,7 +259,7 @@ func (s *Browser) operateMessages(what string) api.Handler {
 			}
 		}
 		done, err := s.Store.Operate(r.Context(), q.ID, o)
-		if errors.Is(err, leader.ErrUnavailable) { // the operation may still have removed messages
+		if errors.Is(err, leader.ErrUnavailable) { // messages may have been removed despite the error
 			s.Audit.Record(r, "messages."+what, "vhost", q.VHost, "queue", q.Name, "messages", done.Done, "outcome", "unknown")
 		}
 		if err != nil {
@@ -288,7 +288,7 @@ func (s *Browser) checkMove(r *http.Request, vhost string, to *leader.Destinatio
 	var err error
 	topic := false
 	s.Defs.View(func(t *topology.Topology) {
-		if x := t.Exchange(vhost, to.Exchange); x != nil { // a missing exchange receives no messages anyway
+		if x := t.Exchange(vhost, to.Exchange); x != nil { // a missing exchange needs no check: it receives no messages
 			err, topic = topology.CheckPublish(x), x.Type == topology.Topic
 		}
 	})
@@ -367,7 +367,7 @@ func destinationOf(f spec.Object) (*leader.Destination, string) {
 	return &leader.Destination{Queue: queue, Exchange: exchange, Key: key, HasKey: to["routing_key"] != nil}, ""
 }
 
-// messageSearch selects up to limit messages that match a filter, after a message number.
+// messageSearch selects up to limit messages that match a filter, starting after a given message number.
 type messageSearch struct {
 	filter string
 	after  uint64

@@ -182,7 +182,7 @@ func take(c *direct.Client, queue string, count int64, mode ackMode, show func(*
 		size += len(g.Payload)
 		list, tags = append(list, g), append(tags, m.Tag)
 	}
-	if mode.reject { // reject last, or each basic.get would return the same requeued message
+	if mode.reject { // reject only at the end, or each basic.get would return the same requeued message
 		for _, tag := range tags {
 			if err := c.Reject(tag, mode.requeue); err != nil {
 				return nil, err

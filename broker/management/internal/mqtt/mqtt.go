@@ -130,7 +130,7 @@ func (s *API) listRetained(w http.ResponseWriter, r *http.Request, p api.Params)
 	unrestricted := c.Operator || c.Identity.AnyTopic(exchange)
 	list := []retainedJSON{}
 	for m := range mqttstate.MatchRetained(s.Store, p["vhost"], filter, s.Now()) {
-		if err := r.Context().Err(); err != nil { // each permission check may call an authorization server
+		if err := r.Context().Err(); err != nil { // stop early: each permission check may call an authorization server
 			return err
 		}
 		if unrestricted || c.Identity.CheckTopicAccess(auth.Read, exchange, s.RoutingKey(m.Topic)) == nil {
@@ -233,7 +233,7 @@ func (s *API) deleteMQTTSession(w http.ResponseWriter, r *http.Request, p api.Pa
 	if err := api.CheckAccess(r, auth.Configure, auth.Resource{VHost: key.VHost, Name: mqttstate.QueueName(key.ClientID)}); err != nil {
 		return err
 	}
-	// Check that the session exists. Otherwise Remove could delete a queue even though the response is 404.
+	// Remove deletes the session's queue even if there is no session. Check first, so that a request that gets 404 deletes nothing.
 	var exists bool
 	s.Store.Read(func(state *mqttstate.State) { exists = state.Has(key) })
 	if !exists {

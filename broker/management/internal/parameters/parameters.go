@@ -130,14 +130,14 @@ func (s *Runtime) putParameter(w http.ResponseWriter, r *http.Request, p api.Par
 	if _, err := s.Audit.Apply(r, c); err != nil {
 		return err
 	}
-	s.Audit.Record(r, "parameter.set", "vhost", p["vhost"], "component", p["component"], "name", p["name"]) // its value may hold a password
+	s.Audit.Record(r, "parameter.set", "vhost", p["vhost"], "component", p["component"], "name", p["name"]) // the value may hold a password, so omit it
 	warnings := spec.ParameterWarnings(x)
 	s.Defs.View(func(t *topology.Topology) { warnings = append(warnings, spec.LinkWarnings(t, x)...) })
 	s.Audit.WarnCaller(w, fmt.Sprintf("%s parameter %q in vhost %q", x.Component, x.Name, x.VHost), warnings)
 	return api.Done(w, !known)
 }
 
-// Only administrators may change these components and global parameters. The components restrict what policymakers can do.
+// Only administrators may change these components and global parameters. Otherwise policymakers could lift their own restrictions.
 var (
 	adminComponents = []string{spec.OperatorPolicyComponent, spec.VHostLimitsComponent}
 	adminGlobals    = []string{clusterName, clusterTags, clusterID, "imported_definition_hash_value"}

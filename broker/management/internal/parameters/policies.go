@@ -20,7 +20,7 @@ type Policies struct {
 	Defs     api.Catalog
 	Audit    *auditlog.Log
 	Operator bool
-	Closed   string // see api.Route.Closed
+	Closed   string // if set, the reason why only the control socket may use the routes
 }
 
 // Routes returns the route table.

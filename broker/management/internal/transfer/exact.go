@@ -14,8 +14,8 @@ import (
 // of the embedded struct. docs/operate/definitions.md describes the additional fields.
 type exactDefinitions struct {
 	DefinitionsJSON
-	// Exact identifies the format. It lists exclusive queues and their bindings, which are never imported. A restore needs
-	// them to determine which objects it affects.
+	// Exact marks a file as an exact export by its presence. It lists exclusive queues and their bindings. They are never imported, but a
+	// restore needs them to determine which objects it affects.
 	Exact struct {
 		Queues   []any `json:"exclusive_queues,omitempty"`
 		Bindings []any `json:"exclusive_bindings,omitempty"`

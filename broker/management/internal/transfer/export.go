@@ -140,7 +140,7 @@ func (s *Export) exportDefinitions(w http.ResponseWriter, r *http.Request, p api
 		d = s.emptyDefinitions()
 		d.Format, d.VHost, d.Explanation = "single_virtual_host", vhost, fmt.Sprintf("Definitions of virtual host '%s'", vhost)
 		s.Defs.View(func(t *topology.Topology) {
-			if v := t.VHost(vhost); v != nil { // it may have been deleted since the check
+			if v := t.VHost(vhost); v != nil { // the vhost may have been deleted since the route checked it
 				d.vhostAbout = new(defineVHost(t, v).vhostAbout)
 				d.add(t, vhost, "")
 			}
@@ -238,7 +238,7 @@ func (d *DefinitionsJSON) add(t *topology.Topology, vhost, exportedName string) 
 	}
 	for _, b := range t.Bindings(vhost) {
 		list := &d.Bindings
-		if !b.ToExchange && t.Queue(vhost, b.Destination).Exclusive { // the destination of a binding always exists
+		if !b.ToExchange && t.Queue(vhost, b.Destination).Exclusive { // t.Queue is not nil: a binding's destination always exists
 			list = &d.exclusiveBindings
 		}
 		j := bindings.Show(b)

@@ -131,7 +131,7 @@ func (s *Import) Limit(r *http.Request) int64 {
 	return s.MaxBodyBytes
 }
 
-// As imports a file on behalf of a caller, and audits the import. cfg holds only the options.
+// As imports a file on behalf of caller c, and audits the import. Set only the options in cfg; the dependencies are filled in here.
 func (s *Import) As(ctx context.Context, c *api.Caller, cfg definitions.Config, file []byte) (definitions.ImportReport, error) {
 	changes := s.Audit.BeginImport(c)
 	cfg.Topology, cfg.Users, cfg.Passwords = s.Defs.Definitions, s.Access, s.Passwords
@@ -143,12 +143,12 @@ func (s *Import) As(ctx context.Context, c *api.Caller, cfg definitions.Config, 
 		attrs = append(attrs, category, report.Entries[category])
 	}
 	if report.Unchanged > 0 {
-		attrs = append(attrs, "unchanged", report.Unchanged, "left_as_they_are", report.Unchanged) // the second name is deprecated
+		attrs = append(attrs, "unchanged", report.Unchanged, "left_as_they_are", report.Unchanged) // left_as_they_are is a deprecated alias
 	}
 	if report.SkippedCount > 0 {
 		attrs = append(attrs, "skipped", report.SkippedCount)
 	}
-	if incomplete, ok := errors.AsType[*definitions.ImportError](err); ok { // each failure has its own log line
+	if incomplete, ok := errors.AsType[*definitions.ImportError](err); ok { // a summary is enough: each failure is already logged
 		attrs = append(attrs, "error", incomplete.Summary())
 	} else if err != nil {
 		attrs = append(attrs, "error", err)

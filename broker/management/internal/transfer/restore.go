@@ -43,7 +43,7 @@ func (s *Restore) Routes() []api.Route {
 }
 
 const (
-	// RestoreMessagesPath has no body size limit and no request timeout.
+	// RestoreMessagesPath is the route that uploads a backup. It has no body size limit and no request timeout.
 	RestoreMessagesPath = "/api/warren/restore/messages"
 	// restoreIdleTime is the idle timeout for reading the body of a restore request.
 	restoreIdleTime = time.Minute

@@ -205,7 +205,7 @@ type eventWriter struct {
 // write returns false if the client has gone or stopped reading.
 func (e *eventWriter) write(event string) bool {
 	e.at = time.Now()
-	_ = e.control.SetWriteDeadline(e.at.Add(writeTimeout)) // only test recorders lack deadlines
+	_ = e.control.SetWriteDeadline(e.at.Add(writeTimeout)) // fails only for test recorders, which have no deadlines
 	if _, err := e.w.Write([]byte(event)); err != nil {
 		return false
 	}

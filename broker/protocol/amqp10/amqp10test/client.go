@@ -155,7 +155,7 @@ func (c *Client) Header(header string) string {
 	c.t.Helper()
 	c.Write([]byte(header))
 	got := make([]byte, len(wire10.HeaderAMQP))
-	_ = c.Conn.SetReadDeadline(time.Now().Add(timeout)) // as in Read
+	_ = c.Conn.SetReadDeadline(time.Now().Add(timeout)) // on a closed connection, the read reports the error
 	if _, err := io.ReadFull(c.in, got); err != nil {
 		c.t.Fatalf("read protocol header: %v", err)
 	}

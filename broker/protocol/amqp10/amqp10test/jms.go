@@ -93,7 +93,7 @@ func (j *JMS) Consume(handle uint32, name string, source *wire10.Source, desired
 	j.t.Helper()
 	a := &wire10.Attach{Name: name, Handle: handle, Role: wire10.Receiver, Source: source, Target: &wire10.Target{}, DesiredCapabilities: desired}
 	if source != nil && source.DistributionMode == wire10.DistributionCopy && source.Durable == 0 {
-		a.SenderSettleMode = wire10.SenderSettled // a browser
+		a.SenderSettleMode = wire10.SenderSettled // a queue browser receives presettled messages
 	}
 	j.Send(0, a)
 	j.counts[handle] = 0

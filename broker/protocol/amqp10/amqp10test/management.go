@@ -28,7 +28,7 @@ func ManagementRequest(method, path string, body any) []byte {
 // Management is a management link pair.
 type Management struct {
 	c                   *Client
-	requests, responses uint32 // handles
+	requests, responses uint32 // link handles
 	received            uint32
 }
 

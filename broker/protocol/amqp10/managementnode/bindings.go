@@ -95,7 +95,7 @@ func (r *request) unbind(ctx context.Context, segment string) (int, any, error) 
 	if err := checkBinding(&like); err != nil {
 		return 0, nil, err
 	}
-	if err := r.session.CheckBinding(ctx, like); err != nil { // also if the binding does not exist
+	if err := r.session.CheckBinding(ctx, like); err != nil { // run the checks even if the binding does not exist
 		return 0, nil, err
 	}
 	found, err := r.session.Bindings(ctx, like)

@@ -17,7 +17,7 @@ func (r *request) declareExchange(ctx context.Context, segment string) (_ int, _
 	}); err != nil {
 		return 0, nil, err
 	}
-	if err := topology.CheckDeclared(&x); err != nil { // an unknown type is not a conflict
+	if err := topology.CheckDeclared(&x); err != nil { // validate first, so that an unknown type is not reported as a conflict below
 		return 0, nil, err
 	}
 	if _, err := r.session.DeclareExchange(ctx, x); err != nil {

@@ -26,14 +26,14 @@ type Message struct {
 	Payload []byte
 	// Properties are forwarded to subscribers unchanged. See Forwarded.
 	Properties packet.Properties
-	ClientID   string    // the publisher's; empty for a message from another protocol
+	ClientID   string    // the publisher's client ID; empty for a message from another protocol
 	ExpiresAt  time.Time // zero if the message does not expire
 	// Direct is set on a copy that was put into one session's queue without routing.
 	Direct Direct
 }
 
-// Direct describes the delivery of a retained message, or of one from a shared subscription, through the queue of a
-// session. Such a message is delivered with its own QoS and retain flag, whatever the session's subscriptions are.
+// Direct marks a message that was copied straight into a session's queue: a retained message, or one from a shared subscription. Such a
+// message is delivered with its own QoS and retain flag, regardless of the session's subscriptions.
 type Direct struct {
 	Queue          queue.ID // zero for a routed message
 	SubscriptionID uint32

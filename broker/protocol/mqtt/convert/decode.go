@@ -19,9 +19,9 @@ import (
 type Decoder struct {
 	Converter
 
-	key      string // the routing key that topic belongs to
+	key      string // routing key of the cached topic
 	topic    string
-	original bool // topic came from the extension
+	original bool // the cached topic is the publisher's original, and was not derived from the routing key
 	clientID string
 }
 
@@ -42,13 +42,13 @@ func (d *Decoder) Decode(s *queue.Message) Message {
 	}
 	if !d.original || s.RoutingKey != d.key || string(topic) != d.topic {
 		d.key, d.topic, d.original = s.RoutingKey, string(topic), true
-		if !d.corresponds(d.topic, d.key) { // dead-lettering has changed the key
+		if !d.corresponds(d.topic, d.key) { // dead-lettering has changed the routing key, so derive the topic from the new key
 			d.topic, d.original = d.Topic(d.key), false
 		}
 	}
 	m.Topic, m.ClientID = d.topic, d.clientID
 	if len(s.Properties) < 2 || wire.PropertyFlags(binary.BigEndian.Uint16(s.Properties))&wire.HasExpiration == 0 {
-		m.ExpiresAt = time.Time{} // dead-lettering removes the expiration
+		m.ExpiresAt = time.Time{} // dead-lettering removes the AMQP expiration, so drop the MQTT expiry too
 	}
 	return m
 }
@@ -75,7 +75,7 @@ func (d *Decoder) fromAMQP(s *queue.Message) Message {
 	m := Message{Topic: d.topic, Payload: s.Body}
 	view, err := wire.ViewProperties(s.Properties)
 	if err != nil {
-		m.QoS = 1 // stored properties were checked when they were published; at least deliver the payload reliably
+		m.QoS = 1 // unexpected, since properties are validated on publish; still deliver the payload reliably
 		return m
 	}
 	if view.DeliveryMode == 2 {

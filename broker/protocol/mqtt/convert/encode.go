@@ -98,7 +98,7 @@ func (e *Encoder) appendProperties(dst []byte, m *Message, ttl time.Duration) ([
 		}
 	}
 	for p := range m.Properties.All() {
-		// CC and BCC hold routing keys in AMQP, and must be arrays.
+		// Skip user properties named CC or BCC, because AMQP requires those headers to be arrays of routing keys.
 		if p.ID == packet.UserProperty && len(p.Name) <= maxShortString && string(p.Name) != "CC" && string(p.Name) != "BCC" {
 			h.add(string(p.Name), string(p.Value))
 		}
@@ -114,7 +114,7 @@ type headers struct {
 }
 
 func (h *headers) add(name, value string) {
-	const overhead = 6 // two lengths and a type
+	const overhead = 6 // bytes per header for the name length (1), value type (1) and value length (4)
 	size := len(name) + len(value) + overhead
 	if _, repeated := h.table[name]; repeated || len(h.table) == wire.TableEntriesMax || h.bytes+size > maxHeaderBytes {
 		return

@@ -32,7 +32,7 @@ func (c Converter) Topic(key string) string {
 	return topic
 }
 
-// translate replaces each byte of s that is in from with the byte at the same position in to.
+// translate works like tr(1): it replaces each occurrence of the byte from[i] in s with to[i].
 func translate(s, from, to string) string {
 	first := strings.IndexAny(s, from)
 	if first < 0 {

@@ -23,8 +23,8 @@ const (
 	retryInterval = time.Second
 	// pieceSize is how many wills are read under one lock of the store.
 	pieceSize = 256
-	// maxRejections is how many times a will may be rejected before it is dropped. A rejected will is retried because one
-	// queue's rejection can mask a failure in another target queue.
+	// maxRejections is how many times a will may be rejected before it is dropped. Rejections are retried because a publish reports only
+	// one error: one queue's rejection can hide a temporary failure in another target queue.
 	maxRejections = 10
 )
 
@@ -63,7 +63,7 @@ type Janitor struct {
 
 	mu       sync.Mutex
 	attempts map[uint64]*attempt // by will ID; bounded by the state's limit on pending wills
-	failed   int                 // since the last log line
+	failed   int                 // number of failed publishes since the last log line
 	cause    error               // the last failure
 }
 
@@ -100,7 +100,7 @@ func pendingFrom(id uint64) func(*mqttstate.State) bool {
 	}
 }
 
-// publishFrom publishes the pending wills with an ID of at least from, except those that are in flight.
+// publishFrom publishes the pending wills, starting at the given ID. It skips those that are already in flight.
 func (j *Janitor) publishFrom(ctx context.Context, from uint64) {
 	for ctx.Err() == nil {
 		piece := j.read(from)
@@ -179,7 +179,7 @@ func (j *Janitor) record(id uint64, err error) (finished bool) {
 		a.rejections++
 	}
 	switch w := a.will; {
-	case err == nil, errors.Is(err, confirm.ErrLost): // a lost queue has no subscriber left
+	case err == nil, errors.Is(err, confirm.ErrLost): // a transient queue lost with its node has no subscribers left, so do not retry
 		if w.NotRetained {
 			j.cfg.Logger.Warn("MQTT will was published but not retained; delete retained messages or raise the limits in mqtt.retained_message_store",
 				"vhost", w.VHost, "client_id", w.ClientID, "topic", w.Will.Topic)

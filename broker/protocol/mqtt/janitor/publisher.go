@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 )
 
-// Publisher publishes wills through the core. It rechecks the permissions of internal users. Other auth backends need the
-// client's credentials, so for their users it relies on the front end's last check.
+// Publisher publishes wills through the core. It rechecks the permissions of internal users. Other auth backends would need the client's
+// credentials for that, so for their users it relies on the last check made while the client was connected.
 type Publisher struct {
 	Broker    *core.Broker
 	Users     *auth.Checker
@@ -25,7 +25,7 @@ type Publisher struct {
 func (p Publisher) Publish(ctx context.Context, vhost string, wills []Will, outcomes confirm.Hearer) {
 	ctx, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)
-	// The client is not opened, because connection limits must not hold wills back.
+	// Skip opening the client, which would check the connection limits. Those limits must not block wills.
 	client := p.Broker.NewClient(conn{interrupt}, core.Info{Name: "MQTT wills", ProtocolLabel: "mqtt50", VHost: vhost, Internal: true})
 	defer client.Close()
 	client.SetIdentity(auth.Trusted("mqtt-wills", func(string) bool { return true }))
@@ -64,7 +64,7 @@ func (p Publisher) publish(ctx context.Context, session *core.Session, w Will) e
 		}
 		return err
 	}
-	publication.Message.Blind = m.Blind // dead-lettering routes with these keys again
+	publication.Message.Blind = m.Blind // store the BCC keys with the message, because dead-lettering routes with them again
 	return session.Publish(ctx, &publication, w.ID)
 }
 

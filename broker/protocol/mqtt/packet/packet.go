@@ -132,7 +132,7 @@ func (h Header) check(v Version) error {
 	}
 	flags, want := h.Flags, h.Type.reservedFlags()
 	if v == V31 && want != 0 {
-		flags &^= flagDup // 3.1 sets DUP when it resends these packets
+		flags &^= flagDup // MQTT 3.1 clients set DUP when they resend PUBREL, SUBSCRIBE or UNSUBSCRIBE
 	}
 	if flags != want {
 		return malformed("the flags of %v are %04b; they must be %04b", h.Type, h.Flags, want)

@@ -79,7 +79,7 @@ var returnCodes = [...]Reason{Success, UnsupportedProtocolVersion, ClientIdentif
 // returnCode translates r for a CONNACK of MQTT 3.
 func (r Reason) returnCode() byte {
 	if r == QuotaExceeded {
-		r = NotAuthorized // as RabbitMQ reports a connection limit
+		r = NotAuthorized // RabbitMQ uses this code when a connection limit is reached
 	}
 	for code, reason := range returnCodes {
 		if reason == r {

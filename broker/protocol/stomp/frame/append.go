@@ -16,9 +16,9 @@ func AppendCommand(dst []byte, command string) []byte {
 // The classes of bytes that a header cannot hold literally.
 const (
 	nul       = 1 << iota
-	lineEnd   // in every version
-	colon     // in names, and in values since 1.1
-	backslash // since 1.1
+	lineEnd   // escaped in every version
+	colon     // always escaped in names; also in values since STOMP 1.1
+	backslash // escaped since STOMP 1.1
 )
 
 var classes = [256]uint8{0: nul, '\n': lineEnd, '\r': lineEnd, ':': colon, '\\': backslash}

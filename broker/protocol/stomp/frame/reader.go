@@ -70,7 +70,7 @@ type Reader struct {
 	searched   int // bytes that were searched for the next delimiter
 	command    span
 	headers    [][2]span // name and value
-	lines      int       // headers, repeated ones included
+	lines      int       // number of header lines, including repeated headers
 	bodyLength int       // from content-length; negative if absent
 
 	frame Frame
@@ -214,7 +214,7 @@ func (r *Reader) parseLine(line span) error {
 	}
 	name, value := span{line.from, line.from + colon}, span{line.from + colon + 1, line.to}
 	switch {
-	case isConnect(r.bytes(r.command)): // never escaped, and its version is not known yet
+	case isConnect(r.bytes(r.command)): // CONNECT headers are never escaped, and the version is not negotiated yet
 	case r.Version > V10:
 		if !r.unescape(&name) || !r.unescape(&value) {
 			return malformed(`header %d has an undefined escape sequence; use only \n, \r, \c and \\`, r.lines)
@@ -342,7 +342,7 @@ func (r *Reader) makeRoom() {
 	switch {
 	case size != cap(r.buf):
 		r.buf = append(make([]byte, 0, size), rest...)
-		r.frame = Frame{} // it points into the old buffer
+		r.frame = Frame{} // the previous frame would keep the old buffer alive
 	case r.start > 0:
 		r.buf = r.buf[:copy(r.buf, rest)]
 	}

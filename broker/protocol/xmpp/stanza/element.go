@@ -116,7 +116,7 @@ func appendEscaped(dst []byte, s string, attribute bool) []byte {
 			dst = append(dst, "&gt;"...)
 		case r == '&':
 			dst = append(dst, "&amp;"...)
-		case r == '\r': // a parser normalizes literal line endings, and all whitespace in attributes
+		case r == '\r': // escape these, since XML parsers normalize line endings and whitespace in attributes
 			dst = append(dst, "&#13;"...)
 		case attribute && r == '\n':
 			dst = append(dst, "&#10;"...)

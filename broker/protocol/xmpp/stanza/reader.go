@@ -45,7 +45,7 @@ func (r *Reader) ReadHeader() (id string, err error) {
 	if err := r.skipSpace(); err != nil {
 		return "", err
 	}
-	if start, _ := r.in.Peek(len("<?xml")); string(start) == "<?xml" { // a failed read fails again below
+	if start, _ := r.in.Peek(len("<?xml")); string(start) == "<?xml" { // if Peek fails, the next read reports the same error
 		if _, err := r.in.ReadSlice('>'); err != nil {
 			return "", fmt.Errorf("read the XML declaration: %w", err)
 		}
@@ -116,7 +116,7 @@ func (r *Reader) finish(depth, elements int) (*Element, error) {
 	case violation != "":
 		return e, &Error{Type: "modify", Condition: "policy-violation", Text: violation}
 	case err != nil:
-		e, _ = r.parse(true) // nil if the first tag is at fault
+		e, _ = r.parse(true) // parse only the opening tag; e is nil if that tag is invalid too
 		return e, &Error{Type: "modify", Condition: "bad-request", Text: fmt.Sprintf("%.200v", err)}
 	case e.Space == NSStream && e.Name == "error":
 		return nil, parseStreamError(e)

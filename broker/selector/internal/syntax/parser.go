@@ -65,7 +65,7 @@ func (p *Parser) All() selector.Expr {
 	return p.As(Condition, all)
 }
 
-// Enclosed parses an expression in parentheses. It is the last alternative for an operand.
+// Enclosed parses an expression in parentheses. A Dialect calls it when no other kind of operand matches.
 func (p *Parser) Enclosed() Operand {
 	at := p.Next.At
 	if !p.Accept("(") {
@@ -163,8 +163,8 @@ func (p *Parser) predicate() Operand {
 	return Operand{e, Condition, left.At}
 }
 
-// between expands to two comparisons, as JMS defines it. The operand that both share is a number, so it cannot
-// contain another BETWEEN, and the cost at most doubles.
+// between expands BETWEEN to two comparisons, as JMS defines it, so the operand o is evaluated twice. The cost cannot grow exponentially,
+// because o is numeric and so cannot contain another BETWEEN.
 func (p *Parser) between(o Operand, negated bool) selector.Expr {
 	low := p.Sum()
 	p.Expect("AND")

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// ticks is the number of consecutive ticks after which an operation counts as stalled. Each tick wakes an idle node.
+// ticks is how many consecutive ticks an operation may span until it counts as stalled. It is low to limit idle wakeups.
 const ticks = 6
 
 // Interval returns the tick interval needed to detect a stall after the given timeout.

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// patience is how long to wait for messages that may have expired, or gone to another consumer.
+// patience limits the wait for expected messages. They never arrive if they have expired or gone to another consumer.
 const patience = 2 * time.Second
 
 // Config names a queue or a stream at the source.

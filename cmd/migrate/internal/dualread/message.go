@@ -31,7 +31,7 @@ const encodedBodyType = "amqp-1.0"
 // and the footer.
 type delivery struct {
 	forward.Message
-	fingerprint uint32 // equal in both protocols, except for native AMQP 1.0 messages; 0 if unknown
+	fingerprint uint32 // identifies the message over both protocols, unless its origin is native; 0 if unknown
 	requeues    int64
 
 	only091 bool // set only when read over AMQP 0-9-1
@@ -87,7 +87,7 @@ func parse10(tag uint64, payload []byte) delivery {
 	content, _ := wire10.SectionValue(s.Body).Bytes()
 	d.origin, d.fingerprint = originOf(&s), fingerprint(d.RoutingKey, content)
 	if h, _ := wire10.ParseHeader(s.Header); h.FirstAcquirer {
-		d.requeues = 0 // the publisher has set the annotation
+		d.requeues = 0 // on a first delivery, any count annotation came from the publisher
 	}
 	return d
 }
@@ -138,9 +138,9 @@ func withData(head, content []byte) []byte {
 	return wire10.AppendBinary(wire10.AppendDescriptor(slices.Clip(head), wire10.CodeData), content)
 }
 
-// resolveDoubt handles a message of doubtful origin that was read over AMQP 0-9-1. If converting its AMQP 1.0 head
-// yields the same 0-9-1 properties, m becomes an envelope, so that consumers of either protocol receive what the
-// source would have delivered.
+// resolveDoubt handles a message that was read over AMQP 0-9-1 but may have been published over AMQP 1.0. `head` holds the AMQP 1.0
+// sections before its body. If Warren converts them to the same 0-9-1 properties that m has, m is wrapped as an AMQP 1.0 message. Consumers
+// of either protocol then receive what the source would have delivered.
 func resolveDoubt(m *forward.Message, head []byte, offset int64) error {
 	var stored queue.Message
 	if new(format10.Incoming).Read(withData(head, nil), &stored) != nil {
@@ -150,7 +150,7 @@ func resolveDoubt(m *forward.Message, head []byte, offset int64) error {
 	for i, encoded := range [][]byte{m.Properties, format10.Properties091(&stored)} {
 		p, err := wire.ParseProperties(encoded)
 		if err != nil {
-			return nil // a conversion never produces invalid properties
+			return nil // converted properties are always valid, so m was not published over AMQP 1.0
 		}
 		for _, name := range []string{deliveryCount, acquiredCount, streamOffset, sentTime} {
 			delete(p.Headers, name)
@@ -159,7 +159,7 @@ func resolveDoubt(m *forward.Message, head []byte, offset int64) error {
 			p.Headers = nil
 		}
 		p.Present = 0
-		if offset >= 0 { // a stream adds delivery mode 1
+		if offset >= 0 { // a stream sets a missing delivery mode to 1, so ignore that difference
 			p.DeliveryMode = max(p.DeliveryMode, 1)
 		}
 		forms[i] = p

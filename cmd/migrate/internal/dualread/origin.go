@@ -12,13 +12,13 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// origin classifies the publisher's protocol, as inferred from a message's AMQP 1.0 form. Each field is classified
-// separately, and the message gets the highest value.
+// origin says how certain it is that a message was published over AMQP 1.0, judging by its AMQP 1.0 form. Each field is classified
+// separately, and the message's origin is the maximum over its fields.
 type origin uint8
 
 const (
 	convertible origin = iota // AMQP 0-9-1 can express the whole message
-	doubtful                  // the message needs AMQP 1.0, unless it was converted from another protocol
+	doubtful                  // the message looks like AMQP 1.0, but may have been converted from another protocol
 	native                    // only an AMQP 1.0 publisher can produce the message
 )
 
@@ -36,7 +36,7 @@ func (o origin) when(condition bool) origin {
 }
 
 func originOf(s *wire10.Sections) origin {
-	p, _ := wire10.ParseProperties(s.Properties) // ScanMessage has validated them
+	p, _ := wire10.ParseProperties(s.Properties) // cannot fail: ScanMessage has validated the section
 	isSet := func(field wire10.Raw) bool { return !field.IsNull() }
 	if s.BodyKind != wire10.BodyData || s.BodyCount > 1 || s.Footer != nil ||
 		slices.ContainsFunc([]wire10.Raw{p.To, p.Subject, p.AbsoluteExpiryTime, p.GroupSequence, p.ReplyToGroupID}, isSet) {
@@ -47,7 +47,7 @@ func originOf(s *wire10.Sections) origin {
 		text, _ := field.Text()
 		o = max(o, native.when(len(text) > maxShortString))
 	}
-	if address, ok := p.ReplyTo.Text(); ok { // MQTT, and 0-9-1 before RabbitMQ 4.2, also produce other addresses
+	if address, ok := p.ReplyTo.Text(); ok { // not proof of AMQP 1.0: MQTT, and 0-9-1 before RabbitMQ 4.2, also omit /queues/
 		o = max(o, doubtful.when(!bytes.HasPrefix(address, []byte("/queues/")) || len(address) > maxShortString))
 	}
 	for key, value := range entries(wire10.SectionValue(s.ApplicationProperties)) {

@@ -11,7 +11,7 @@ import (
 
 const (
 	pollInterval = 100 * time.Millisecond
-	// maxPlanBytes limits a preview that has grown beyond one batch. An entry's size is entryBytes plus its head.
+	// maxPlanBytes limits the plan's memory when a preview reads more than one batch. Each entry counts as entryBytes + len(head).
 	maxPlanBytes, entryBytes = 64 << 20, 64
 	// maxFruitless limits the number of consecutive previews without a forwarded message.
 	maxFruitless = 5
@@ -82,8 +82,8 @@ func (p *planner) run(ctx context.Context) error {
 	return errors.New("its messages keep changing between two reads; stop its clients and migrate again, or pass --no-amqp10")
 }
 
-// undoRotation restores the order after an interruption. The messages that were in flight have moved behind the other
-// requeued ones, and are recognized by their higher requeue count.
+// undoRotation rearranges the plan to restore the original message order after an interruption. The source has put the messages that were
+// in flight behind the other requeued messages. Their higher requeue count identifies them.
 func undoRotation(plan []entry) []entry {
 	postpone := func(n int) []entry { return slices.Repeat([]entry{{via: postponed}}, n) }
 	for start := 1; start < len(plan); start++ {
@@ -99,8 +99,8 @@ func undoRotation(plan []entry) []entry {
 	return plan
 }
 
-// preview reads n messages over AMQP 1.0 (one batch if n is 0), and returns the requeued ones. `first` means that no
-// other message precedes them, so any native AMQP 1.0 messages at the start are forwarded immediately.
+// preview reads n messages over AMQP 1.0 (one batch if n is 0), and returns a plan entry for each one that it requeues. If `first` is set,
+// the messages are next in order, so any leading native AMQP 1.0 messages are forwarded instead of requeued.
 func (p *planner) preview(ctx context.Context, n int, first bool) (plan []entry, err error) {
 	seen, planBytes, redelivered := 0, 0, p.q.cfg.Rotates
 	credit := func() int {
@@ -161,7 +161,7 @@ func (p *planner) takeRun(ctx context.Context) error {
 		if changed = changed || skipped < 0 || (d.AMQP10 && d.origin != native); changed {
 			return false, nil
 		}
-		done += skipped + 1 // the skipped messages have expired
+		done += skipped + 1 // planned messages that did not arrive have expired
 		if head := p.plan[done-1].head; head != nil {
 			return true, resolveDoubt(&d.Message, head, -1)
 		}
@@ -183,7 +183,7 @@ func (p *planner) attach10(ctx context.Context, credit func() int) func(int) (co
 
 func (p *planner) attach091(ctx context.Context, n int) func(ready int) (consumer, error) {
 	return func(ready int) (consumer, error) {
-		if ready > 0 { // RabbitMQ also reports 0 if the queue is slow to respond
+		if ready > 0 { // do not trust 0, which RabbitMQ also reports if the queue is slow to respond
 			n = min(n, ready)
 		}
 		source, err := forward.FromQueue(p.q.cfg.Conn, forward.Subscription{Queue: p.q.cfg.Queue, AwaitAcks: true})(ctx, n, false)

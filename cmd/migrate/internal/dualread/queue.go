@@ -18,9 +18,9 @@ import (
 // maxHeldBytes limits the total size of the messages buffered until a consumer has read its whole batch.
 const maxHeldBytes = 16 << 20
 
-// Queue is a forward.Source for a classic or quorum queue. It attaches the next consumer only after all of the
-// previous consumer's messages are acknowledged, so the caller must not delay acknowledgements.
-// It requeues messages, so any delivery limit on the source queue must be too high for them to reach.
+// Queue is a forward.Source for a classic or quorum queue. It attaches the next consumer only after all of the previous consumer's messages
+// are acknowledged, so the caller must not delay acknowledgements. It also requeues messages, so the source queue's delivery limit, if any,
+// must be high enough that these requeues cannot drop a message.
 type Queue struct {
 	cfg      Config
 	out      chan []forward.Message // closed when reading ends; err holds the reason
@@ -117,7 +117,7 @@ func (q *Queue) visit(ctx context.Context, attach func(ready int) (consumer, err
 	}
 	q.current, q.sent = c, 0
 
-	// Buffer the messages. If the session fails, they cannot be acknowledged, so any already forwarded would be duplicated.
+	// Hold messages back until the batch is read. A session failure requeues them all, duplicating any that were already forwarded.
 	var held []delivery
 	heldBytes, requeued := 0, false
 	readErr := c.read(ctx, func(d delivery) error {
@@ -134,7 +134,7 @@ func (q *Queue) visit(ctx context.Context, attach func(ready int) (consumer, err
 	})
 	if readErr != nil {
 		if !errors.Is(readErr, errSessionFailed) || q.sent > 0 {
-			return fmt.Errorf("cannot read its next messages: %v", readErr) // %v, so that the planner does not continue
+			return fmt.Errorf("cannot read its next messages: %v", readErr) // not %w: the planner would retry on errSessionFailed
 		}
 		_ = c.Close(ctx) // would only return readErr again
 		q.current, held, requeued = nil, nil, true

@@ -15,11 +15,11 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// streamTimeout bounds the wait for a message that the other protocol has already delivered.
+// streamTimeout bounds the wait to read a message over one protocol after it has already arrived over the other.
 const streamTimeout = 30 * time.Second
 
-// Stream reads a stream over AMQP 1.0 from an offset. A second consumer supplies the 0-9-1 form of the messages that
-// are not native.
+// Stream reads a stream over AMQP 1.0 from an offset. Messages that may not have been published over AMQP 1.0 are also read by a second
+// consumer, over AMQP 0-9-1.
 func Stream(cfg Config, offset int64) forward.OpenSource {
 	open := forward.FromReceiver(func(ctx context.Context, prefetch int, _ bool) (*amqpclient.Receiver, error) {
 		return cfg.dial10(ctx, offset, prefetch)
@@ -59,7 +59,7 @@ func (s *streamSource) Receive(ctx context.Context) ([]forward.Message, error) {
 }
 
 func (s *streamSource) complete(ctx context.Context, d *delivery) error {
-	d.offset = max(d.offset, s.next) // an invalid message has no offset
+	d.offset = max(d.offset, s.next) // an unparsable message has no offset, so assume the next one
 	if d.origin != native && !s.only10 {
 		m, err := s.read091(ctx, d.offset)
 		if err == nil {

@@ -17,7 +17,7 @@ func (p *planner) previewAround(ctx context.Context) error {
 	} else if err != nil || !p.q.cfg.Rotates {
 		return err
 	}
-	// The batch returns to its original order only after each of its messages has been requeued once more.
+	// This queue moves each requeued message behind the others, so preview the entire batch again to keep its original order.
 	var decided []entry
 	for err == nil && len(p.plan) > 0 {
 		preview, n := p.preview, p.runLength()
@@ -66,7 +66,7 @@ func (p *planner) previewSingly(ctx context.Context, n int) error {
 		}
 		p.plan = append(p.plan, entry{via: amqp091})
 		if !p.q.cfg.Rotates {
-			break // the next read would start at the front again
+			break // the message is requeued at the front, so those behind it cannot be reached
 		}
 	}
 	return nil

@@ -61,13 +61,13 @@ func Guess(value any) (typed any, certain bool) {
 	}
 	n, _ := all[0].value.(int64)
 	isDecimal := func(r reading) bool { return r.kind == "decimal" }
-	return all[0].value, value != "undefined" && !slices.ContainsFunc(all, isDecimal) && (n < 1e9 || n > 4e9) // integers in between could be timestamps (2001 to 2096)
+	return all[0].value, value != "undefined" && !slices.ContainsFunc(all, isDecimal) && (n < 1e9 || n > 4e9) // 1e9 to 4e9 could be a timestamp (years 2001 to 2096)
 }
 
-// search is a depth-first search. Each method tries readings in turn, passing each hash to next() until it returns true.
+// search is a depth-first search over the possible types. Each method passes each candidate's hash to next() until that returns true.
 type search struct{ steps int }
 
-// table tries every order of the names unless sorted is set, because RabbitMQ sorts only the outermost table.
+// table tries every order of a table's keys, unless `sorted` is set. RabbitMQ sorts the keys of the outermost table only.
 func (s *search) table(h hash, from map[string]any, names []string, sorted bool, into wire.Table, next func(hash) bool) bool {
 	if len(names) == 0 {
 		return next(h.endList())

@@ -71,7 +71,7 @@ func (s *Server) handler() http.Handler {
 	s.addQueries(mux)
 	s.addCommands(mux)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasPrefix(r.URL.EscapedPath(), "/api/") { // mux would not preserve escaped slashes
+		if strings.HasPrefix(r.URL.EscapedPath(), "/api/") { // bypass mux, which would not preserve escaped slashes
 			s.cfg.API.ServeHTTP(w, r)
 			return
 		}
@@ -153,7 +153,7 @@ func (s *Server) resetHandler(do func(context.Context, control.Renewal) (notNeed
 		}
 		notNeeded, err := do(r.Context(), command)
 		if err == nil && notNeeded == "" {
-			s.end(w) // keeps the lock, so later commands are refused
+			s.end(w) // resetMu stays locked, so that later commands are refused
 			return
 		}
 		s.resetMu.Unlock()

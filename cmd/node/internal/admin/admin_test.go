@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Without the response, the caller might send its stop command to another node.
+// A caller that gets no response might retry its stop command on another node.
 func TestStopCommandRespondsBeforeShutdown(t *testing.T) {
 	response, responded := httptest.NewRecorder(), false
 	s := New(Config{

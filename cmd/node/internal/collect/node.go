@@ -99,7 +99,7 @@ func (n *Node) Queues(ctx context.Context) (list []metrics.Queue) {
 				one.Memory += resident
 				one.Spilled, one.SpilledBytes = f.Spilled, f.Bytes-resident
 			}
-			if !q.Stream() { // a stream keeps messages that were already read
+			if !q.Stream() { // skip streams, whose oldest message may have been read long ago
 				one.Oldest = f.Oldest()
 			}
 			list = append(list, one)

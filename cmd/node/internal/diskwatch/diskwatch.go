@@ -18,8 +18,8 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 )
 
-// snapshotStallThreshold is higher than the default because syncing a large snapshot can take
-// seconds on a healthy disk, and does not delay publisher confirms.
+// snapshotStallThreshold is higher than the default stall threshold. Syncing a large snapshot can take seconds even on a healthy disk, and
+// a slow snapshot does not delay publisher confirms.
 const snapshotStallThreshold = 10 * time.Second
 
 // ErrStalled reports a disk stall.
@@ -90,7 +90,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 
 // OpenSnapshots opens the snapshots of a queue group.
 func (w *Watcher) OpenSnapshots(group uint64) (raft.SnapshotStore, error) {
-	w.Snapshots.Begin() // opening the store creates its directory and removes unfinished snapshots
+	w.Snapshots.Begin() // opening the store writes to disk, so it can stall too
 	defer w.Snapshots.End()
 	store, err := w.cfg.OpenSnapshots(group)
 	if err != nil {

@@ -64,7 +64,7 @@ func (e *Set) OpenAMQP(plain, secure string) (err error) {
 	return nil
 }
 
-// CloseAMQP closes the AMQP listeners. This matters only if they were never served, because serving also closes them.
+// CloseAMQP closes the AMQP listeners. It is needed only if the server never started, because the server closes them when it stops.
 func (e *Set) CloseAMQP() {
 	if e.amqp != nil {
 		e.amqp.Close()
@@ -155,12 +155,12 @@ func (e *Set) Listeners() (list []management.Listener) {
 
 // socketOptions returns a listener's options under RabbitMQ's names, omitting options that use the kernel's default.
 func socketOptions(protocol string, port int, s listener.SocketOptions) any {
-	options := map[string]any{"nodelay": true, "keepalive": true} // package net sets both on accepted sockets
+	options := map[string]any{"nodelay": true, "keepalive": true} // Go enables both options on accepted sockets
 	switch {
 	case protocol == "clustering":
 		return []any{}
 	case strings.HasPrefix(protocol, "http"):
-		options = map[string]any{"port": port, "cowboy_opts": map[string]bool{"sendfile": false}} // files are served from memory
+		options = map[string]any{"port": port, "cowboy_opts": map[string]bool{"sendfile": false}} // no sendfile: the UI is served from memory
 	}
 	for name, value := range map[string]int{"backlog": s.Backlog, "sndbuf": s.SendBuffer, "recbuf": s.ReceiveBuffer} {
 		if value > 0 {

@@ -80,8 +80,8 @@ func (c *Checker) Readiness() error {
 	return nil
 }
 
-// hasCaughtUp reports whether the node's replicas have caught up at least once since startup, which is what a rolling
-// restart waits for. Falling behind later, under load, does not make the node unready.
+// hasCaughtUp reports whether the node's replicas have caught up at least once since startup. A rolling restart waits for this. The result
+// stays true if they later fall behind under load, so that the node stays ready.
 func (c *Checker) hasCaughtUp() bool {
 	if c.caughtUp.Load() {
 		return true

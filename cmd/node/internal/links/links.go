@@ -28,7 +28,7 @@ type Config struct {
 	ClusterName        string
 	PredeclaredShovels bool
 	Dial               func(ctx context.Context, addr string) (net.Conn, error)
-	Local              *inprocess.Listener // for URIs without a host
+	Local              *inprocess.Listener // connects to this node; used for URIs without a host
 	Meta               *meta.Meta
 	View               *view.View
 	Edge               *edge.Edge
@@ -37,7 +37,7 @@ type Config struct {
 	Logger             *slog.Logger
 }
 
-// Links holds the supervisor of the links. Metrics and admin commands can use the zero value before Open.
+// Links holds the supervisor of shovels and federation links. It is safe to use for metrics and admin commands before Open.
 type Links struct {
 	supervisor atomic.Pointer[worker.Supervisor]
 }

@@ -42,7 +42,7 @@ type Config struct {
 // Drainer implements maintenance mode.
 type Drainer struct {
 	cfg           Config
-	importPending atomic.Bool // see StayInMaintenance
+	importPending atomic.Bool // the definitions import is deferred until Revive; see StayInMaintenance
 }
 
 // New returns a Drainer.
@@ -79,8 +79,8 @@ func (d *Drainer) Revive(ctx context.Context) error {
 	return errors.Join(d.cfg.Endpoints.Resume(), d.cfg.Meta.Maintain(ctx, false))
 }
 
-// StayInMaintenance keeps a node in maintenance mode after a reset, as stop_app left it. The definitions import is
-// deferred until Revive, because only an empty node can join a cluster.
+// StayInMaintenance puts a node back into maintenance mode after a reset, so that the earlier stop_app stays in effect. The definitions
+// import is deferred until Revive, because only an empty node can join a cluster.
 func (d *Drainer) StayInMaintenance(ctx context.Context) error {
 	d.importPending.Store(true)
 	if err := d.cfg.Meta.Maintain(ctx, true); err != nil {
@@ -104,8 +104,8 @@ func (d *Drainer) withdraw(ctx context.Context) {
 	d.TransferLeadership(ctx).Report(d.cfg.Logger, slog.LevelWarn)
 }
 
-// Run periodically removes clients and leaderships from a drained node, and leaderships from a node with a disk alarm.
-// Once is not enough: a handshake may complete late, the node may win an election, or a peer's disk alarm may clear.
+// Run periodically removes clients and leaderships from a drained node, and leaderships from a node with a disk alarm. It repeats because a
+// client may finish its handshake late, the node may win an election, or a peer may become able to take over.
 func (d *Drainer) Run(ctx context.Context) error {
 	for {
 		select {

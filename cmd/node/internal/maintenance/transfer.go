@@ -40,8 +40,8 @@ func (d *Drainer) TransferLeadership(ctx context.Context) Untransferred {
 	return Untransferred{}
 }
 
-// TransferFailureLevel returns the log level for failed leadership transfers at shutdown. Such failures are not
-// logged as warnings if the whole cluster is stopping.
+// TransferFailureLevel returns the log level for failed leadership transfers at shutdown. It is Warn, unless all other nodes are down or
+// stopping too, in which case the failures are expected.
 func (d *Drainer) TransferFailureLevel() slog.Level {
 	for _, m := range d.cfg.View.Members() {
 		if m.ID != d.cfg.View.Self().Node && m.Alive && !d.cfg.View.Announced(m.ID, nodestate.FlagShuttingDown) {

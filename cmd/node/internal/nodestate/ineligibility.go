@@ -18,7 +18,7 @@ const (
 // Ineligibility holds the reasons why this node must not lead queue groups.
 type Ineligibility struct {
 	yield   func(bool)
-	mu      sync.Mutex // also keeps the calls of yield in order
+	mu      sync.Mutex // held while the callback runs, so that its calls stay in order
 	reasons Reason
 }
 

@@ -98,6 +98,6 @@ func machineRow(s alarm.Status, clients int) []uint64 {
 	}
 }
 
-// processors is how many CPUs the process may use. It is read at the start, because the server lowers
-// GOMAXPROCS while its load is low.
+// processors is how many CPUs the process may use. It is read once at startup, because the server later lowers GOMAXPROCS whenever its load
+// is low.
 var processors = runtime.GOMAXPROCS(0)

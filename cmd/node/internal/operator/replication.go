@@ -54,7 +54,7 @@ func (r *Replication) Sight() management.Sight {
 			Snapshot: f.Snapshot, SnapshotBytes: f.SnapshotBytes, SnapshotAt: sinceEpoch(f.SnapshotAt), Followers: []management.Follower{},
 		}
 		for _, other := range f.Followers {
-			if r.Meta.Replaced(other.ServerID) { // followers are listed by name, which a new node may have reused
+			if r.Meta.Replaced(other.ServerID) { // skip a replaced node, which would be listed under its successor's name
 				continue
 			}
 			bytes, since := g.Lacks(other.Last)
@@ -75,8 +75,8 @@ func (r *Replication) Sight() management.Sight {
 // silence is how long an idle follower may go without responding before it is reported as silent.
 const silence = 3 * time.Second
 
-// silentSince returns the time of a silent follower's last response, or of the election if it never responded. It
-// returns 0 for a responsive follower, so that an idle cluster causes no updates for watchers.
+// silentSince returns when a silent follower last responded, or the election time if it never did. For a responsive follower it returns 0
+// instead of an ever-changing time, so that clients watching an idle cluster get no updates.
 func silentSince(heard, ledSince time.Time) int64 {
 	if heard.IsZero() {
 		heard = ledSince

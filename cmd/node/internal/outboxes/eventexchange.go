@@ -17,8 +17,7 @@ import (
 )
 
 const (
-	// eventExchangeWait limits the wait for the exchange when the plugin is enabled. A new cluster must first raise its
-	// level.
+	// eventExchangeWait limits how long enabling the plugin waits for the exchange. A new cluster must first raise its cluster level.
 	eventExchangeWait  = 3 * time.Second
 	eventExchangePoll  = 50 * time.Millisecond
 	eventExchangeRetry = 5 * time.Second
@@ -54,7 +53,7 @@ func (e *EventExchange) Watch() {
 			wait.Signal(e.check)
 		}
 	})
-	e.cfg.Meta.WatchGroups(func([]meta.GroupInfo) { wait.Signal(e.check) }) // also called when the level rises
+	e.cfg.Meta.WatchGroups(func([]meta.GroupInfo) { wait.Signal(e.check) }) // also fires when the cluster level rises
 }
 
 // PluginsChanged turns events on or off. When turning them on, it waits up to eventExchangeWait for the exchange.

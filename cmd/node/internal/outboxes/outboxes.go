@@ -20,7 +20,7 @@ type Outboxes struct {
 	Firehose *outbox.Firehose
 
 	node   string
-	alarms atomic.Uint32 // the alarm.Kind that events have reported
+	alarms atomic.Uint32 // the alarms (alarm.Kind) that were last reported as active in an event
 }
 
 // New returns the outboxes of a node.
@@ -28,7 +28,7 @@ func New(node, eventVHost string, maxPropertyBytes int) *Outboxes {
 	return &Outboxes{Events: outbox.NewEvents(eventVHost, maxPropertyBytes), Firehose: outbox.NewFirehose(node, maxPropertyBytes), node: node}
 }
 
-// Targets returns the destinations for events and traces. Alarms do not block events, because events report alarms.
+// Targets returns the destinations for events and traces. Events bypass resource alarms, or an alarm would block its own event.
 func Targets(routes *routing.Table, e *edge.Edge, alarms *alarm.Alarms) (forEvents, forTraces outbox.Target) {
 	forEvents = outbox.Target{
 		Route: func(vhost string, m *queue.Message) []queue.ID {

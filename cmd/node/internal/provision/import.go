@@ -68,7 +68,7 @@ func (i *Importer) Import(ctx context.Context) error {
 	if err := i.ensureVHost(ctx, files); err != nil {
 		return err
 	}
-	again := i.Meta.Imported() != "" // an interrupted first import is repeated in full
+	again := i.Meta.Imported() != "" // false until an import completes, so an interrupted one is repeated in full
 	err = importFiles(i.Logger, files, func(f File) error { return i.ImportFile(ctx, f.Name, f.Text, again) })
 	if err != nil {
 		return err
@@ -76,14 +76,14 @@ func (i *Importer) Import(ctx context.Context) error {
 	return i.Meta.SetImported(ctx, digest)
 }
 
-// ensureVHost creates the default virtual host if neither the cluster nor the definitions files have one. In this
-// case, RabbitMQ would either reject the definitions or start without a usable virtual host.
+// ensureVHost creates the default virtual host if neither the cluster nor the definitions files have any virtual host. This differs from
+// RabbitMQ, which would either reject the definitions or start without a usable virtual host.
 func (i *Importer) ensureVHost(ctx context.Context, files []File) error {
 	for _, f := range files {
 		var content struct {
 			VHosts []json.RawMessage `json:"vhosts"`
 		}
-		if err := json.Unmarshal(f.Text, &content); err == nil && len(content.VHosts) > 0 { // the import reports a malformed file
+		if err := json.Unmarshal(f.Text, &content); err == nil && len(content.VHosts) > 0 { // the import reports parse errors later
 			return nil
 		}
 	}
@@ -131,8 +131,8 @@ func Decode(files []File) ([]File, error) {
 	return decoded, nil
 }
 
-// importFiles imports the files in order. A failed entry is normally only logged. It stops the node if no entry at
-// all was accepted, or if the entry restricts access and there are other files, which might grant that access.
+// importFiles imports the files in order. Failed entries are only logged, except in two cases that stop the node: no entry at all was
+// accepted, or an access restriction failed and there are other files, which might grant the access it was meant to deny.
 func importFiles(logger *slog.Logger, files []File, importFile func(File) error) error {
 	var unusable []error
 	for _, f := range files {

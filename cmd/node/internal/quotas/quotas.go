@@ -40,7 +40,7 @@ func New(m *meta.Meta, cfg usage.Config) *Quotas {
 func (q *Quotas) followVHosts(changes []topology.Change) {
 	for _, c := range changes {
 		switch c.Kind {
-		case topology.Reset: // a reset sends no separate change for a deleted virtual host
+		case topology.Reset: // a reset does not say which virtual hosts were deleted, so reload all of them
 			for _, t := range q.Limiter.Tenants() {
 				if !t.User {
 					q.loadVHost(t.Name)

@@ -21,7 +21,7 @@ const unroutableAfterDelay = "unroutable_after_delay"
 // Recorder counts the removals on one node. It is safe for concurrent use.
 type Recorder struct {
 	stats             *stats.Node
-	counts            [math.MaxUint8 + 1]atomic.Uint64 // by queue.Counter
+	counts            [math.MaxUint8 + 1]atomic.Uint64 // indexed by queue.Counter
 	delayedUnroutable atomic.Uint64
 	warnings          *warnings
 }
@@ -43,9 +43,9 @@ func (r *Recorder) Observe(s *queue.Settings, c queue.Counter, n uint64) {
 	switch {
 	case n == 0:
 		return
-	case s.Ageless: // a history exchange keeps only copies
+	case s.Ageless: // an x-recent-history exchange's queue holds only copies, so nothing is lost
 		return
-	case delayed && (c == queue.DeadLetteredExpired || c == queue.DeadLetterConfirmed): // the normal end of a delay
+	case delayed && (c == queue.DeadLetteredExpired || c == queue.DeadLetterConfirmed): // a delayed message was released, not lost
 		return
 	case delayed && c == queue.DeadLetterNoTarget:
 		r.delayedUnroutable.Add(n)

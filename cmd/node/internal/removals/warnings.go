@@ -48,7 +48,7 @@ type tally struct {
 	warned   time.Time
 }
 
-// warnings logs on its own goroutine, because removals are reported while a state machine is locked.
+// warnings writes its log lines from a separate goroutine, because Observe is called with a queue's state machine locked.
 type warnings struct {
 	logger *slog.Logger
 	wake   chan struct{}

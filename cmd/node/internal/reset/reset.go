@@ -54,7 +54,7 @@ type Resetter struct {
 // pendingReset is a reset or join command that has been accepted.
 type pendingReset struct {
 	then    datadir.Plan
-	ifEmpty bool // reset only if the node is still empty after it stops; Finish then marks the directory
+	ifEmpty bool // reset only if the node is still empty once it has stopped; see Finish
 }
 
 // New returns a Resetter.
@@ -66,7 +66,7 @@ func (r *Resetter) Pending() bool { return r.pending.Load() != nil }
 // Reset schedules a reset, or returns why none is needed. A cluster member leaves its cluster first. With force,
 // Reset also erases a single-node cluster that has data, or a member that cannot leave its cluster.
 func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err error) {
-	cutOff := force && r.cfg.Meta.Leader() == "" && len(r.cfg.Meta.Status().Voters) != 1 // a node without a majority cannot be drained
+	cutOff := force && r.cfg.Meta.Leader() == "" && len(r.cfg.Meta.Status().Voters) != 1 // without a majority, stop_app cannot be required
 	switch seeded := len(r.cfg.Seeds) > 0; {
 	case !cutOff && !r.cfg.Ineligible.Is(nodestate.Maintenance):
 		return "", ErrServing
@@ -154,8 +154,8 @@ func (r *Resetter) reach(ctx context.Context, addr string) error {
 	return conn.Close()
 }
 
-// alone reports whether the cluster has no other node. It also checks the Raft configuration, because the log is not
-// applied without a majority.
+// alone reports whether the cluster has no other node. It checks the Raft configuration as well as the list of nodes, because that list is
+// built from the log, which cannot be applied without a majority.
 func (r *Resetter) alone() bool {
 	s := r.cfg.Meta.Status()
 	return len(r.cfg.Meta.Nodes()) <= 1 && len(s.Voters)+len(s.NonVoters) <= 1
@@ -210,7 +210,7 @@ func (r *Resetter) Finish() error {
 	switch {
 	case p == nil || !p.ifEmpty:
 		return nil
-	case r.userData() != "" || !r.alone(), !r.cfg.Serving() && r.cfg.Meta.ClusterID() != "": // the second case: a join succeeded after its timeout
+	case r.userData() != "" || !r.alone(), !r.cfg.Serving() && r.cfg.Meta.ClusterID() != "": // second condition: a timed-out join succeeded after all
 		r.cfg.Logger.Warn("reset or join canceled and data kept, because definitions or cluster membership changed while the node was stopping")
 		return nil
 	}

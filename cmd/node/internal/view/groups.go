@@ -32,9 +32,8 @@ func (v *View) CanRebuild(id uint64) bool {
 	return v.c.Host.Spares(id, v.Alive)
 }
 
-// LeaderHere returns a group's leader according to the local replica. If hosted is false, the caller must query other
-// nodes. hosted is also false if the local replica was removed from the group or has not joined yet, because such a
-// replica does not hear from the leader.
+// LeaderHere returns a group's leader according to the local replica. If `hosted` is false, the caller must query other nodes. That happens
+// if this node has no replica, or if its replica does not hear from the leader because it was removed from the group or has not joined yet.
 func (v *View) LeaderHere(id uint64) (serverID string, hosted bool) {
 	g, _ := v.c.Meta.Group(id)
 	if !g.Hosts(v.c.Self.Node) {
@@ -68,8 +67,8 @@ func (v *View) StoredAt(id queue.ID) (leader string, replicas []string, ok bool)
 	return v.leaderOf(group), g.Replicas, true
 }
 
-// leaderOf returns the presumed leader of a group. Without a local replica it assumes the preferred leader, which is
-// almost always right, unless that node is known to be ineligible.
+// leaderOf returns the presumed leader of a group. Without a local replica it guesses the preferred leader, which is almost always right.
+// If that node is known to be ineligible, the guess is "".
 func (v *View) leaderOf(group uint64) string {
 	if id, hosted := v.LeaderHere(group); hosted {
 		return id
@@ -110,7 +109,7 @@ func (v *View) RemoteLeaders() map[uint64]string {
 			}
 			queries.Go(func() {
 				if r, err := v.c.Transports.Replica(ctx, id, g.ID); err == nil && r.State == "leader" {
-					cancel() // an unresponsive follower must not delay the result
+					cancel() // the leader is found, so stop waiting for the other replicas
 					mu.Lock()
 					defer mu.Unlock()
 					leaders[g.ID] = id

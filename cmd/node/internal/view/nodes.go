@@ -24,7 +24,7 @@ func (v *View) Alive(serverID string) bool {
 	return ok && m.Alive
 }
 
-// Names returns the sorted names of all nodes. A node that returned with an empty disk appears once.
+// Names returns the sorted names of all nodes. A node that rejoined with an empty disk, and so has a new ID, is listed only once.
 func (v *View) Names() (names []string) {
 	for _, m := range v.c.Meta.Nodes() {
 		names = append(names, m.Name)

@@ -58,7 +58,7 @@ func steps(ctx context.Context, b *diff.Broker, list []string, transcript *bytes
 		return err
 	}
 	defer conn.Close()
-	time.Sleep(time.Second) // RabbitMQ's queue statistics lag, and it does not signal updates
+	time.Sleep(time.Second) // wait for RabbitMQ's queue statistics, which are updated with a delay
 	for _, line := range list {
 		s := ctl.Step{Line: line}
 		args := s.Args()
