@@ -14,13 +14,12 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// A client that has lost its node reconnects and declares its queues and exchanges again, often
-// before the cluster has cleaned up after that node. A declare that found the old object would
-// succeed, and the cleanup would then remove what the client relies on. So a declare waits until
-// the old object is either known to stay or is gone, in which case the declare creates a new one.
+// When a node fails, its clients reconnect and redeclare their queues and exchanges. Often the cluster has not yet cleaned up the failed
+// node's objects. If a declaration succeeded by finding the old object, the cleanup would later remove an object in use. A declaration
+// therefore waits until the old object is either certain to survive or deleted. In the second case, the declaration creates a new object.
 //
-// The declaring node does not run the cleanup early. It cannot tell a dead node from an
-// unreachable one, whose queues may hold confirmed messages.
+// The declaring node cannot simply run the cleanup early, because it cannot tell a dead node from an unreachable node. An unreachable
+// node's queues may still hold confirmed messages.
 
 const (
 	// probeTimeout bounds one request to a queue's leader.
@@ -28,8 +27,8 @@ const (
 	// The pause between probes doubles from the minimum to the maximum.
 	firstCleanupPause = 5 * time.Millisecond
 	lastCleanupPause  = 250 * time.Millisecond
-	// maxScannedBindings and maxProbes limit the search for a binding that keeps an auto-delete exchange alive. If no such
-	// binding is found, the declare waits until the queues found by the search are deleted.
+	// maxScannedBindings and maxProbes limit the search for a binding that keeps an auto-delete exchange alive. If the search finds only
+	// queues about to be deleted, the declaration waits for those deletions.
 	maxScannedBindings = 64
 	maxProbes          = 4
 )
@@ -74,7 +73,7 @@ func (d *Definitions) AwaitExchangeCleanup(ctx context.Context, vhost, name stri
 
 func (d *Definitions) awaitCleanup(ctx context.Context, kind, name string, pending func() bool) error {
 	for pause := firstCleanupPause; ; pause = min(2*pause, lastCleanupPause) {
-		// Limit each round, so that without a majority the declare fails as quickly as any other change to the definitions.
+		// Give each round a deadline. If there is no majority, the declaration then fails as quickly as any other definition change.
 		deadline := time.Now().Add(metadataTimeout * 9 / 10)
 		if !pending() {
 			return nil
@@ -91,8 +90,8 @@ func (d *Definitions) awaitCleanup(ctx context.Context, kind, name string, pendi
 	}
 }
 
-// removable reports whether a failure elsewhere can remove the queue: it lives in the memory of
-// another process, or it is deleted with its last consumer.
+// removable reports whether the failure of another node can remove q. This is true of auto-delete queues, and of transient queues hosted by
+// another process.
 func (d *Definitions) removable(q *topology.Queue) bool {
 	return q.AutoDelete || (q.Group == TransientGroup && !here(q, d.cfg.Self))
 }
@@ -103,8 +102,8 @@ func (d *Definitions) removalPending(ctx context.Context, q *topology.Queue) boo
 	defer cancel()
 	r, err := d.cfg.Edge.Removal(ctx, q.ID, q.AutoDelete)
 	if err != nil {
-		// The queue's leader may have failed. A transient queue is then lost. A replicated queue stays, even if it is auto-delete, because
-		// the new leader does not treat the loss of the old leader's consumers as a reason to delete it.
+		// The queue's leader may have failed. A transient queue is then lost, but a replicated queue survives. Even a replicated
+		// auto-delete queue survives, because consumers lost with the old leader do not trigger auto-deletion.
 		return q.Group == TransientGroup
 	}
 	return r.Pending || r.Abandoned
@@ -120,14 +119,14 @@ func (d *Definitions) predatesRestart(x *topology.Exchange) bool {
 
 // bindingSearch searches for a binding that keeps an exchange from being auto-deleted.
 type bindingSearch struct {
-	kept    bool              // the exchange survives any node failure
-	queues  []*topology.Queue // if !kept, the exchange survives if any of these queues does; at most one per leader
-	targets []edge.Target     // the target of each queue
+	kept    bool              // whether the exchange is certain to survive a node failure
+	queues  []*topology.Queue // bound queues, at most one per leader; any survivor keeps the exchange alive
+	targets []edge.Target     // targets[i] is the location of queues[i]
 	scanned int               // number of bindings scanned
 	visited []*topology.Exchange
 }
 
-// from follows the bindings of x, and those of the auto-delete exchanges that they lead to.
+// from follows the outgoing bindings of x, and recurses into bound auto-delete exchanges.
 func (s *bindingSearch) from(d *Definitions, t *topology.Topology, x *topology.Exchange) {
 	if !x.AutoDelete || slices.Contains(s.visited, x) { // exchanges in a binding cycle keep each other alive
 		s.kept = true
@@ -155,8 +154,8 @@ func (s *bindingSearch) from(d *Definitions, t *topology.Topology, x *topology.E
 	s.kept = s.kept || !bound // an exchange with no bindings stays: only losing a binding triggers auto-delete
 }
 
-// renewExpiry resets the expiry timer of an existing queue, because a declare counts as use. It returns false if the queue
-// has already expired, in which case the declare must be retried.
+// renewExpiry resets an existing queue's expiry timer, because redeclaring a queue counts as using it. If the queue has already expired,
+// renewExpiry returns false and the caller must retry the declaration.
 func (d *Definitions) renewExpiry(ctx context.Context, q *topology.Queue) (renewed bool, err error) {
 	if !settingsOf(d.cfg.Meta, q).Expires.Set {
 		return true, nil

@@ -15,7 +15,7 @@ import (
 
 const (
 	clockCheckInterval = 2 * time.Second
-	clockStartWait     = 3 * time.Second // how long to wait for more nodes if the known clocks disagree
+	clockStartWait     = 3 * time.Second // maximum wait at startup for a majority of clocks to agree
 	skewLimit          = time.Second     // skew above this limit is logged
 	skewWarnInterval   = 10 * time.Minute
 )
@@ -26,16 +26,16 @@ type Clock struct {
 	logger *slog.Logger
 
 	warnedAt time.Time
-	skewed   bool // the latest log line was a warning
+	skewed   bool // whether the last log message about skew was a warning
 }
 
-// NewClock returns the clock of a node whose machine has the given wall clock.
+// NewClock returns a Clock based on the given wall clock.
 func NewClock(wall func() time.Time, logger *slog.Logger) *Clock {
 	return &Clock{Clock: clustertime.New(wall), logger: logger}
 }
 
-// Run makes the clock ready, and then watches the skew until ctx ends. members returns the size of the cluster, and
-// must be current when Run starts.
+// Run establishes the cluster time, then monitors clock skew until ctx ends. The members callback returns the number of nodes. That number
+// must already be up to date when Run starts.
 func (c *Clock) Run(ctx context.Context, members func() int, stored *log.Log) error {
 	c.SetMembers(members())
 	select {
@@ -87,7 +87,7 @@ func (c *Clock) logSkew() {
 	}
 }
 
-// AddMetrics adds the clock metrics, unless no other node's clock is available for comparison.
+// AddMetrics adds the clock metrics if at least one other node's clock is available for comparison.
 func (c *Clock) AddMetrics(f *metrics.Families) {
 	if s, known := c.Skew(); known {
 		f.Gauge("warren_clock_skew_seconds", "Largest difference between the wall clocks of this node and its connected peers.", s.Spread.Seconds())

@@ -12,8 +12,8 @@ import (
 // trimAtOnce is the approximate number of IDs that one log entry removes from deduplication windows.
 const trimAtOnce = 8 * queue.TrimLimit
 
-// trimWindows frees deduplication state that publishing would never free: the expired IDs of idle queues, and the
-// windows of exchanges that no longer deduplicate. It costs nothing in a group without windows.
+// trimWindows frees the expired deduplication IDs of idle queues. It also frees the windows of exchanges that no longer deduplicate.
+// Publishing alone would never free this state. In a group without deduplication windows, trimWindows costs nothing.
 func (r *reconciler) trimWindows(ctx context.Context) error {
 	var ids uint64
 	r.log.Locked(func(s *queue.State) { ids = s.Totals().DeduplicationIDs })
@@ -43,8 +43,8 @@ func (r *reconciler) expiredWindows() (trims []queue.Command) {
 	return trims
 }
 
-// obsoleteWindows finds the deduplication windows of exchanges that were deleted or no longer deduplicate. It rechecks after a read
-// barrier, because stale local definitions would make the window of a new exchange look obsolete.
+// obsoleteWindows finds deduplication windows whose exchange was deleted or no longer deduplicates. With stale local definitions, a new
+// exchange's window would look obsolete. The result is therefore checked again after a read barrier.
 func (r *reconciler) obsoleteWindows(ctx context.Context) ([]queue.Command, error) {
 	var windows []queue.TrimWindows
 	r.log.Locked(func(s *queue.State) {

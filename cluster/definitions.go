@@ -20,7 +20,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// metadataTimeout bounds background operations, for which no client is waiting.
+// metadataTimeout is the time limit for background operations, which have no waiting client.
 const metadataTimeout = 5 * time.Second
 
 // DefinitionsConfig configures Definitions.
@@ -29,24 +29,24 @@ type DefinitionsConfig struct {
 	Meta    Meta
 	Edge    *edge.Edge
 	Engines *Engines
-	// GroupSize is the default number of replicas per group. EnsureGroup creates a group of the given size, with this node as its preferred
-	// leader.
+	// GroupSize is the default number of replicas per group. EnsureGroup creates a group of the given size and makes this node the
+	// preferred leader.
 	GroupSize   int
 	EnsureGroup func(ctx context.Context, size int) error
 	// Alive reports whether this node considers another node alive.
 	Alive func(serverID string) bool
-	// Locator is the queue leader locator for queues whose arguments and policies set none. Empty means client-local.
+	// Locator is the default queue leader locator. Queue arguments and policies override it. Empty means client-local.
 	Locator string
-	// ReplicateTransient also replicates queues that are neither durable nor exclusive.
+	// ReplicateTransient enables replication for queues that are neither durable nor exclusive.
 	ReplicateTransient bool
-	// Route returns the queues to which an exchange routes a replayed message (history.go).
+	// Route routes a message replayed from an exchange's history (see history.go), and returns the target queues.
 	Route  func(vhost, exchange string, m *queue.Message) []queue.ID
 	Stats  *stats.Node // counts the queues created and deleted through this node; may be nil
 	Logger *slog.Logger
 }
 
-// Definitions changes the cluster's definitions on behalf of clients. It places each new queue and creates it in its
-// group before the declaration returns.
+// Definitions changes the cluster's definitions on behalf of clients. It picks a group for each new queue, and creates the queue there
+// before the declaration returns.
 type Definitions struct {
 	cfg    DefinitionsConfig
 	logger *slog.Logger
@@ -103,7 +103,7 @@ func (d *Definitions) Changed(changes []topology.Change) {
 // View calls f with this node's copy of the definitions.
 func (d *Definitions) View(f func(*topology.Topology)) { d.cfg.Meta.View(f) }
 
-// Current is a read barrier. After it returns, View reflects every change visible on any node before the call.
+// Current is a read barrier. If a change was visible on any node before the call, View reflects that change afterward.
 func (d *Definitions) Current(ctx context.Context) error {
 	if err := d.cfg.Meta.Current(ctx); err != nil {
 		return fmt.Errorf("%w: %w", leader.ErrUnavailable, err)
@@ -148,7 +148,7 @@ func (d *Definitions) apply(ctx context.Context, c topology.Command) (topology.R
 	return r, err
 }
 
-// count records the queue churn of a change that was made through this node.
+// count updates the queue churn counters for changes made through this node.
 func (d *Definitions) count(changes []topology.Change) {
 	if d.cfg.Stats == nil {
 		return
@@ -172,7 +172,7 @@ func (d *Definitions) declareQueue(ctx context.Context, c topology.DeclareQueue)
 	if err != nil || !r.Created {
 		return r, err
 	}
-	// Send the queue's settings to its group, which otherwise learns of the queue only from publishes. If this fails, the
+	// Send the queue's settings to the group. Otherwise the group would learn of the queue only from publishes. If sending fails, the
 	// reconciler configures the queue later.
 	if err := d.configure(ctx, r.Queue); err != nil {
 		return r, fmt.Errorf("queue %q was declared but is not ready yet: %w", r.Queue.Name, err)
@@ -180,7 +180,7 @@ func (d *Definitions) declareQueue(ctx context.Context, c topology.DeclareQueue)
 	return r, nil
 }
 
-// reviseQueue changes a queue's arguments. They are in effect when it returns.
+// reviseQueue changes a queue's arguments and waits for the change to take effect.
 func (d *Definitions) reviseQueue(ctx context.Context, c topology.ReviseQueue) (topology.Result, error) {
 	r, err := d.apply(ctx, c)
 	if err != nil || r.Changes == nil {
@@ -200,14 +200,15 @@ func (d *Definitions) reconfigure(ctx context.Context, q *topology.Queue) error 
 		}
 		sent := q
 		d.View(func(t *topology.Topology) { q = t.QueueByID(sent.ID) })
-		if q == sent { // if the queue changed meanwhile, stale settings were sent, so send the new ones
+		if q == sent { // loop again if the queue changed while its settings were being sent
 			break
 		}
 	}
 	return nil
 }
 
-// declareExchange declares an exchange. If the exchange stores messages (delay or history), its hidden queue is placed in a group.
+// declareExchange declares an exchange. For a delayed-message or recent-history exchange, it also picks a group for the exchange's hidden
+// queue.
 func (d *Definitions) declareExchange(ctx context.Context, c topology.DeclareExchange) (topology.Result, error) {
 	if !c.Exchange.KeepsMessages() {
 		return d.apply(ctx, c)
@@ -231,8 +232,8 @@ func (d *Definitions) declareExchange(ctx context.Context, c topology.DeclareExc
 	return r, nil
 }
 
-// place decides where a queue lives. Durable queues go to a replicated group, by default the emptiest that this node
-// leads. Other queues stay in this node's memory, unless ReplicateTransient applies.
+// place decides where a queue lives. A durable queue goes to a replicated group. The default is the locally led group with the fewest
+// queues. Other queues stay in this node's memory, unless ReplicateTransient applies.
 func (d *Definitions) place(ctx context.Context, q *topology.Queue) error {
 	if q.Exclusive || (!q.Durable && !d.cfg.ReplicateTransient) {
 		q.Home, q.HomeEpoch = d.cfg.Self.Node, d.cfg.Self.Epoch
@@ -244,8 +245,8 @@ func (d *Definitions) place(ctx context.Context, q *topology.Queue) error {
 	return err
 }
 
-// placementOptions returns the leader locator and the replica count that a queue's arguments and policies
-// request. Invalid values are refused later, together with the definition.
+// placementOptions returns the leader locator and replica count requested by a queue's arguments and policies. It does not validate them,
+// because an invalid value makes the declaration fail later.
 func (d *Definitions) placementOptions(q *topology.Queue) (locator string, size int) {
 	d.View(func(t *topology.Topology) {
 		kind := policy.KindOf(q.Arguments)
@@ -255,9 +256,9 @@ func (d *Definitions) placementOptions(q *topology.Queue) (locator string, size 
 	return cmp.Or(locator, d.cfg.Locator), min(cmp.Or(size, d.cfg.GroupSize), meta.MaxReplicas)
 }
 
-// placeReplicated picks a group of the given size for a queue, on the client's node or any node, according to locator.
-// Default-size groups are created when nodes join, and other sizes on demand, one group per requesting node. Leaderless
-// groups are skipped, because they may have permanently lost their majority.
+// placeReplicated picks a group of the given size for a new queue. The locator decides whether the group's leader should be this node or
+// any node. Default-size groups are created when nodes join. Groups of other sizes are created on demand, one per requesting node.
+// Leaderless groups are skipped, because they may have permanently lost their majority.
 func (d *Definitions) placeReplicated(ctx context.Context, locator string, size int) (group uint64, err error) {
 	anywhere := locator != "" && locator != "client-local"
 	for tries := 0; ; tries++ {
@@ -310,7 +311,7 @@ func (d *Definitions) hasLeader(g meta.GroupInfo) bool {
 	return alive > len(g.Replicas)/2
 }
 
-// emptiest returns the group with the fewest queues, or 0 if there is none. Ties go to the lowest ID.
+// emptiest returns the group with the fewest queues, or 0 if the list is empty. Ties go to the lowest ID.
 func (d *Definitions) emptiest(groups []uint64) (best uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -322,19 +323,18 @@ func (d *Definitions) emptiest(groups []uint64) (best uint64) {
 	return best
 }
 
-// sealTimeout limits sealing a queue. A client's delete has 5 s in total, and must also remove the definition.
+// sealTimeout is the time limit for sealing a queue. A client's delete request has 5 s, and needs the rest to remove the definition.
 const sealTimeout = 3 * time.Second
 
-// Delete deletes a queue and its definition. It first seals the queue at its leader, so that if-unused and
-// if-empty stay true until the definition is gone. Without those conditions, a queue that has no leader is
-// deleted too, as in RabbitMQ.
+// Delete deletes a queue and its definition. It first seals the queue on the leader, so that the if-unused and if-empty conditions stay
+// true until the definition is gone. As in RabbitMQ, an unconditional delete succeeds even if the queue has no leader.
 func (d *Definitions) Delete(ctx context.Context, q topology.Queue, ifUnused, ifEmpty bool, connection string) (uint64, error) {
 	sealing, cancel := context.WithTimeout(ctx, sealTimeout)
 	defer cancel()
 	ready, err := d.cfg.Edge.Seal(sealing, q.ID, ifUnused, ifEmpty)
 	switch {
-	case errors.Is(err, leader.ErrUnavailable) && !ifUnused && !ifEmpty && ctx.Err() == nil: // the group drops the queue once it has a leader
-	case errors.Is(err, leader.ErrNoQueue): // not created yet, or its node is gone: it has no messages
+	case errors.Is(err, leader.ErrUnavailable) && !ifUnused && !ifEmpty && ctx.Err() == nil: // the group will drop the queue after electing a leader
+	case errors.Is(err, leader.ErrNoQueue): // no messages: the queue was not created yet, or its node is gone
 	case errors.Is(err, leader.ErrInUse):
 		return 0, topology.QueueInUse(&q)
 	case errors.Is(err, leader.ErrNotEmpty):
@@ -346,14 +346,13 @@ func (d *Definitions) Delete(ctx context.Context, q topology.Queue, ifUnused, if
 	return ready, err
 }
 
-// Counts returns a queue's message and consumer counts. If the queue is defined but missing from its group, Counts
-// creates it there.
+// Counts returns a queue's message and consumer counts. If a defined queue is missing from its group, Counts creates the queue.
 func (d *Definitions) Counts(ctx context.Context, id queue.ID) (leader.Counts, error) {
 	c, err := d.cfg.Edge.Counts(ctx, id)
 	if !errors.Is(err, leader.ErrNoQueue) {
 		return c, err
 	}
-	// Do not re-create a queue whose deletion this node has not seen yet.
+	// Refresh the definitions first, to avoid re-creating a queue that was just deleted.
 	if err := d.Current(ctx); err != nil {
 		return c, err
 	}
@@ -371,11 +370,11 @@ func (d *Definitions) Counts(ctx context.Context, id queue.ID) (leader.Counts, e
 // Unused is called when a queue loses its last consumer. It schedules any auto-deletion and never blocks.
 func (d *Definitions) Unused(id queue.ID) { d.unused.add(id, false) }
 
-// Expired schedules the deletion of a queue that has been unused for its expiry time. It never blocks.
+// Expired schedules the deletion of a queue whose TTL (x-expires) has run out. It never blocks.
 func (d *Definitions) Expired(id queue.ID) { d.unused.add(id, true) }
 
-// deleteUnused deletes an auto-delete queue that has lost its last consumer, or a queue that has
-// expired, unless it is in use again.
+// deleteUnused deletes an expired queue, or an auto-delete queue that has lost its last consumer. It does nothing if the queue is in use
+// again.
 func (d *Definitions) deleteUnused(ctx context.Context, id queue.ID, expired bool) error {
 	var q *topology.Queue
 	d.View(func(t *topology.Topology) { q = t.QueueByID(id) })
@@ -393,7 +392,7 @@ func (d *Definitions) deleteUnused(ctx context.Context, id queue.ID, expired boo
 	return nil
 }
 
-// deleteExpired deletes a queue if its leader confirms that it is still expired.
+// deleteExpired deletes q if the leader confirms that q is still expired.
 func (d *Definitions) deleteExpired(ctx context.Context, q *topology.Queue) error {
 	if !settingsOf(d.cfg.Meta, q).Expires.Set {
 		return nil

@@ -25,8 +25,8 @@ func (g grouped) Groups() []meta.GroupInfo { return g.groups }
 // A queue is not placed in a leaderless group, even if that group has the fewest queues.
 func TestQueuesAreNotPlacedInLeaderlessGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		leaders := map[uint64]string{1: "", 2: "b"} // leaders of the groups with a local replica
-		var c atomic.Bool                           // whether node "c" is alive; nodes "a" and "b" always are
+		leaders := map[uint64]string{1: "", 2: "b"} // leader of each group that has a local replica
+		var c atomic.Bool                           // whether node "c" is alive; nodes "a" and "b" are always alive
 		d := NewDefinitions(DefinitionsConfig{
 			Meta: grouped{definedHere{topology.New()}, []meta.GroupInfo{
 				{ID: 1, Size: 3, Replicas: []string{"a", "b", "c"}}, {ID: 2, Size: 3, Replicas: []string{"a", "b", "c"}},
@@ -91,7 +91,7 @@ func TestLeaderlessQueueCanBeDeleted(t *testing.T) {
 	})
 }
 
-// deletedAtOnce is metadata in which another client deletes each queue right after it is declared.
+// deletedAtOnce is a fake Meta. It simulates another client that deletes each queue right after the declaration.
 type deletedAtOnce struct{ definedHere }
 
 func (d deletedAtOnce) Apply(ctx context.Context, c topology.Command) (topology.Result, error) {

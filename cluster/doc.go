@@ -1,9 +1,8 @@
-// Package cluster connects the parts of replication on one node. It tracks which engine serves which queue
-// group, places new queues, reconciles each group's queues with their definitions, and tracks which processes
-// of other nodes have exited.
+// Package cluster ties together the replication components of one node. It maps queue groups to engines, places new queues, and reconciles
+// each group's queues with their definitions. It also tracks which remote processes have exited.
 //
-// It holds no durable state. The meta group stores the definitions and the queue groups store the messages, and
-// everything in this package can be rebuilt from them.
+// The package holds no durable state. The meta group stores the definitions, and the queue groups store the messages. All state in this
+// package can be rebuilt from those groups.
 package cluster
 
 import (

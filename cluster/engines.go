@@ -12,7 +12,7 @@ import (
 
 // Engines tracks the engines that are running on this node. It implements edge.Local.
 type Engines struct {
-	// LeaderOf returns a group's leader as this node's replica knows it.
+	// LeaderOf returns a group's leader according to the local replica.
 	LeaderOf func(group uint64) (serverID string, hosted bool)
 
 	mu      sync.RWMutex
@@ -33,11 +33,11 @@ func (e *Engines) Engine(group uint64) (*leader.Engine, uint64, bool) {
 	return r.engine, r.term, ok
 }
 
-// resignTime bounds how long a leadership transfer waits for the engine. Without the engine's final report, the
-// next leader marks more messages as redelivered than necessary.
+// resignTime limits the wait for the engine during a leadership transfer. If the engine does not finish resigning in time, the next leader
+// flags more messages as redelivered than necessary.
 const resignTime = time.Second
 
-// Resign prepares a group's engine for a leadership transfer. Call stay if the transfer fails.
+// Resign prepares a group's engine for a leadership transfer. If the transfer fails, call the returned function.
 func (e *Engines) Resign(ctx context.Context, group uint64) (stay func()) {
 	engine, _, ok := e.Engine(group)
 	if !ok {
@@ -45,7 +45,7 @@ func (e *Engines) Resign(ctx context.Context, group uint64) (stay func()) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, resignTime)
 	defer cancel()
-	_ = engine.Resign(ctx) // it may already have stopped or lost leadership
+	_ = engine.Resign(ctx) // ignore errors: the engine may already have stopped or lost leadership
 	return engine.Stay
 }
 
@@ -56,23 +56,23 @@ func (e *Engines) LowerMarks(ctx context.Context) {
 	var calls sync.WaitGroup
 	e.mu.RLock()
 	for _, r := range e.running {
-		calls.Go(func() { _ = r.engine.LowerMarks(ctx) }) // after a failure, more messages are flagged as redelivered
+		calls.Go(func() { _ = r.engine.LowerMarks(ctx) }) // a failure only causes more messages to be flagged as redelivered
 	}
 	e.mu.RUnlock()
 	calls.Wait()
 }
 
-// Leader returns a group's leader as this node knows it.
+// Leader returns the last known leader of a group.
 func (e *Engines) Leader(group uint64) (string, bool) { return e.LeaderOf(group) }
 
-// Applied tells a group's engine, if there is one, which queues an entry changed.
+// Applied notifies a group's engine of the queues changed by a log entry. It does nothing if the group has no local engine.
 func (e *Engines) Applied(group uint64, touched []queue.ID) {
 	if engine, _, ok := e.Engine(group); ok {
 		engine.Applied(touched)
 	}
 }
 
-// Raised notifies the groups that this node leads that the cluster level may have changed.
+// Raised signals a possible change of the cluster level to each group led by this node.
 func (e *Engines) Raised() {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
@@ -94,7 +94,7 @@ func (e *Engines) Led() []uint64 {
 	return led
 }
 
-// Figures returns the statistics of the queues that this node leads and that have been used. It skips engines that stop
+// Figures returns statistics for the queues led by this node. It omits queues that have not been used, and skips any engine that stops
 // during the call.
 func (e *Engines) Figures(ctx context.Context) map[queue.ID]leader.Figures {
 	figures := make(map[queue.ID]leader.Figures)
@@ -108,7 +108,7 @@ func (e *Engines) Figures(ctx context.Context) map[queue.ID]leader.Figures {
 	return figures
 }
 
-// All returns the running engines by group, including the one for transient queues.
+// All returns the running engines, keyed by group. The result includes the transient queue engine.
 func (e *Engines) All() map[uint64]*leader.Engine {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
@@ -135,7 +135,7 @@ func (e *Engines) Totals() (sum leader.Totals) {
 	return sum
 }
 
-// Changed passes deleted and changed queue definitions to the reconcilers of the groups that this node leads.
+// Changed reports deleted and modified queue definitions to the reconciler of each group led by this node.
 func (e *Engines) Changed(changes []topology.Change) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()

@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// groupsEvery is how often the groups are checked when nothing changes.
+	// groupsEvery is the interval between periodic checks of the groups.
 	groupsEvery = 2 * time.Second
 	// groupsSoon is the delay between the steps of a move.
 	groupsSoon = 100 * time.Millisecond
-	// reportTimeout limits the meta group calls of one step of a move.
+	// reportTimeout limits the time spent calling the meta group during one step of a replica move.
 	reportTimeout = 5 * time.Second
 )
 
@@ -33,11 +33,11 @@ type GroupsMeta interface {
 	SetReplicas(ctx context.Context, group uint64, replicas []string, term, index uint64) error
 }
 
-// Groups opens the queue groups that have a replica on this node. For the groups that this node leads, it also moves
-// the replicas to their targets.
+// Groups opens this node's queue group replicas. For each group led by this node, it also moves the membership toward the target replica
+// set.
 //
-// The meta group holds the desired state (GroupInfo.Target), and the group's Raft configuration the actual state. Each
-// step of a move reads both, so any leader can continue a move, even if the previous one died partway through.
+// The meta group holds the desired membership (GroupInfo.Target). The group's Raft configuration is the actual membership. Each step of a
+// move reads both, so a new leader can continue a move that the previous leader left unfinished.
 type Groups struct {
 	self   string // ServerID
 	meta   GroupsMeta
@@ -94,7 +94,7 @@ func (g *Groups) pass(ctx context.Context) (again bool) {
 	return again
 }
 
-// hold opens this node's replica of a group, or discards a replica that is no longer assigned here. It reports whether the
+// hold opens the local replica of a group, or discards the replica if the group is no longer assigned to this node. It reports whether the
 // node has a replica.
 func (g *Groups) hold(ctx context.Context, info meta.GroupInfo) bool {
 	hosts, err := info.Hosts(g.self), error(nil)
@@ -117,8 +117,8 @@ func (g *Groups) hold(ctx context.Context, info meta.GroupInfo) bool {
 	return false
 }
 
-// unwanted confirms with a read barrier that this node should have no replica of the group. A node that has just
-// started or was partitioned may have stale metadata.
+// unwanted confirms that this node should have no replica of the group. It uses a read barrier, because the local metadata may be stale
+// after a restart or a partition.
 func (g *Groups) unwanted(ctx context.Context, id uint64) bool {
 	select {
 	case <-g.meta.Ready():
@@ -134,22 +134,21 @@ func (g *Groups) unwanted(ctx context.Context, id uint64) bool {
 	return known && !info.Hosts(g.self)
 }
 
-// lead takes one step toward the group's target, and reports the current replicas to the meta group.
+// lead moves the group's membership one step toward the target, and reports the current replicas to the meta group.
 func (g *Groups) lead(ctx context.Context, r *group.Group, info meta.GroupInfo) error {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	s := r.Status()
 	if !same(s.Replicas, info.Target) || len(s.Learners) > 0 {
-		// This node's copy of the target may be stale, and another leader may already have moved the group further.
+		// This node's copy of the target may be stale. An earlier leader may already have moved the group toward a newer target.
 		if err := g.meta.Current(ctx); err != nil {
 			return err
 		}
 		info, _ = g.meta.Group(info.ID)
 	}
-	target := slices.DeleteFunc(slices.Clone(info.Target), g.forgotten) // drop forgotten nodes now, as the meta group soon will
+	target := slices.DeleteFunc(slices.Clone(info.Target), g.forgotten) // exclude forgotten nodes without waiting for the meta group to update the target
 	if len(target) < len(info.Target) {
-		// The meta group leader will also choose replacements for the removed nodes. Keep all other replicas until
-		// then.
+		// Keep all other replicas until the meta group's leader has chosen replacements for the forgotten nodes.
 		for _, id := range s.Replicas {
 			if g.known(id) && !slices.Contains(target, id) {
 				target = append(target, id)

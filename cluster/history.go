@@ -15,19 +15,18 @@ import (
 )
 
 const (
-	// replayTimeout limits a replay. A completed bind does not fail if its replay times out.
+	// replayTimeout is the time limit for replaying an exchange's history. The bind still succeeds if the replay times out.
 	replayTimeout = 5 * time.Second
 	// replayAgain is the retry delay while another bind is reading the history.
 	replayAgain = 10 * time.Millisecond
 )
 
-// bind adds a binding. If the source is an x-recent-history exchange, its stored messages are replayed through
-// a new binding before the client gets a response (row D22 in docs/internals/compatibility.md).
+// bind adds a binding. If the binding is new and its source is an x-recent-history exchange, bind replays the exchange's history before
+// returning (row D22 in docs/internals/compatibility.md).
 //
-// The history is a hidden, replicated queue with a length limit, and the exchange routes to it like to any
-// other queue. So every confirmed message is in the history, whichever node it came through, and the history
-// survives a restart of all nodes. A replay reads it as a consumer that requeues everything, and publishes
-// copies. A message's TTL does not apply in the history, and starts over in the queue that receives a copy.
+// The history is a hidden, replicated queue with a length limit. The exchange routes to it as to any other queue. The history therefore
+// receives every confirmed message from every node, and survives a full cluster restart. A replay consumes the history, requeues every
+// message and publishes copies. Messages do not expire in the history. A copy's TTL starts over in the destination queue.
 func (d *Definitions) bind(ctx context.Context, c topology.Bind) (topology.Result, error) {
 	r, err := d.apply(ctx, c)
 	if err != nil || !r.Created {
@@ -52,7 +51,7 @@ func (d *Definitions) bind(ctx context.Context, c topology.Bind) (topology.Resul
 	return r, nil
 }
 
-// replay publishes the messages of a history to a queue, or routes them through the destination exchange.
+// replay publishes the messages of a history queue to the binding's destination, which is a queue or an exchange.
 func (d *Definitions) replay(ctx context.Context, history, to queue.ID, b *topology.Binding) error {
 	ctx, cancel := context.WithTimeout(ctx, replayTimeout)
 	defer cancel()
@@ -78,7 +77,7 @@ func (d *Definitions) replay(ctx context.Context, history, to queue.ID, b *topol
 	for range under {
 		select {
 		case err := <-confirms:
-			if err != nil && !errors.Is(err, edge.ErrRefused) { // a full queue may reject replayed messages like any others
+			if err != nil && !errors.Is(err, edge.ErrRefused) { // a full queue may reject replayed messages, which is not an error
 				return err
 			}
 		case <-ctx.Done():
@@ -97,8 +96,8 @@ func (c confirmed) Confirmed(tags []uint64, err error) {
 	}
 }
 
-// readHistory returns the messages of a history queue in order, without removing them. Reads are serialized, because a reader
-// would miss the messages that a concurrent reader holds unacknowledged.
+// readHistory returns the messages of a history queue in order, without removing them. Reads are serialized, because one reader cannot see
+// another reader's unacknowledged messages.
 func (d *Definitions) readHistory(ctx context.Context, history queue.ID) ([]queue.Message, error) {
 	for {
 		counts, err := d.Counts(ctx, history)
@@ -134,7 +133,7 @@ func (d *Definitions) readReady(ctx context.Context, history queue.ID, n int) ([
 	return r.kept, r.err
 }
 
-// historyReader collects the messages of a history. It does not change after done is closed.
+// historyReader collects the messages of a history queue. Its fields do not change after the done channel is closed.
 type historyReader struct {
 	mu     sync.Mutex
 	left   int

@@ -41,8 +41,8 @@ type Leading struct {
 	Clock leader.TimeSource // nil: the system clock
 }
 
-// Lead serves a group in term until ctx is canceled. The log must be applied up to the start of the term. If the engine
-// fails while this node is still the leader, Lead starts a new one.
+// Lead serves a group for the given term, until ctx is canceled. All entries from earlier terms must already be applied. If the engine
+// fails while this node is still the leader, Lead starts a new engine.
 func (l *Leading) Lead(ctx context.Context, group, term uint64, log leader.Log) {
 	for ctx.Err() == nil {
 		if err := l.leadOnce(ctx, group, term, log); err == nil {
@@ -53,8 +53,8 @@ func (l *Leading) Lead(ctx context.Context, group, term uint64, log leader.Log) 
 	}
 }
 
-// settled waits until every earlier proposal has been applied or has definitely failed. The next engine must not act on state
-// that the previous engine's proposals can still change.
+// settled waits until every earlier proposal has been applied or has definitely failed. Otherwise a proposal from the previous engine could
+// change the state after the next engine has read it.
 func settled(ctx context.Context, log leader.Log) {
 	done := make(chan struct{})
 	log.Propose(queue.EncodeCommands(), func([]queue.Answer, error) { close(done) })

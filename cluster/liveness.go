@@ -17,8 +17,8 @@ type Peer struct {
 
 // Liveness tracks which processes may still hold unacknowledged deliveries.
 //
-// Gossip can report a live process as dead, especially while a partition heals. Gone and Edges rely on gossip, so they are
-// only hints. Decisions about messages use Exited and Holders.
+// Gossip can report a live process as dead, especially while a partition heals. The Gone and Edges methods rely on gossip, so their results
+// are only hints. Decisions about messages must use the Exited and Holders methods.
 type Liveness struct {
 	Self leader.EdgeID
 	// Peers returns the processes in the membership list.
@@ -29,8 +29,8 @@ type Liveness struct {
 	Connected func(serverID string) bool
 
 	mu   sync.Mutex
-	dead map[string]uint64 // for each ServerID, the epoch of the process that is known to have exited
-	left map[string]uint64 // ServerID to the epoch whose process announced its shutdown
+	dead map[string]uint64 // epoch of the process known to have exited, by ServerID
+	left map[string]uint64 // epoch of the last process that announced its shutdown, by ServerID
 	up   time.Time         // when a link last came up
 }
 
@@ -50,8 +50,8 @@ func (l *Liveness) Dead(serverID string) {
 	l.dead[serverID] = epoch
 }
 
-// Up records that serverID is responding again. It undoes Dead, which may have marked a restarted node's new process as exited when it was
-// the old process that exited.
+// Up records that serverID is responding again, and undoes an earlier call to Dead. After a node restart, Dead may have attributed the old
+// process's exit to the new process.
 func (l *Liveness) Up(serverID string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -59,7 +59,7 @@ func (l *Liveness) Up(serverID string) {
 	l.up = time.Now()
 }
 
-// Left notes that a process has announced its shutdown, which it does after closing its client connections.
+// Left records a process's shutdown announcement. A process closes its client connections before it sends the announcement.
 func (l *Liveness) Left(e leader.EdgeID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -69,7 +69,7 @@ func (l *Liveness) Left(e leader.EdgeID) {
 	l.left[e.Node] = max(l.left[e.Node], e.Epoch)
 }
 
-// recoveryTime is how long after the first link comes back from a partition the other links may take to follow.
+// recoveryTime is the time allowed for all links to recover from a partition. It is measured from the first link's recovery.
 const recoveryTime = 5 * time.Second
 
 // Stable reports whether no link has come up recently. A new link suggests that a partition is healing, so an unresponsive
@@ -80,8 +80,8 @@ func (l *Liveness) Stable() bool {
 	return time.Since(l.up) >= recoveryTime
 }
 
-// Exited reports whether a process can no longer serve clients: its exit was detected, it announced its shutdown, or its node
-// has restarted.
+// Exited reports whether a process can no longer serve clients. This is true after a detected exit, a shutdown announcement or a restart of
+// the node.
 func (l *Liveness) Exited(e leader.EdgeID) bool {
 	if e.Node == l.Self.Node {
 		return e != l.Self
@@ -93,8 +93,8 @@ func (l *Liveness) Exited(e leader.EdgeID) bool {
 		slices.ContainsFunc(l.Peers(), func(p Peer) bool { return p.ID.Node == e.Node && p.ID.Epoch > e.Epoch })
 }
 
-// Holders lists the processes that a new leader must wait for, including the local one. A process is omitted only if it has
-// exited, or if it is both declared dead by the meta group and unreachable from this node.
+// Holders lists the processes that a new leader must wait for, including the local process. It omits exited processes. It also omits a
+// process that is both declared dead by the meta group and unreachable from this node.
 func (l *Liveness) Holders() []leader.EdgeID {
 	newest := make(map[string]Peer)
 	for _, p := range slices.Concat(l.Registered(), l.Peers()) {
@@ -112,7 +112,7 @@ func (l *Liveness) Holders() []leader.EdgeID {
 	return holders
 }
 
-// Ended reports whether a process is known to have exited. That is stronger evidence than its absence from membership.
+// Ended reports whether a process is known to have exited. Mere absence from the membership list does not count.
 func (l *Liveness) Ended(e leader.EdgeID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

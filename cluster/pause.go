@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// pauseQueue pauses or resumes a queue, and returns when the queue's leader has applied the change. It waits for the leader
-// even if the definition does not change, because the caller may be retrying after a timeout.
+// pauseQueue pauses or resumes a queue and waits until the queue's leader has applied the change. It waits even if the definition is
+// already up to date. The call may be a retry after a timeout, so the leader may still lack the change.
 func (d *Definitions) pauseQueue(ctx context.Context, c topology.PauseQueue) (r topology.Result, err error) {
 	d.View(func(t *topology.Topology) { err = t.RequirePausing() })
 	if err != nil {

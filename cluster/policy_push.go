@@ -15,11 +15,11 @@ import (
 	"github.com/warrenmq/warren/cluster/edge"
 )
 
-// policyTimeout bounds how long a change of policies waits for one queue. It is longer than an election.
+// policyTimeout is the time limit for pushing a policy change to one queue. It is longer than an election takes.
 const policyTimeout = 3 * time.Second
 
-// affectedQueues returns the queues whose leaders must acknowledge a command. Even if a policy is unchanged, all its queues
-// are included, because the command may be a retry of a failed request.
+// affectedQueues returns the queues whose leaders must acknowledge a command. The command may be a retry of a failed request, so a policy's
+// queues are included even if the policy is unchanged.
 func (d *Definitions) affectedQueues(c topology.Command, changes []topology.Change) (queues []*topology.Queue) {
 	for _, change := range changes {
 		if change.Kind == topology.QueueChanged {
@@ -44,10 +44,10 @@ func (d *Definitions) affectedQueues(c topology.Command, changes []topology.Chan
 	return queues
 }
 
-// pushSettings sends the queues' current settings to their leaders. It returns policy.ErrPending unless every leader acknowledges. Even a
-// group that seems to be down is not skipped: its leader may only be partitioned, and still be discarding messages under the old settings.
+// pushSettings sends the queues' current settings to their leaders. It returns policy.ErrPending unless every leader acknowledges. That
+// includes groups that seem to be down. A partitioned leader may still be discarding messages under the old settings.
 func (d *Definitions) pushSettings(ctx context.Context, queues []*topology.Queue) error {
-	byTarget := make(map[edge.Target][]queue.ID) // grouped so that an unreachable target does not delay the others
+	byTarget := make(map[edge.Target][]queue.ID) // grouped by target, so that an unreachable target does not delay other targets
 	for _, q := range queues {
 		byTarget[targetOf(q)] = append(byTarget[targetOf(q)], q.ID)
 	}

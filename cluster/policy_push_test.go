@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/cluster/edge"
 )
 
-// No reconciler runs in this test, so the queue leader learns of a policy change only if the change is pushed to it.
+// No reconciler runs in this test, so a policy change reaches the queue leader only through pushSettings.
 func TestAPolicyChangeSucceedsOnlyWhenItIsInEffect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		top, logger := topology.New(), slog.New(slog.DiscardHandler)

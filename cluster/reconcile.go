@@ -20,19 +20,20 @@ import (
 )
 
 const (
-	// reconcileSoon is the interval between full passes while some queues differ from their definitions or are
-	// being created or deleted. A reported deletion or change of settings is handled immediately.
+	// reconcileSoon is the short interval between full passes. It applies while any queue differs from its definition, or is being created
+	// or deleted. Deletions and settings changes reported to the reconciler are handled immediately.
 	reconcileSoon = 5 * time.Second
-	// reconcileEvery is the interval between full passes when reconcileSoon does not apply. These passes are only a safety net, and their
-	// cost grows with the number of queues, so they are skipped while the group is idle.
+	// reconcileEvery is the normal interval between full passes, which are only a safety net. An idle group skips them, because their cost
+	// grows with the number of queues.
 	reconcileEvery = 5 * time.Minute
-	// reconcileAtOnce is the number of queues that are changed concurrently. The engine batches concurrent requests
-	// into few entries, which lets the reconciler keep up with clients that delete queues.
+	// reconcileAtOnce is the maximum number of concurrent queue changes. The engine batches concurrent changes into a few log entries. This
+	// lets the reconciler keep up when clients delete many queues.
 	reconcileAtOnce = 256
 )
 
-// reconciler runs on a group's leader and keeps the group's queues in line with the definitions. It creates missing queues, drops deleted
-// ones, and reopens (unseals) those that were closed for a deletion that did not complete. It also raises the group to the cluster level.
+// reconciler runs on a group's leader and makes the group's queues match the definitions. It creates missing queues and drops deleted
+// queues. If a queue was sealed (closed) for a deletion that then failed, it unseals the queue. It also raises the group's level to the
+// cluster level.
 type reconciler struct {
 	group        uint64
 	self         leader.EdgeID
@@ -40,15 +41,15 @@ type reconciler struct {
 	log          leader.Log
 	engine       *leader.Engine
 	logger       *slog.Logger
-	sealed       map[queue.ID]time.Time // for queues that are sealed for deletion but still defined: when that was first seen
-	lastFullPass time.Time              // when all queues were last compared
-	seen         uint64                 // number of entries that the group had applied at the last full comparison
-	unsure       bool                   // some queues may not match their definitions yet
+	sealed       map[queue.ID]time.Time // time at which each queue was first found sealed for deletion but still defined
+	lastFullPass time.Time              // time of the last comparison of all queues with their definitions
+	seen         uint64                 // number of applied entries at the last full pass
+	unsure       bool                   // set if some queues may not match their definitions yet
 
 	wake  chan struct{}
 	mu    sync.Mutex
-	noted map[queue.ID]struct{} // deleted or changed since the last pass
-	all   bool                  // a full comparison is needed
+	noted map[queue.ID]struct{} // queues deleted or changed since the last pass
+	all   bool                  // set if a full pass is needed
 
 	clock leader.TimeSource
 }
@@ -79,12 +80,12 @@ func (r *reconciler) noteAll() {
 
 func (r *reconciler) signal() { wait.Signal(r.wake) }
 
-// plan lists the differences between a group and the definitions.
+// plan lists the differences between a group's queues and their definitions.
 type plan struct {
 	configure map[queue.ID]queue.Settings
 	forget    []queue.ID
 	unseal    []queue.ID
-	early     bool // the group has queues that are not in this node's definitions yet
+	early     bool // set if the group has queues not yet present in this node's definitions
 }
 
 // run reconciles until ctx ends.
@@ -110,7 +111,7 @@ func (r *reconciler) run(ctx context.Context) {
 	}
 }
 
-// due reports whether the last full pass was long ago and the group has been used since.
+// due reports whether a full pass is due. That requires both enough time and some activity in the group since the last full pass.
 func (r *reconciler) due(now time.Time) (yes bool) {
 	if now.Sub(r.lastFullPass) >= reconcileEvery {
 		r.log.Locked(func(s *queue.State) { yes = s.Applies() != r.seen })
@@ -118,7 +119,7 @@ func (r *reconciler) due(now time.Time) (yes bool) {
 	return yes
 }
 
-// hasPendingQueues is a cheap check for queues of the group that are being created or deleted.
+// hasPendingQueues reports whether any of the group's queues is being created or deleted. The check is cheap.
 func (r *reconciler) hasPendingQueues() (yes bool) {
 	defined := 0
 	r.meta.View(func(t *topology.Topology) {
@@ -130,7 +131,7 @@ func (r *reconciler) hasPendingQueues() (yes bool) {
 	return yes
 }
 
-// pass reconciles all queues, or only those that have changed.
+// pass runs one round of reconciliation, covering either all queues or only the changed queues.
 func (r *reconciler) pass(ctx context.Context) error {
 	r.mu.Lock()
 	noted, all := r.noted, r.all
@@ -151,9 +152,9 @@ func (r *reconciler) pass(ctx context.Context) error {
 	return err
 }
 
-// unseal reopens queues whose deletion has failed. It runs a read barrier first, because a deletion that timed out may have committed after
-// all, and messages confirmed after the reopening would then be lost. One risk remains: a meta leader could hold the deletion uncommitted
-// in its log the whole time, and commit it after the barrier.
+// unseal reopens queues whose deletion has failed. It runs a read barrier first, because a timed-out deletion may have committed after all.
+// Reopening such a queue would lose confirmed messages. One risk remains: the deletion could still be uncommitted in a meta leader's log
+// and commit after the barrier.
 func (r *reconciler) unseal(ctx context.Context, queues []queue.ID) error {
 	if len(queues) == 0 {
 		return nil
@@ -188,7 +189,7 @@ func forEach(queues iter.Seq[queue.ID], do func(queue.ID) error) error {
 	return nil
 }
 
-// raise raises the group to the cluster level. Each replica either supports that level or halts before it applies the
+// raise proposes raising the group's level to the cluster level. A replica without support for that level halts instead of applying the
 // entry.
 func (r *reconciler) raise(ctx context.Context) error {
 	want, have := r.meta.Level(), uint64(0)
@@ -233,8 +234,8 @@ func (r *reconciler) changes(noted map[queue.ID]struct{}) (p plan) {
 	return p
 }
 
-// differences compares all queues with their definitions. The local definitions may lag, so a queue without a definition may simply be new.
-// It counts as deleted only if the local definitions have already allocated its ID.
+// differences compares all queues with their definitions. The local definitions may lag, so a queue without a definition may be new rather
+// than deleted. The queue counts as deleted only if the local definitions show its ID as already allocated.
 func (r *reconciler) differences(now time.Time) (p plan) {
 	missing, given := r.defined()
 	r.log.Locked(func(s *queue.State) {
@@ -267,7 +268,7 @@ func (r *reconciler) differences(now time.Time) (p plan) {
 	return p
 }
 
-// defined returns the queues that the group should have, with their settings, and the highest queue ID assigned so far.
+// defined returns the settings of each queue defined for the group. It also returns the highest queue ID allocated so far.
 func (r *reconciler) defined() (queues map[queue.ID]queue.Settings, given queue.ID) {
 	queues = make(map[queue.ID]queue.Settings)
 	r.meta.View(func(t *topology.Topology) {

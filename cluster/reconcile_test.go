@@ -36,8 +36,7 @@ func TestTransientQueuesAreReconfiguredOnlyOnTheirNode(t *testing.T) {
 	}
 }
 
-// A leader repeats the full comparison while the group differs from the definitions, or queues are being created or
-// deleted.
+// A leader repeats the full pass while any queue differs from its definition, or is being created or deleted.
 func TestFullComparisonRepeatsWhileQueuesDiffer(t *testing.T) {
 	m := definedHere{topology.New()}
 	self := leader.EdgeID{Node: "a@1", Epoch: 1}
@@ -105,7 +104,7 @@ type behind struct{ definedHere }
 
 func (behind) Current(context.Context) error { return leader.ErrUnavailable }
 
-// A deletion may commit late, so its queue accepts no messages until the outcome is known.
+// A deletion may commit late, so the queue must accept no messages until the outcome is known.
 func TestQueueStaysSealedWhileItsDeletionIsUndecided(t *testing.T) {
 	top := topology.New()
 	for _, c := range []topology.Command{

@@ -12,12 +12,12 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// A queue's settings reach its group in two ways. The node that changes a definition pushes the settings before it responds,
-// so they take effect even if the group's leader lags behind the meta group. The leader's reconciler makes up for missed
-// pushes. Every update carries a revision, and the highest revision wins.
+// A queue's settings reach its group in two ways. First, the node that changes a definition pushes the settings before responding. The push
+// works even if the group's leader has not seen the new definition yet. Second, the leader's reconciler applies any missed updates. Every
+// update carries a revision, and the highest revision wins.
 
-// configure sends a queue's current settings to its group. It is not an error if the queue has since been deleted, because
-// the settings change preceded the deletion.
+// configure sends a queue's current settings to its group. It succeeds if the queue has been deleted in the meantime, because the settings
+// change came first and was valid.
 func (d *Definitions) configure(ctx context.Context, q *topology.Queue) error {
 	c, defined := currentSettings(d.cfg.Meta, q.ID)
 	if !defined {
@@ -42,14 +42,15 @@ func currentSettings(m Meta, id queue.ID) (c queue.Revise, defined bool) {
 	return c, defined
 }
 
-// configureCurrent configures queues after a read barrier. Revisions alone do not protect against stale local definitions: if a policy was
-// set and then removed, and neither change reached the group, the removed policy's revision would still win.
+// configureCurrent runs a read barrier and then configures the queues. Revisions alone do not protect against stale local definitions.
+// Suppose that a policy was set and then removed, and neither change reached the group. A lagging node would still send the policy, and its
+// revision would win.
 func (r *reconciler) configureCurrent(ctx context.Context, queues map[queue.ID]queue.Settings) error {
 	if len(queues) == 0 {
 		return nil
 	}
-	// Never send a lower revision than the queue has. The definitions read after the barrier are current and must win, but their revision
-	// can be lower if a forced recovery has shortened the meta group's log.
+	// Never send a revision below the queue's current revision. After the barrier, the definitions are current and must win. But their
+	// revision can be lower if a forced recovery has shortened the meta group's log.
 	floors := make(map[queue.ID]uint64, len(queues))
 	r.log.Locked(func(s *queue.State) {
 		for id := range queues {
@@ -79,7 +80,7 @@ func (r *reconciler) hasSettings(c queue.Revise) (yes bool) {
 	return yes
 }
 
-// verifySettings updates the settings inherited from an earlier leader. It returns false if ctx ends first.
+// verifySettings corrects any outdated queue settings left by an earlier leader. It returns false if ctx ends first.
 func (r *reconciler) verifySettings(ctx context.Context) bool {
 	for {
 		err := r.configureDiffering(ctx)

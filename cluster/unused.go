@@ -16,12 +16,10 @@ const (
 	lastUnusedPause  = 30 * time.Second
 )
 
-// unused holds the queues that are waiting to be deleted because they are not in use. Each queue appears once, however often
-// it is reported. Deletions are retried until they succeed, with backoff because many deletions can pile up while there is no
-// majority.
+// unused holds the unused queues that await deletion. A queue appears only once, even if it is reported repeatedly. Each deletion is
+// retried until it succeeds. Retries back off, because many deletions can pile up while the meta group has no majority.
 //
-// A queue is reported either because it lost its last consumer or because it expired. The expired flag means that the latest
-// report was an expiry.
+// A queue is reported when it loses its last consumer or when it expires. The expired flag is set if the latest report was an expiry.
 type unused struct {
 	try    func(ctx context.Context, id queue.ID, expired bool) error
 	logger *slog.Logger
@@ -38,7 +36,7 @@ type deletion struct {
 	failures int
 	expired  bool
 	inFlight bool
-	again    bool // reported again while in flight, so the attempt's result may be stale
+	again    bool // set if the queue is reported again during a deletion attempt, whose result may then be stale
 }
 
 func newUnused(try func(ctx context.Context, id queue.ID, expired bool) error, logger *slog.Logger) *unused {
@@ -73,7 +71,7 @@ func (u *unused) push(id queue.ID) {
 
 func (u *unused) signal() { wait.Signal(u.wake) }
 
-// pop returns the next queue, and wakes another worker if more are ready.
+// pop returns the next queue to delete. It wakes another goroutine if more queues are ready.
 func (u *unused) pop() (id queue.ID, ok bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -1,17 +1,17 @@
-// Package cmd has no code. Its folders hold the two programs and the code that connects packages broker and cluster.
-// They fall into four families, and test/arch checks that every folder is listed here.
+// Package cmd has no code. Its subdirectories hold the two programs and the code that connects the broker and cluster packages. The
+// subdirectories fall into four groups. A test in test/arch checks that this list is complete.
 //
 // # Programs
 //
 //   - warren: the server and its subcommands
 //   - warrenctl: the command-line tool
-//   - buildinfo: their version
+//   - buildinfo: the version of both programs
 //
 // # Node
 //
 //   - node: assembles, starts and stops a node
 //   - plugins: the optional protocols
-//   - datadir, logs, process: the data directory, the log and the operating system process
+//   - datadir, logs, process: the data directory, logging and the operating system process
 //
 // # Configuration
 //

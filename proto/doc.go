@@ -1,6 +1,6 @@
-// Package pb contains the code generated from the .proto files in this directory: the gRPC services
-// between nodes, and the log entries and snapshots of the meta group.
+// Package pb contains the code generated from the .proto files in this directory. These files define the gRPC services between nodes and
+// the meta group's log entries and snapshots.
 //
-// Only the packages under cluster use it, and they pass plain Go values to other packages.
-// These messages come from other nodes, so receivers must validate them.
+// Only the packages under cluster/ import pb. They pass plain Go values to other packages. The protobuf messages come from other nodes, so
+// receivers must validate them.
 package pb

@@ -44,7 +44,7 @@ func (ch *Channel) Conn() *Conn { return ch.conn }
 // Done is closed when the channel or its connection has ended.
 func (ch *Channel) Done() <-chan struct{} { return ch.done }
 
-// Err returns why the channel has ended, or nil while it is open.
+// Err returns the error that ended the channel, or nil while the channel is open.
 func (ch *Channel) Err() error {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
@@ -65,8 +65,8 @@ func (ch *Channel) sendLocked(m wire.Method) error {
 	return ch.conn.out.method(ch.id, m)
 }
 
-// Call sends a request and returns its reply, which must be an R. If ctx ends first, the channel is closed, because
-// the outcome is unknown. If the server refuses the request, it closes the channel and the error is an *Error.
+// Call sends a request and returns the reply, which must have type R. If ctx ends first, the outcome is unknown, so Call closes the
+// channel. If the server refuses the request, the server closes the channel and Call returns an *Error.
 func Call[R wire.Method](ctx context.Context, ch *Channel, request wire.Method) (R, error) {
 	r, err := ch.call(ctx, request)
 	m, ok := r.method.(R)
@@ -141,11 +141,11 @@ func (ch *Channel) Close(ctx context.Context) error {
 	return nil
 }
 
-// startClose ends the channel and sends channel.close, unless the channel has ended before.
+// startClose ends the channel and sends channel.close. It does nothing if the channel has already ended.
 func (ch *Channel) startClose(reason error) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	// Buffering fails only if the connection is closing or stuck, which ends the channel anyway.
+	// The error is ignored: sendLocked fails only on a closing or stuck connection, and then the channel ends anyway.
 	_ = ch.sendLocked(&wire.ChannelClose{ReplyCode: wire.ReplySuccess, ReplyText: "OK"})
 	ch.endLocked(reason)
 	ch.conn.StartFlush()
@@ -155,7 +155,7 @@ func (ch *Channel) closedByServer(m *wire.ChannelClose) error {
 	reason := &Error{Code: m.ReplyCode, Text: m.ReplyText}
 	ch.mu.Lock()
 	if ch.err == ErrClosed {
-		ch.err = reason // both sides closed at once: the server rejected an earlier method
+		ch.err = reason // the server rejected an earlier method while the client was closing the channel
 	}
 	ch.endLocked(reason)
 	ch.mu.Unlock()

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// script is the server's side of a connection, which a test drives frame by frame.
+// script plays the server's side of a connection. A test drives it frame by frame.
 type script struct {
 	t      *testing.T
 	socket net.Conn
@@ -355,7 +355,7 @@ func TestDialFailures(t *testing.T) {
 	}
 }
 
-// FuzzServer checks that no bytes from a server cause a panic or a hang.
+// FuzzServer checks that the client never panics or hangs on arbitrary bytes from a server.
 func FuzzServer(f *testing.F) {
 	var handshake []byte
 	for _, m := range []wire.Method{&wire.ConnectionStart{Mechanisms: "PLAIN"}, &wire.ConnectionTune{}, &wire.ConnectionOpenOk{}} {

@@ -21,7 +21,7 @@ const closeTimeout = 3 * time.Second
 // Conn is an open connection. Its methods are safe for concurrent use.
 type Conn struct {
 	// Constant after the handshake.
-	socket         net.Conn // closing it never blocks, unlike closing a TLS connection
+	socket         net.Conn // raw socket; unlike a TLS connection, it never blocks in Close
 	stream         net.Conn // the socket, or TLS on top of it
 	properties     wire.Table
 	frameMax       uint32
@@ -70,7 +70,7 @@ func (c *Conn) ClusterName() string {
 	return name
 }
 
-// Blocked reports whether the server has blocked publishing. changed is closed at the next change.
+// Blocked reports whether the server has blocked publishing. The returned channel is closed when this state changes.
 func (c *Conn) Blocked() (blocked bool, changed <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -100,7 +100,8 @@ func (c *Conn) Channel(ctx context.Context) (*Channel, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Send channel.open even if ctx has ended. A failure below sends channel.close, which is a connection error on an unopened channel.
+	// Send channel.open even if ctx has ended. The error path below sends channel.close, and closing an unopened channel is a connection
+	// error.
 	ch.calling <- struct{}{}
 	if _, err := ch.roundTrip(ctx, &wire.ChannelOpen{}); err != nil {
 		ch.startClose(err)
@@ -130,7 +131,7 @@ func (c *Conn) addChannel() (*Channel, error) {
 // StartFlush starts to write the buffered frames, and does not wait.
 func (c *Conn) StartFlush() { wait.Signal(c.out.wake) }
 
-// Flush returns when the frames that were buffered before the call are written to the socket.
+// Flush waits until all previously buffered frames are written to the socket.
 func (c *Conn) Flush(ctx context.Context) error {
 	target := c.out.position()
 	c.StartFlush()
@@ -152,7 +153,7 @@ func (c *Conn) Flush(ctx context.Context) error {
 // Done is closed when the connection has ended.
 func (c *Conn) Done() <-chan struct{} { return c.done }
 
-// Err returns why the connection has ended, or nil while it is open.
+// Err returns the error that ended the connection, or nil while the connection is open.
 func (c *Conn) Err() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Message is a message with the exchange and routing key that it was published to.
+// Message holds the content, exchange and routing key of a published message.
 type Message struct {
 	Exchange   string
 	RoutingKey string
@@ -72,7 +72,7 @@ func (ch *Channel) consume(ctx context.Context, m wire.BasicConsume) (*Consumer,
 	return k, nil
 }
 
-// adoptTag gives a consumer the tag that the server has generated, before its first delivery is read.
+// adoptTag assigns the server-generated tag to a consumer. It runs before the consumer's first delivery is read.
 func (ch *Channel) adoptTag(tag string) {
 	if k := ch.consumers[""]; k != nil && ch.consumers[tag] == nil {
 		delete(ch.consumers, "")

@@ -33,7 +33,7 @@ type LocalDialer interface {
 type LocalRequest struct {
 	Name        string
 	VHost       string
-	User        string // "": the internal identity, which has all permissions in VHost and none elsewhere
+	User        string // "" means the internal identity, which has full access to VHost only
 	HasPassword bool   // the client logs in during the handshake
 	TrustUserID bool
 }
@@ -41,13 +41,13 @@ type LocalRequest struct {
 // Config holds the settings that are not part of a URI.
 type Config struct {
 	Dialer         Dialer      // nil: TCP
-	Local          LocalDialer // nil: a URI without a host is refused
+	Local          LocalDialer // dials URIs without a host; if nil, such URIs are refused
 	Name           string      // shown in the server's list of connections
 	TrustUserID    bool        // a local connection may publish with any user-id
 	MessageSizeMax int         // the largest body that the server may send; 0: wire.BodySizeMax
-	// UncheckedProperties delivers a 0-9-1 message whose properties cannot be decoded, instead of failing the connection.
+	// UncheckedProperties allows 0-9-1 deliveries with malformed properties. By default, they fail the connection.
 	UncheckedProperties bool
-	TLS                 *tls.Config // defaults for amqps, which the URI's parameters override
+	TLS                 *tls.Config // default settings for amqps; URI parameters override them
 }
 
 const (

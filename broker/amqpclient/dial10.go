@@ -20,7 +20,7 @@ import (
 
 const anonymous = "ANONYMOUS"
 
-// uriOptions10 are the parameters that only a URI for AMQP 1.0 can have.
+// uriOptions10 holds the URI parameters specific to AMQP 1.0.
 type uriOptions10 struct {
 	enabled               bool
 	hostname, containerID string
@@ -64,8 +64,8 @@ func (u *URI) setParameter10(key, value string) error {
 	return nil
 }
 
-// dialLink connects, logs in, begins a session and attaches a link. It returns the server's attach.
-// The caller must then start the link's reader.
+// dialLink connects, logs in, begins a session and attaches a link. It returns the link and the server's attach frame. The caller must then
+// start the link's reader.
 func dialLink(ctx context.Context, u URI, cfg Config, attach *wire10.Attach) (l *link, reply *wire10.Attach, err error) {
 	timeout := cmp.Or(u.connectTimeout, defaultConnectTimeout)
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no response within %v", timeout))
@@ -181,7 +181,8 @@ func expectHeader(in io.Reader, want string) error {
 	return nil
 }
 
-// login uses the first of the URI's mechanisms that the server offers. If the URI has no user, ANONYMOUS is preferred to a guest login.
+// login authenticates with the first SASL mechanism supported by both the URI and the server. If the URI has no user, login prefers
+// ANONYMOUS to the guest user.
 func (l *link) login(u URI, hostname string) error {
 	offer, err := roundTrip[*wire10.SASLMechanisms](l, nil)
 	if err != nil {
@@ -207,7 +208,7 @@ func (l *link) login(u URI, hostname string) error {
 	return err
 }
 
-// roundTrip sends a request, unless it is nil, and reads the response, which must be a P.
+// roundTrip sends request if it is not nil. It then reads the response, which must have type P.
 func roundTrip[P wire10.Performative](l *link, request wire10.Performative) (response P, err error) {
 	if request != nil {
 		l.sendBytes(wire10.AppendFrame(nil, 0, request))

@@ -1,10 +1,8 @@
-// Package amqpclient is the AMQP client of shovels, federation links and migrations. Conn speaks AMQP 0-9-1, and
-// Sender and Receiver speak AMQP 1.0. They pass messages on as bytes, so nothing is lost in a conversion.
+// Package amqpclient is the AMQP client for shovels, federation links and migrations. Conn speaks AMQP 0-9-1. Sender and Receiver speak
+// AMQP 1.0. All three handle messages as raw bytes, so nothing is lost in a conversion.
 //
-// It does not reconnect, and knows nothing of the broker that it runs in. A URI without a host is handed to a
-// LocalDialer.
+// The client does not reconnect, and knows nothing about the local broker. It hands a URI without a host to a LocalDialer.
 //
-// Each connection has a goroutine that reads and one that writes, and the reader never waits for the writer. Only
-// these two touch the socket, so no remote can hold up Close or a call whose context has ended. All buffers are
-// bounded. No error contains a password.
+// Each connection has a reader goroutine and a writer goroutine. The reader never waits for the writer. No other goroutine uses the socket,
+// so a server cannot block Close or a canceled call. All buffers are bounded. Errors never contain a password.
 package amqpclient

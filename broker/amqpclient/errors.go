@@ -10,7 +10,7 @@ var (
 	ErrClosed = errors.New("closed by the client")
 	// ErrCanceled ends the deliveries of a consumer after Consumer.Cancel.
 	ErrCanceled = errors.New("the consumer was canceled")
-	// ErrCanceledByServer ends the deliveries of a consumer that the server has canceled.
+	// ErrCanceledByServer means that the server has canceled the consumer, so no more deliveries will arrive.
 	ErrCanceledByServer = errors.New("the server canceled the consumer; its queue may have been deleted")
 )
 

@@ -5,10 +5,9 @@ import (
 	"errors"
 )
 
-// Fetch requests up to n currently available messages and passes them to the callback as they arrive. The receiver
-// must have a prefetch of 0, so that it grants no other credit. After a Fetch, Close does not release unsettled
-// deliveries, so the server requeues them at the front. (RabbitMQ can move a released message to the back of a
-// quorum queue.)
+// Fetch requests up to n currently available messages and passes them to the callback as they arrive. The receiver's prefetch must be 0, so
+// that only Fetch grants credit. After a Fetch, Close does not send the "released" outcome, because RabbitMQ can move a released message to
+// the back of a quorum queue. The server then requeues the unsettled deliveries at the front.
 func (r *Receiver) Fetch(ctx context.Context, n int, each func([]Transfer) error) error {
 	r.mu.Lock()
 	r.credit = uint32(n)

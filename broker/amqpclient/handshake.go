@@ -18,14 +18,13 @@ import (
 type Login struct {
 	Product, Name         string // shown in the server's list of connections
 	User, Password, VHost string
-	Mechanisms            string // in order of preference, separated by spaces; "": PLAIN or AMQPLAIN
+	Mechanisms            string // space-separated, in order of preference; defaults to PLAIN and AMQPLAIN
 	Heartbeat             time.Duration
 	FrameMax              uint32
 	ChannelMax            uint16
 }
 
-// Handshake logs in for a caller that handles all later frames itself, and returns the negotiated limits. frames must
-// read from stream.
+// Handshake logs in and returns the negotiated limits. The caller handles all later frames. The frame reader must read from stream.
 func (l Login) Handshake(stream net.Conn, frames *wire.Reader) (frameMax uint32, heartbeat time.Duration, err error) {
 	c := Conn{stream: stream, frames: frames}
 	err = c.handshake(l)
@@ -73,7 +72,7 @@ func (c *Conn) handshake(l Login) error {
 	return err
 }
 
-// startOk returns the response for the first of l's mechanisms that the server offers.
+// startOk builds connection.start-ok with the first mechanism supported by both l and the server.
 func (l Login) startOk(offered []string) (*wire.ConnectionStartOk, error) {
 	wanted := strings.Fields(cmp.Or(l.Mechanisms, plain+" "+amqPlain))
 	i := slices.IndexFunc(wanted, func(m string) bool { return slices.Contains(offered, m) })

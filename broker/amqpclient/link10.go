@@ -61,7 +61,7 @@ type linkSource struct{ l *link }
 
 func (s linkSource) Read(p []byte) (int, error) {
 	if s.l.readTimeout > 0 {
-		// The error is ignored: it occurs only on a closed socket, and Read then reports which side closed the socket.
+		// SetReadDeadline fails only on a closed socket. Ignore the error and let Read report which side closed the socket.
 		_ = s.l.stream.SetReadDeadline(time.Now().Add(s.l.readTimeout))
 	}
 	return s.l.stream.Read(p)
@@ -168,7 +168,7 @@ func (l *link) next() (wire10.Performative, []byte, error) {
 	}
 }
 
-// startReader passes frames to handle, with mu held, until the connection ends.
+// startReader starts a goroutine that calls handle for each frame until the connection ends. It holds mu during each call.
 func (l *link) startReader(handle func(wire10.Performative, []byte) error) {
 	l.running.Go(func() {
 		for {
@@ -219,7 +219,7 @@ func (l *link) sessionFlow(f *wire10.Flow) {
 	l.remoteWindow = remaining(f.IncomingWindow, l.nextOutgoing-f.NextIncomingID.Value)
 }
 
-// remaining returns the part of a window or credit that is left.
+// remaining returns the unused part of a session window or of link credit.
 func remaining(granted, used uint32) uint32 { return granted - min(granted, used) }
 
 // unexpected returns the error for a frame that ends the link or arrives out of sequence.
@@ -259,8 +259,8 @@ func (l *link) abort(err error) {
 	l.running.Wait()
 }
 
-// Close detaches the link and closes the connection, or aborts it when ctx ends. A nil result means that the
-// server has processed all frames that were sent on the link.
+// Close detaches the link and closes the connection. If ctx ends first, Close aborts the connection. A nil result means that the server has
+// processed all frames sent on the link.
 func (l *link) Close(ctx context.Context) error {
 	defer l.abort(ErrClosed)
 	l.mu.Lock()

@@ -14,8 +14,8 @@ const (
 	flushBytes = 64 << 10 // buffer size that triggers an automatic flush
 	// publishBytesMax is the buffer size at which Publish blocks. Each channel can overshoot it by one message.
 	publishBytesMax = 1 << 20
-	// methodBytesMax limits buffered method frames, whose senders never block. If the server keeps sending but stops
-	// reading, the connection fails at this limit.
+	// methodBytesMax limits the total size of buffered method frames, because sending a method never blocks. If the server keeps sending
+	// but stops reading, the connection fails at this limit.
 	methodBytesMax = 16 << 20
 )
 
@@ -51,7 +51,7 @@ func (o *outbox) method(channel uint16, m wire.Method) error {
 	return nil
 }
 
-// message buffers a publish. If the buffer is full, it returns a channel to wait on before the next attempt.
+// message adds a publish to the buffer. If the buffer is full, the caller must wait on the returned channel and retry.
 func (o *outbox) message(channel uint16, frameMax uint32, m *Message, mandatory bool) (full <-chan struct{}, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -83,14 +83,14 @@ func (o *outbox) end(m wire.Method) {
 	}
 }
 
-// position returns how many bytes have been buffered since the start.
+// position returns the total number of bytes ever buffered.
 func (o *outbox) position() uint64 {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.taken + uint64(len(o.buf))
 }
 
-// progress returns how many bytes have been written, and a channel that is closed when that may have changed.
+// progress returns the number of bytes written. The returned channel is closed when this number may have changed.
 func (o *outbox) progress() (uint64, <-chan struct{}) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

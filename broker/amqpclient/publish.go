@@ -17,8 +17,8 @@ type Confirm struct {
 	Returned bool // the message was mandatory and unroutable; see confirms.returned
 }
 
-// EnableConfirms puts the channel in confirm mode. It must return before the first Publish. The inbox yields exactly
-// one Confirm per publish, not necessarily in order, unless the channel ends first.
+// EnableConfirms puts the channel in confirm mode. Do not call Publish until EnableConfirms has returned. The inbox yields exactly one
+// Confirm per publish, unless the channel ends first. Confirms may arrive out of order.
 func (ch *Channel) EnableConfirms(ctx context.Context) (*Inbox[Confirm], error) {
 	if _, err := Call[*wire.ConfirmSelectOk](ctx, ch, &wire.ConfirmSelect{}); err != nil {
 		return nil, err
@@ -76,7 +76,7 @@ type confirms struct {
 
 type publish struct {
 	mandatory, returned, settled bool
-	// For a mandatory message: a hash of the exchange, routing key and body, and a hash of the headers.
+	// These hashes are set only for a mandatory message. The content hash covers the exchange, routing key and body.
 	content, headers uint64
 }
 
@@ -104,8 +104,8 @@ func (c *confirms) fingerprint(m *Message) publish {
 	}
 }
 
-// hashHeaders hashes the headers, to match a returned message to its publish. It ignores the parts that a server may change before it
-// returns a message: the header order, BCC, and the headers that interceptors add.
+// hashHeaders computes the header hash for matching a returned message to its publish. A server may change a message before returning it,
+// so the hash ignores header order, BCC, and headers added by interceptors.
 func (c *confirms) hashHeaders(properties []byte) (sum uint64) {
 	for flag, table := range wire.PropertyValues(properties) {
 		if flag != wire.HasHeaders {

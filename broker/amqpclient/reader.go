@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// backlogBytesMax is the total size of the deliveries in all inboxes at which the reader pauses.
+// backlogBytesMax limits the total size of the deliveries in all inboxes. The reader pauses at this limit.
 const backlogBytesMax = 16 << 20
 
 // source reads the socket, and fails if the server misses two heartbeats.
@@ -17,7 +17,7 @@ type source struct{ c *Conn }
 
 func (s source) Read(p []byte) (int, error) {
 	if s.c.heartbeat > 0 {
-		// The error is ignored: it occurs only on a closed socket, and Read then reports which side closed the socket.
+		// SetReadDeadline fails only on a closed socket. Ignore the error and let Read report which side closed the socket.
 		_ = s.c.stream.SetReadDeadline(time.Now().Add(2 * s.c.heartbeat))
 	}
 	return s.c.stream.Read(p)

@@ -26,9 +26,9 @@ type Receiver struct {
 	properties wire10.Map // from the server's attach frame
 
 	// Guarded by mu.
-	partial   *Transfer // the delivery whose frames are arriving
+	partial   *Transfer // the partially received delivery
 	inbox     []Transfer
-	unsettled map[uint32]bool // by delivery ID, including those in the inbox; true if the server expects an outcome
+	unsettled map[uint32]bool // unsettled delivery IDs, inbox included; true if the server expects an outcome
 	draining  bool
 	reclaimed bool // the server has settled a delivery before the caller did
 }
@@ -39,8 +39,8 @@ func DialReceiver(ctx context.Context, u URI, cfg Config, address string, prefet
 	return DialReceiverAt(ctx, u, cfg, address, nil, prefetch, noAck)
 }
 
-// DialReceiverAt is like DialReceiver but reads a stream from start: an int64 offset, a string such as "first" or
-// "90s", or nil. start is sent only if the server supports streams (see HasStreams).
+// DialReceiverAt is like DialReceiver but takes a start position in a stream queue: an int64 offset, a string such as "first" or "90s", or
+// nil. The position is sent only if the server supports streams (see HasStreams).
 func DialReceiverAt(ctx context.Context, u URI, cfg Config, address string, start any, prefetch int, noAck bool) (*Receiver, error) {
 	attach := &wire10.Attach{Role: wire10.Receiver, Target: &wire10.Target{}, Source: &wire10.Source{
 		Address: wire10.Some(address), Durable: terminusDurable, DefaultOutcome: wire10.Released{},
@@ -73,7 +73,7 @@ func DialReceiverAt(ctx context.Context, u URI, cfg Config, address string, star
 	return r, nil
 }
 
-// Property returns a string from the properties of the server's attach, or "".
+// Property returns a string property of the server's attach frame, or "".
 func (r *Receiver) Property(key string) string {
 	value, _ := r.properties.Get(key)
 	text, _ := value.(string)
@@ -92,7 +92,7 @@ func (r *Receiver) handle(p wire10.Performative, payload []byte) error {
 	case *wire10.Transfer:
 		return r.transfer(p, payload)
 	case *wire10.Flow:
-		// After a drain, the server advances its count by the credit that it did not use.
+		// After a drain, the server advances its delivery count by the unused credit.
 		if skipped := p.DeliveryCount.Value - r.deliveryCount; r.draining && p.DeliveryCount.Set && int32(skipped) > 0 {
 			r.deliveryCount, r.credit = p.DeliveryCount.Value, remaining(r.credit, skipped)
 		}
@@ -126,7 +126,7 @@ func (r *Receiver) reclaim(first, last uint32) {
 func (r *Receiver) transfer(t *wire10.Transfer, payload []byte) error {
 	r.nextIncoming++
 	if r.detaching {
-		return nil // ignore the delivery, which the server releases when the link detaches
+		return nil // ignore the delivery; the server requeues it when the link detaches
 	}
 	if r.partial == nil {
 		_, duplicate := r.unsettled[t.DeliveryID.Value]
@@ -164,8 +164,8 @@ func (r *Receiver) transfer(t *wire10.Transfer, payload []byte) error {
 	return nil
 }
 
-// Receive waits for at least one message. After Cancel it returns the remaining ones and then ErrCanceled.
-// Receive and Accept fail once the server has taken back a delivery.
+// Receive waits for at least one message. After Cancel, it returns the remaining messages and then ErrCanceled. Receive and Accept fail
+// once the server has taken back a delivery.
 func (r *Receiver) Receive(ctx context.Context) ([]Transfer, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -226,7 +226,8 @@ func (r *Receiver) settleLocked(ids []uint32, outcome wire10.DeliveryState) {
 	r.grantLocked()
 }
 
-// Cancel drains the link and does not wait. Unlike revoking credit, a drain gets a response, which marks the end of the deliveries.
+// Cancel starts to drain the link and does not wait. The server's response to the drain marks the end of the deliveries. Revoking the
+// credit would get no such response.
 func (r *Receiver) Cancel() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

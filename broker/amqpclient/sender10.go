@@ -13,14 +13,14 @@ const transferOverhead = 64
 
 // Settlement is the server's outcome for one message.
 type Settlement struct {
-	Seq   uint64               // counts the messages sent, from 1
+	Seq   uint64               // sequence number of the message, starting at 1
 	State wire10.DeliveryState // nil if the server settled without an outcome
 }
 
 // Sender sends to an AMQP 1.0 address on a connection of its own. Only one goroutine may call Send at a time.
 //
-// The "released" outcome can mean that the message is unroutable, or that the target was deleted and a detach will follow. To rule out a
-// deletion, Sender reports a release only after a second link, the probe, has attached to the same target.
+// The "released" outcome is ambiguous: either the message is unroutable, or the target was deleted and a detach will follow. To rule out a
+// deletion, Sender attaches a second link, the probe, to the same target. It reports the outcome only after the probe has attached.
 type Sender struct {
 	*link
 	attach         wire10.Attach
@@ -30,7 +30,7 @@ type Sender struct {
 	sent              uint64
 	unsettled         map[uint32]uint64 // sequence numbers by delivery ID
 	settlements       []Settlement
-	released, probing []Settlement // "released" outcomes that wait for the next and the current probe link, respectively
+	released, probing []Settlement // "released" outcomes awaiting the next probe (released) or the current probe (probing)
 	probes            int
 	probeAttached     bool // the server has accepted the current probe
 	blocked           bool
@@ -103,8 +103,8 @@ func (s *Sender) Settlements(ctx context.Context) ([]Settlement, error) {
 	return settlements, err
 }
 
-// Blocked reports whether the server has closed its session window, as it does during a resource alarm.
-// changed is closed at the next change.
+// Blocked reports whether the server has closed its session window, for example during a resource alarm. The returned channel is closed
+// when this state changes.
 func (s *Sender) Blocked() (blocked bool, changed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -2,7 +2,8 @@ package amqpclient
 
 import "strings"
 
-// hasStreams reports whether the server is RabbitMQ or Warren. It also checks "information", because operators can change "product".
+// hasStreams reports whether the server is RabbitMQ or Warren. Operators can change the server property "product", so hasStreams also
+// checks "information".
 func hasStreams(product, information any) bool {
 	name, _ := product.(string)
 	about, _ := information.(string)

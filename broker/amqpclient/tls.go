@@ -22,7 +22,7 @@ type tlsOptions struct {
 	caCertFile, certFile, keyFile string
 	keyPassword                   *string
 	verify                        string
-	serverName                    string // "disable": send no name and check none
+	serverName                    string // "disable" turns off SNI and the host name check
 	chainMax                      int    // maximum length of a verified chain; 0: unlimited
 }
 
@@ -98,7 +98,7 @@ func (o *tlsOptions) config(base *tls.Config, host string) (*tls.Config, error) 
 		cfg.ServerName = ""
 	}
 	if !cfg.InsecureSkipVerify && (cfg.ServerName == "" || o.chainMax > 0) {
-		cfg.InsecureSkipVerify = true // crypto/tls cannot skip just the name check or limit the chain length
+		cfg.InsecureSkipVerify = true // crypto/tls has no option to limit the chain length or to skip only the name check
 		cfg.VerifyConnection = func(s tls.ConnectionState) error { return o.verifyChain(cfg, s.PeerCertificates) }
 	}
 	return cfg, nil

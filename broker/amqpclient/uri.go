@@ -23,15 +23,15 @@ const (
 	defaultFrameMax       = 128 << 10
 )
 
-// URI is a parsed amqp or amqps URI. However it is printed, logged or marshaled, it shows only the scheme, host,
-// port and virtual host.
+// URI is a parsed amqp or amqps URI. When printed, logged or marshaled, it shows only the scheme, host, port and virtual host.
 type URI struct {
 	secure     bool
 	host, port string // "" if not given
 	vhost      string // "" if not given
-	path       string // the vhost as written, because tools compare the URI in a status with the one they set
+	path       string // the vhost as written, because tools compare the reported URI with the configured URI
 	user       string
-	// Secrets are pointers, so that fmt prints only an address when it bypasses Format, as it does for a URI in an unexported field.
+	// Secrets are pointers, so that fmt prints only their addresses. This matters for a URI in an unexported field, where fmt does not call
+	// Format.
 	password *string // nil if not given
 
 	heartbeat      time.Duration // 0: the server's choice
@@ -161,13 +161,13 @@ func Redact(s string) string {
 	return u.String()
 }
 
-// Local reports whether the URI has no host, which means this cluster.
+// Local reports whether the URI has no host. Such a URI refers to the local cluster.
 func (u URI) Local() bool { return u.host == "" }
 
-// VHost returns the virtual host, which is "/" if the URI names none.
+// VHost returns the URI's virtual host. The default is "/".
 func (u URI) VHost() string { return cmp.Or(u.vhost, "/") }
 
-// User returns the user that the URI names, or "".
+// User returns the URI's user name, or "".
 func (u URI) User() string { return u.user }
 
 // WithVHost returns u with another virtual host.
@@ -176,7 +176,7 @@ func (u URI) WithVHost(vhost string) URI {
 	return u
 }
 
-// WithDefaultVHost returns u with the given virtual host, unless u names one.
+// WithDefaultVHost returns u with the given virtual host, unless u already specifies a virtual host.
 func (u URI) WithDefaultVHost(vhost string) URI { return u.WithVHost(cmp.Or(u.vhost, vhost)) }
 
 // WithCredentials returns u with another user and password.

@@ -11,7 +11,7 @@ import (
 // sourcesMax limits the number of tracked sources. When it is reached, the per-source counts are reset.
 const sourcesMax = 10_000
 
-// userNameMax is the length at which user names are truncated: that of an AMQP short string.
+// userNameMax is the maximum length of an AMQP short string. Longer user names are truncated.
 const userNameMax = 255
 
 // Attempts counts login attempts on this node since startup or the last Reset. The zero value counts by protocol only.
@@ -43,8 +43,8 @@ func (a *Attempts) Count(protocol string, peer net.Addr, user string, ok bool) {
 		a.protocols, a.sources = make(map[Source]Tally), make(map[Source]Tally)
 	}
 	add(a.protocols, Source{Protocol: protocol}, ok)
-	// The name is truncated, and copied because it may share memory with the password. It becomes a Prometheus label, so it is also made
-	// valid UTF-8 before counting. Otherwise two names could produce duplicate series.
+	// Truncate the name and make it valid UTF-8 before counting. Otherwise two names could map to the same Prometheus label and produce
+	// duplicate series. The name is also copied, because it may share memory with the password.
 	user = strings.ToValidUTF8(user[:min(len(user), userNameMax)], "\uFFFD")
 	source := Source{protocol, (Credentials{Peer: peer}).Address(), strings.Clone(user)}
 	if !a.Sources || (source.Address == "" && user == "") {

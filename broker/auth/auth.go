@@ -50,8 +50,7 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Kind }
 
-// User is a user as stored. PasswordHash is RabbitMQ's: four bytes of salt, then
-// the hash of salt and password.
+// User is a stored user. PasswordHash has RabbitMQ's format: four bytes of salt, then the hash of the salt and password.
 type User struct {
 	Name             string
 	PasswordHash     []byte
@@ -102,7 +101,7 @@ type Checker struct {
 	passwords *verified
 
 	mu       sync.Mutex
-	patterns map[string]*pattern.Pattern // by expression; nil if the expression is invalid
+	patterns map[string]*pattern.Pattern // compiled patterns by source text; nil for an invalid expression
 }
 
 // New returns a Checker.

@@ -247,7 +247,7 @@ func TestPasswordRules(t *testing.T) {
 		rule           PasswordRule
 		password, want string
 	}{
-		{PasswordRule{MinLength: 5, Pattern: digit}, "", ""}, // By is not set, so any password is accepted
+		{PasswordRule{MinLength: 5, Pattern: digit}, "", ""}, // PasswordRule.By is not set, so any password is accepted
 		{PasswordRule{By: MinPasswordLength, MinLength: 5}, "abcde", ""},
 		{PasswordRule{By: MinPasswordLength, MinLength: 5}, "abcd", "minimum required password length is 5"},
 		{PasswordRule{By: PasswordPattern, Pattern: digit}, "a1b", ""},

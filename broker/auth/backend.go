@@ -14,7 +14,7 @@ type Backend interface {
 	// Authenticate verifies the credentials and returns the account. Errors are logged, so they must not contain
 	// secrets.
 	Authenticate(ctx context.Context, c Credentials) (Account, error)
-	// Authorize returns the permissions of a user that another backend has authenticated.
+	// Authorize returns a user's permissions after another backend has authenticated the user.
 	Authorize(ctx context.Context, c Credentials) (Account, error)
 }
 
@@ -38,7 +38,7 @@ func (c Credentials) Address() string {
 	return ""
 }
 
-// Account is a user and the permissions that one backend grants it.
+// Account holds a user and the permissions granted by one backend.
 type Account struct {
 	User   string
 	Rights Rights

@@ -53,7 +53,7 @@ func BenchmarkLogin(b *testing.B) {
 
 func always(backend auth.Backend) func() auth.Backend { return func() auth.Backend { return backend } }
 
-// tokens returns a constructor for OAuth 2 backends with an empty cache, and a valid token.
+// tokens returns an OAuth 2 backend constructor and a valid token. Each new backend starts with an empty cache.
 func tokens(b *testing.B) (backend func() auth.Backend, token string) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -77,7 +77,7 @@ func tokens(b *testing.B) (backend func() auth.Backend, token string) {
 	}, token
 }
 
-// service returns an HTTP backend whose local server allows every request.
+// service returns an HTTP backend connected to a local server. The server allows every request.
 func service(b *testing.B) auth.Backend {
 	there := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "allow") }))
 	b.Cleanup(there.Close)

@@ -65,7 +65,7 @@ func (c *Cache) login(what string, claim Credentials, ask func() (Account, error
 	return account, err
 }
 
-// key returns the cache key for credentials. It includes the client's address, because permissions can depend on it.
+// key returns the cache key for credentials. Permissions can depend on the client's address, so the key includes the address.
 func (c *Cache) key(what string, claim Credentials) (key [sha256.Size]byte) {
 	c.once.Do(func() {
 		rand.Read(c.salt[:]) // never fails

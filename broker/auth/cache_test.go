@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// counted is a Backend and Rights that counts the calls it receives.
+// counted implements Backend and Rights, and counts method calls.
 type counted struct {
 	err           error
 	granted       bool
@@ -40,7 +40,7 @@ func TestB12CachedLogins(t *testing.T) {
 		name     string
 		err      error
 		refusals bool
-		want     int // backend calls for three logins, the last after the cache entry expires
+		want     int // number of backend calls for three logins; the cache entry expires before the third login
 	}{
 		{"accepted login", nil, false, 2},
 		{"rejected login", errors.New("no"), false, 3},

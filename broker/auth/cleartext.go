@@ -23,8 +23,8 @@ const (
 	cleartextHostsMax = 64
 )
 
-// WarnOfCleartext returns a transport that logs a warning when a request to an authentication service
-// crosses the network without TLS. This includes URLs obtained through discovery and redirects.
+// WarnOfCleartext wraps the transport of an authentication backend. The wrapper logs a warning when a request crosses the network without
+// TLS. It also checks discovered URLs and redirects.
 func WarnOfCleartext(next http.RoundTripper, logger *slog.Logger) http.RoundTripper {
 	t := &cleartextTransport{next: next, logger: logger}
 	t.warned.Max = cleartextHostsMax

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// redirector is an in-memory transport that redirects to the URL in the parameter "to", if there is one.
+// redirector is an in-memory transport. If a request has a "to" parameter, redirector redirects it to that URL.
 type redirector struct{}
 
 func (redirector) RoundTrip(r *http.Request) (*http.Response, error) {

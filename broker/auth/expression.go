@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// QuoteExpression returns a regular expression that matches exactly value. Unlike regexp.QuoteMeta
-// it is also safe inside a character class and in extended mode, where spaces and # are syntax.
+// QuoteExpression returns a regular expression that matches value literally. Unlike the result of regexp.QuoteMeta, it is also safe inside
+// a character class and in extended mode, where spaces and # are special.
 func QuoteExpression(value string) string {
 	var b strings.Builder
 	for _, c := range []byte(value) {
@@ -21,8 +21,8 @@ func QuoteExpression(value string) string {
 	return b.String()
 }
 
-// FillExpression replaces placeholders in a regular expression with values that match only
-// themselves. The arguments after the expression are pairs of a placeholder and its value.
+// FillExpression replaces the placeholders in a regular expression with values, escaped to match literally. The variadic arguments
+// alternate between a placeholder and its value.
 func FillExpression(expression string, pairs ...string) string {
 	var b strings.Builder
 	quoted := false // between \Q and \E, where escapes have no effect

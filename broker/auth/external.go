@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// CertLogin selects the field of a client certificate that holds the user name (compatibility row B9).
+// CertLogin selects the client certificate field to use as the user name (compatibility row B9).
 type CertLogin struct {
 	From     CertField
 	SANType  SANType // used only with SubjectAltName
@@ -37,7 +37,7 @@ const (
 	SANIP
 )
 
-// Name returns the selected name from the client certificate that the TLS handshake has verified.
+// Name returns the user name from the verified client certificate.
 func (l CertLogin) Name(state *tls.ConnectionState) (string, error) {
 	switch {
 	case state == nil:
@@ -125,7 +125,7 @@ func Subject(raw []byte) string {
 	return strings.Join(parts, ",")
 }
 
-// escapeValue escapes the special characters of a distinguished name, and bytes that are not printable ASCII.
+// escapeValue escapes a value for a distinguished name. It escapes special characters and all bytes outside printable ASCII.
 func escapeValue(value string) string {
 	var b strings.Builder
 	for i := range len(value) {

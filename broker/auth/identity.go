@@ -18,7 +18,7 @@ type Identity struct {
 	Name   string
 	peer   net.Addr
 	vhost  func(name string) bool
-	known  Rights // from the authentication backend, used only for tags; may be nil
+	known  Rights // the authentication backend's Rights, used only for tags; may be nil
 	grants []grant
 }
 
@@ -34,8 +34,8 @@ func Trusted(name string, vhost func(name string) bool) *Identity {
 	return &Identity{Name: name, vhost: vhost}
 }
 
-// InternalIdentity returns the identity of an internal user, without a login. A user that does not exist has no
-// permissions. clientID is the MQTT client ID, or "".
+// InternalIdentity returns the identity of an internal user without authenticating the user. A nonexistent user has no permissions.
+// clientID is the MQTT client ID, or "".
 func (c *Checker) InternalIdentity(user, clientID string) *Identity {
 	return &Identity{Name: user, vhost: c.cfg.VHost, grants: []grant{{c.Name(), &stored{c, user, clientID}}}}
 }
@@ -86,10 +86,10 @@ func (id *Identity) CheckAccess(a Access, r Resource) error {
 	})
 }
 
-// CheckAnyAccess returns an error unless the user has some access to the resource, as a passive declare requires.
+// CheckAnyAccess returns an error if the user has no permission at all on the resource. Passive declares use this check.
 func (id *Identity) CheckAnyAccess(r Resource) error {
 	var err error
-	for _, a := range [...]Access{Read, Write, Configure} { // if all are denied, the error for Configure is returned
+	for _, a := range [...]Access{Read, Write, Configure} { // Configure comes last, so its error is returned if all three checks fail
 		if err = id.CheckAccess(a, r); err == nil {
 			return nil
 		}
@@ -97,8 +97,8 @@ func (id *Identity) CheckAnyAccess(r Resource) error {
 	return err
 }
 
-// CheckTopicAccess returns an error if topic permissions deny the routing key (compatibility row K12). The caller must
-// already have checked that the exchange is a topic exchange and that the user may access it.
+// CheckTopicAccess returns an error if topic permissions deny the routing key (compatibility row K12). Call it only for a topic exchange,
+// and only after checking the user's access to the exchange.
 func (id *Identity) CheckTopicAccess(a Access, exchange Resource, routingKey string) error {
 	return id.check(ErrRefused, func(r Rights) (bool, error) { return r.MayRoute(a, exchange, routingKey) }, func() string {
 		return fmt.Sprintf("%s access to topic '%s' in exchange '%s' in vhost '%s' refused for user '%s'",

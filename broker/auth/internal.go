@@ -14,7 +14,7 @@ func (c *Checker) Authenticate(ctx context.Context, claim Credentials) (Account,
 		return c.Authorize(ctx, claim)
 	}
 	u, known := c.cfg.User(claim.User)
-	match, err := c.passwords.check(ctx, &u, claim.Password) // run for unknown users too, to hide them from timing (except with PBKDF2)
+	match, err := c.passwords.check(ctx, &u, claim.Password) // check unknown users too, so timing does not reveal which users exist (except with PBKDF2)
 	if err != nil {
 		return Account{}, err
 	}

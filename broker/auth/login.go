@@ -19,8 +19,8 @@ type Attempt struct {
 	Peer      net.Addr             // the client's real address, even behind a proxy
 	TLS       *tls.ConnectionState // nil without TLS
 
-	// WithoutSASL is set for protocols that do not negotiate a mechanism. Mechanism then need not be one that the
-	// server offers, and PLAIN uses User and Password instead of Response.
+	// WithoutSASL is set for protocols that do not negotiate a mechanism. In that case, Mechanism is not checked against the offered
+	// mechanisms, and PLAIN reads User and Password instead of Response.
 	WithoutSASL    bool
 	User, Password string
 	// ClientID and VHost are set only for MQTT clients. See Credentials.
@@ -55,8 +55,7 @@ func refusedLogin(mechanism string, reason error) error {
 		"Login was refused using authentication mechanism %s. For details see the broker logfile.", mechanism)}
 }
 
-// LoginPassword is Login for protocols without SASL. It ignores Config.Mechanisms and is not counted in
-// Config.Attempts.
+// LoginPassword is like Login, for protocols without SASL. It ignores Config.Mechanisms and does not update Config.Attempts.
 func (c *Checker) LoginPassword(ctx context.Context, user, password string, peer net.Addr) (*Identity, error) {
 	id, err := c.identify(ctx, Credentials{User: user, Password: password, Peer: peer})
 	if err != nil {
@@ -65,7 +64,7 @@ func (c *Checker) LoginPassword(ctx context.Context, user, password string, peer
 	return id, nil
 }
 
-// identify tries the backends in order and uses the first that accepts the client.
+// identify tries the backends in order until a backend accepts the client.
 func (c *Checker) identify(ctx context.Context, claim Credentials) (*Identity, error) {
 	if claim.Password == "" && !claim.Proven {
 		return nil, fmt.Errorf("user '%s' attempted to log in with a blank password", claim.User)
@@ -77,7 +76,7 @@ func (c *Checker) identify(ctx context.Context, claim Credentials) (*Identity, e
 			refusals = append(refusals, err.Error())
 			continue
 		}
-		if !utf8.ValidString(account.User) { // an invalid UTF-8 name could not be listed or sent to other nodes
+		if !utf8.ValidString(account.User) { // listings and requests to other nodes require valid UTF-8
 			return nil, fmt.Errorf("user name %q is not valid UTF-8", account.User)
 		}
 		if slices.Contains(c.cfg.LoopbackUsers, account.User) && !isLoopback(claim.Peer) {

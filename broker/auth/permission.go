@@ -21,7 +21,7 @@ type Resource struct {
 	Exchange    bool
 }
 
-// PermissionName returns the name that permissions are matched against, which is amq.default for the default exchange.
+// PermissionName returns the resource's name for permission checks. The default exchange is named amq.default.
 func (r Resource) PermissionName() string {
 	if r.Exchange && r.Name == "" {
 		return "amq.default"
@@ -51,8 +51,8 @@ func (p *Permission) expression(a Access) string {
 	}
 }
 
-// grants reports whether expression matches name. As in RabbitMQ, an empty expression matches only the empty name, and
-// an invalid one matches nothing.
+// grants reports whether expression matches name. As in RabbitMQ, an empty expression matches only the empty name. An invalid expression
+// matches nothing.
 func (c *Checker) grants(expression, name string) bool {
 	if expression == "" {
 		return name == ""

@@ -86,7 +86,7 @@ func (r *cachedPermissions) Renew(ctx context.Context, secret string) (Rights, e
 	return Remember(next, r.time, r.refusals), nil
 }
 
-// fromSecret reports whether r, which may be wrapped in a cache, comes from a renewable secret.
+// fromSecret reports whether r comes from a renewable secret. If r is a cache, fromSecret checks the wrapped Rights.
 func fromSecret(r Rights) bool {
 	if kept, is := r.(*cachedPermissions); is {
 		r = kept.Rights

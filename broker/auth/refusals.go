@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// LoginPenalty is the delay after a failed login, which slows down password guessing.
+// LoginPenalty is the delay after a failed login. The delay slows down password guessing.
 const LoginPenalty = 3 * time.Second
 
 const (
@@ -22,7 +22,7 @@ type Refusals struct {
 	left   int       // refusals suppressed and not yet reported
 }
 
-// Log logs a refusal unless the rate limit is reached. The next logged refusal includes the number suppressed.
+// Log logs a refusal unless the rate limit is reached. The next log line reports the number of suppressed refusals.
 func (r *Refusals) Log(to *slog.Logger, text string, args ...any) {
 	left, last, ok := r.count(time.Now())
 	if !ok {
@@ -37,7 +37,8 @@ func (r *Refusals) Log(to *slog.Logger, text string, args ...any) {
 	}
 }
 
-// count records a refusal. It returns how many were suppressed, whether this one reaches the rate limit, and whether to log it.
+// count records a refusal and returns the number of suppressed refusals. The result ok is true if this refusal should be logged, and last
+// is true if it reaches the rate limit.
 func (r *Refusals) count(now time.Time) (left int, last, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

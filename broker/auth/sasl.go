@@ -55,5 +55,5 @@ func unsupportedField() error {
 	return malformed("AMQPLAIN auth info uses unsupported type for LOGIN or PASSWORD field")
 }
 
-// malformed returns an ErrMalformed. Unlike RabbitMQ, it does not quote the response, which contains a password.
+// malformed returns an ErrMalformed. The SASL response contains a password, so unlike RabbitMQ's error, the text omits it.
 func malformed(text string) error { return &Error{Kind: ErrMalformed, Text: text} }

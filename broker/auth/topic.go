@@ -14,7 +14,7 @@ func expand(expression, user, vhost, clientID string) string {
 	if !strings.Contains(expression, "{") {
 		return expression
 	}
-	if clientID == "" { // not MQTT: leave {client_id} unexpanded, because "" could make the pattern match more
+	if clientID == "" { // not an MQTT client; replacing {client_id} with "" could widen the pattern
 		return FillExpression(expression, "{username}", user, "{vhost}", vhost)
 	}
 	return FillExpression(expression, "{username}", user, "{vhost}", vhost, "{client_id}", clientID)

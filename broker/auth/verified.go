@@ -16,8 +16,8 @@ type verified struct {
 	salt  [32]byte
 	right Memory[[sha256.Size]byte, struct{}]
 
-	// Only one PBKDF2 hash is computed at a time, so a brute-force attack uses at most one CPU core. A login first takes the byName lock
-	// that its user name hashes to. An attack on one account therefore queues there, and delays few other accounts.
+	// Only one PBKDF2 hash is computed at a time, so a brute-force attack uses at most one CPU core. Each login first takes one of the
+	// byName locks, selected by user name. The attempts against one account queue on that lock and delay few other accounts.
 	hashing fifoLock
 	byName  [64]fifoLock
 	names   maphash.Seed
@@ -59,7 +59,7 @@ func (v *verified) check(ctx context.Context, u *User, password string) (bool, e
 			}
 			defer t.end()
 		}
-		if _, ok := v.right.Find(key); ok { // a concurrent login may have verified it meanwhile
+		if _, ok := v.right.Find(key); ok { // a concurrent login may have verified the password meanwhile
 			return true, nil
 		}
 	}

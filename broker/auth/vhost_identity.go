@@ -1,7 +1,7 @@
 package auth
 
-// VHostIdentity returns an identity that is not a user, and has all permissions in one virtual host and none in any
-// other. If impersonates is set, it may publish with any user-id.
+// VHostIdentity returns an identity with full access to one virtual host and no other access. The identity belongs to no user. If
+// impersonates is set, it may publish with any user-id.
 func (c *Checker) VHostIdentity(name, vhost string, impersonates bool) *Identity {
 	return &Identity{Name: name, vhost: c.cfg.VHost, grants: []grant{{c.Name(), vhostRights{vhost, impersonates}}}}
 }

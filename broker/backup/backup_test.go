@@ -116,7 +116,7 @@ func checkDecodes(t *testing.T, in io.Reader, want []Record) {
 	}
 }
 
-// Every future release must be able to read this file. Never change it; add a new file for a new format version.
+// Every future release must be able to read the golden file. Never change the file. Add a new file for a new format version.
 func TestGoldenFileOfVersion1(t *testing.T) {
 	const path = "testdata/version1.backup"
 	written := encode(t, sampleHeader(), sampleRecords(), true)
@@ -157,7 +157,7 @@ func refusal(t *testing.T, file []byte) *Error {
 	return e
 }
 
-// blockOffsets returns where each block starts, and the size of the file.
+// blockOffsets returns the start offset of each block, followed by the file size.
 func blockOffsets(file []byte) (offsets []int) {
 	for at := preambleBytes; at < len(file); at += blockHeaderBytes + int(le.Uint32(file[at+8:])) {
 		offsets = append(offsets, at)
@@ -336,7 +336,7 @@ func TestUnderlyingReadErrorsArePreserved(t *testing.T) {
 	}
 }
 
-// FuzzReader reads its input as a file, and again wrapped in valid blocks, because random input fails the checksums.
+// FuzzReader reads each input twice: as a file, and wrapped in valid blocks. The wrapping gets random input past the checksums.
 func FuzzReader(f *testing.F) {
 	f.Add(encode(f, sampleHeader(), sampleRecords(), true))
 	f.Add(encode(f, sampleHeader(), sampleRecords(), false)[preambleBytes+blockHeaderBytes:])

@@ -25,7 +25,7 @@ var (
 
 func appendChecksum(b []byte) []byte { return le.AppendUint32(b, crc32.Checksum(b, castagnoli)) }
 
-// checksumMatches reports whether b ends with the checksum of its other bytes.
+// checksumMatches reports whether the checksum at the end of b matches the preceding bytes.
 func checksumMatches(b []byte) bool {
 	return crc32.Checksum(b[:len(b)-4], castagnoli) == le.Uint32(b[len(b)-4:])
 }
@@ -33,7 +33,7 @@ func checksumMatches(b []byte) bool {
 // blockWriter splits a stream of bytes into blocks. After an error it writes nothing more.
 type blockWriter struct {
 	w      io.Writer
-	block  []byte // space for the header, and the data so far
+	block  []byte // the current block: space for the header, followed by the data
 	offset int64  // bytes written
 	sum    uint32 // checksum of the data in all earlier blocks
 	err    error
@@ -86,7 +86,7 @@ type blockReader struct {
 	version uint32
 }
 
-// formatHint returns advice for the user if the file is of a type often mistaken for a backup.
+// formatHint recognizes file types that are often mistaken for a backup, and returns advice for the user.
 func formatHint(start string) string {
 	switch {
 	case strings.HasPrefix(start, "\x1f\x8b"):

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// maxListItems limits list length. Items grow when decoded, so the record size limit alone does not protect memory.
+// maxListItems limits the length of a list. Items grow when decoded, so the record size limit alone would allow huge allocations.
 const maxListItems = 1 << 20
 
 // coder encodes or decodes the fields of a record. Each record lists its fields once for both directions, so encoding
@@ -83,7 +83,7 @@ func (c *coder) time(v *time.Time) {
 	}
 }
 
-// take returns the next length-prefixed value of the input, or nil if it is empty.
+// take returns the next length-prefixed value of the input. It returns nil for an empty value.
 func (c *coder) take() (v []byte) {
 	var n uint64
 	number(c, &n)
@@ -174,7 +174,7 @@ func (q *Queue) code(c *coder) {
 	number(c, &q.DeadLettered)
 	c.countSince2(&q.DeduplicationRecords)
 	c.require(KindQueue <= q.Kind && q.Kind <= KindHistory && 1 <= q.NextSeq && q.NextSeq <= math.MaxInt64)
-	c.require(max(q.Queued, q.Scheduled, q.DeadLettered, q.DeduplicationRecords) < 1<<62) // their sum must not overflow
+	c.require(max(q.Queued, q.Scheduled, q.DeadLettered, q.DeduplicationRecords) < 1<<62) // the sum of the counts must not overflow
 }
 
 func (m *Message) code(c *coder) {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// Errors that a Reader returns for invalid input. Each is wrapped in an *Error.
+// A Reader returns these errors for invalid input, wrapped in an *Error.
 var (
 	ErrNotBackup = errors.New("not a Warren backup")
 	ErrVersion   = errors.New("unsupported backup format")

@@ -43,11 +43,9 @@ func (r *Reader) Offset() int64 { return r.blocks.offset }
 // Totals counts the records that were read so far.
 func (r *Reader) Totals() Totals { return r.sequence.totals }
 
-// Next returns the next record. A *Message and its slices are valid only until the next call. Other records belong
-// to the caller.
+// Next returns the next record. A *Message and its slices are valid only until the next call. Other records belong to the caller.
 //
-// Next returns io.EOF after it has verified the trailer and the end of the input. Until then, the backup may still
-// turn out to be incomplete.
+// Next returns io.EOF after it has verified the trailer and the end of the input. Only io.EOF proves that the backup is complete.
 func (r *Reader) Next() (record Record, err error) {
 	if r.err == nil {
 		record, r.err = r.next()
@@ -93,7 +91,7 @@ func (r *Reader) decode() (Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t == typeHeader || t == typeRetained || t == typeWindow || t == typeCheckpoint { // these records keep slices of data, whose buffer is reused
+	if t == typeHeader || t == typeRetained || t == typeWindow || t == typeCheckpoint { // these records would otherwise point into a reused buffer
 		data = bytes.Clone(data)
 	}
 	r.coder = coder{buf: data, version: r.Version(), decoding: true}

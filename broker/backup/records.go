@@ -24,7 +24,7 @@ const (
 	Version2 = 2
 )
 
-// VersionFor returns the newest format that every release in a cluster at the given level can restore.
+// VersionFor returns the newest format version that all nodes can restore at the given cluster level.
 func VersionFor(clusterLevel uint64) uint32 {
 	if clusterLevel < level.Fourth {
 		return Version
@@ -41,7 +41,7 @@ type Header struct {
 	Created       time.Time
 	Cluster       string // name of the source cluster
 	WarrenVersion string // version of the node that wrote the backup
-	Level         uint64 // source cluster's level; restoring the messages may require it
+	Level         uint64 // level of the source cluster; a restore may need at least this level
 	VHost         string // if set, the backup has the messages of only this virtual host
 	Queue         string // if set, the backup has the messages of only this queue
 	// EstimatedMessages and EstimatedBytes predict Totals.Messages and Totals.BodyBytes, for progress reports.
@@ -56,7 +56,7 @@ type Record interface {
 	code(*coder)
 }
 
-// Kind distinguishes the types of queues whose messages are restored differently.
+// Kind is the type of a queue. It determines how the queue's messages are restored.
 type Kind uint8
 
 // The kinds of queues.
@@ -77,11 +77,11 @@ func (k Kind) String() string {
 // Hidden reports whether queues of this kind belong to an exchange.
 func (k Kind) Hidden() bool { return k == KindDelayed || k == KindHistory }
 
-// Queue starts the section of one queue. Its messages follow it directly: first the Queued ones, then the Scheduled
-// ones, and then the DeadLettered ones. An empty queue has a section too.
+// Queue starts the section of one queue. The queue's messages follow directly, ordered by state: Queued, then Scheduled, then DeadLettered.
+// An empty queue has a section too.
 type Queue struct {
 	VHost    string
-	Name     string // the exchange's name if Kind is hidden
+	Name     string // for a hidden queue, the name of its exchange
 	Kind     Kind
 	Paused   bool
 	Captured time.Time
@@ -115,24 +115,24 @@ const (
 
 // Message is a message of the preceding Queue.
 type Message struct {
-	// Message holds the stored fields. Stamp, DuplicateCheck, Moves and Passed are not stored.
+	// The embedded Message is stored without its Stamp, DuplicateCheck, Moves and Passed fields.
 	queue.Message
 
 	State State
 	// Seq is the sequence number of a Queued message, and 0 in other states. It ascends within a queue and may have
 	// gaps. A stream's offset is Seq - 1.
 	Seq uint64
-	// Enqueued is the start of the message's TTL, and its timestamp in a stream. It is zero for a Scheduled message.
+	// Enqueued is the start of the message's TTL. In a stream, it is the message's timestamp. It is zero for a Scheduled message.
 	Enqueued  time.Time
-	Returned  uint32 // how often the message was requeued
-	Failed    uint32 // how many of those requeues count toward the delivery limit
+	Returned  uint32 // number of times the message was requeued
+	Failed    uint32 // number of requeues counted toward the delivery limit
 	Delivered bool   // the message may have been delivered, so its next delivery must be flagged as redelivered
 
-	// Due is the due time of a Scheduled message in Unix milliseconds. It overrides the due time in Extensions,
-	// which rescheduling does not update.
+	// Due is the due time of a Scheduled message in Unix milliseconds. It overrides the due time in Extensions, because rescheduling does
+	// not update Extensions.
 	Due int64
 
-	// Reason and DeadLetteredAt are set for a DeadLettered message. They are not yet recorded in its x-death header.
+	// Reason and DeadLetteredAt are set for a DeadLettered message. The message's x-death header does not include them yet.
 	Reason         queue.Reason
 	DeadLetteredAt time.Time
 }
@@ -143,8 +143,8 @@ type Retained struct {
 	mqttstate.Retained
 }
 
-// Session is a persistent MQTT session. It belongs to the queue named mqttstate.QueueName(ClientID): subscriptions
-// are stored as that queue's bindings, and messages in that queue's section.
+// Session is a persistent MQTT session. Its queue is named mqttstate.QueueName(ClientID). The session's subscriptions are stored as the
+// queue's bindings, and its messages are stored in the queue's section.
 type Session struct {
 	VHost, ClientID string
 	User            string
@@ -152,7 +152,7 @@ type Session struct {
 	Disconnected    time.Time // zero if the client was connected
 	HasQueue        bool
 	Shares          []mqttstate.Share
-	// Exchanges holds the in-flight MQTT packet exchanges, if any. It needs Version2. Its deliveries omit the ID of the session's queue.
+	// Exchanges holds any in-flight MQTT packet exchanges. It needs Version2. Deliveries are stored without the queue ID.
 	Exchanges *mqttstate.Exchanges
 }
 

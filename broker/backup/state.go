@@ -9,10 +9,10 @@ import (
 // MaxRecordIDs is the maximum number of entries in a Window or Stamps record.
 const MaxRecordIDs = 4096
 
-// Window is a part of a deduplication window of the preceding Queue. The newest part comes first. It needs Version2.
+// Window is one part of a deduplication window. It belongs to the preceding Queue, and needs Version2. The newest part comes first.
 type Window struct {
 	ExchangeSerial uint64 // the exchange's serial number in the source cluster; 0 for the queue's own window
-	Exchange       string // empty for the queue's own window, or if the exchange had stopped deduplicating
+	Exchange       string // exchange name; empty for the queue's own window, or if the exchange no longer deduplicates
 	Header         string // the header that the IDs came from; empty for the default
 	Entries        []byte // as in queue.WindowPart
 }
@@ -23,7 +23,7 @@ type Stamps struct{ Stored []queue.StoredStamp }
 // Checkpoint is the progress of a shovel or a federation link. It needs Version2.
 type Checkpoint struct {
 	workerstate.Key
-	// StreamVHost and Stream name the stream that a shovel reads, if it is in the same cluster.
+	// StreamVHost and Stream name a shovel's source stream. They are set only for a stream in the same cluster.
 	StreamVHost, Stream string
 	Data                []byte
 }
@@ -96,8 +96,8 @@ func (s *Session) codeExchanges(c *coder) {
 	c.require(x.Validate() == nil)
 }
 
-// WriteSupported is like Write for the records of a queue's section, but leaves out the deduplication state if the
-// format cannot hold it.
+// WriteSupported writes a record of a queue's section. Unlike Write, it omits deduplication state if the format version does not support
+// that state.
 func (w *Writer) WriteSupported(r Record) error {
 	if w.coder.version >= Version2 {
 		return w.Write(r)

@@ -23,7 +23,7 @@ type QueueSummary struct {
 	BodyBytes uint64
 }
 
-// Verify reads a whole backup and returns its contents, or the first error.
+// Verify reads a whole backup and returns a summary of its contents. It stops at the first error.
 func Verify(r io.Reader) (*Summary, error) {
 	br, err := NewReader(r)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 
 const (
 	recordHeaderBytes = 1 + 4 // type, length
-	// MaxRecordBytes bounds a record. It equals the largest log entry, so every stored message fits.
+	// MaxRecordBytes is the maximum record size. It equals the maximum log entry size, so every stored message fits.
 	MaxRecordBytes = 1 << 30
 )
 
@@ -25,7 +25,7 @@ type Writer struct {
 // NewWriter starts a backup in format version 1. The Writer buffers its output.
 func NewWriter(w io.Writer, h Header) (*Writer, error) { return NewWriterVersion(w, h, Version) }
 
-// NewWriterVersion is like NewWriter but takes the format version. Writing a record that needs a newer version fails.
+// NewWriterVersion is like NewWriter but takes the format version. Write fails if a record needs a newer version.
 func NewWriterVersion(w io.Writer, h Header, version uint32) (*Writer, error) {
 	if version < Version || version > Version2 {
 		return nil, fmt.Errorf("%w: version %d", ErrVersion, version)

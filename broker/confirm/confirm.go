@@ -1,5 +1,5 @@
-// Package confirm reports the outcome of a publish to its publisher, including a publish that is split into
-// several parts. It also tracks how long publishers are blocked by backpressure.
+// Package confirm reports the outcomes of publishes to their publishers. If a publish is split into several parts, the package combines
+// their outcomes. It also tracks how long publishers are blocked by backpressure.
 package confirm
 
 import (
@@ -10,8 +10,8 @@ import (
 var (
 	// ErrRefused is the outcome of a publish that a queue rejected.
 	ErrRefused = errors.New("the queue rejected the message because it is full or being deleted")
-	// ErrLost is the outcome of a publish to a transient queue that was lost when its node went down. For a message
-	// routed to several queues, any other error takes precedence.
+	// ErrLost means that the node of a transient queue went down before it confirmed the publish. For a message routed to several queues,
+	// any other error takes precedence.
 	ErrLost = errors.New("the queue's node went down before it confirmed the message")
 )
 
@@ -19,8 +19,8 @@ var (
 type Receipt struct {
 	Confirms Hearer // nil if no confirm is needed
 	Tag      uint64
-	// MayFail lets the publish fail if the queue has no reachable leader, instead of waiting for one. It is set for
-	// publishers that are notified of failures and can retry.
+	// MayFail lets the publish fail instead of waiting when the queue has no reachable leader. It is set if the publisher is notified of
+	// failures and can retry.
 	MayFail bool
 	// Admitted says that the publisher has already waited for capacity, so the publish must not block.
 	Admitted bool
@@ -28,23 +28,23 @@ type Receipt struct {
 	MustStore bool
 }
 
-// Hearer receives the outcomes of publishes, by tag. A nil error means that the publishes are committed and applied
-// in every group. A non-nil error means that they never will be.
+// Hearer receives the outcomes of publishes, by tag. A nil error means that the publishes are committed and applied in every group. A
+// non-nil error means that they have failed permanently.
 type Hearer interface {
 	// Confirmed may be called from any goroutine. It must not block or retain tags. Each Receipt's tag is reported
 	// once.
 	Confirmed(tags []uint64, err error)
 }
 
-// Tell reports the outcome to the receipt's Hearer, if it has one.
+// Tell reports the outcome to r.Confirms, unless r.Confirms is nil.
 func (r Receipt) Tell(err error) {
 	if r.Confirms != nil {
 		r.Confirms.Confirmed([]uint64{r.Tag}, err)
 	}
 }
 
-// Split returns a receipt for a message that is sent as several publishes. r is notified once, when all have completed,
-// with an error if any failed.
+// Split returns a receipt for sending one message as several publishes. The original receipt is notified once, after all the publishes have
+// completed. It gets an error if any publish failed.
 func (r Receipt) Split(publishes int) Receipt {
 	if r.Confirms == nil || publishes == 1 {
 		return r
@@ -62,7 +62,7 @@ type parts struct {
 	failed atomic.Pointer[error]
 }
 
-// Confirmed records the outcome of one publish, or of several from the same batch.
+// Confirmed records the outcome of one or more publishes from the same batch.
 func (p *parts) Confirmed(tags []uint64, err error) {
 	if err != nil {
 		failed := err // taking &err instead would allocate on every call, not only on failures

@@ -22,7 +22,7 @@ type Totals struct {
 	Time  time.Duration
 }
 
-// Take returns the waits that have ended since the last call. Any goroutine may call it.
+// Take returns the totals of the waits completed since the last call. Any goroutine may call it.
 func (w *Wait) Take() Totals {
 	return Totals{w.waits.Swap(0), time.Duration(w.nanoseconds.Swap(0))}
 }
@@ -51,7 +51,7 @@ func (w *Wait) Begin(since *time.Time) {
 	w.since.Store(since)
 }
 
-// Mark is like Begin without calling First, so any goroutine may call it.
+// Mark is like Begin but does not call First. Any goroutine may therefore call Mark.
 func (w *Wait) Mark(since *time.Time) { w.since.Store(since) }
 
 // End records that the publisher is no longer blocked.

@@ -1,5 +1,5 @@
-// Package connection preserves the old API of the AMQP 0-9-1 server, which is now split into three packages. New code
-// uses broker/core for broker logic, broker/listener for sockets, and broker/protocol/amqp091 for the protocol.
+// Package connection preserves the old API of the AMQP 0-9-1 server. New code uses three other packages: broker/core for broker logic,
+// broker/listener for sockets, and broker/protocol/amqp091 for the protocol.
 package connection
 
 import (
@@ -34,7 +34,7 @@ type (
 	Subscription  = core.Subscription
 )
 
-// ProxyProtocol converts to listener.ProxyProtocol. It is not an alias, because the released API of cmd/node names this type.
+// ProxyProtocol is convertible to listener.ProxyProtocol. It is not an alias, because the released API of cmd/node uses this type.
 type ProxyProtocol listener.ProxyProtocol
 
 // CheckBinding checks the permissions for a binding.

@@ -35,8 +35,8 @@ func (c *Client) checkTopicWrite(x *topology.Exchange, key string, more []string
 	return err
 }
 
-// CheckBinding checks the permissions for adding or removing a binding: write on the destination, read on the
-// source, and for a topic exchange also read on the routing key. It reads the definitions through the view function.
+// CheckBinding checks the permissions for adding or removing a binding. The user needs write access to the destination and read access to
+// the source. A topic exchange also requires read access to the routing key. The view function provides the definitions.
 func CheckBinding(id *auth.Identity, view func(func(*topology.Topology)), b *topology.Binding) error {
 	if err := id.CheckAccess(auth.Write, auth.Resource{VHost: b.VHost, Name: b.Destination, Exchange: b.ToExchange}); err != nil {
 		return err
@@ -96,7 +96,7 @@ type writableExchanges struct {
 
 const maxWritableExchanges = 256
 
-// checkWritable checks the write permission for an exchange, for a request that was received at the given time.
+// checkWritable checks the write permission for an exchange. The received argument is the arrival time of the request.
 func (s *Session) checkWritable(name string, received time.Time) error {
 	w := &s.writable
 	switch {

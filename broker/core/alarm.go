@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// awaitAlarms delays a publish until no alarm blocks its queues or the connection ends. During the wait, the socket
-// is not read and missed heartbeats are ignored, but deliveries continue.
+// awaitAlarms delays a publish while an alarm blocks any of its queues. It returns early if the connection ends. During the wait, the
+// socket is not read and missed heartbeats are ignored, but deliveries continue.
 func (s *Session) awaitAlarms(ctx context.Context, to []queue.ID, fail bool) error {
 	if s.c.cfg.Alarms == nil || len(to) == 0 {
 		return nil
@@ -25,8 +25,8 @@ func (s *Session) awaitAlarms(ctx context.Context, to []queue.ID, fail bool) err
 	return ErrSessionStopped
 }
 
-// block waits until no alarm blocks the queues. It is a separate function because the reason argument escapes to the
-// heap, which would otherwise cost an allocation on every publish.
+// block waits until no alarm blocks the queues. The reason argument escapes to the heap, so moving this code into awaitAlarms would cost an
+// allocation on every publish.
 func (c *Client) block(ctx context.Context, to []queue.ID, reason string, changed <-chan struct{}) error {
 	c.flushSettlements() // pending acknowledgements may free enough space to end the alarm
 	c.Logger().Info("publisher blocked", "user", c.Info.User, "reason", reason)

@@ -6,9 +6,9 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// When a channel, link or connection ends, its unacknowledged messages are requeued. If the client disconnected or sent an invalid request,
-// a poison message may have caused that, so the requeue counts toward the delivery limit (leader.Fail). If the broker refused a valid
-// request or stopped the deliveries itself, the requeue does not count (leader.Interrupt).
+// When a channel, link or connection ends, its unacknowledged messages are requeued. A poison message can make a client disconnect or send
+// an invalid request, so in these cases the requeue counts toward the delivery limit (leader.Fail). If the broker refused a valid request
+// or stopped the deliveries itself, the requeue does not count (leader.Interrupt).
 
 // Blameless reports whether errors of this kind result from the broker's state rather than from an invalid request.
 func (k Kind) Blameless() bool {
@@ -19,8 +19,8 @@ func (k Kind) Blameless() bool {
 	return false
 }
 
-// Blameless reports whether an error of this package or its dependencies is not the client's fault, so the resulting
-// requeues do not count as failed deliveries.
+// Blameless reports whether err is not the client's fault. Requeues caused by a blameless error do not count as failed deliveries. The
+// error may come from this package or its dependencies.
 func Blameless(err error) bool {
 	e := Classify(err)
 	return e.Kind.Blameless() || e.commitFailed || errors.Is(err, ErrAckTimeout) || errors.Is(err, leader.ErrFilterWithGroups)

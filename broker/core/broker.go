@@ -72,7 +72,7 @@ func (b *Broker) Open() int { return int(b.open.Load()) }
 // MaxOpen returns the limit on open connections.
 func (b *Broker) MaxOpen() int { return b.cfg.MaxConnections }
 
-// Close closes the named connection for an operator, and reports whether it exists.
+// Close closes the named connection at an operator's request. It reports whether the connection was found.
 func (b *Broker) Close(name, reason string) bool {
 	b.mu.Lock()
 	c := b.clients[name]
@@ -103,8 +103,8 @@ func (b *Broker) deleteOwned(owner string) error {
 	return err
 }
 
-// deleteOrphans deletes the exclusive queues of connections that ended while the definitions could not be changed.
-// Queues that are left when ctx ends are deleted with the node's other transient queues.
+// deleteOrphans retries the failed deletions of exclusive queues for closed connections. If ctx ends first, the remaining queues are
+// deleted later, with the node's other transient queues.
 func (b *Broker) deleteOrphans(ctx context.Context) {
 	for {
 		select {

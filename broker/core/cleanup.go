@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// cleanupTimeout bounds how long a declare waits for the broker to remove an old queue or exchange of the same name. The removal may
-	// follow a node failure, so the timeout is longer than the cluster needs to detect one.
+	// cleanupTimeout limits a declare's wait for the removal of an old queue or exchange with the same name. The removal may follow a node
+	// failure, so the timeout exceeds the cluster's failure detection time.
 	cleanupTimeout = 30 * time.Second
 	// deletionPause is the time between attempts to declare a queue that is being deleted.
 	deletionPause = 30 * time.Millisecond
@@ -27,25 +27,25 @@ func (c *Client) awaitCleanup(ctx context.Context, await func(Cleanup, context.C
 	return await(c.cfg.Cleanup, ctx, c.Info.VHost, name)
 }
 
-// expires reports whether the queue is deleted when it is unused for some time, by argument or by policy.
+// expires reports whether the queue has a queue TTL, set by x-expires or by a policy.
 func (c *Client) expires(q *topology.Queue) bool { return c.settings(q).Expires.Set }
 
-// mayBeRemoved reports whether err, from the queue's leader, means that the queue may be about to be removed. If so, the declare should be
-// retried. It returns false once cleanupTimeout has passed since the declare began.
+// mayBeRemoved reports whether an error from the queue's leader suggests that the queue is about to be removed. If so, the caller should
+// retry the declare. The result is false once the declare has taken cleanupTimeout.
 func mayBeRemoved(err error, began time.Time) bool {
 	return (errors.Is(err, leader.ErrDying) || errors.Is(err, leader.ErrUnavailable)) && time.Since(began) < cleanupTimeout
 }
 
-// stillLeased waits for the metadata lease, for at most the call timeout of the failed declare attempt, and reports whether it is held.
-// This keeps a node that has just been partitioned from the majority from retrying the declare.
+// stillLeased reports whether this node holds the metadata lease. It waits for the lease, but not beyond the timeout of the failed declare
+// attempt. The check prevents retries on a node that has just lost contact with the majority.
 func (c *Client) stillLeased(ctx context.Context, attempt time.Time) bool {
 	ctx, cancel := context.WithDeadline(ctx, attempt.Add(c.cfg.CallTimeout*9/10))
 	defer cancel()
 	return c.cfg.Lease.Await(ctx, time.Now()) == nil
 }
 
-// awaitDeletion delays a declare while the queue is being deleted, and reports whether to retry. The retry creates a
-// new queue. This race occurs when the only client of an auto-delete queue reconnects.
+// awaitDeletion delays a declare while the queue is being deleted, and reports whether to retry. The retry creates a new queue. A declare
+// races with a deletion when the only client of an auto-delete queue reconnects.
 func (c *Client) awaitDeletion(ctx context.Context) bool {
 	Sleep(ctx, deletionPause)
 	if ctx.Err() == nil {

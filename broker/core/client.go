@@ -28,7 +28,7 @@ type Conn interface {
 	// set, the front end rechecks its subscriptions.
 	Attend(ctx context.Context, permissionsChanged bool)
 
-	// Interrupt ends a read that the client's goroutine is blocked in. It is called on any goroutine, and must not block.
+	// Interrupt wakes the client's goroutine from a blocked read. It may be called on any goroutine, and must not block.
 	Interrupt()
 	// Disconnect sends the reason to the client and cancels the context of the client's goroutine. It may be called
 	// repeatedly, from any goroutine, after Client.Start. It must not block.
@@ -61,15 +61,15 @@ type Client struct {
 	release       func()      // frees the connection's slot in Admission
 	counted       bool        // included in Broker.open
 	mover         bool        // the client is a shovel, a federation link or a migration
-	ownsQueues    bool        // has declared an exclusive queue
-	receivedAt    time.Time   // when data last arrived; the client sent the current request before that
+	ownsQueues    bool        // the client has declared an exclusive queue
+	receivedAt    time.Time   // arrival time of the latest data; the current request was sent earlier
 	leaseTimedOut time.Time   // when a publish last gave up waiting for the lease
 	tallied       []*Session  // sessions with statistics that Flush has yet to report
 	settling      []*Consumer // consumers with buffered settlements
 	buffer        bufferUse
 	quotas        clientQuotas
 
-	annotationBytes int // see Consumer.limitAnnotations; also only for the client's goroutine
+	annotationBytes int // see Consumer.limitAnnotations; used only by the client's goroutine
 
 	// Used by any goroutine.
 	traffic            stats.Connection
@@ -77,7 +77,7 @@ type Client struct {
 	vhostStats         *stats.VHost    // nil before Start
 	protocolStats      *stats.Protocol // nil before Start
 	started            atomic.Bool
-	dirty              atomic.Bool // is in the broker's dirty set
+	dirty              atomic.Bool // the client is in the broker's dirty set
 	flow               flow
 	permissionsChanged atomic.Bool
 	woken              atomic.Bool
@@ -128,7 +128,7 @@ func (c *Client) Login(ctx context.Context, a auth.Attempt) error {
 	return err
 }
 
-// SetIdentity replaces Login for a client that was authenticated elsewhere.
+// SetIdentity is an alternative to Login for an already authenticated client.
 func (c *Client) SetIdentity(id *auth.Identity) { c.identity, c.Info.User = id, id.Name }
 
 // Identity returns the identity of a client that is logged in.
@@ -185,7 +185,7 @@ func (c *Client) Disconnect(reason *Error) {
 	c.conn.Disconnect(reason)
 }
 
-// Wake makes the client's goroutine call Attend, even while a resource alarm blocks that goroutine. Any goroutine may call Wake.
+// Wake makes the client's goroutine call Attend, even while it is blocked by a resource alarm. Any goroutine may call Wake.
 func (c *Client) Wake() {
 	c.woken.Store(true)
 	wait.Signal(c.wake)
@@ -208,8 +208,8 @@ func (c *Client) Attend(ctx context.Context) {
 	c.conn.Attend(ctx, changed)
 }
 
-// CheckConsumers cancels the Consumers of queues that the client may no longer read. Attend calls it after
-// permissions have changed, and a front end calls it after Renew.
+// CheckConsumers cancels each Consumer whose queue the client is no longer allowed to read. Attend calls it after a permission change, and
+// a front end calls it after Renew.
 func (c *Client) CheckConsumers(ctx context.Context) {
 	for _, s := range c.listSessions() {
 		s.checkConsumers(ctx)
@@ -245,8 +245,8 @@ func (c *Client) listSessions() []*Session {
 	return slices.Clone(c.sessions)
 }
 
-// DeleteExclusiveQueues deletes the client's exclusive queues now, so that the client can redeclare them as soon as
-// it sees the connection close. If the deletion fails, the broker retries in the background.
+// DeleteExclusiveQueues deletes the client's exclusive queues without waiting for Close. The client can then redeclare them as soon as it
+// sees the connection close. If the deletion fails, the broker retries in the background.
 func (c *Client) DeleteExclusiveQueues() {
 	if !c.ownsQueues {
 		return

@@ -17,11 +17,11 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Config holds a Broker's dependencies and limits. The first five fields are required. Zero values of the others are
-// replaced by the defaults in the comments.
+// Config holds a Broker's dependencies and limits. Publisher, Definitions, Queues, Authenticator and Routes are required. The other fields
+// have the defaults given in their comments.
 type Config struct {
 	Publisher     Publisher
-	Capacity      Capacity // reports when the Publisher would block; nil if it never does
+	Capacity      Capacity // reports when the Publisher would block; nil if the Publisher never blocks
 	Definitions   Definitions
 	Queues        Queues
 	Authenticator Authenticator
@@ -39,15 +39,16 @@ type Config struct {
 	Firehose  Firehose       // nil: nothing is traced
 	Stats     *stats.Node    // if nil, the counts are discarded
 	Logger    *slog.Logger   // default slog.Default()
-	// ChannelsElsewhere counts a user's channels on other nodes, within its own timeout. It is called only for users
-	// with a channel limit.
+	// ChannelsElsewhere counts a user's channels on other nodes. It must enforce its own timeout. It is called only for users with a
+	// channel limit.
 	ChannelsElsewhere func(ctx context.Context, user string) int
 	// Changed is called for each change that a client makes to the definitions, except for exclusive server-named
 	// queues.
 	Changed func(*Info, topology.Change)
-	// Replicas returns the names of the nodes that hold a queue, with "" for an unknown leader. nil: only this node.
+	// Replicas returns the node names of a queue's leader and replicas. An unknown leader is "". If Replicas is nil, all queues are on this
+	// node.
 	Replicas func(*topology.Queue) (leader string, replicas []string)
-	// ClusterID is part of a stream's identity in Subscriber.Origin. nil: origins are not reported.
+	// ClusterID returns the cluster ID for Subscriber.Origin. If ClusterID is nil, origins are not reported.
 	ClusterID func() string
 
 	Node string // this node's name in error texts and in the header x-routed-by; default "warren"
@@ -58,15 +59,15 @@ type Config struct {
 	WriteTimeout   time.Duration // for a write to a client that is not reading; default 30 s
 	CallTimeout    time.Duration // per call to Definitions or Queues; default 5 s
 	PublishTimeout time.Duration // how long a publish may wait for the Lease; default 30 s; negative: no limit
-	// ConsumerTimeout is how long a delivery may stay unacknowledged, unless the consumer or its queue sets a timeout.
-	// The default is 30 min, and a negative value disables it.
+	// ConsumerTimeout is the ack timeout of a delivery, unless the consumer or its queue overrides it. The default is 30 min. A negative
+	// value disables the timeout.
 	ConsumerTimeout time.Duration
 
 	MaxConnections   int    // default 50,000
 	MaxChannels      int    // across all connections; 0: no limit
 	MaxConsumers     int    // per session; 0: no limit
 	MaxMessageBytes  uint64 // body size limit; default 16 MiB
-	MaxPropertyBytes int    // encoded properties must fit one AMQP frame; default 131,052
+	MaxPropertyBytes int    // size limit for encoded properties, which must fit one AMQP frame; default 131,052
 	// AssemblyBytes limits the partial messages and open transactions of one connection (default 4 * MaxMessageBytes).
 	AssemblyBytes uint64
 	// AssemblyTotal is the same limit for all connections together (default 1 GiB). Above it, a connection that has
@@ -76,7 +77,7 @@ type Config struct {
 	// Once that total is used up, further consumers get only a small amount of credit.
 	DeliveryWindow, DeliveryBudget int64
 
-	// Unsampled says that Broker.Sample is never called, so active connections need not be tracked for it.
+	// Unsampled promises that Broker.Sample is never called. The broker then does not track active connections for sampling.
 	Unsampled bool
 	// RelaxedRedeclare lets clients redeclare an existing quorum queue as a classic queue.
 	RelaxedRedeclare bool
@@ -117,7 +118,7 @@ func (c Config) Validate() error {
 	return errors.Join(missing, c.ValidateLimits())
 }
 
-// ValidateLimits is the part of Validate that needs no running node.
+// ValidateLimits is like Validate, but skips the checks that need a running node.
 func (c Config) ValidateLimits() error {
 	c = c.withDefaults()
 	var errs []error

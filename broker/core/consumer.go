@@ -23,11 +23,11 @@ type Sink interface {
 	Cancelled(k *Consumer, reason error)
 }
 
-// Consumer wraps a Subscriber and manages its credit, unacknowledged messages, ack timeout and read permission. It suits every protocol
-// whose consumers are independent of each other. AMQP 0-9-1 shares limits and delivery tags among the consumers of a channel, so that front
-// end uses Subscribers directly.
+// Consumer wraps a Subscriber and manages its credit, unacknowledged messages, ack timeout and read permission. It suits protocols with
+// independent consumers. The AMQP 0-9-1 front end uses Subscribers directly, because the consumers of a channel share limits and delivery
+// tags.
 //
-// While it calls Start, Cancel or Close, the front end must not hold any lock that its Sink takes.
+// Start, Cancel and Close must not be called while holding a lock that the Sink takes.
 type Consumer struct {
 	*Subscriber
 	sink           Sink
@@ -82,7 +82,7 @@ func (s *Session) Consume(ctx context.Context, name string, o ConsumeOptions, si
 	return k, nil
 }
 
-// Start begins passing events to the sink. The front end must queue its subscribe response first.
+// Start begins passing events to the sink. The front end must first enqueue its response to the subscribe request.
 func (k *Consumer) Start() {
 	k.events.Lock()
 	defer k.events.Unlock()
@@ -116,10 +116,10 @@ func (e consumerEvents) Cancelled(err error) {
 	k.abort(aboutQueue(k.Queue.VHost, k.Queue.Name, err))
 }
 
-// maxScratch is the maximum capacity of the delivery slice that a consumer keeps for reuse.
+// maxScratch is the maximum capacity of a consumer's reusable delivery slice.
 const maxScratch = 256
 
-// deliver tags messages and passes them to the sink. The caller holds k.events.
+// deliver assigns delivery tags and passes the messages to the sink. The caller holds k.events.
 func (k *Consumer) deliver(ds []leader.Delivery) {
 	if k.localFilter != nil {
 		ds = k.discardUnselected(ds)
@@ -183,9 +183,9 @@ func (k *Consumer) Cancel(ctx context.Context) {
 	k.DeleteQueueIfUnused(ctx)
 }
 
-// Close ends the consumer without waiting, and settles its unacknowledged messages with the given outcome: usually
-// leader.Interrupt, or leader.Fail if the client may have crashed on a message. It returns the released subscription
-// for Client.AwaitReleased and Client.AwaitClosed. Further calls do nothing.
+// Close ends the consumer without waiting, and settles its unacknowledged messages with the given outcome. Pass leader.Interrupt normally,
+// and leader.Fail if a message may have crashed the client. Close returns the released subscription for use with Client.AwaitReleased and
+// Client.AwaitClosed. Further calls do nothing.
 func (k *Consumer) Close(outcome leader.Answer) Subscription {
 	if k.released {
 		return k.sub
@@ -199,7 +199,7 @@ func (k *Consumer) Close(outcome leader.Answer) Subscription {
 	k.events.Unlock()
 	k.mu.Lock()
 	if k.unacked.Len() == 0 && outcome == leader.Fail {
-		outcome = leader.Interrupt // the client held no message, so any still in flight must not count as failed
+		outcome = leader.Interrupt // the client has no unacknowledged message, so do not count in-flight deliveries as failed
 	}
 	k.unacked, k.annotations = unacked.List[Consumer]{}, nil
 	if k.timer != nil {
@@ -213,7 +213,7 @@ func (k *Consumer) Close(outcome leader.Answer) Subscription {
 	return k.sub
 }
 
-// checkConsumers cancels the consumers of queues that the client may no longer read.
+// checkConsumers cancels each consumer whose queue the client is no longer allowed to read.
 func (s *Session) checkConsumers(ctx context.Context) {
 	for _, k := range s.consumers {
 		if err := k.CheckAccess(); err != nil {
@@ -224,9 +224,9 @@ func (s *Session) checkConsumers(ctx context.Context) {
 	}
 }
 
-// Shutdown closes the session gracefully, for a client that waits for a response. It closes the Consumers as
-// Consumer.Close does, and deletes their unused auto-delete queues. It then waits up to CallTimeout until the session's
-// publishes and settlements have taken effect, and returns an error if they have not.
+// Shutdown closes the session gracefully. Use it when the client expects a response. It closes the Consumers as Consumer.Close does, and
+// deletes their unused auto-delete queues. It then waits for the session's publishes and settlements to take effect. It returns an error if
+// the wait exceeds CallTimeout.
 func (s *Session) Shutdown(ctx context.Context, outcome leader.Answer) error {
 	ctx, cancel := s.c.CallContext(ctx)
 	defer cancel()

@@ -77,7 +77,7 @@ func (f *fixture) consume(o core.ConsumeOptions) *core.Consumer {
 	return k
 }
 
-// expect returns the deliveries since the last call, which must have these bodies.
+// expect checks that the deliveries since the last call have the given bodies, and returns the deliveries.
 func (f *fixture) expect(bodies ...string) []core.Delivery {
 	f.Helper()
 	f.client.Flush()

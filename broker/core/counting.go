@@ -9,14 +9,14 @@ import (
 // therefore takes only a few non-atomic additions.
 type tally struct {
 	listed    bool // in Client.tallied
-	publisher bool // counts as one of the node's publishers
+	publisher bool // the session is included in the node's publisher count
 	published stats.Tally
 	acks      [len(stats.QueueTypes) + 1]uint64 // by stats.QueueType
 	sizes     stats.SizeTally
 
 	exchange      *topology.Exchange // target of the last publish
 	exchangeStats *stats.Exchange
-	in, out       uint64 // message counts for that exchange
+	in, out       uint64 // message counts of the most recently used exchange
 }
 
 func (s *Session) pendingTally() *tally {

@@ -6,8 +6,8 @@ import "github.com/warrenmq/warren/broker/leader"
 // any goroutine, including from the Sink and from their own callbacks. The callbacks follow the same rules as Sink
 // methods, and never run after the consumer has ended.
 
-// AddCredit lets the Sink receive n more deliveries. After a negative n, deliveries that were in flight still arrive,
-// and the credit may become negative.
+// AddCredit lets the Sink receive n more deliveries. A negative n revokes credit. In-flight deliveries still arrive, so the credit may
+// become negative.
 func (k *Consumer) AddCredit(n int) {
 	k.mu.Lock()
 	k.credit += n
@@ -15,15 +15,15 @@ func (k *Consumer) AddCredit(n int) {
 	k.refill()
 }
 
-// Drain calls done once, after all deliveries, when the credit is used up or the queue has no more messages for the
-// consumer. Any remaining credit is revoked and reported as unused.
+// Drain calls done once, when the credit is used up or the queue has no more messages for the consumer. The call follows the last delivery.
+// Any remaining credit is revoked and reported as unused.
 func (k *Consumer) Drain(done func(unused int, ready uint64)) {
 	k.sub.Drain(false, func(ev leader.Drained) {
 		k.notify(func() {
 			k.mu.Lock()
 			k.granted -= ev.Unused
-			// Drain again if the leader used up its credit but has been granted more since. That happens, for example, when this node
-			// discards messages and refunds their credit.
+			// Drain again if the leader ran out of credit and then received more credit. For example, this node refunds credit when it
+			// discards messages.
 			again := ev.Unused == 0 && k.credit > 0 && k.granted > 0
 			unused := max(k.credit, 0)
 			if !again {
@@ -45,7 +45,7 @@ func (k *Consumer) CountReady(done func(ready uint64)) {
 	k.sub.Drain(true, func(ev leader.Drained) { k.notify(func() { done(ev.Ready) }) })
 }
 
-// WatchActive registers a callback for when the consumer gains or loses single active consumer status.
+// WatchActive registers a callback. It is called when the consumer gains or loses the role of single active consumer.
 func (k *Consumer) WatchActive(changed func(active bool)) {
 	k.sub.WatchActive(func(active bool) { k.notify(func() { changed(active) }) })
 }
@@ -53,7 +53,7 @@ func (k *Consumer) WatchActive(changed func(active bool)) {
 // Active is false while another consumer is the queue's single active consumer.
 func (k *Consumer) Active() bool { return k.sub.Active() }
 
-// notify calls f in order with the sink's events, unless the consumer has ended.
+// notify calls f unless the consumer has ended. The call is serialized with the calls to the sink.
 func (k *Consumer) notify(f func()) {
 	k.events.Lock()
 	defer k.events.Unlock()
@@ -70,8 +70,8 @@ func (k *Consumer) spendCredit(deliveries int) {
 	k.granted -= deliveries
 }
 
-// syncCredit forwards the consumer's credit to the leader, up to the MaxUnacked limit. It sends the credit while holding k.mu. Otherwise a
-// drain request could reach the leader ahead of credit that k.granted already includes.
+// syncCredit forwards the consumer's credit to the leader, up to the MaxUnacked limit. It holds k.mu while sending. Otherwise a drain
+// request could overtake credit already counted in k.granted.
 func (k *Consumer) syncCredit() {
 	k.mu.Lock()
 	defer k.mu.Unlock()

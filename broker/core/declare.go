@@ -16,7 +16,7 @@ import (
 
 // QueueSpec is a queue declaration.
 type QueueSpec struct {
-	Name       string // "": the broker generates one
+	Name       string // if "", the broker generates a name
 	Passive    bool   // only check that the queue exists
 	Durable    bool
 	Exclusive  bool
@@ -34,7 +34,7 @@ type QueueInfo struct {
 	Consumers int
 }
 
-// DeclareQueue creates a queue in the client's virtual host, unless an equivalent one exists.
+// DeclareQueue creates a queue in the client's virtual host, unless an equivalent queue exists.
 func (s *Session) DeclareQueue(ctx context.Context, spec QueueSpec) (QueueInfo, error) {
 	c := s.c
 	if err := c.RequireLease(ctx); err != nil {
@@ -76,20 +76,20 @@ func (s *Session) DeclareQueue(ctx context.Context, spec QueueSpec) (QueueInfo, 
 	}
 }
 
-// redeclareNeedsLeader reports whether a redeclare must contact the queue's leader even if no counts are needed. For an auto-delete or
-// expiring queue, only the leader knows whether it is being deleted. For a deduplicating queue, the contact ensures that the leader has the
-// queue's settings. A queue that another client has just created accepts duplicates until then.
+// redeclareNeedsLeader reports whether a redeclare must contact the queue's leader even if no counts are needed. Only the leader knows
+// whether an auto-delete or expiring queue is being deleted. A newly created deduplicating queue accepts duplicates until its leader has
+// the queue's settings, and contacting the leader supplies these settings.
 func (c *Client) redeclareNeedsLeader(q *topology.Queue) bool {
 	s := c.settings(q)
 	return q.AutoDelete || s.Expires.Set || s.Deduplication.Enabled()
 }
 
-// countTimeout is longer than another node usually needs to take over a queue whose leader has died.
+// countTimeout limits the wait for a queue's counts. It is longer than a typical leader failover.
 const countTimeout = 3 * time.Second
 
 // fillCounts gets an existing queue's counts from its leader. As in RabbitMQ, a leaderless queue reports 0 instead of an error, so that
-// applications can still start. Two kinds of queues do return the error: transient queues, which are lost with their node, and expiring
-// queues, whose leader must see the declare to reset the expiry.
+// applications can still start. Transient and expiring queues do return the error. A transient queue is lost with its node, and an expiring
+// queue needs its leader to reset the expiry.
 func (s *Session) fillCounts(ctx context.Context, info *QueueInfo) (err error) {
 	c, q := s.c, info.Queue
 	both, cancel := context.WithTimeout(ctx, CatchUpTimeout+countTimeout)
@@ -175,8 +175,8 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 	}
 }
 
-// compareQueue returns the existing queue with q's name (or nil), and the queue as it would be after the declaration.
-// The two are the same pointer if the declaration changes nothing.
+// compareQueue returns the queue's definition before and after the declaration. The first result is nil if the queue does not exist. Both
+// results are the same pointer if the declaration changes nothing.
 func (c *Client) compareQueue(ctx context.Context, q *topology.Queue) (existing, wanted *topology.Queue, err error) {
 	check := topology.CheckQueueEquivalent
 	if c.cfg.RelaxedRedeclare {

@@ -22,7 +22,7 @@ func (q *countedQueues) Counts(ctx context.Context, id queue.ID) (uint64, int, e
 	return q.Queues.Counts(ctx, id)
 }
 
-// The leader of a newly created queue may not have its settings yet. The redeclare's call to Counts supplies them.
+// The leader of a newly created queue may not have the queue's settings yet. A redeclare supplies them by calling Counts.
 func TestRedeclaringADeduplicatingQueueAlwaysReachesItsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := coretest.New(t).Config()

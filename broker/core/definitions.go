@@ -16,9 +16,9 @@ func (c *Client) view(read func(*topology.Topology) error) (err error) {
 	return err
 }
 
-// lookup calls read with the definitions. If read returns an error that stale definitions could explain, lookup retries after a read
-// barrier. The metadata lease alone is not enough, because it covers only acknowledged changes. A client can learn of a change before that,
-// for example when a queue's leader reports a deletion.
+// lookup calls read with the definitions. If read fails and stale definitions could be the cause, lookup retries after a read barrier. The
+// metadata lease is not enough, because it covers only acknowledged changes. A client can learn of an unacknowledged change, for example
+// when a queue's leader reports a deletion.
 func (c *Client) lookup(ctx context.Context, read func(*topology.Topology) error) error {
 	err := c.view(read)
 	if !dependsOnDefinitions(err) {
@@ -76,8 +76,7 @@ func (c *Client) apply(ctx context.Context, command topology.Command) (topology.
 	return r, err
 }
 
-// reportChange calls Request.Changed or Config.Changed. The latter is skipped for exclusive server-named queues and
-// their bindings.
+// reportChange calls Request.Changed or Config.Changed. It skips Config.Changed for exclusive server-named queues and their bindings.
 func (c *Client) reportChange(change topology.Change) {
 	private := change.Queue != nil && change.Queue.Exclusive && strings.HasPrefix(change.Queue.Name, "amq.")
 	switch {

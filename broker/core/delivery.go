@@ -15,14 +15,13 @@ type Delivery struct {
 	cost int64 // byte credit that the delivery uses
 }
 
-// MayBeDuplicate reports whether the message must be flagged as redelivered. That is also the case if the delivery's lease has expired,
-// because another consumer may have received the message since. The front end calls it right before writing to the socket.
+// MayBeDuplicate reports whether the message must be flagged as redelivered. The front end calls it right before writing to the socket. The
+// result is always true once the delivery's lease has expired, because another consumer may then have received the message.
 func (d *Delivery) MayBeDuplicate(now time.Time) bool {
 	return d.Redelivered || (d.Lease != nil && d.Lease.Expired(now))
 }
 
-// Discard returns the byte credit of a delivery that is not sent to the client. It does not settle the message.
-// Any goroutine may call it.
+// Discard refunds the byte credit of an unsent delivery. It does not settle the message. Any goroutine may call it.
 func (d *Delivery) Discard() { d.Consumer.returnBytes(d.cost) }
 
 // returnBytes returns byte credit to the leader. It accumulates small amounts, so that it sends few credit updates.
@@ -39,8 +38,8 @@ func (k *Consumer) returnBytes(bytes int64) {
 	}
 }
 
-// Written counts deliveries that were written to the socket, and returns their byte credit. The zero value is
-// ready. One goroutine calls Add for each delivery of a write, and then Flush.
+// Written counts the deliveries written to the socket and refunds their byte credit. The zero value is ready to use. For each write, a
+// single goroutine calls Add once per delivery and then calls Flush.
 type Written struct {
 	consumer               *Consumer
 	delivered, redelivered int
@@ -60,7 +59,7 @@ func (w *Written) Add(d *Delivery) {
 	}
 }
 
-// Flush counts the recorded deliveries and returns their byte credit.
+// Flush adds the recorded deliveries to the statistics and refunds their byte credit.
 func (w *Written) Flush() {
 	if k := w.consumer; k != nil {
 		k.CountDeliveries(w.delivered, w.redelivered)

@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// CheckDestination checks that the client may publish to an exchange, for a protocol that names the destination
-// before the first message. Route still checks every message.
+// CheckDestination checks that the client may publish to an exchange. It serves protocols that name the destination before the first
+// message. Route still checks every message.
 func (c *Client) CheckDestination(ctx context.Context, exchange string) error {
 	if err := c.preferLease(ctx); err != nil {
 		return err

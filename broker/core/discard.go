@@ -6,11 +6,11 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// discardUnselected returns the deliveries that match the consumer's filter. It skips the rest and refunds their credit. See
+// discardUnselected returns the deliveries that match the consumer's filter. It skips the other deliveries and refunds their credit. See
 // ConsumeOptions.DiscardUnselected. The caller holds k.events.
 //
-// The queue expects a settlement for every delivery, even from a NoAck consumer, so that it can count the skipped ones. A NoAck client
-// sends no acks, so its matching messages are acknowledged here.
+// To count skipped messages, the queue needs a settlement for every delivery, even from a NoAck consumer. A NoAck client sends no acks, so
+// its matching messages are acknowledged here.
 func (k *Consumer) discardUnselected(ds []leader.Delivery) (selected []leader.Delivery) {
 	var discarded, acknowledged []queue.Range
 	var bytes int64

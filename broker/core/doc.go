@@ -1,9 +1,9 @@
 // Package core holds the broker's rules for all protocols: login, permissions, limits, declarations, routing,
-// publishing, subscriptions, alarms and counters. It knows no sockets and no frames. A protocol front end translates
-// its packets into calls of a Client and its Sessions, and reaches queues only through them.
+// publishing, subscriptions, alarms and counters. It does not handle sockets or frames. A protocol front end translates
+// its packets into calls to a Client and its Sessions, and has no other access to queues.
 //
-// A Broker has one Client for each connection. A Client and its Sessions belong to one goroutine, usually the
-// connection's reader, and start none. Methods that other goroutines may call say so. The life of a client is:
+// A Broker has one Client for each connection. A Client and its Sessions belong to one goroutine, usually the connection's reader.
+// They start no goroutines. Other goroutines may call a method only if its comment allows that. A client is used as follows:
 //
 //	c := broker.NewClient(conn, info)
 //	defer c.Close()
@@ -14,7 +14,7 @@
 //
 // The core guarantees that:
 //
-//   - Permissions are checked on every use, in RabbitMQ's order and with RabbitMQ's texts.
+//   - Permissions are checked on every use, in RabbitMQ's order and with RabbitMQ's error texts.
 //   - A publish is confirmed only after it is committed in every target queue.
 //   - A request is served from local definitions only while the metadata lease covers it.
 package core

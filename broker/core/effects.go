@@ -9,12 +9,12 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Publishes and settlements take effect asynchronously. As with RabbitMQ, a client still expects to see them when it
-// inspects a queue in the same session, or through any connection after it has closed the session.
+// Publishes and settlements take effect asynchronously. As with RabbitMQ, a client still expects to see their effects when it inspects a
+// queue in the same session. Once the session is closed, the effects must be visible through any connection.
 
 const (
-	// CatchUpTimeout is how long an operation waits for the session's earlier publishes and requeues. It is shorter
-	// than the default CallTimeout, so that one leaderless queue does not make other queues unusable.
+	// CatchUpTimeout limits an operation's wait for the session's earlier publishes and requeues. It is shorter than the default
+	// CallTimeout, so that one leaderless queue does not make other queues unusable.
 	CatchUpTimeout = time.Second
 	// catchUpTargetTimeout replaces CatchUpTimeout if the session has published or settled messages on the queue being inspected. It is
 	// long enough to wait out a leader election.
@@ -36,7 +36,7 @@ type publishWaiter struct {
 	reached chan struct{}
 }
 
-// progress returns the number of publishes as of the last flush, and how many have an outcome. Any goroutine may call it.
+// progress returns the numbers of sent and completed publishes. The sent count is as of the last flush. Any goroutine may call it.
 func (p *publishes) progress() (sent, done uint64) { return p.flushed.Load(), p.done.Load() }
 
 func (p *publishes) pending() bool { return p.done.Load() < p.sent }
@@ -47,8 +47,8 @@ func (p *publishes) notify() {
 	}
 }
 
-// watch returns a channel that is closed when every publish has an outcome. It must not be called concurrently. If the
-// channel from an earlier call is still open, it stays open until the newer publishes complete too.
+// watch returns a channel that is closed when every publish has an outcome. Calls must not be concurrent. If the channel from an earlier
+// call is still open, that channel now waits for the newer publishes too.
 func (p *publishes) watch() <-chan struct{} {
 	w := &publishWaiter{until: p.sent}
 	if earlier := p.waiter.Swap(nil); earlier != nil {
@@ -74,8 +74,8 @@ func (p *publishes) await(ctx context.Context) error {
 	}
 }
 
-// settlements records, per queue, the subscription that made the session's latest settlement. A queue commits
-// settlements in order, so it is enough to wait for the latest.
+// settlements maps each queue to the subscription that made the session's latest settlement. A queue commits settlements in order, so it is
+// enough to wait for the latest settlement.
 type settlements struct {
 	latest map[queue.ID]Subscription
 	// visible lists the queues with requeues or rejections since the last catchUp. Acks are left out because they do
@@ -113,8 +113,8 @@ func (s *Session) noteSettlement(q queue.ID, sub Subscription, outcome leader.An
 	}
 }
 
-// catchUp waits until the session's publishes and requeues have taken effect, before the client inspects queue q.
-// The wait is bounded, and the operation proceeds either way.
+// catchUp waits for the session's publishes and requeues to take effect. It runs before the client inspects queue q. If the wait times out,
+// the operation proceeds anyway.
 func (s *Session) catchUp(ctx context.Context, q queue.ID) {
 	t := &s.settlements
 	if len(t.visible) == 0 && !s.publishes.pending() {
@@ -151,9 +151,9 @@ func (s *Session) AwaitEffects(ctx context.Context) error {
 	return s.publishes.await(ctx)
 }
 
-// AwaitReleased waits until the queues have processed the release of the subscriptions. Call it before telling the
-// client that its consumers are gone. Otherwise a later message could still go to one of those consumers, and then be
-// flagged as redelivered or, in no-ack mode, be lost.
+// AwaitReleased waits until the queues have processed the release of the subscriptions. Call it before telling the client that its
+// consumers are gone. Otherwise a queue could still send a later message to a closed consumer. That message would be flagged as
+// redelivered, or lost in no-ack mode.
 func (c *Client) AwaitReleased(ctx context.Context, released []Subscription) {
 	for _, sub := range released {
 		if err := sub.Released(ctx); err != nil {
@@ -163,9 +163,8 @@ func (c *Client) AwaitReleased(ctx context.Context, released []Subscription) {
 	}
 }
 
-// AwaitClosed waits for the requeues of released subscriptions and the effects of stopped sessions, before the close is
-// confirmed to the client. Operations that are uncommitted when ctx times out are logged, and the node keeps retrying
-// them. Any goroutine may call it.
+// AwaitClosed waits for the requeues of released subscriptions and the effects of stopped sessions. Call it, from any goroutine, before
+// confirming a close to the client. If ctx times out, the uncommitted operations are logged, and the node keeps retrying them.
 func (c *Client) AwaitClosed(ctx context.Context, released []Subscription, sessions ...*Session) (err error) {
 	for i := 0; i < len(released) && err == nil; i++ {
 		err = released[i].Settled(ctx)

@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// IsEnvelope reports whether p is an AMQP 1.0 message that a migration has wrapped in a 0-9-1 message. If any other client sets
-// format10.EnvelopeHeader, it is treated as an ordinary header.
+// IsEnvelope reports whether p is a 0-9-1 message wrapping an AMQP 1.0 message. Only a migration can send envelopes. For any other client,
+// format10.EnvelopeHeader is an ordinary header.
 func (c *Client) IsEnvelope(p *Publication) bool {
 	if !c.mover || c.Info.ClientName() != "warrenctl migrate" {
 		return false
@@ -17,7 +17,7 @@ func (c *Client) IsEnvelope(p *Publication) bool {
 	return marked
 }
 
-// OpenEnvelope replaces the message and the view of p with those of the wrapped message.
+// OpenEnvelope unwraps the AMQP 1.0 message in p, and updates p's message and view in place.
 func (c *Client) OpenEnvelope(p *Publication) error {
 	if err := c.view(func(t *topology.Topology) error { return t.RequireLevel(level.Fourth, "migrating an AMQP 1.0 message") }); err != nil {
 		return err

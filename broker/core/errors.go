@@ -10,8 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Kind classifies an error for a client. The values are RabbitMQ's reply codes, which its STOMP plugin and
-// its HTTP API report too.
+// Kind classifies an error for a client. The values are AMQP reply codes. RabbitMQ also reports them over STOMP and HTTP.
 type Kind uint16
 
 // The kinds of errors.
@@ -49,7 +48,7 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Cause }
 
-// MaintenanceReason is the reason with which a node closes its connections when it is drained.
+// MaintenanceReason is the close reason sent to clients when a node is drained.
 const MaintenanceReason = "Node was put into maintenance mode"
 
 var (
@@ -57,7 +56,7 @@ var (
 	ErrCredentialExpired = &Error{Kind: Forced, Text: "credential expired"}
 	// ErrShutdown is reported to clients when the node stops.
 	ErrShutdown = &Error{Kind: Forced, Text: "broker forced connection closure with reason 'shutdown'"}
-	// ErrSessionStopped is returned by Route if the session was stopped while the publish waited for an alarm.
+	// ErrSessionStopped is returned by Route if the session was stopped while an alarm blocked the publish.
 	ErrSessionStopped = errors.New("the session is stopped")
 	// ErrNoLease is returned by Route if this node cannot confirm that its definitions are current.
 	ErrNoLease = errors.New("no metadata lease")
@@ -129,7 +128,7 @@ func Classify(err error) *Error {
 	return e
 }
 
-// explanation returns the part of an error's text that is meant for the client.
+// explanation returns the client-facing part of an error's text.
 func explanation(err error) string {
 	if e, ok := errors.AsType[*topology.Error](err); ok {
 		return e.Text

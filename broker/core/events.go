@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/events"
 )
 
-// Events is notified of logins, and of changes to the connections, channels and consumers that operators can list. Its
-// methods never block, and any goroutine may call them, even while holding locks.
+// Events is notified of logins, and of changes to operator-visible connections, channels and consumers. Its methods never block. Any
+// goroutine may call them, even while holding locks.
 type Events interface {
 	// Wanted reports whether the other methods need to be called.
 	Wanted() bool
@@ -27,7 +27,7 @@ func (c *Client) reportsEvents() bool {
 	return c.cfg.Events != nil && !c.Info.Internal && c.cfg.Events.Wanted()
 }
 
-// asActor attributes the changes that are made with the returned context to the client's user.
+// asActor returns a context that attributes changes to the client's user.
 func (c *Client) asActor(ctx context.Context) context.Context {
 	if c.request != nil { // for a Request, the caller has already put the user in ctx
 		return ctx
@@ -35,7 +35,7 @@ func (c *Client) asActor(ctx context.Context) context.Context {
 	return events.WithActor(ctx, c.Info.User)
 }
 
-// withProperties returns the Info of a started client, with the client properties that a PropertyLister builds.
+// withProperties returns a copy of a started client's Info. If the Conn is a PropertyLister, it supplies the client properties.
 func (c *Client) withProperties() *Info {
 	i := c.Info
 	if p, ok := c.conn.(PropertyLister); ok {

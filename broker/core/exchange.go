@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// DeclareExchange creates an exchange in the client's virtual host, unless an equivalent one exists.
+// DeclareExchange creates an exchange in the client's virtual host, unless an equivalent exchange exists.
 func (s *Session) DeclareExchange(ctx context.Context, x topology.Exchange) (created bool, err error) {
 	c := s.c
 	if err := c.RequireLease(ctx); err != nil {
@@ -60,8 +60,8 @@ func (c *Client) checkNewExchange(x *topology.Exchange) error {
 	return c.CheckExchangeAccess(auth.Write, topology.CleanName(alternate))
 }
 
-// CheckExchange is a passive declare: it fails unless the exchange exists. Checking a built-in exchange works
-// without a majority, because those exchanges always exist and clients use them for health checks.
+// CheckExchange is a passive declare: it fails unless the exchange exists. For a built-in exchange, it succeeds even if the cluster has no
+// majority. Built-in exchanges always exist, and clients use them for health checks.
 func (s *Session) CheckExchange(ctx context.Context, name string) error {
 	c, builtIn := s.c, strings.HasPrefix(name, "amq.")
 	await := c.RequireLease

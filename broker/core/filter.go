@@ -24,7 +24,7 @@ const (
 	maxStreamFilterBytes  = 64 << 10
 )
 
-// requireFilters refuses a filter argument while the cluster may have older nodes, whose queue leaders would ignore it.
+// requireFilters refuses a filter argument while the cluster may have older nodes. A leader on an older node would ignore the filter.
 func (k *Subscriber) requireFilters(argument string) error {
 	if k.Replies {
 		return errorf(PreconditionFailed, "invalid arg '%s': direct reply-to does not support it", argument)
@@ -34,7 +34,7 @@ func (k *Subscriber) requireFilters(argument string) error {
 	})
 }
 
-// applyFilter validates x-filter. As in JMS, an empty selector is the same as none.
+// applyFilter validates x-filter. As in JMS, an empty selector matches every message.
 func (k *Subscriber) applyFilter() error {
 	value, ok := k.Arguments[FilterArgument]
 	if !ok {
@@ -110,8 +110,8 @@ func (k *Subscriber) applyBrowse() error {
 	return nil
 }
 
-// applyStreamFilter validates x-stream-filter. As in RabbitMQ, x-stream-match-unfiltered alone has no effect. Values
-// of the wrong type are rejected, whereas RabbitMQ ignores them and delivers messages the consumer does not expect.
+// applyStreamFilter validates x-stream-filter. As in RabbitMQ, x-stream-match-unfiltered alone has no effect. Values of the wrong type are
+// rejected. RabbitMQ ignores such values, so its consumers receive unexpected messages.
 func (k *Subscriber) applyStreamFilter() error {
 	value, ok := k.Arguments[streamFilter]
 	if !ok {

@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// flowAfter is how long a publish must wait before its connection is in the state "flow". It is
-	// also the interval at which publishing connections are sampled.
+	// flowAfter is the wait time after which a blocked publish puts its connection in the "flow" state. It is also the sampling interval
+	// for publishing connections.
 	flowAfter = 500 * time.Millisecond
-	// flowLogAfter is how long a connection must be in the "flow" state before a message is logged.
+	// flowLogAfter is the delay before a connection in the "flow" state is logged.
 	flowLogAfter = time.Second
 	// flowLogEvery is the minimum interval between "flow" log messages with the same cause.
 	flowLogEvery = 10 * time.Second
@@ -30,7 +30,7 @@ var flowReasons = [stats.WaitCauses]string{
 
 // flow exposes a publisher's backpressure state to other goroutines.
 type flow struct {
-	alarm    atomic.Pointer[string] // the reason, while an alarm blocks the publisher
+	alarm    atomic.Pointer[string] // reason for the alarm that blocks the publisher, or nil
 	queue    confirm.Wait           // waiting for space in a queue's publish buffer
 	commit   confirm.Wait           // waiting for a transaction's messages; short waits are normal
 	metadata confirm.Wait           // waiting for the metadata lease
@@ -102,7 +102,7 @@ type flowState struct {
 	since      time.Time // when the cause began
 	logged     bool
 	outputFull bool
-	awaited    map[*Session]uint64 // for each session with unconfirmed publishes: how many it had sent in total
+	awaited    map[*Session]uint64 // total publishes at the last sample, for sessions with unconfirmed publishes
 }
 
 func (m *flowMonitor) run(ctx context.Context) {
@@ -157,7 +157,7 @@ func (s *flowState) sample(c *Client, interval time.Duration) {
 	switch {
 	case unread:
 		sampled = stats.WaitClient
-	case unconfirmed, queue.Waits > 1 && queue.Time >= interval/2: // or short waits filled half the interval
+	case unconfirmed, queue.Waits > 1 && queue.Time >= interval/2: // a confirm is overdue, or short waits filled half the interval
 		sampled = stats.WaitQueue
 	case metadata.Waits > 1 && metadata.Time >= interval/2:
 		sampled = stats.WaitMetadata
@@ -180,8 +180,8 @@ func (s *flowState) sample(c *Client, interval time.Duration) {
 	}
 }
 
-// stalls reports which of two conditions have persisted since the previous sample: a publish is still
-// unconfirmed, or reading is paused because the client is not reading its responses.
+// stalls detects two kinds of stalls since the previous sample. The result unconfirmed means that a publish is still unconfirmed. The
+// result unread means that the client is still not reading its responses, so the broker has paused its own reads.
 func (s *flowState) stalls(c *Client) (unconfirmed, unread bool) {
 	var awaited map[*Session]uint64
 	for _, session := range c.listSessions() {
@@ -216,7 +216,7 @@ func (s *flowState) change(c *Client, cause stats.WaitCause) {
 	s.cause, s.since, s.logged = cause, time.Now(), false
 }
 
-// log logs a long wait. Waits for alarms and full storage quotas are logged by the code that blocks on them.
+// log logs a long wait. It skips alarms and full storage quotas, because the blocking code logs those waits itself.
 func (m *flowMonitor) log(c *Client, s *flowState) {
 	reason := c.flow.reason(s.cause)
 	if reason == "" || s.logged || time.Since(s.since) < flowLogAfter || time.Since(m.logged[s.cause]) < flowLogEvery {

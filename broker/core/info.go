@@ -15,7 +15,7 @@ import (
 
 // Info describes a connection to operators and to Admission.
 type Info struct {
-	ID       string // unique in the cluster; owns exclusive queues
+	ID       string // unique in the cluster; identifies the owner of exclusive queues
 	Name     string // "peer -> local"; unique on its node
 	Protocol string // as the HTTP API shows it, such as "AMQP 0-9-1" or "Web STOMP 1.2"
 	// ProtocolLabel is the protocol in metrics and login counters, such as "amqp091" or "mqtt311".
@@ -34,7 +34,7 @@ type Info struct {
 	ContainerID      string // AMQP 1.0 only
 
 	// Set only in listings.
-	State         string // "running", "blocked" by an alarm, "flow" while publishes wait for another cause, or "closing"
+	State         string // "running", "blocked" (by an alarm), "flow" (publishes are delayed by anything else) or "closing"
 	Blocked       string // the reason for "blocked" or "flow"
 	Channels      int
 	Traffic       []uint64 // indexed by stats.ConnectionSchema
@@ -50,7 +50,7 @@ type Detailer interface {
 	Details() map[string]any
 }
 
-// PropertyLister is a Conn that builds Info.ClientProperties for each listing, so that an idle connection keeps no map.
+// PropertyLister is a Conn that builds Info.ClientProperties on demand. An idle connection then does not need to store the map.
 type PropertyLister interface {
 	// ClientProperties is called on any goroutine after Client.Start.
 	ClientProperties() map[string]any
@@ -66,7 +66,7 @@ func (i *Info) ClientName() string {
 type ChannelInfo struct {
 	Connection      *Info
 	Number          uint16
-	State           string // "running", "flow" while the client has paused it, or "closing"
+	State           string // "running", "flow" (paused by the client) or "closing"
 	Confirms        bool
 	Transactional   bool
 	Prefetch        int // applies to new consumers
@@ -153,7 +153,7 @@ func (b *Broker) Owners(ids []string) (infos []Info) {
 	return infos
 }
 
-// Channels lists the channels of the named open connection, or of all connections if the name is "", unsorted.
+// Channels lists the channels of the named open connection, in no particular order. An empty name selects all connections.
 func (b *Broker) Channels(connection string) (list []ChannelInfo) {
 	for _, c := range b.named(connection) {
 		for _, s := range c.listSessions() {
@@ -189,7 +189,7 @@ func (s *Session) describe() ChannelInfo {
 	return i
 }
 
-// Consumers lists the consumers of all open connections, in no order.
+// Consumers lists the consumers of all open connections, in no particular order.
 func (b *Broker) Consumers() (list []ConsumerInfo) {
 	for _, c := range b.named("") {
 		c.mu.Lock()

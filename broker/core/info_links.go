@@ -2,8 +2,8 @@ package core
 
 // SessionLister is a Conn that has AMQP 1.0 sessions and links.
 type SessionLister interface {
-	// Sessions returns a copy of the sessions' state, in any order. It is called on any goroutine after Client.Start,
-	// and must not wait for the client's goroutine, which an alarm can block.
+	// Sessions returns a copy of the sessions' state, in any order. It is called on any goroutine after Client.Start. It must not wait for
+	// the client's goroutine, because an alarm can block that goroutine.
 	Sessions() []SessionInfo
 }
 
@@ -44,7 +44,7 @@ type LinkFilter struct {
 	Value      any // nil, a bool, a number, a string, or a []any or map[string]any of these; must not be changed
 }
 
-// Sessions lists the AMQP 1.0 sessions of the open connection with that name, in no order.
+// Sessions lists the AMQP 1.0 sessions of the named open connection, in no particular order.
 func (b *Broker) Sessions(connection string) (list []SessionInfo) {
 	for _, c := range b.named(connection) {
 		if l, ok := c.conn.(SessionLister); ok {

@@ -32,7 +32,7 @@ func (s *Session) InspectQueue(ctx context.Context, name string) (QueueInfo, err
 	return info, aboutQueue(s.vhost(), name, err)
 }
 
-// Replicas returns the names of the nodes that hold a queue. leader is "" while none is known.
+// Replicas returns the node names of a queue's leader and replicas. An unknown leader is "".
 func (s *Session) Replicas(q *topology.Queue) (leader string, replicas []string) {
 	if s.c.cfg.Replicas == nil {
 		return s.c.cfg.Node, []string{s.c.cfg.Node}
@@ -40,8 +40,8 @@ func (s *Session) Replicas(q *topology.Queue) (leader string, replicas []string)
 	return s.c.cfg.Replicas(q)
 }
 
-// Bindings returns the bindings that equal the given one apart from their arguments. The caller must not change the
-// arguments. No permission is checked.
+// Bindings returns all bindings equal to the given binding, ignoring arguments. It checks no permissions. The caller must not change the
+// arguments of the returned bindings.
 func (s *Session) Bindings(ctx context.Context, like topology.Binding) (list []topology.Binding, err error) {
 	if err := s.c.RequireLease(ctx); err != nil {
 		return nil, err

@@ -44,8 +44,7 @@ func (s *Session) tracePublish(p *Publication) {
 	s.c.cfg.Firehose.Published(&s.c.Info, s.options.Channel, &p.Message, queues)
 }
 
-// TraceDelivery copies a message that is sent to the client to the firehose, if the session is traced.
-// Any goroutine may call it.
+// TraceDelivery copies a delivered message to the firehose if the session is traced. Any goroutine may call it.
 func (s *Session) TraceDelivery(queue string, m *queue.Message, redelivered bool) {
 	if s.Traced() {
 		s.c.cfg.Firehose.Delivered(&s.c.Info, s.options.Channel, m, queue, redelivered)
@@ -59,7 +58,7 @@ func (s *Session) interceptDelivery(queue string, d *leader.Delivery) {
 	}
 }
 
-// Intercepted reports whether deliveries must pass through Intercept. A front end asks once per batch.
+// Intercepted reports whether deliveries must pass through Intercept. A front end calls it once per batch.
 func (k *Subscriber) Intercepted() bool {
 	return k.session.c.cfg.Interceptors.SentTime || k.session.Traced()
 }

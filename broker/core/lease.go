@@ -16,8 +16,8 @@ func (standalone) Await(context.Context, time.Time) error              { return 
 func (standalone) AwaitUnlessOffline(context.Context, time.Time) error { return nil }
 func (standalone) AwaitVisible(context.Context) error                  { return nil }
 
-// backlogTime applies after a publish has timed out waiting for the lease. Publishes read within this time fail at once, because they were
-// queued in the socket buffer behind that publish and have already waited.
+// backlogTime is the period after a lease timeout during which publishes fail without waiting for the lease. These publishes have already
+// waited in the socket buffer, behind the publish that timed out.
 const backlogTime = 250 * time.Millisecond
 
 // RequireLease waits for the metadata lease. Call it before an operation that needs current definitions or permissions.
@@ -25,8 +25,8 @@ func (c *Client) RequireLease(ctx context.Context) error {
 	return c.awaitLease(ctx, c.cfg.Lease.Await)
 }
 
-// preferLease waits for the lease before an operation that only uses a queue. Without a majority, it falls
-// back to this node's definitions and permissions, so that queues can still be drained.
+// preferLease is like RequireLease, but falls back to this node's definitions and permissions if there is no majority. Operations that only
+// use a queue call it, so that queues can still be drained.
 func (c *Client) preferLease(ctx context.Context) error {
 	return c.awaitLease(ctx, c.cfg.Lease.AwaitUnlessOffline)
 }
@@ -41,8 +41,8 @@ func (c *Client) awaitLease(ctx context.Context, await func(context.Context, tim
 	return unavailable(await(bounded, received))
 }
 
-// awaitVisible waits until the definitions just read are visible on all nodes. Call it before sending a
-// response that reveals them, because the client may immediately use them through another node.
+// awaitVisible waits until this node's current definitions are visible on all nodes. Call it before a response reveals a definition,
+// because the client may immediately use that definition through another node.
 func (c *Client) awaitVisible(ctx context.Context) error {
 	if err := c.RequireLease(ctx); err != nil {
 		return err
@@ -50,9 +50,9 @@ func (c *Client) awaitVisible(ctx context.Context) error {
 	return unavailable(c.cfg.Lease.AwaitVisible(ctx))
 }
 
-// awaitPublishLease delays a publish until the metadata lease is valid. The wait shows in the connection's state, like any backpressure. A
-// reliable publish (one with a confirm or in a transaction) fails after PublishTimeout. Any other publish proceeds without the lease if no
-// majority is reachable.
+// awaitPublishLease delays a publish until the metadata lease is valid. The connection's state shows the wait as backpressure. A publish is
+// reliable if it uses a confirm or a transaction. A reliable publish fails after PublishTimeout. Any other publish proceeds without the
+// lease if no majority is reachable.
 func (c *Client) awaitPublishLease(ctx context.Context, received time.Time, reliable bool) error {
 	began := time.Now()
 	c.flow.metadata.Begin(&began)

@@ -22,7 +22,7 @@ func (b *Broker) OpenChannels() int {
 	return b.channels.total
 }
 
-// addChannel counts a channel, unless the user's or the node's limit is reached.
+// addChannel adds a channel to the user's and the node's counts. It fails if either channel limit is reached.
 func (c *Client) addChannel(ctx context.Context) error {
 	user, limit, limited, elsewhere := c.Info.User, 0, false, 0
 	if c.cfg.Admission != nil {
@@ -70,7 +70,7 @@ func (c *Client) CheckBodySize(bytes uint64) error {
 	return errorf(PreconditionFailed, "message size %d is larger than configured max size %d", bytes, limit)
 }
 
-// CheckConsumerCount returns an error if a session with the given number of consumers may not add another.
+// CheckConsumerCount returns an error if one more consumer would exceed the per-session limit.
 func (s *Session) CheckConsumerCount(existing int) error {
 	if limit := s.c.cfg.MaxConsumers; limit > 0 && existing >= limit {
 		return errorf(NotAllowed, "reached maximum (%d) of consumers per channel", limit)

@@ -12,9 +12,9 @@ import (
 )
 
 // Modify requeues or rejects one delivery, and merges annotations into the message. The outcome must be leader.Requeue, leader.Fail or
-// leader.Reject. Here, leader.Requeue does not count as a failed delivery on any queue type. A requeued message is not delivered before
-// notBefore, in Unix milliseconds. An unknown tag is ignored, and after an error the delivery is still unacknowledged. For a stream's
-// consumer or a browser, Modify is the same as Settle. It can block for up to CallTimeout; see limitAnnotations.
+// leader.Reject. In Modify, leader.Requeue never counts as a failed delivery. A requeued message is held back until notBefore, a time in
+// Unix milliseconds. An unknown tag is ignored. After an error, the delivery is still unacknowledged. For a stream consumer or a queue
+// browser, Modify is the same as Settle. Modify can block for up to CallTimeout (see limitAnnotations).
 func (k *Consumer) Modify(tag uint64, outcome leader.Answer, annotations queue.Annotations, notBefore int64) error {
 	unchanged := len(annotations) == 0 && notBefore <= 0
 	if k.start.From != 0 || (unchanged && (outcome != leader.Requeue || k.Queue.Type() == "quorum")) {
@@ -54,8 +54,8 @@ func (k *Consumer) Modify(tag uint64, outcome leader.Answer, annotations queue.A
 	return nil
 }
 
-// limitAnnotations bounds the memory of uncommitted annotations, because one outcome can annotate a million deliveries. Each time the
-// consumer or its client has sent queue.MaxQueueAnnotationBytes, it waits for the consumer's settlements to commit.
+// limitAnnotations bounds the memory of uncommitted annotations, because one outcome can annotate a million deliveries. It waits for the
+// consumer's settlements to commit whenever the consumer or its client has sent another queue.MaxQueueAnnotationBytes.
 func (k *Consumer) limitAnnotations(size int) error {
 	c := k.session.c
 	if max(c.annotationBytes, k.annotationBytes)+size > queue.MaxQueueAnnotationBytes {

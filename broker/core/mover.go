@@ -6,14 +6,15 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// A mover is a client that moves messages between queues: a shovel, a federation link or a migration. It removes the original when it gets
-// the confirm, so the message it publishes is the only copy. Such a message is never dropped as a duplicate, and its x-deliver-at header is
-// not applied again.
+// A mover is a client that moves messages between queues: a shovel, a federation link or a migration. A mover removes the original after
+// the confirm, so the published message becomes the only copy. Such a message is never dropped as a duplicate, and its x-deliver-at header
+// is not applied again.
 //
-// Movers are recognized by their connection. A marker header would stay on the message, and exempt it again if a consumer republished it.
-// Being a mover needs no permission, because any publisher gets the same result by omitting the deduplication ID and x-deliver-at.
+// The broker recognizes a mover by its connection, not by a message header. A header would stay on the message, so a consumer that
+// republished the message would get the same exemptions. Being a mover needs no permission, because any publisher gets the same result by
+// omitting the deduplication ID and x-deliver-at.
 
-// isMover recognizes movers by the client properties that RabbitMQ and all releases of Warren send.
+// isMover reports whether the client properties identify a mover from RabbitMQ or from any Warren release.
 func (i *Info) isMover() bool {
 	name := i.ClientName()
 	link := name == "Shovel" || strings.HasPrefix(name, "Shovel ") || strings.HasPrefix(name, "Federation link")
@@ -29,6 +30,6 @@ func (i *Info) isMover() bool {
 func (p *Publication) exemptFromDeduplication() {
 	p.Message.DuplicateCheck, p.Message.Hops = queue.NeverDuplicate(), 0
 	if len(p.Route.Delayed) > 0 {
-		p.Message.Hops = 1 // a delayed exchange does not store DuplicateCheck, but Hops > 0 also skips the check
+		p.Message.Hops = 1 // a delayed exchange does not store DuplicateCheck, so use Hops > 0 to skip deduplication
 	}
 }

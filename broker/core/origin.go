@@ -8,7 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// resolveOrigin sets k.Origin if Client.IsMover. On a stream, it also resolves a start such as "next" to the offset that it reports.
+// resolveOrigin sets k.Origin if the client is a mover (see Client.IsMover). For a stream, it first resolves a start position such as
+// "next" to a fixed offset.
 func (k *Subscriber) resolveOrigin(ctx context.Context) error {
 	c := k.session.c
 	if !c.mover || c.cfg.ClusterID == nil {

@@ -13,31 +13,31 @@ import (
 
 // Publisher sends messages to queues anywhere in the cluster.
 type Publisher interface {
-	// Publish copies m into the batch of each target queue's group, and does not retain m. Calls from one caller stay
-	// in order. r.Confirms, if set, is notified once: with nil when m is committed and applied in every
-	// group, or with an error when it never will be. It is not notified if Publish itself fails. Publish blocks while
-	// too many bytes are unconfirmed, until ctx ends, and records the wait in confirm.WaitOf(ctx).
+	// Publish copies m into the batch of each target queue's group, and does not retain m. Calls from one caller stay in order. Publish
+	// blocks while too many bytes are unconfirmed, or until ctx ends. It records the wait in confirm.WaitOf(ctx). If Publish returns nil,
+	// it notifies r.Confirms once, provided that r.Confirms is set. A nil outcome means that m is committed and applied in every group. An
+	// error outcome means that the publish has failed permanently.
 	Publish(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error
 }
 
 // Definitions are the cluster's virtual hosts, exchanges, queues and bindings.
 type Definitions interface {
-	// View calls a function with this node's copy of the definitions, which it must not change or keep.
+	// View calls a function with this node's copy of the definitions. The function must not change or retain the copy.
 	View(func(*topology.Topology))
 	// Current is a read barrier: when it returns, View includes every change that was visible on any node before the
 	// call. It fails without a majority.
 	Current(ctx context.Context) error
-	// Apply changes the definitions, and returns when every node that holds a Lease has the change. It also chooses a
-	// new queue's placement. Without a majority it fails with leader.ErrUnavailable, at the latest when ctx ends.
+	// Apply changes the definitions and waits until the change has reached every Lease holder. It also chooses a new queue's placement.
+	// Without a majority, it fails with leader.ErrUnavailable no later than the end of ctx.
 	Apply(ctx context.Context, c topology.Command) (topology.Result, error)
 }
 
-// Queues gives access to all queues of the cluster. Its errors are those of broker/leader and broker/topology.
+// Queues gives access to all queues of the cluster. Its methods return errors from broker/leader and broker/topology.
 type Queues interface {
 	QueueAdmin
 	// Subscribe adds a consumer. Messages may reach sink before Subscribe returns.
 	Subscribe(ctx context.Context, q queue.ID, c leader.Consumer, sink Deliveries) (Subscription, error)
-	// Get takes one message. The subscription is for settling it, and is nil with noAck.
+	// Get takes one message. Use the returned subscription to settle the message. With noAck, the subscription is nil.
 	Get(ctx context.Context, q queue.ID, noAck bool) (d leader.Delivery, remaining uint64, sub Subscription, ok bool, err error)
 	// Counts returns the number of ready messages and consumers.
 	Counts(ctx context.Context, q queue.ID) (ready uint64, consumers int, err error)
@@ -67,50 +67,50 @@ type Subscription interface {
 	Settled(ctx context.Context) error
 	// Credit adds to the consumer's credit. Negative values reduce it.
 	Credit(messages int, bytes int64)
-	// Modify is like Settle for one delivery that is requeued or rejected with a modification.
+	// Modify is like Settle, but requeues or rejects a single delivery and applies m to the message.
 	Modify(outcome leader.Answer, seq uint64, m leader.Modification)
-	// Drain calls done once, in order with the deliveries, when the message credit is used or the queue has nothing
-	// more for the consumer. Unless keepCredit is set, it takes the unused credit back.
+	// Drain calls done once, when the message credit is used up or the queue has no more messages for the consumer. The call follows all
+	// earlier deliveries. Unless keepCredit is set, Drain revokes the unused credit.
 	Drain(keepCredit bool, done func(leader.Drained))
 	// WatchActive registers a callback for changes in Active. The calls are ordered with the deliveries.
 	WatchActive(changed func(active bool))
-	// Cancel stops deliveries: none arrives after it returns. Unacknowledged messages can still be settled.
+	// Cancel stops deliveries. No delivery arrives after Cancel returns. Unacknowledged messages can still be settled.
 	Cancel(ctx context.Context) error
 	// Active is false while another consumer is the queue's single active consumer.
 	Active() bool
-	// Release ends the subscription and settles its unacknowledged messages with the given outcome. As with Cancel,
-	// an auto-delete queue is deleted after its last consumer.
+	// Release ends the subscription and settles its unacknowledged messages with the given outcome. Like Cancel, it deletes an auto-delete
+	// queue if this was the queue's last consumer.
 	Release(unacked leader.Answer)
 	// Released returns once the queue's leader has processed Release and will send this consumer no more messages.
 	Released(ctx context.Context) error
 }
 
-// Authenticator identifies clients. Its refusals are *auth.Error, with RabbitMQ's text.
+// Authenticator identifies clients. A refused login returns an *auth.Error with RabbitMQ's error text.
 type Authenticator interface {
 	// Offer lists the SASL mechanisms for a client's connection.
 	Offer(a auth.Attempt) []string
-	// Login checks a client's credentials. The Identity then decides on permissions at each use.
+	// Login checks a client's credentials. The returned Identity checks permissions for each later operation.
 	Login(ctx context.Context, a auth.Attempt) (*auth.Identity, error)
 }
 
 // Alarms reports memory and disk alarms.
 type Alarms interface {
-	// Blocked reports whether a message for these queues must wait. The reason is in RabbitMQ's words, such as "low
-	// on memory". changed is closed when the result may have changed. Every publish calls it, so it must be cheap.
+	// Blocked reports whether a message for these queues must wait. The reason uses RabbitMQ's wording, such as "low on memory". The
+	// returned channel is closed when the result may have changed. Every publish calls Blocked, so it must be cheap.
 	Blocked(to []queue.ID) (reason string, changed <-chan struct{}, blocked bool)
 }
 
 // Admission enforces the limits of virtual hosts and users.
 type Admission interface {
-	// Admit counts a connection, or refuses it with an *auth.Error of kind ErrNotAllowed. release is called once, when
-	// the connection ends. Admit runs before the virtual host is looked up; an unknown virtual host has no limit.
+	// Admit counts a connection, or refuses it with an *auth.Error of kind ErrNotAllowed. The caller calls release once, when the
+	// connection ends. Admit runs before the virtual host is looked up, and treats an unknown virtual host as unlimited.
 	Admit(ctx context.Context, c Info) (release func(), err error)
 	// MaxChannels returns the user's channel limit, if there is one.
 	MaxChannels(user string) (limit int, limited bool)
 }
 
-// Lease reports whether this node's definitions and permissions are current. A request is
-// served from them only if the lease covers the time at which the request was received.
+// Lease reports whether this node's definitions and permissions are current. A request may use them only if the lease covers the request's
+// arrival time.
 type Lease interface {
 	// Covers reports whether this node has every change that any node acknowledged before t.
 	// Every publish calls it, so it must be cheap.
@@ -119,13 +119,13 @@ type Lease interface {
 	Await(ctx context.Context, t time.Time) error
 	// AwaitUnlessOffline is like Await, but returns nil while no majority is reachable.
 	AwaitUnlessOffline(ctx context.Context, t time.Time) error
-	// AwaitVisible waits until no other node can serve older definitions than this node has now.
+	// AwaitVisible waits until no other node can serve definitions older than this node's current copy.
 	AwaitVisible(ctx context.Context) error
 }
 
-// Cleanup keeps a declare from finding a queue or an exchange that the broker is about to remove,
-// for example because the client's previous node has failed. Both methods wait until the named object
-// is removed or is known to remain. They fail with leader.ErrUnavailable if ctx ends first.
+// Cleanup delays a declare while the broker is about to remove a queue or exchange of the same name. This can happen after the client's
+// previous node has failed. Both methods wait until the named object is removed or is known to remain. They fail with leader.ErrUnavailable
+// if ctx ends first.
 type Cleanup interface {
 	AwaitQueueCleanup(ctx context.Context, vhost, name string) error
 	AwaitExchangeCleanup(ctx context.Context, vhost, name string) error

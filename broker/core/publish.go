@@ -8,9 +8,9 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// Publish sends a routed message to its queues, and blocks while too many bytes are in flight. Unless tag is 0,
-// SessionOptions.Confirms gets the tag once: with nil after the commit in every queue, or with an error. That may
-// happen before Publish returns. If Publish itself fails, the front end must close the session.
+// Publish sends a routed message to its queues, and blocks while too many bytes are in flight. Unless tag is 0, SessionOptions.Confirms
+// receives the outcome exactly once, possibly before Publish returns. A nil outcome means that the message is committed in every queue. If
+// Publish itself fails, the front end must close the session.
 func (s *Session) Publish(ctx context.Context, p *Publication, tag uint64) error {
 	s.countPublish(p, tag != 0)
 	s.tracePublish(p)
@@ -25,7 +25,7 @@ func (s *Session) Publish(ctx context.Context, p *Publication, tag uint64) error
 	return s.send(ctx, p, r)
 }
 
-// Reject reports a publish that could not be routed as failed, through SessionOptions.Confirms.
+// Reject reports a failed publish to SessionOptions.Confirms. Use it when Route has failed.
 func (s *Session) Reject(tag uint64, cause error) { s.fail(s.receipt(tag), cause) }
 
 func (s *Session) receipt(tag uint64) confirm.Receipt {
@@ -89,7 +89,7 @@ type unconfirmedOutcomes struct{ s *Session }
 
 func (o unconfirmedOutcomes) Confirmed(tags []uint64, err error) {
 	if refused := o.s.options.Refused; err != nil && refused != nil {
-		refused(err) // report before counting the outcome below, which lets AwaitEffects return
+		refused(err) // report first, because AwaitEffects can return as soon as the outcome is counted
 	}
 	o.s.publishes.done.Add(uint64(len(tags)))
 	o.s.publishes.notify()

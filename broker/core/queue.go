@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// readableQueue finds a queue that the client may consume from.
+// readableQueue looks up a queue and checks that the client may consume from it.
 func (c *Client) readableQueue(ctx context.Context, name string) (*topology.Queue, error) {
 	name = c.existingName(name)
 	if err := c.preferLease(ctx); err != nil {
@@ -22,7 +22,7 @@ func (c *Client) readableQueue(ctx context.Context, name string) (*topology.Queu
 	return c.findQueue(ctx, name)
 }
 
-// Purge removes the ready messages of a queue and returns their number.
+// Purge removes the ready messages of a queue and returns the number removed.
 func (s *Session) Purge(ctx context.Context, name string) (uint64, error) {
 	if topology.IsReplyQueue(name) {
 		return 0, nil // a reply queue stores no messages
@@ -85,11 +85,11 @@ type Fetched struct {
 	Source
 	Delivery  leader.Delivery
 	Remaining uint64 // ready messages
-	// Subscription settles the message, and must be released afterward. It is nil with noAck.
+	// Subscription is used to settle the message. The caller must release it afterward. It is nil with noAck.
 	Subscription Subscription
 }
 
-// Get takes the next message of a queue. ok is false if none is ready.
+// Get takes the next message of a queue. ok is false if no message is ready.
 func (s *Session) Get(ctx context.Context, name string, noAck bool) (f Fetched, ok bool, err error) {
 	c := s.c
 	if topology.IsReplyQueue(name) {

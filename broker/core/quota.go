@@ -12,13 +12,13 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// ErrQuota is the cause of the error for a publish that cannot wait for a quota.
+// ErrQuota means that a publish has reached a quota and is not allowed to wait any longer.
 var ErrQuota = errors.New("quota reached")
 
 // quotaPatience is how long a publish with FailOnQuota waits for a quota before it fails.
 const quotaPatience = time.Second
 
-// clientQuotas is a client's state for the quotas of its user and virtual host. Only its goroutine uses it.
+// clientQuotas is a client's state for the quotas of its user and virtual host. Only the client's goroutine uses it.
 type clientQuotas struct {
 	quota.Publisher
 	checking   bool             // true during Session.Check
@@ -28,8 +28,8 @@ type clientQuotas struct {
 
 // quotaFlow exposes a publisher's quota waits to other goroutines.
 type quotaFlow struct {
-	full      atomic.Pointer[quota.Cause] // while a full storage quota blocks the publisher
-	throttled confirm.Wait                // all other quota waits, which are short
+	full      atomic.Pointer[quota.Cause] // the full storage quota that blocks the publisher, or nil
+	throttled confirm.Wait                // short waits for any cause except a full storage quota
 	last      atomic.Pointer[quota.Cause] // cause of the latest wait
 }
 
@@ -48,8 +48,8 @@ func (s *Session) Check(ctx context.Context, p *Publication) error {
 	return s.Route(ctx, p)
 }
 
-// awaitQuotas delays a routed message until the quotas admit it. If the user has a storage quota, it also records the
-// user as the message's owner. As during an alarm, the connection is not read while waiting.
+// awaitQuotas delays a routed message until the quotas admit it. The socket is not read during the wait. If the user has a storage quota,
+// awaitQuotas also records the user as the message's owner.
 func (s *Session) awaitQuotas(ctx context.Context, p *Publication) error {
 	q, m := &s.c.quotas, &p.Message
 	if !q.Limited() || q.checking {
@@ -81,8 +81,8 @@ func (c *Client) setOwner(m *queue.Message) {
 	m.Extensions = q.extensions
 }
 
-// waitForQuotas waits until the quotas admit the message. A full storage quota sends the client a "blocked" notification. The matching
-// "unblocked" is sent only when all quotas have admitted the message.
+// waitForQuotas waits until the quotas admit the message. If a storage quota is full, the client gets a "blocked" notification. The
+// "unblocked" notification follows only when all quotas have admitted the message.
 func (c *Client) waitForQuotas(ctx context.Context, p *Publication, queues int, w quota.Wait) error {
 	f, began := &c.flow.quota, time.Now()
 	var giveUp <-chan time.Time

@@ -21,8 +21,8 @@ func (s *Session) declareReplyQueue(ctx context.Context) (*topology.Queue, error
 	return result.Queue, aboutQueue(s.vhost(), topology.ReplyTo, err)
 }
 
-// CheckReplyConsumer rejects a direct reply-to consumer in three cases: it does not use no-ack, the session already has one, or the reply
-// queue belongs to another session. NewSubscriber also runs this check.
+// CheckReplyConsumer validates a direct reply-to consumer. The consumer must use no-ack and must be the session's only direct reply-to
+// consumer. The reply queue must not belong to another session. NewSubscriber also runs this check.
 func (s *Session) CheckReplyConsumer(name string, noAck bool) error {
 	switch {
 	case name == topology.ReplyTo && !noAck:

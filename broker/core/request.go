@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Request describes the caller of an operation that has no client connection, such as an HTTP API request.
+// Request describes a caller without a client connection, such as an HTTP API user.
 type Request struct {
 	Identity *auth.Identity
 	VHost    string
@@ -20,9 +20,9 @@ type Request struct {
 	Changed func(topology.Change)
 }
 
-// Session checks the caller's access to the virtual host, and returns a session that can only declare, bind, unbind,
-// purge and delete. It needs no running Broker and no Close, is not listed, and counts against no limit.
-// Of cfg's dependencies only Definitions is required. Without cfg.Queues, a declare does not contact the queue's leader.
+// Session checks the caller's access to the virtual host, and returns a restricted session. The session can only declare, bind, unbind,
+// purge and delete. It does not need a running Broker or a call to Close. It is not listed and does not count against any limit. The only
+// required dependency is cfg.Definitions. Without cfg.Queues, a declare does not contact the queue's leader.
 func (r *Request) Session(cfg Config) (*Session, error) {
 	if err := r.Identity.VHostAccess(r.VHost); err != nil {
 		return nil, err
@@ -38,8 +38,8 @@ func (c *Client) queueAdmin() QueueAdmin {
 	return c.cfg.Queues
 }
 
-// existingName returns the name under which to look up a queue or an exchange. For a Request, line breaks are not
-// stripped: imported definitions can have names with line breaks, and the stripped name may belong to another object.
+// existingName returns the lookup name of a queue or an exchange. It strips line breaks, except for a Request. Imported definitions can
+// have names with line breaks, and the stripped name may belong to another object.
 func (c *Client) existingName(name string) string {
 	if c.request != nil {
 		return name
@@ -47,8 +47,8 @@ func (c *Client) existingName(name string) string {
 	return topology.CleanName(name)
 }
 
-// redeclares reports whether a Request declares an existing queue or exchange by its exact name. The rules for new
-// names do not apply then, so that a client of the HTTP API can declare everything that the API lists.
+// redeclares reports whether a Request declares an existing queue or exchange by its exact name. Such a declare skips the rules for new
+// names, so that an HTTP API client can redeclare every listed object.
 func (c *Client) redeclares(name string, exchange bool) (exists bool) {
 	if c.request != nil {
 		c.cfg.Definitions.View(func(t *topology.Topology) {

@@ -16,11 +16,11 @@ type revocations struct {
 	users map[string]bool // "" stands for all users
 }
 
-// maxRevokedUsers limits the users that are remembered by name. Above it, all clients are checked.
+// maxRevokedUsers limits the number of users tracked by name. Above this limit, all clients are rechecked.
 const maxRevokedUsers = 1000
 
-// Revise cancels a user's consumers that are no longer authorized. An empty user means all users.
-// Call it after permissions change. It does not block.
+// Revise rechecks a user's consumers and cancels any unauthorized consumer. An empty user name means all users. Call Revise after a
+// permission change. It does not block.
 func (b *Broker) Revise(user string) {
 	r := &b.revoked
 	r.mu.Lock()

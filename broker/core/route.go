@@ -13,20 +13,20 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Publication is an incoming message. It escapes to the heap, so a front end keeps one and reuses it.
+// Publication is an incoming message. It escapes to the heap, so a front end reuses a single Publication.
 type Publication struct {
-	// Message needs Exchange, RoutingKey, Properties and Body. Route sets the priority and the TTL from the
-	// properties. The strings must be immutable, and the byte slices are only borrowed.
+	// Message must have Exchange, RoutingKey, Properties and Body set. Session.Route derives the priority and the TTL from the properties.
+	// The strings must be immutable. The byte slices are only borrowed.
 	Message queue.Message
 	View    message.View // a view of Message
-	// Reliable says that the client will learn the outcome, from a confirm or a commit. Such a message is routed
-	// only with the metadata lease.
+	// Reliable means that a confirm or a commit will tell the client the outcome. A reliable message is routed only while this node holds
+	// the metadata lease.
 	Reliable  bool
 	Mandatory bool
 	// FailOnAlarm makes Route fail with ResourceError instead of waiting for a resource alarm or a quota. It is for
 	// connections that carry the traffic of many clients.
 	FailOnAlarm bool
-	// FailOnQuota makes Route fail with ErrQuota if a storage quota is full, or after a short wait for any quota.
+	// FailOnQuota makes Route fail with ErrQuota. Route fails at once if a storage quota is full, and otherwise after a short wait.
 	FailOnQuota bool
 	// AliasKeys are other spellings of the routing key. They are routed too, without a permission check of their own.
 	AliasKeys []string
@@ -37,13 +37,13 @@ type Publication struct {
 	Route routing.Result
 }
 
-// Returned reports whether the message is mandatory and unroutable, and so must go back to its publisher. A direct reply never does.
+// Returned reports whether the message must be returned to its publisher as mandatory and unroutable. A direct reply is never returned.
 func (p *Publication) Returned() bool {
 	return p.Mandatory && p.Route.Unroutable() && !(p.Message.Exchange == "" && topology.IsReplyQueue(p.Message.RoutingKey))
 }
 
-// Route checks a message's permissions and properties in RabbitMQ's order, finds its queues, and waits while
-// a resource alarm or a quota blocks the message. After ErrNoLease the session is still usable: see Reject.
+// Route checks a message's permissions and properties in RabbitMQ's order, and finds its queues. It waits while a resource alarm or a quota
+// blocks the message. If Route returns ErrNoLease, the session remains usable (see Reject).
 func (s *Session) Route(ctx context.Context, p *Publication) error {
 	if p.Waiter != nil {
 		return p.Waiter.route(ctx, p)
@@ -122,7 +122,7 @@ func (s *Session) findQueues(p *Publication, moreKeys []string) {
 	}
 }
 
-// maxNameBytes is the longest exchange name or routing key that every protocol can deliver.
+// maxNameBytes limits the length of exchange names and routing keys, so that every protocol can deliver them.
 const maxNameBytes = 255
 
 func (c *Client) checkSize(m *queue.Message) error {
@@ -173,8 +173,8 @@ func (s *Session) checkProperties(p *Publication, x *topology.Exchange) (keys []
 	return keys, nil
 }
 
-// checkHeaders rejects a message that a node of an older release could not decode. It returns the routing keys of the
-// CC and BCC headers, and removes BCC from the message.
+// checkHeaders returns the routing keys in the CC and BCC headers, and removes BCC from the message. It rejects a message with too many
+// headers for the cluster's older nodes.
 func (c *Client) checkHeaders(m *queue.Message, v *message.View) ([]string, error) {
 	if v.ExceedsTableEntries() {
 		if err := c.view(func(t *topology.Topology) error {

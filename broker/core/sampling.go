@@ -23,8 +23,8 @@ func (c *Client) markDirty() {
 	d.clients = append(d.clients, c)
 }
 
-// Received counts a read from the client's socket, and records when the requests in it arrived. The metadata lease
-// and the permission cache depend on that time, so the front end must call it after every read.
+// Received records the size and time of a read from the client's socket. The metadata lease and the permission cache depend on this time,
+// so the front end must call Received after every read.
 func (c *Client) Received(bytes int) {
 	c.receivedAt = time.Now()
 	c.traffic.Received(bytes)

@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// setDueTime converts the x-deliver-at header to the due-time extension that queues use. Below cluster level 3 it only logs a warning:
-// earlier releases accept the header, so rejecting it would break publishers during a rolling upgrade.
+// setDueTime converts the x-deliver-at header to the message's due-time extension. Below cluster level 3, it only logs a warning. Earlier
+// releases accept the header, so an error would break publishers during a rolling upgrade.
 func (s *Session) setDueTime(p *Publication) error {
 	name, value, ok := p.View.RequestedDueTime()
 	if !ok || s.c.mover { // a moved message was already due in its source queue

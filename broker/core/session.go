@@ -15,10 +15,10 @@ import (
 
 // SessionOptions configure a Session.
 type SessionOptions struct {
-	// Channel is the number under which the session is listed as a channel. With 0, it is not listed and does not
-	// count against channel limits.
+	// Channel is the session's channel number in listings. If Channel is 0, the session is not listed and does not count against channel
+	// limits.
 	Channel uint16
-	// Confirms receives the outcomes of publishes that have a tag, on any goroutine and in any order.
+	// Confirms receives the outcomes of tagged publishes, on any goroutine and in any order.
 	Confirms confirm.Hearer
 	// Refused receives the failures of publishes without a tag, on any goroutine. It must not block, and may be nil.
 	Refused func(error)
@@ -39,7 +39,7 @@ type Session struct {
 	replyQueue    string // the direct reply-to consumer's queue
 	tally         *tally // nil until the first publish or acknowledgement
 	settlements   settlements
-	committed     bool // set while settling deliveries that a transaction already applied
+	committed     bool // set while settling deliveries whose outcomes were already committed by a transaction
 	closed        bool
 	waiters       []*Waiter
 	lastConsumers int32 // consumer count when the session stopped
@@ -50,7 +50,7 @@ type Session struct {
 	messages  stats.Messages
 	history   stats.History // uses stats.MessageSchema
 	stopped   atomic.Bool
-	lastTag   atomic.Uint64 // last delivery tag used by its Consumers
+	lastTag   atomic.Uint64 // last delivery tag used by the session's Consumers
 
 	consumers []*Consumer // changed only by the client's goroutine, under Client.mu
 }
@@ -80,7 +80,7 @@ func (s *Session) Logger() *slog.Logger {
 	return s.c.Logger().With("category", "channel", "channel", s.options.Channel)
 }
 
-// Stop ends the session's activity. It stays listed as closing, and counts against limits, until Close.
+// Stop ends the session's activity. Until Close, the session is listed as closing and still counts against limits.
 func (s *Session) Stop() {
 	s.c.Flush()
 	if !s.stopped.Swap(true) && s.c.reportsEvents() {

@@ -12,11 +12,11 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// ErrAckTimeout is why a Consumer is cancelled when a delivery stays unacknowledged for too long.
+// ErrAckTimeout means that a Consumer was canceled because a delivery stayed unacknowledged for too long.
 var ErrAckTimeout = errors.New("delivery acknowledgement timed out")
 
-// Settle acknowledges, rejects or requeues one delivery, and reports whether the tag was unacknowledged. Settlements
-// are gathered until Client.Flush.
+// Settle acknowledges, rejects or requeues one delivery. It returns false if no unacknowledged delivery has this tag. Settlements are
+// buffered until Client.Flush.
 func (k *Consumer) Settle(tag uint64, outcome leader.Answer) bool {
 	k.beginGathering(outcome)
 	k.mu.Lock()

@@ -44,8 +44,8 @@ func (c *Client) source(q *topology.Queue) Source {
 	return s
 }
 
-// Annotate adds the headers that the queue's consumers expect: the delivery counts, or the stream offset. It also
-// converts a message that was published with AMQP 1.0. It does nothing for an AMQP 1.0 consumer.
+// Annotate adds the delivery count headers or the stream offset header to a delivery. It also converts an AMQP 1.0 message to the 0-9-1
+// format. It does nothing for an AMQP 1.0 consumer.
 func (s *Source) Annotate(d *leader.Delivery) {
 	if s.amqp10 {
 		return
@@ -62,22 +62,22 @@ func (s *Source) Annotate(d *leader.Delivery) {
 
 // ConsumeOptions describe a consumer.
 type ConsumeOptions struct {
-	Tag       string // "": the broker generates one
+	Tag       string // if "", the broker generates a tag
 	NoAck     bool
 	Exclusive bool
 	Prefetch  int            // 0: no limit
 	Arguments map[string]any // such as x-priority and x-filter; must not be changed
 	Filters   filter.Set     // for AMQP 1.0 consumers, which have no x-filter
-	// DiscardUnselected means that the queue exists only for this subscription, so no other consumer would take messages
-	// that do not match x-filter. Session.Consume then receives all messages and skips the non-matching ones locally.
+	// DiscardUnselected makes Session.Consume receive all messages and discard any message that does not match x-filter. Set it if the
+	// queue exists only for this subscription, because no other consumer would take the unmatched messages.
 	DiscardUnselected bool
-	// ExplicitCredit makes Session.Consume ignore Prefetch. The consumer starts without message credit, and gets it
-	// only from Consumer.AddCredit. It needs level 3.
+	// ExplicitCredit makes Session.Consume ignore Prefetch. The consumer starts with zero message credit, and only Consumer.AddCredit adds
+	// more. This option needs cluster level 3.
 	ExplicitCredit bool
-	// Presettled says that the front end itself acknowledges each message, with Consumer.SettleNow, when sending it. The consumer is
-	// counted and listed like one with NoAck, but a message that is never sent can still be requeued.
+	// Presettled means that the front end acknowledges each message as it is sent, by calling Consumer.SettleNow. The consumer is counted
+	// and listed as a NoAck consumer, but its unsent messages can still be requeued.
 	Presettled bool
-	// AMQP10 says that the front end encodes deliveries with format10.AppendDelivery, so they stay in their stored form.
+	// AMQP10 leaves deliveries in their stored form. The front end encodes them with format10.AppendDelivery.
 	AMQP10 bool
 }
 
@@ -89,11 +89,10 @@ type Subscriber struct {
 	Priority int32
 	Window   int64 // the consumer's byte credit
 	Replies  bool  // true for the session's direct reply-to consumer
-	// Browse means that the subscriber reads the queue without consuming. Its acknowledgements only return credit, and
-	// a message that it settles as leader.Unseen is not delivered to it again.
+	// Browse means that the subscriber reads the queue without consuming. Its acknowledgements only return credit. A message settled as
+	// leader.Unseen is not redelivered to the subscriber.
 	Browse bool
-	// Origin tells a shovel where the consumer starts. It is the suffix of a generated tag, and empty for ordinary
-	// clients.
+	// Origin tells a shovel the consumer's start position. It is appended to a generated consumer tag, and is empty for ordinary clients.
 	Origin string
 
 	session      *Session
@@ -105,7 +104,7 @@ type Subscriber struct {
 }
 
 const (
-	// OpenCredit is the message credit of a consumer without a prefetch limit. Byte credit limits it too.
+	// OpenCredit is the message credit of a consumer without a prefetch limit. The byte credit still applies.
 	OpenCredit = 2048
 	// MaxUnacked limits the unacknowledged deliveries of a consumer without a prefetch limit.
 	MaxUnacked = 1 << 20
@@ -205,7 +204,7 @@ func (k *Subscriber) Unlist() {
 	}
 }
 
-// Cancel stops deliveries, and waits until the last one has reached the sink.
+// Cancel stops deliveries, and waits until all in-flight deliveries have reached the sink.
 func (k *Subscriber) Cancel(ctx context.Context) {
 	s := k.session
 	ctx, cancel := s.c.CallContext(ctx)
@@ -241,7 +240,7 @@ func (k *Subscriber) CountDeliveries(delivered, redelivered int) {
 	}
 }
 
-// currentQueue returns the queue's current definition, or nil if it was deleted.
+// currentQueue returns the queue's current definition, or nil if the queue was deleted.
 func (k *Subscriber) currentQueue() (q *topology.Queue) {
 	k.session.c.cfg.Definitions.View(func(t *topology.Topology) { q = t.QueueByID(k.Queue.ID) })
 	return q
@@ -254,9 +253,9 @@ func (k *Subscriber) HasGroups() bool {
 	return q != nil && k.session.c.settings(q).GroupKey != ""
 }
 
-// DeleteQueueIfUnused deletes a cancelled consumer's auto-delete queue if no other consumer remains. Call it before
-// notifying the client of the cancellation. Otherwise a client that redeclares the queue immediately, as kombu
-// does, would get the old queue. Any goroutine may call it.
+// DeleteQueueIfUnused deletes a canceled consumer's auto-delete queue if no other consumer remains. Call it, from any goroutine, before
+// notifying the client of the cancellation. Some clients, such as kombu, redeclare the queue immediately and would otherwise get the old
+// queue.
 func (k *Subscriber) DeleteQueueIfUnused(ctx context.Context) {
 	if !k.Queue.AutoDelete || k.Browse {
 		return

@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// targets are the queues that a session has published to. Only the client's goroutine adds to them, so it may read
-// them without the lock.
+// targets is the set of queues that a session has published to. Only the client's goroutine changes the set, so that goroutine may read it
+// without the lock.
 type targets struct {
 	last queue.ID // the latest target, cached because consecutive messages usually share it
 

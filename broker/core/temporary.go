@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// DeclareTemporaryQueue creates an exclusive queue whose name is the prefix, a hyphen and random characters. It needs
-// the configure permission. The result must not be changed.
+// DeclareTemporaryQueue creates an exclusive queue named "<prefix>-<random characters>". The client needs the configure permission. The
+// result must not be changed.
 func (s *Session) DeclareTemporaryQueue(ctx context.Context, prefix string) (*topology.Queue, error) {
 	c, name := s.c, topology.CleanName(prefix)+"-"+RandomName()
 	if err := c.RequireLease(ctx); err != nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Transaction buffers routed messages and settlements until a commit. From cluster level 3, a commit is atomic. Below
-// that level, as in RabbitMQ, it publishes the messages independently and then applies the settlements.
+// Transaction buffers routed messages and settlements until a commit. At cluster level 3 and above, a commit is atomic. At lower levels, a
+// commit works as in RabbitMQ: it publishes the messages independently and then applies the settlements.
 type Transaction struct {
 	s           *Session
 	messages    []Publication
@@ -28,7 +28,7 @@ type Transaction struct {
 // txMessageBytes is the memory overhead of a buffered message.
 const txMessageBytes = 512
 
-// Begin returns an empty transaction. It can be used again after a commit or a rollback.
+// Begin returns an empty transaction. The transaction can be reused after a commit or a rollback.
 func (s *Session) Begin() *Transaction { return &Transaction{s: s} }
 
 // Len returns the number of buffered messages.
@@ -67,11 +67,11 @@ func (tx *Transaction) Rollback() {
 type CommitHooks struct {
 	// Return gives an unroutable mandatory message back to the client.
 	Return func(*queue.Message)
-	// Waiting is called after all messages are sent, if at least one was routed to a queue. It may block until
-	// Client.Wake, which is called once all outcomes are known.
+	// Waiting is called after all messages are sent, provided that some message was routed to a queue. Waiting may block until the client
+	// is woken. The commit calls Client.Wake once all outcomes are known.
 	Waiting func()
-	// Settle is called after a successful commit, so that the front end can settle the transaction's deliveries as it
-	// would outside a transaction. After an atomic commit, settling only updates credit and counters.
+	// Settle is called after a successful commit. The front end then settles the transaction's deliveries in the usual way. After an atomic
+	// commit, this only updates credit and counters.
 	Settle func()
 }
 
@@ -106,7 +106,7 @@ func (s *Session) settleCommitted(hooks CommitHooks) {
 	s.c.Flush()
 }
 
-// awaitSettled waits until the settlements of a commit that is not atomic are applied.
+// awaitSettled waits until the settlements of a non-atomic commit are applied.
 func (s *Session) awaitSettled(ctx context.Context, settlements []Settlement) error {
 	ctx, cancel := s.c.CallContext(ctx)
 	defer cancel()
@@ -121,7 +121,7 @@ func (s *Session) awaitSettled(ctx context.Context, settlements []Settlement) er
 	return nil
 }
 
-// publishAll publishes the messages of a commit that is not atomic, and waits for their outcomes.
+// publishAll publishes the messages of a non-atomic commit and waits for their outcomes.
 func (s *Session) publishAll(ctx context.Context, messages []Publication, hooks CommitHooks) error {
 	if len(messages) == 0 {
 		return nil

@@ -16,9 +16,9 @@ import (
 
 // Committer commits transactions atomically. It requires cluster level 3.
 type Committer interface {
-	// Commit returns nil when all messages and settlements are applied, and the subscriptions no longer hold the
-	// settled deliveries. Its errors are *leader.TxAbortedError, leader.ErrTxUnknown and leader.ErrTxUnfinished.
-	// It returns after the publish timeout at the latest, or when the node stops.
+	// Commit returns nil once all messages and settlements are applied. By then, the settled deliveries are removed from their
+	// subscriptions. The possible errors are *leader.TxAbortedError, leader.ErrTxUnknown and leader.ErrTxUnfinished. Commit stops waiting
+	// when the publish timeout expires or the node stops.
 	Commit(ctx context.Context, messages []queue.Routed, settlements []Settlement) error
 }
 
@@ -29,8 +29,8 @@ type Settlement struct {
 	Ranges       []queue.Range
 }
 
-// Settle adds the outcome of a delivery to the transaction. sub is nil if the broker has already requeued the message
-// because it was not acknowledged in time. An atomic commit then fails.
+// Settle adds the outcome of a delivery to the transaction. A nil sub means that the broker has already requeued the message after an ack
+// timeout. In that case, an atomic commit fails.
 func (tx *Transaction) Settle(sub Subscription, seq uint64, outcome leader.Answer) {
 	if n := len(tx.settlements); n == 0 || tx.settlements[n-1].Subscription != sub || tx.settlements[n-1].Outcome != outcome {
 		tx.settlements = append(tx.settlements, Settlement{Subscription: sub, Outcome: outcome})
@@ -95,7 +95,7 @@ func (s *Session) commitAtomically(ctx context.Context, messages []Publication, 
 	}
 	done := make(chan error, 1)
 	go func() {
-		// Finish the commit even if the client disconnects. Otherwise groups that have prepared it would wait for a timeout.
+		// Finish the commit even if the client disconnects. Otherwise the queue groups would hold the prepared transaction until a timeout.
 		done <- optional.commit(context.WithoutCancel(ctx), c, routed, settlements)
 		c.Wake()
 	}()
@@ -110,8 +110,8 @@ func (s *Session) commitAtomically(ctx context.Context, messages []Publication, 
 	}
 }
 
-// routedMessages counts a transaction's messages, sends the unroutable ones back to the client, and returns the rest. The bool is true if
-// earlier publishes to the same queues may still be in flight, so the commit must wait for them to preserve order.
+// routedMessages counts a transaction's messages and returns the routed messages. Unroutable mandatory messages go back to the client. The
+// bool is true if earlier publishes to the same queues may still be in flight. To preserve order, the commit must wait for those publishes.
 func (s *Session) routedMessages(messages []Publication, hooks CommitHooks) (routed []queue.Routed, ordered bool) {
 	routed = make([]queue.Routed, 0, len(messages))
 	pending := s.publishes.pending()

@@ -17,11 +17,11 @@ type BackgroundCommit struct {
 	err    error // set before done is closed
 }
 
-// StartCommit begins an atomic commit and empties the transaction. It calls notify on another goroutine when the result
-// is known. The front end must call Finish once, and until then the session must not publish or start another commit.
+// StartCommit begins an atomic commit and empties the transaction. It calls notify on another goroutine when the result is known. The front
+// end must call Finish once. The session must not publish or start another commit before Finish.
 func (tx *Transaction) StartCommit(ctx context.Context, notify func()) *BackgroundCommit {
 	s, c, messages, settlements, optional := tx.s, tx.s.c, tx.messages, tx.settlements, tx.optional
-	// Finish the commit even if the client disconnects. Otherwise groups that have prepared it would wait for a timeout.
+	// Finish the commit even if the client disconnects. Otherwise the queue groups would hold the prepared transaction until a timeout.
 	ctx = context.WithoutCancel(ctx)
 	waiting, cancel := context.WithCancel(ctx)
 	b := &BackgroundCommit{s: s, bytes: tx.bytes, cancel: cancel, done: make(chan struct{})}
@@ -56,7 +56,7 @@ func (tx *Transaction) StartCommit(ctx context.Context, notify func()) *Backgrou
 	return b
 }
 
-// awaitOutcomes waits for a channel returned by publishes.watch to close. It returns at once for a nil channel.
+// awaitOutcomes waits on a channel from publishes.watch. It returns at once if the channel is nil.
 func (c *Client) awaitOutcomes(ctx context.Context, reached <-chan struct{}) error {
 	if reached == nil {
 		return nil
@@ -89,7 +89,7 @@ func (b *BackgroundCommit) Finish(settle func()) error {
 		return s.c.commitError(context.Canceled)
 	}
 	if b.err == nil {
-		s.c.Flush() // send the settlements buffered during the commit, which are not part of it
+		s.c.Flush() // send unrelated settlements that were buffered during the commit
 		s.committed = true
 		s.settleCommitted(CommitHooks{Settle: settle})
 		s.committed = false

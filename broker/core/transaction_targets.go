@@ -13,9 +13,9 @@ import (
 
 // optionalTargets maps a target queue to true if the transaction can commit without that queue.
 //
-// A commit aborts if one of its target queues was deleted. Exclusive and auto-delete queues are exempt, because they
-// disappear with their subscribers, and a departing subscriber must not make a publisher fail. They are still required
-// if they are the only targets of a mandatory message.
+// A commit normally aborts if a target queue was deleted. Exclusive and auto-delete queues are optional, because they disappear with their
+// subscribers, and a departing subscriber must not make a publisher fail. Such queues are still required if a mandatory message has no
+// other targets.
 type optionalTargets map[queue.ID]bool
 
 // add records the targets of a routed message.
@@ -36,7 +36,7 @@ func (o *optionalTargets) add(t *topology.Topology, p *Publication) {
 	}
 }
 
-// commit commits atomically, and leaves out the optional queues that turn out to be deleted. Any goroutine may call it.
+// commit runs an atomic commit. If an optional queue was deleted, it retries without that queue. Any goroutine may call it.
 func (o optionalTargets) commit(ctx context.Context, c *Client, messages []queue.Routed, settlements []Settlement) error {
 	var dropped uint64
 	for {

@@ -16,22 +16,22 @@ var ErrWouldWait = errors.New("the message cannot be published yet")
 // Capacity says when a Publisher accepts a message without blocking.
 type Capacity interface {
 	HasCapacity(to []queue.ID, m *queue.Message) bool
-	// AwaitCapacity waits in line for space for a message of this size. With mayFail, it can time out like a publish.
+	// AwaitCapacity waits in line until a message of this size fits. With mayFail, it can time out like a publish.
 	AwaitCapacity(ctx context.Context, to []queue.ID, size int, mayFail bool) error
 }
 
-// Waiter lets one ordered flow of messages, such as an AMQP 1.0 link, wait for the metadata lease, an alarm, a full
-// publish buffer or a quota without blocking its connection. It runs a goroutine only while waiting.
+// Waiter lets an ordered flow of messages, such as an AMQP 1.0 link, wait without blocking its connection. It handles waits caused by the
+// metadata lease, an alarm, a full publish buffer or a quota. It runs a goroutine only while waiting.
 //
-// After ErrWouldWait, the front end holds the message and all later ones. When woken, the front end rebuilds the
-// Publication (Route modifies it) and routes the same message again. Once Route succeeds, the message must be
-// published immediately. The publish buffer can therefore exceed its limit by at most one message per Waiter.
+// After ErrWouldWait, the front end holds that message and all later messages. When woken, the front end routes the same message again. It
+// must first rebuild the Publication, because Route modifies it. Once Route succeeds, the message must be published immediately, even if
+// the publish buffer is full again. The buffer can therefore exceed its limit by one message per Waiter.
 type Waiter struct {
 	s     *Session
 	wake  func()
 	quota quota.Publisher // never joins a quota's wait queue; see checkQuotas
 
-	// The waits for the current message. Each happens at most once per message, so that the message cannot starve.
+	// These fields hold the waits of the current message. Each kind of wait happens at most once, so the message cannot starve.
 	lease, capacity, admission *pendingWait
 	latest                     *pendingWait
 	alarm                      bool      // the latest wait is for a resource alarm
@@ -58,8 +58,8 @@ func (w *pendingWait) running() bool {
 	}
 }
 
-// NewWaiter returns a Waiter that calls wake when Route should be repeated. wake is called on any goroutine, perhaps
-// even after Close, and must not block.
+// NewWaiter returns a Waiter that calls wake when the front end should retry Route. The callback must not block. It may run on any
+// goroutine, even after Close.
 func (s *Session) NewWaiter(wake func()) *Waiter {
 	c := s.c
 	w := &Waiter{s: s, wake: wake, quota: c.cfg.Quotas.Publisher(c.Info.VHost, c.Info.User)}
@@ -67,7 +67,7 @@ func (s *Session) NewWaiter(wake func()) *Waiter {
 	return w
 }
 
-// Close abandons the message that waits. Session.Close calls it too.
+// Close abandons the waiting message. Session.Close also closes the Waiter.
 func (w *Waiter) Close() {
 	w.reset()
 	w.s.waiters = without(w.s.waiters, w)
@@ -97,9 +97,9 @@ func (w *Waiter) route(ctx context.Context, p *Publication) error {
 	return err
 }
 
-// start calls await on a new goroutine, and then wakes the front end.
+// start runs await on a new goroutine. When await returns, that goroutine wakes the front end.
 func (w *Waiter) start(await func(context.Context) error) *pendingWait {
-	w.s.c.Flush() // send pending acknowledgements, which may free the space being waited for
+	w.s.c.Flush() // send pending acknowledgements, which may free the needed space
 	ctx, cancel := context.WithCancel(context.Background())
 	t := &pendingWait{cancel: cancel, done: make(chan struct{})}
 	w.latest, w.alarm = t, false
@@ -215,8 +215,9 @@ func (w *Waiter) checkCapacity(to []queue.ID, p *Publication) bool {
 	return false
 }
 
-// checkQuotas reports whether the quotas admit the message. If not, a background goroutine waits in the quota's queue. If the connection
-// held that place, it would stall the publishers behind it whenever it was busy, and deadlock if it queued there again.
+// checkQuotas reports whether the quotas admit the message. If not, a background goroutine joins the quota's wait queue. The connection's
+// goroutine must not hold that place. It would stall other publishers while busy with other work, and would deadlock if it joined the same
+// wait queue again.
 func (w *Waiter) checkQuotas(queues int, p *Publication) bool {
 	if w.admission != nil {
 		return true
@@ -240,7 +241,7 @@ func (w *Waiter) checkQuotas(queues int, p *Publication) bool {
 	return false
 }
 
-// awaitTurn waits until a Waiter should ask for its quotas again. Any goroutine may call it.
+// awaitTurn blocks until the Waiter should retry its quota check. Any goroutine may call it.
 func (c *Client) awaitTurn(ctx context.Context, turn quota.Wait) error {
 	f, began := &c.flow.quota, time.Now()
 	f.last.Store(turn.Cause)

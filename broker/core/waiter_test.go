@@ -131,14 +131,14 @@ func TestAWaiterTimesOutWithoutTheLease(t *testing.T) {
 		l.route(core.ErrWouldWait)
 		<-l.woken
 		l.route(core.ErrNoLease)
-		l.route(core.ErrNoLease) // a message right behind the one that timed out fails without waiting
+		l.route(core.ErrNoLease) // right after a timeout, the next message fails without waiting
 		time.Sleep(time.Second)
 		l.route(core.ErrWouldWait)
 		f.session.Close()
 	})
 }
 
-// A link that waits for a quota must not block others while its connection is busy, for example waiting for the same quota.
+// A link waits for a quota while its connection is busy. The link must not block other publishers, which may include that connection.
 func TestWaiterOnABusyConnectionDoesNotBlockARateQuota(t *testing.T) {
 	withQueue(t, func(cfg *core.Config) {
 		cfg.Quotas = quota.NewLimiter()

@@ -1,21 +1,20 @@
-// Package deadletter routes dead-lettered messages. It adds the x-death headers, byte for byte as RabbitMQ 4 does,
-// routes each message according to its source queue's settings, and publishes it until every target has it.
+// Package deadletter routes dead-lettered messages. It adds the same x-death headers as RabbitMQ 4, byte for byte.
+// It routes each message according to the source queue's settings, and retries until every target has stored the message.
 //
 // Packages queue and leader decide when a message is dead-lettered, and keep it in the source queue until it has
-// reached its targets. Rewriting the headers is a pure function, and the Router holds no state that must survive a
-// crash.
+// reached its targets. Rewriting the headers is a pure function, and the Router needs no durable state.
 //
-// A comparison with RabbitMQ 3 must allow for these differences:
+// RabbitMQ 3 differs as follows:
 //
-//   - RabbitMQ 3 does not write the x-last-death-* headers.
+//   - It does not write the x-last-death-* headers.
 //   - It puts original-expiration last, and sorts an entry's fields by name when it increments the count.
 //   - It reverses the order of the older x-death entries each time a message is dead-lettered.
-//   - It appends to an x-death header that the publisher sent, whereas this package replaces it.
+//   - It appends to a publisher-supplied x-death header, whereas this package replaces that header.
 //
-// In both versions, an entry keeps the time of its first occurrence.
+// In both RabbitMQ versions, an x-death entry keeps the time of its first occurrence.
 //
-// There is one difference from RabbitMQ 4, which keeps the CC header of a message that is routed by
-// x-dead-letter-routing-key, although it no longer uses those keys. This package removes the header.
+// RabbitMQ 4 differs in one way. When a message is routed by x-dead-letter-routing-key, RabbitMQ 4 keeps the unused
+// CC header. This package removes the header.
 package deadletter
 
 import (
@@ -30,12 +29,12 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// maxDeaths limits the entries in x-death, one per queue and reason. The oldest are dropped, so that the headers do not
-// grow too large for clients.
+// maxDeaths limits the number of x-death entries. There is one entry per queue and reason. The oldest entries are dropped, so that the
+// headers do not grow too large for clients.
 const maxDeaths = 100
 
-// maxDeathBytes limits the size of x-death by dropping the oldest entries. Each entry repeats the CC keys, so with a
-// large frame_max a message could grow too large for the log. With the default frame_max, the limit is never reached.
+// maxDeathBytes limits the size of x-death. The oldest entries are dropped first. Each entry repeats the CC keys, so with a large frame_max
+// a message could outgrow a Raft log entry. With the default frame_max, the limit is never reached.
 const maxDeathBytes = 16 << 20
 
 // Letter is a dead-lettered message, rewritten for publishing to the dead-letter exchange.
@@ -51,7 +50,7 @@ type Death struct {
 	entry         []byte // the encoded table, with its type tag
 }
 
-// Write returns a copy of m whose headers record its dead-lettering from the queue with settings s.
+// Write returns a copy of m with updated dead-letter headers. The settings s belong to the source queue.
 func Write(s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Message) (*Letter, error) {
 	p, err := wire.SplitProperties(m.Properties)
 	if err != nil {
@@ -62,7 +61,7 @@ func Write(s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Mess
 
 	l := &Letter{Message: *m, Deaths: deaths}
 	l.Message.Exchange, l.Message.TTL, l.Message.Died = s.DeadLetterExchange, queue.NoTTL, true
-	l.Message.Extensions = m.Extensions.WithoutDue() // a scheduled message that a full queue refused still has a due time
+	l.Message.Extensions = m.Extensions.WithoutDue() // a scheduled message still has its due time if a full queue refused it
 	if n, moved := m.Extensions.DeathsSinceMove(); moved && (previous < 0 || previous >= int(n)) {
 		l.Message.Extensions = l.Message.Extensions.WithDeathsSinceMove(min(n+1, maxDeaths))
 	}
@@ -81,7 +80,7 @@ func Write(s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Mess
 // record returns the updated x-death entries, newest first. previous is the former index of the entry for this queue and reason, or -1.
 func record(headers []wire.Entry, s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Message, cc []string) (deaths []Death, previous int) {
 	var earlier []Death
-	if m.Died { // an x-death header that the publisher set is ignored (compatibility row G14)
+	if m.Died { // ignore a publisher-supplied x-death header (compatibility row G14)
 		earlier = deathsIn(headers)
 	}
 	this := Death{Queue: s.Name, Reason: reason.String()}
@@ -222,8 +221,8 @@ func without(headers []wire.Entry, name string) []wire.Entry {
 	return slices.DeleteFunc(headers, func(e wire.Entry) bool { return e.Key == name })
 }
 
-// Cycles reports whether sending the message to target would form a cycle, in which case the target is skipped. It is a cycle if target has
-// dead-lettered the message before, unless a client has rejected it or an operator has moved it since.
+// Cycles reports whether sending the message to target would form a cycle. The Router skips such a target. A cycle exists if target has
+// dead-lettered the message before. A later rejection by a client or move by an operator breaks the cycle.
 func (l *Letter) Cycles(target string) bool {
 	if l.Deaths[0].Reason == queue.Rejected.String() {
 		return false

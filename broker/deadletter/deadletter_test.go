@@ -212,8 +212,8 @@ func TestElapsedDelayHeader(t *testing.T) {
 	}
 }
 
-// FuzzWrite checks that a message with any properties can be dead-lettered repeatedly. Only the expiration and the
-// headers that dead-lettering owns may change.
+// FuzzWrite checks that a message with any properties can be dead-lettered repeatedly. Only the expiration and the dead-letter headers may
+// change.
 func FuzzWrite(f *testing.F) {
 	f.Add([]byte{0, 0}, true, "k", true)
 	f.Add(encodeProperties(f, wire.Properties{Headers: wire.Table{"CC": []any{"a"}, "x-death": []any{wire.Table{"queue": "q", "reason": "expired", "count": int64(3)}}}, Expiration: "5", MessageID: "m", ClusterID: "c"}), true, "k", false)

@@ -51,7 +51,7 @@ func TestFullCCHeaderSurvivesDeadLettering(t *testing.T) {
 	}
 }
 
-// A level 1 node would drop a message with more than 1,024 headers when it is dead-lettered again.
+// If a message has more than 1,024 headers, a level 1 node would drop it at the next dead-lettering.
 func TestDeadLetterAboveTheOldHeaderLimitWaitsForLevel2(t *testing.T) {
 	tests := []struct {
 		headers int
@@ -70,7 +70,7 @@ func TestDeadLetterAboveTheOldHeaderLimitWaitsForLevel2(t *testing.T) {
 	}
 }
 
-// publisherHeaders returns the first encoded value of each header that dead-lettering has to keep.
+// publisherHeaders returns the encoded headers that must survive dead-lettering. For a repeated name, it returns the first value.
 func publisherHeaders(t *testing.T, properties []byte, dropsCC bool) map[string]string {
 	p, err := wire.SplitProperties(properties)
 	if err != nil {

@@ -45,7 +45,7 @@ func TestCycleDetectionIgnoresXDeathBeforeLastMove(t *testing.T) {
 	}
 }
 
-// A scheduled message that a full queue dead-letters keeps its due time while it is pending. Moving it must clear that time.
+// When a full queue dead-letters a scheduled message, the pending dead letter keeps its due time. A move must clear that time.
 func TestAMovedMessageIsNotScheduledAgain(t *testing.T) {
 	m := expired.Message
 	m.Extensions = m.Extensions.WithDue(queue.MaxDue, "id")

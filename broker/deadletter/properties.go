@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// waited returns headers that mark the delay as elapsed, as in RabbitMQ's plugin: x-delay is negated and stored as an int32, and the
-// headers are sorted by name. Unlike the plugin, it uses an int64 if the value would overflow.
+// waited updates the headers to mark the delay as elapsed. Like RabbitMQ's plugin, it negates x-delay, stores it as an int32, and sorts the
+// headers by name. Unlike the plugin, it uses an int64 if the value would overflow.
 func waited(headers []wire.Entry, ms int64) []wire.Entry {
 	value := binary.BigEndian.AppendUint32([]byte{'I'}, uint32(int32(-ms)))
 	if int64(int32(-ms)) != -ms {
@@ -21,7 +21,7 @@ func waited(headers []wire.Entry, ms int64) []wire.Entry {
 	return headers
 }
 
-// withoutModifiedDelay removes an x-delay set by a "modified" outcome, which would override the negated x-delay header.
+// withoutModifiedDelay removes any x-delay set by a "modified" outcome. That value would override the negated x-delay header.
 func withoutModifiedDelay(e queue.Extensions) queue.Extensions {
 	var kept queue.Annotations
 	for name, value := range e.Annotations().All() {

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// route builds the outgoing message and returns its destinations: the queues that receive it immediately, and the
-// hidden queues of delayed exchanges, which hold it until the delay elapses.
+// route builds the outgoing message and returns two lists of destinations. The queues in "now" receive the message immediately. The queues
+// in "later" belong to delayed exchanges, and hold the message until the delay elapses.
 func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay time.Duration, err error) {
 	if j.dead.To != nil && (*j.dead.To != leader.Destination{} || j.settings.Delays == "") {
 		return r.routeMoved(j)
@@ -47,12 +47,12 @@ func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay t
 	return m, now, routed.Delayed, routed.Delay, nil
 }
 
-// ledgerWarns reports whether the queue's drop accounting logs a warning for an unroutable dead letter, so the router need not.
+// ledgerWarns reports whether the queue's drop accounting already warns about unroutable dead letters. If so, the router logs no warning.
 func (r *Router) ledgerWarns(s *queue.Settings) bool {
 	return !s.DeadLettersWait && (r.cfg.Level == nil || r.cfg.Level() >= level.Fourth)
 }
 
-// readable returns an error if the cluster may have older nodes that cannot decode m. They would drop m when dead-lettering it again.
+// readable returns an error if an older node in the cluster might fail to decode m. That node would drop m at the next dead-lettering.
 func (r *Router) readable(m *queue.Message) error {
 	view, err := message.Parse(m.Properties)
 	if err != nil || r.cfg.Level == nil || !view.ExceedsTableEntries() {
@@ -61,7 +61,7 @@ func (r *Router) readable(m *queue.Message) error {
 	return level.Require(fmt.Sprintf("a message with more than %d headers", wire.TableEntriesMax), level.Second, r.cfg.Level())
 }
 
-// unroutableAction describes, for the log, how a queue treats unroutable dead letters.
+// unroutableAction returns log text that describes the queue's handling of unroutable dead letters.
 func unroutableAction(s *queue.Settings) string {
 	if s.DeadLettersWait {
 		return "wait until it is declared"
@@ -105,11 +105,11 @@ func (r *Router) routeDelayed(j *job) (m *queue.Message, now, later []queue.ID, 
 	return &next, routed.Queues, routed.Delayed, routed.Delay, nil
 }
 
-// firstArrival forces a deduplication check on a message from a delayed exchange. Messages from other queues normally skip the check.
+// firstArrival forces a deduplication check on a message from a delayed exchange. The Router's other messages normally skip the check.
 var firstArrival = queue.NewDuplicateCheck()
 
-// duplicateCheck returns the deduplication check for a message leaving a delayed exchange. It returns nil if the
-// message was dead-lettered or moved to that exchange, because only duplicates sent by publishers are dropped.
+// duplicateCheck returns the deduplication check for a message leaving a delayed exchange. Deduplication applies only to messages from
+// publishers, so the result is nil if the message was dead-lettered or moved to the exchange.
 func (r *Router) duplicateCheck(m *queue.Message, routed *routing.Result) *queue.DuplicateCheck {
 	if m.Died || m.Hops > 0 || (r.cfg.Level != nil && r.cfg.Level() < level.Third) {
 		return nil
@@ -117,11 +117,10 @@ func (r *Router) duplicateCheck(m *queue.Message, routed *routing.Result) *queue
 	return cmp.Or(routed.DuplicateCheck, firstArrival)
 }
 
-// errNeverDied means that a message cannot be moved back to its source queue, because it has none.
+// errNeverDied means that a message was never dead-lettered, so it has no source queue to move back to.
 var errNeverDied = errors.New("the message was never dead-lettered")
 
-// routeMoved routes a message that an operator moves. If it is moved directly to a queue, it keeps its original
-// exchange and routing key.
+// routeMoved routes a message moved by an operator. A message moved directly to a queue keeps its original exchange and routing key.
 func (r *Router) routeMoved(j *job) (m *queue.Message, now, later []queue.ID, delay time.Duration, err error) {
 	p, err := wire.SplitProperties(j.dead.Message.Properties)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Queues routes a message that the broker stored or generated for an exchange. Its x-delay header is ignored.
+// Queues routes a stored or broker-generated message through an exchange, and returns the target queues. It ignores x-delay.
 func Queues(t *routing.Table, vhost, exchange string, m *queue.Message) []queue.ID {
 	p, err := wire.SplitProperties(m.Properties)
 	if err != nil {

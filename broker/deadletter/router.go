@@ -15,8 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/routing"
 )
 
-// targetTimeout is how long a target may take to respond before the source queue's other dead-lettered messages
-// proceed without it.
+// targetTimeout limits the wait for a target's response. After this time, the source queue proceeds with its other dead letters.
 const targetTimeout = 2 * time.Second
 
 // errStopped means that the node is shutting down. The next leader resends the message.
@@ -36,9 +35,9 @@ type Routes interface {
 
 // Publisher publishes to any queue in the cluster.
 type Publisher interface {
-	// Publish copies m to each queue in to, preserving the order of one caller's calls. done is called once: with nil
-	// when all queues have stored m, or with an error if they never will. It is not called if Publish returns an error.
-	// Publish blocks while too many messages are unconfirmed, until ctx ends.
+	// Publish copies m to each target queue. Calls from one caller stay in order. Publish blocks while too many messages are unconfirmed,
+	// or until ctx ends. If Publish returns nil, it calls done exactly once. A nil argument means that all queues have stored m, and an
+	// error means that the publish has failed permanently.
 	Publish(ctx context.Context, to []queue.ID, m *queue.Message, done func(error)) error
 }
 
@@ -46,13 +45,12 @@ type Publisher interface {
 type Config struct {
 	Routes    Routes
 	Publisher Publisher
-	// Ready is closed once this node has caught up with the definitions that existed at startup. Routing waits for it,
-	// unless it is nil.
+	// Ready is closed once this node has caught up with the definitions after startup. If Ready is not nil, routing waits for it.
 	Ready <-chan struct{}
 	// Current returns nil once this node has every definition that was acknowledged before the call. It is called for
 	// each message, so it must be cheap. If Current is nil, the definitions are always up to date.
 	Current func(ctx context.Context) error
-	// Name returns the name of a queue, or false if it no longer exists.
+	// Name returns the name of a queue, or false if the queue no longer exists.
 	Name func(queue.ID) (string, bool)
 	// Level returns the cluster's level (broker/level). Nil: the highest.
 	Level  func() uint64
@@ -71,15 +69,14 @@ type Router struct {
 	running sync.WaitGroup
 }
 
-// source identifies a lane: the source queue, and the target queue or 0 for the routing stage.
+// source identifies a lane by its source queue and target queue. The routing lane has target 0.
 type source struct {
 	vhost, name string
 	to          queue.ID
 }
 
-// lane runs tasks sequentially, to keep a queue's dead letters in order. Each source queue has one lane for routing and
-// one per target for publishing, so a blocked or leaderless target does not delay the others. A lane's goroutine exits
-// when it is idle.
+// lane runs tasks sequentially, to keep a queue's dead letters in order. Each source queue has one routing lane, and one publishing lane
+// per target. A blocked or leaderless target therefore does not delay other targets. An idle lane has no goroutine.
 type lane struct{ waiting []func() }
 
 // job is one dead letter in flight.
@@ -146,7 +143,7 @@ func (r *Router) enqueue(on source, do func()) bool {
 	return true
 }
 
-// drain runs a lane's tasks until it is empty, then removes the lane.
+// drain runs all of a lane's tasks, then removes the empty lane.
 func (r *Router) drain(on source, l *lane) {
 	for {
 		r.mu.Lock()
@@ -196,7 +193,7 @@ func (r *Router) send(j *job) {
 		return
 	}
 	if len(now)+len(later) == 0 && j.settings.DeadLettersWait && len(j.dead.Safe) == 0 {
-		j.done(errUnroutable) // the source queue retries, and a binding may exist by then
+		j.done(errUnroutable) // the source queue retries later, when a binding may exist
 		return
 	}
 	now, later = j.missing(now), j.missing(later)
@@ -209,7 +206,7 @@ func (r *Router) send(j *job) {
 		j.drop(reason)
 		return
 	}
-	// Publish to each target separately, because a combined publish does not report which queue rejected it.
+	// Publish to each target separately, because a combined publish does not report which queue rejected the message.
 	wait := &outcome{job: j, left: slices.Concat(now, later)}
 	for _, id := range now {
 		r.publish(wait, id, m)
@@ -273,7 +270,7 @@ type outcome struct {
 	err    error    // that target's error
 }
 
-// startTimeout starts a timer that, after targetTimeout, tells the source queue which targets have not responded.
+// startTimeout starts a timer for targetTimeout. When the timer fires, it reports the unresponsive targets to the source queue.
 func (o *outcome) startTimeout() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

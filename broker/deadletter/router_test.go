@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// fakeRoutes routes messages for the exchange "dlx" to fakeRoutes.queues, and messages whose delay has elapsed to fakeRoutes.after.
+// fakeRoutes routes the exchange "dlx" to the "queues" field. It routes delayed messages to the "after" field once they are due.
 type fakeRoutes struct {
 	queues, after []queue.ID
 	byDefault     []queue.ID // destinations of the default exchange
@@ -42,8 +42,8 @@ func (f *fakeRoutes) RouteDelayed(_, exchange, key string, also []string, _ rout
 	return routing.Result{Exchange: &topology.Exchange{Name: exchange}, Queues: f.after}
 }
 
-// fakePublisher records publishes. Queue 9 is full until the test empties it. Queues 7 and 8 do not confirm until awake
-// is closed, and publishing to 7 also blocks until then.
+// fakePublisher records publishes. Queue 9 is full until the test empties it. Until the awake channel is closed, queues 7 and 8 send no
+// confirms, and a publish to queue 7 blocks.
 type fakePublisher struct {
 	awake chan struct{} // nil means already awake
 
@@ -124,7 +124,7 @@ func routed(t *testing.T, routes *fakeRoutes, p *fakePublisher, s queue.Settings
 		time.Sleep(time.Hour) // let pending retries notice the shutdown
 		synctest.Wait()
 		heard = got
-		slices.SortFunc(p.got, func(a, b published) int { return int(a.to) - int(b.to) }) // targets are published to concurrently
+		slices.SortFunc(p.got, func(a, b published) int { return int(a.to) - int(b.to) }) // the Router publishes to its targets concurrently
 	})
 	return heard
 }
@@ -164,7 +164,7 @@ func TestUnroutableDeadLetterIsDropped(t *testing.T) {
 	}
 }
 
-// With at-least-once, an unroutable dead letter stays in its source queue, which retries until some queue stores it.
+// With at-least-once, the source queue keeps an unroutable dead letter and retries until a target stores it.
 func TestAtLeastOnceRetriesUnroutableDeadLetter(t *testing.T) {
 	waits := letters
 	waits.DeadLettersWait = true
@@ -254,8 +254,7 @@ func TestRejectedMessageMayCycleToItsQueue(t *testing.T) {
 	}
 }
 
-// A dead letter that a target rejects goes back to its source queue for a retry. Targets that already stored it do not
-// get it again.
+// If a target rejects a dead letter, the source queue retries. The retry skips targets that have already stored the message.
 func TestDeadLetterForAFullTargetIsRetried(t *testing.T) {
 	for name, c := range map[string]struct {
 		avoid, safe []queue.ID
@@ -385,8 +384,8 @@ func TestDeadLettersFromOneQueueStayInOrder(t *testing.T) {
 	})
 }
 
-// Unresponsive targets are reported to the source queue after a timeout, and again when one responds. They delay
-// neither other targets nor later dead letters.
+// The source queue is notified when targets time out, and again when such a target responds. Unresponsive targets delay neither other
+// targets nor later dead letters.
 func TestUnresponsiveTargetsDoNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &fakePublisher{awake: make(chan struct{})}

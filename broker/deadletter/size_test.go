@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Every x-death entry repeats the CC keys, so a large header would grow until no log could store the message.
+// Every x-death entry repeats the CC keys. Without a limit, a message with a large CC header would outgrow a Raft log entry.
 func TestXDeathHeaderSizeIsBounded(t *testing.T) {
 	const headerBytes = 3 << 20
 	m := queue.Message{TTL: queue.NoTTL, Properties: encodeProperties(t, wire.Properties{

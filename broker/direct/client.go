@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Client is a connection with one session, for one goroutine. After an error, only Close may be called.
+// Client is a connection with one session. It is not safe for concurrent use. After an error, only Close may be called.
 type Client struct {
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
@@ -34,7 +34,7 @@ func (c *Closed) Error() string { return fmt.Sprintf("%d %s", c.Code, c.Text) }
 // ErrRefused means that a queue did not accept a published message.
 var ErrRefused = errors.New("a queue rejected the message")
 
-// Message is a message to publish, or one that was taken from a queue.
+// Message is the argument of Publish and the result of Get.
 type Message struct {
 	Exchange, RoutingKey string
 	Properties           []byte // encoded as in AMQP 0-9-1
@@ -82,7 +82,7 @@ func (c *Client) Close() {
 	c.client.AwaitClosed(ctx, released, c.session)
 }
 
-// Get takes the next message of a queue. ok is false if none is ready.
+// Get takes the next message of a queue. ok is false if no message is ready.
 func (c *Client) Get(queue string, noAck bool) (m Message, ok bool, err error) {
 	f, ok, err := c.session.Get(c.ctx, queue, noAck)
 	if err != nil {
@@ -92,7 +92,7 @@ func (c *Client) Get(queue string, noAck bool) (m Message, ok bool, err error) {
 		return m, false, nil
 	}
 	d := f.Delivery
-	if f.Type == stats.Quorum && d.Returned > d.Failed { // as in RabbitMQ 4.2, earlier gets with requeue count as deliveries
+	if f.Type == stats.Quorum && d.Returned > d.Failed { // as in RabbitMQ 4.2, each earlier Get that was requeued counts as a delivery
 		d.Message.Properties = message.WithDeliveryCounts(d.Message.Properties, d.Returned, d.Returned)
 	}
 	m = Message{
@@ -120,7 +120,7 @@ func (c *Client) Reject(tag uint64, requeue bool) error {
 	return nil
 }
 
-// Publish returns when m is confirmed. routed is false if it reached no queue.
+// Publish publishes m and waits for the confirm. routed is false if m reached no queue.
 func (c *Client) Publish(m *Message) (routed bool, err error) {
 	p := core.Publication{
 		Message:  queue.Message{Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties, Body: m.Body},

@@ -17,8 +17,8 @@ type Cluster interface {
 	Place(q *topology.Queue) (leader string, members []string)
 }
 
-// Command prepares the events that Changes cannot derive from a command's result. Call it before applying the
-// command to t. If the command succeeds, call the returned function to record the events.
+// Command prepares the events for a command, except for the events covered by Recorder.Changes. Call it before applying the command to t.
+// If the command succeeds, call the returned function to record the events.
 func (r *Recorder) Command(t *topology.Topology, c topology.Command) (applied func()) {
 	switch c := c.(type) {
 	case topology.SetPolicy:
@@ -47,7 +47,7 @@ func (r *Recorder) Command(t *topology.Topology, c topology.Command) (applied fu
 	return func() {}
 }
 
-// vhostSettings prepares the events of the policies, parameters and limits that are deleted with a virtual host.
+// vhostSettings prepares the deletion events for a virtual host's policies, parameters and limits.
 func (r *Recorder) vhostSettings(t *topology.Topology, vhost string) (deleted func()) {
 	user, operator, parameters, limits := t.Policies(vhost, false), t.Policies(vhost, true), t.Parameters(), t.Limits(vhost)
 	return func() {
@@ -106,7 +106,7 @@ func (r *Recorder) queuePolicies(t *topology.Topology, vhost string) (compare fu
 	}
 }
 
-// Changes records the virtual hosts, exchanges, queues and bindings that a command has added to t or removed from it.
+// Changes records an event for each virtual host, exchange, queue or binding added to or removed from t.
 func (r *Recorder) Changes(t *topology.Topology, changes []topology.Change, in Cluster) {
 	for _, c := range changes {
 		switch c.Kind {

@@ -13,7 +13,7 @@ import (
 // map[string]any or Arguments. Fields must not contain passwords, password hashes or the credentials of a URI.
 type Fields = map[string]any
 
-// Publisher publishes events. Any goroutine may call its methods, also while it holds locks. They never block.
+// Publisher publishes events. Its methods never block. Any goroutine may call them, even while holding locks.
 type Publisher interface {
 	// Wanted reports whether the event exchange is enabled and has a binding. It is cheap, so callers
 	// check it before they build an event's fields.
@@ -39,7 +39,7 @@ const (
 
 type actorKey struct{}
 
-// WithActor returns a context whose changes are attributed to the user.
+// WithActor returns a context that attributes changes to the user.
 func WithActor(ctx context.Context, user string) context.Context {
 	return context.WithValue(ctx, actorKey{}, user)
 }
@@ -50,8 +50,8 @@ func Actor(ctx context.Context) string {
 	return user
 }
 
-// Recorder collects the events of changes to definitions and users, so that they can be published after the
-// changes have taken effect. The zero value is ready.
+// Recorder collects events about changes to definitions and users. The caller publishes the events after the changes have taken effect. The
+// zero value is ready to use.
 type Recorder struct {
 	Actor  string // the user that later events are attributed to; "" is the broker
 	events []event

@@ -22,7 +22,7 @@ func PID(id string) string {
 // Arguments are the arguments or client properties in an event.
 type Arguments map[string]any
 
-// Table returns a copy of arguments or client properties without secrets.
+// Table copies arguments or client properties and redacts any secrets in the copy.
 func Table(table map[string]any) Arguments {
 	copied := make(Arguments, len(table))
 	for key, v := range table {
@@ -47,7 +47,7 @@ var (
 	uriKey    = regexp.MustCompile(`(?i)(^|[-_])ur[il]s?$`)
 )
 
-// redact returns a copy of a value without secrets. key is the name under which the value is stored.
+// redact returns a copy of v with its secrets hidden. The key is v's name in the enclosing table.
 func redact(key string, v any) any {
 	if secretKey.MatchString(key) {
 		return redacted
@@ -73,8 +73,8 @@ func redact(key string, v any) any {
 	return v
 }
 
-// redactURI keeps only the scheme, host and path. It hides the whole URI if an unescaped character in the password
-// could have caused part of the credentials to be parsed as the host or path.
+// redactURI keeps only the scheme, host and path. An unescaped character in a password can shift part of the credentials into the host or
+// path. If that may have happened, redactURI hides the whole URI.
 func redactURI(text string) string {
 	u, err := url.Parse(text)
 	if err != nil || !strings.Contains(text, "://") || u.Opaque != "" || strings.Contains(u.EscapedPath()+u.RawQuery+u.Fragment, "@") {

@@ -14,7 +14,7 @@ import (
 // boundFrom is the binding argument that records which links propagated a binding, most recent first.
 const boundFrom = "x-bound-from"
 
-// upstreamBinding is the copy of one or more local bindings with the same key and arguments.
+// upstreamBinding is the upstream copy of a local binding. Local bindings with the same key and arguments share one copy.
 type upstreamBinding struct {
 	identity  string
 	key       string
@@ -32,8 +32,8 @@ type bindingCopier struct {
 	copies map[string]*upstreamBinding
 }
 
-// bindingChanges lists bindings to add, in their local creation order, and bindings to remove. Additions must be
-// applied first, so that a client replacing one binding with another misses no messages.
+// bindingChanges lists the bindings to add and to remove. Additions are in local creation order. They must be applied before the removals,
+// so that no message is missed when a client replaces a binding.
 type bindingChanges struct{ add, remove []*upstreamBinding }
 
 // update takes all current bindings of the local exchange, and returns the changes for the upstream.
@@ -102,7 +102,7 @@ func (c *bindingCopier) copyOf(b *topology.Binding) *upstreamBinding {
 	return &upstreamBinding{identity: identity, key: b.RoutingKey, arguments: wireTable(arguments)}
 }
 
-// wireTable converts the arguments of a definition for the codec, which has its own type for decimals.
+// wireTable converts a definition's arguments to a wire.Table. Package wire has its own type for decimals.
 func wireTable(arguments topology.Arguments) wire.Table {
 	table := make(wire.Table, len(arguments))
 	for name, value := range arguments {
@@ -135,7 +135,7 @@ type bindingWatchers struct {
 
 type exchangeName struct{ vhost, name string }
 
-// watch returns a channel that receives a value after changes, and the function that ends the watch.
+// watch returns a channel that signals changes to the bindings of x. Call stop to end the watch.
 func (w *bindingWatchers) watch(x exchangeName) (changed <-chan struct{}, stop func()) {
 	c := make(chan struct{}, 1)
 	w.mu.Lock()

@@ -61,8 +61,8 @@ func (x *exchangeLink) deleteUnusedObjects(ctx context.Context) error {
 	return x.call(ctx, &wire.QueueDelete{Queue: x.queue})
 }
 
-// sharesQueue reports whether another link of the same exchange uses this link's upstream queue. Different addresses
-// can lead to one cluster, so it connects to the other upstream and compares the cluster names.
+// sharesQueue reports whether another link of the same exchange uses this link's upstream queue. Different addresses can lead to the same
+// cluster, so sharesQueue connects to the other upstream and compares the cluster names.
 func (x *exchangeLink) sharesQueue(ctx context.Context, other *Link) (bool, error) {
 	if other.Err != nil {
 		return false, other.Err
@@ -89,7 +89,7 @@ func (x *exchangeLink) sharesQueue(ctx context.Context, other *Link) (bool, erro
 	return false, err
 }
 
-// clusterNameOf connects to one URI of another link, unless that link is paused.
+// clusterNameOf connects to a URI of another link and returns the cluster name. It fails if that link is paused.
 func (x *exchangeLink) clusterNameOf(ctx context.Context, other *Link, uri amqpclient.URI) (string, error) {
 	var state topology.Link
 	x.view(func(t *topology.Topology) { state, _ = t.Link(other.VHost, UpstreamComponent, other.Upstream.Name) })

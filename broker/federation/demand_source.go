@@ -26,13 +26,13 @@ type demandSource struct {
 	stop      context.CancelFunc
 	stopped   chan struct{}             // closed when s.follow returns
 	err       error                     // result of s.follow
-	consumers chan *amqpclient.Consumer // passes new consumers from s.follow to s.Receive
+	consumers chan *amqpclient.Consumer // channel for handing new consumers from s.follow to s.Receive
 	current   *amqpclient.Consumer      // used only by Receive
 
-	// outstanding counts the unacknowledged deliveries, plus 1 while a consumer may deliver more.
+	// outstanding is the number of unacknowledged deliveries, plus 1 while more deliveries can arrive.
 	outstanding atomic.Int64
-	idle        chan struct{} // gets a token when outstanding reaches 0
-	delivered   chan struct{} // gets a token with each batch of deliveries
+	idle        chan struct{} // signaled when s.outstanding reaches 0
+	delivered   chan struct{} // signaled for each batch of deliveries
 }
 
 // awaitDemand returns when the demand equals want, or ctx ends.

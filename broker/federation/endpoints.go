@@ -20,7 +20,7 @@ const (
 	closeTimeout = 400 * time.Millisecond
 )
 
-// endpoints are the two ends of one attempt to run a link.
+// endpoints holds the upstream and downstream sides of a link during one attempt.
 type endpoints struct {
 	link   *Link
 	handle *worker.Handle
@@ -28,7 +28,7 @@ type endpoints struct {
 
 	upstream        *amqpclient.Conn
 	uri             amqpclient.URI // as configured
-	upstreamCluster string         // empty if the upstream does not name its cluster
+	upstreamCluster string         // empty if the upstream does not report a cluster name
 	upstreamVHost   string
 	localCluster    string
 
@@ -98,7 +98,7 @@ func (e *endpoints) report(s forward.Stats) {
 	e.stats = s
 }
 
-// warn logs a problem that does not stop the link, and shows it in the status.
+// warn logs a non-fatal problem and shows it in the link's status.
 func (e *endpoints) warn(text string) {
 	e.handle.Logger().Warn("federation link needs attention", "reason", text)
 	e.mu.Lock()

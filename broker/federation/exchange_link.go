@@ -18,20 +18,21 @@ import (
 )
 
 const (
-	// checkInterval is how often a link repairs its bindings on the upstream. An operator or a former owner of the link
-	// may have removed them, and AMQP has no notification for that.
+	// checkInterval is the time between repairs of a link's upstream bindings. An operator or the link's previous node can remove these
+	// bindings, and AMQP does not report such a removal.
 	checkInterval = 30 * time.Second
-	// bindingBatch is how many bindings are sent before waiting for the upstream, and how many one check repairs.
+	// bindingBatch is the maximum number of bindings sent per round trip to the upstream. Each periodic check repairs one batch.
 	bindingBatch = 1000
 	callTimeout  = time.Minute
 )
 
-// exchangeLink is one attempt to run the link of an exchange. On the upstream, messages take this path:
+// exchangeLink is one attempt to run an exchange's federation link. On the upstream, messages take this path:
 //
 //	upstream exchange -> copies of the local bindings -> internal exchange -> queue
 //
-// AMQP cannot list bindings to find stale ones, so each attempt builds a new internal exchange and then deletes the previous one.
-// Their names alternate between the suffixes " A" and " B". The worker's checkpoint holds the suffix of the fully bound exchange.
+// AMQP cannot list bindings, so a link cannot find stale bindings. Instead, each attempt builds a new internal exchange and then
+// deletes the old exchange. The exchange names alternate between the suffixes " A" and " B". The worker's checkpoint holds
+// the suffix of the fully bound exchange.
 type exchangeLink struct {
 	*endpoints
 	view      func(func(*topology.Topology))
@@ -66,7 +67,7 @@ func (p *Provider) runExchangeLink(ctx context.Context, l *Link, h *worker.Handl
 	return err
 }
 
-// upstreamQueueName returns the same name as RabbitMQ, so that a downstream migrated to Warren reuses its queue.
+// upstreamQueueName names the upstream queue as RabbitMQ does. A downstream therefore keeps its queue after migrating to Warren.
 func upstreamQueueName(l *Link, upstreamVHost, cluster string) string {
 	name := "federation: " + l.Upstream.Exchange + " -> " + cluster
 	switch {
@@ -154,7 +155,7 @@ func otherSuffix(suffix string) string {
 	return "A"
 }
 
-// previousSuffix returns the suffix of the internal exchange to keep while the new one is built. If the checkpointed
+// previousSuffix returns the suffix of the old internal exchange. That exchange is kept until its replacement is built. If the checkpointed
 // exchange is missing, a RabbitMQ downstream may have left a fully bound exchange with the other suffix.
 func (x *exchangeLink) previousSuffix(ctx context.Context) (string, error) {
 	suffix := "B"
@@ -170,7 +171,7 @@ func (x *exchangeLink) previousSuffix(ctx context.Context) (string, error) {
 	return suffix, nil
 }
 
-// keepOnly saves suffix and deletes the other internal exchange. Saving fails if another node has taken over the link.
+// keepOnly saves suffix in the checkpoint and deletes the other internal exchange. It fails if another node has taken over the link.
 func (x *exchangeLink) keepOnly(ctx context.Context, suffix string) error {
 	if err := x.handle.Save(ctx, []byte(suffix)); err != nil {
 		return fmt.Errorf("cannot save the link's state: %w", err)
@@ -182,7 +183,7 @@ func (x *exchangeLink) keepOnly(ctx context.Context, suffix string) error {
 	return nil
 }
 
-// declareQueue keeps an existing queue even if its arguments differ, because replacing it would lose its messages.
+// declareQueue declares the upstream queue. To avoid losing messages, it keeps an existing queue even if the arguments differ.
 func (x *exchangeLink) declareQueue(ctx context.Context) error {
 	u := &x.link.Upstream
 	arguments := wire.Table{internalPurpose: "federation", "x-queue-type": u.QueueType}
@@ -203,8 +204,8 @@ func (x *exchangeLink) declareQueue(ctx context.Context) error {
 	return nil
 }
 
-// declareInternalExchange falls back to a fanout exchange if the upstream lacks the federation exchange type. The
-// link then also receives messages that have reached the hop limit, and drops them itself.
+// declareInternalExchange falls back to a fanout exchange if the upstream lacks the federation exchange type. A fanout exchange does not
+// enforce the hop limit, so the link must drop the excess messages itself.
 func (x *exchangeLink) declareInternalExchange(ctx context.Context) error {
 	declare := &wire.ExchangeDeclare{
 		Exchange: x.internal(x.suffix), Type: topology.FederationUpstream, Durable: true, AutoDelete: true, Internal: true,
@@ -231,7 +232,7 @@ func (x *exchangeLink) declareInternalExchange(ctx context.Context) error {
 	return nil
 }
 
-// declareUpstreamExchange creates the upstream exchange, if it is missing, with the local exchange's settings.
+// declareUpstreamExchange creates a missing upstream exchange with the local exchange's settings.
 func (x *exchangeLink) declareUpstreamExchange(ctx context.Context) error {
 	name := x.link.Upstream.Exchange
 	err := x.call(ctx, &wire.ExchangeDeclare{Exchange: name, Passive: true})
@@ -260,7 +261,7 @@ func (x *exchangeLink) bindQueue(ctx context.Context) error {
 
 // run forwards messages and propagates local binding changes until either task fails or ctx ends.
 func (x *exchangeLink) run(ctx context.Context, changed <-chan struct{}) error {
-	// Consume on a separate connection by default. A slow destination stalls that connection, which would delay binding updates.
+	// Consume on a separate connection by default. On a shared connection, a slow destination would also delay binding updates.
 	consuming := x.upstream
 	if !x.link.Upstream.SingleConnection {
 		var err error
@@ -316,8 +317,8 @@ func (x *exchangeLink) copyBindings(ctx context.Context) error {
 	return x.send(ctx, x.bindings.update(current))
 }
 
-// repairBindings redeclares the next batch of bindings, a no-op for those that exist. It fails if an exchange is
-// missing, and the link's next attempt then repeats the setup.
+// repairBindings redeclares the next batch of bindings. Existing bindings are unaffected. If an exchange is missing, repairBindings fails
+// and the link's next attempt repeats the setup.
 func (x *exchangeLink) repairBindings(ctx context.Context) error {
 	if err := x.bindQueue(ctx); err != nil {
 		return err
@@ -359,7 +360,7 @@ func (x *exchangeLink) call(ctx context.Context, requests ...wire.Method) error 
 	return call(ctx, x.upstream, requests...)
 }
 
-// call sends requests on a channel of their own, because a refusal closes the channel. All but the last must be no-wait.
+// call sends requests on a new channel, because a refusal closes the channel. Every request except the last must be no-wait.
 func call(ctx context.Context, conn *amqpclient.Conn, requests ...wire.Method) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

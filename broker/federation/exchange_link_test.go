@@ -42,7 +42,7 @@ func withExchangeLink(t *testing.T, test func(*testing.T, *exchangeFixture)) {
 	})
 }
 
-// start runs the link once, without retries, and returns when it is idle or has failed.
+// start runs the link once, without retries, and waits until the link is idle or has failed.
 func (f *exchangeFixture) start() {
 	ctx, cancel := context.WithCancelCause(f.t.Context())
 	f.cancel, f.ended, f.handle = cancel, make(chan error, 1), worker.NewTestHandle(f.checkpoint)
@@ -75,7 +75,7 @@ func bind(key string) topology.Command {
 	return topology.Bind{Binding: bindingTo("amq.fanout", key, nil)}
 }
 
-// routes lists the suffix and key of each binding that leads to the link's queue, in the order in which they were made.
+// routes lists the bindings that lead to the link's queue, as suffix:key pairs in creation order.
 func (f *exchangeFixture) routes() string {
 	var routes []string
 	for _, b := range slices.SortedFunc(f.up.EachBindingFrom("/", "x"), bySerial) {
@@ -138,8 +138,8 @@ func TestPropagatedBindingRecordsHopCount(t *testing.T) {
 	}
 }
 
-// For each request in the setup, two consecutive attempts fail at that request. This runs with and without the
-// checkpoint from the first successful setup.
+// The test interrupts the setup at each request in turn, twice in a row. It runs with and without the checkpoint from the first successful
+// setup.
 func TestAnInterruptedSetupNeverUnbindsTheQueue(t *testing.T) {
 	for _, keepCheckpoint := range []bool{true, false} {
 		for failAt, finished := 1, false; !finished; failAt++ {
@@ -198,7 +198,7 @@ func TestOnlyRemovingTheFederationDeletesTheUpstreamQueue(t *testing.T) {
 		cause          error
 		before, after  string // definition of upstream "u" before and after the change; "" if removed
 		successor      string // another upstream that replaces "u"
-		queue, binding bool   // whether each is expected to remain
+		queue, binding bool   // whether the upstream queue and the binding should remain
 	}{
 		{cause: worker.ErrDeleted, before: plain},
 		{cause: worker.ErrDeleted, before: plain, successor: `{"uri":"amqp://elsewhere"}`},

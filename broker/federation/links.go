@@ -18,7 +18,7 @@ const (
 	QueueLink    = "queue"
 )
 
-// internalPurpose is the argument that marks the queues and exchanges that a link declares on its upstream.
+// internalPurpose is a marker argument. A link sets it on its own upstream queues and exchanges.
 const internalPurpose = "x-internal-purpose"
 
 // Link connects one local exchange or queue to one upstream.
@@ -66,8 +66,8 @@ func (l *Link) spec() worker.Spec {
 	}
 }
 
-// Links lists the links that the definitions require, in no particular order. It scans a vhost's exchanges and queues
-// only if the vhost has a policy that selects one of its upstreams.
+// Links lists the links required by the definitions, in no particular order. It scans a vhost's exchanges and queues only if a policy in
+// that vhost selects an upstream.
 func Links(t *topology.Topology) (links []*Link) {
 	for vhost, upstreams := range upstreamsByVHost(t) {
 		chosen := make(map[*policy.Policy][]parsedUpstream)
@@ -148,8 +148,8 @@ func upstreamsByVHost(t *topology.Topology) map[string][]parsedUpstream {
 	return all
 }
 
-// choose returns the vhost's upstreams that policy p selects. If the policy or upstream set is malformed, it returns
-// every upstream with an error attached, so that operators see the problem as failed links.
+// choose returns the upstreams selected by policy p. If the policy or upstream set is malformed, choose returns all of the vhost's
+// upstreams with an error attached. Operators then see the problem as failed links.
 func choose(t *topology.Topology, vhost string, p *policy.Policy, upstreams []parsedUpstream) (chosen []parsedUpstream) {
 	c, err := parseChoice(p.Definition)
 	if err != nil {

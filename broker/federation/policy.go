@@ -19,20 +19,20 @@ const (
 // allUpstreams is the implicit set of all upstreams in a vhost.
 const allUpstreams = "all"
 
-// choice is how a policy chooses upstreams. Its key is empty if the policy does not federate.
+// choice is a policy's rule for selecting upstreams. The key is empty if the policy does not enable federation.
 type choice struct {
 	key, value string
 	pattern    *pattern.Pattern
 }
 
 // CheckPolicy validates the federation keys of a policy definition. The state machine cannot do this check, because it must still accept
-// the unvalidated values that earlier releases stored.
+// unvalidated values from earlier releases.
 func CheckPolicy(definition map[string]any) error {
 	_, err := parseChoice(definition)
 	return err
 }
 
-// PolicyWarnings returns a warning if a policy definition names an upstream or a set that its vhost does not have.
+// PolicyWarnings returns a warning if a policy definition names an unknown upstream or upstream set.
 func PolicyWarnings(t *topology.Topology, vhost string, definition map[string]any) []string {
 	c, err := parseChoice(definition)
 	component, noun := UpstreamComponent, "upstream"

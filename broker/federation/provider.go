@@ -1,12 +1,12 @@
-// Package federation implements RabbitMQ's exchange and queue federation. A link pulls messages from an exchange or
-// queue on an upstream broker over AMQP 0-9-1, and publishes them to the local exchange or queue.
+// Package federation implements RabbitMQ's exchange and queue federation. A link pulls messages from an exchange or queue on an upstream
+// broker over AMQP 0-9-1, and publishes them to the local exchange or queue.
 //
-// The package parses upstreams, lists the links that the policies ask for, and runs one link at a time for the
-// supervisor in package worker, which decides where links run and retries them. Package forward moves the messages.
-// Serving as an upstream needs only the exchange type topology.FederationUpstream.
+// This package parses upstreams, derives links from policies, and runs individual links. The supervisor in package worker assigns links to
+// nodes and retries failed links. Package forward moves the messages. To serve as an upstream, Warren needs only the exchange type
+// topology.FederationUpstream.
 //
-// An exchange link deletes its upstream queue only when the federation itself is removed. No error, log line or status
-// contains the credentials of a URI.
+// An exchange link deletes its upstream queue only when the federation itself is removed. Errors, log lines and statuses never contain the
+// credentials of a URI.
 package federation
 
 import (
@@ -26,7 +26,7 @@ type Config struct {
 	View func(read func(*topology.Topology))
 	// ClusterName is the configured name, which the global parameter cluster_name overrides.
 	ClusterName string
-	// AwaitDemand calls leader.Engine.AwaitDemand on a queue's leader. With an error, the result is false.
+	// AwaitDemand calls leader.Engine.AwaitDemand on a queue's leader. It returns false on error.
 	AwaitDemand func(ctx context.Context, id queue.ID, known bool) (bool, error)
 }
 

@@ -57,7 +57,7 @@ func (q *queueLink) local() (definition topology.Queue, err error) {
 	return definition, err
 }
 
-// prepareUpstream creates the upstream queue, if it is missing, with the local queue's settings.
+// prepareUpstream creates a missing upstream queue with the local queue's settings.
 func (q *queueLink) prepareUpstream(ctx context.Context) error {
 	if capabilities, _ := q.upstream.ServerProperties()["capabilities"].(wire.Table); capabilities["consumer_priorities"] != true {
 		return fmt.Errorf("the upstream %v does not support consumer priorities, which queue federation needs", q.uri)
@@ -112,7 +112,7 @@ func (q *queueLink) rewrite(m *forward.Message) error {
 		p.SetHeader("x-original-exchange", wire.AppendLongstr(nil, m.Exchange))
 		p.SetHeader("x-original-routing-key", wire.AppendLongstr(nil, m.RoutingKey))
 	}
-	// Rename CC, because the default exchange would otherwise route a copy to each queue that it names.
+	// Rename the CC header. Otherwise the default exchange would route a copy to each queue listed in the header.
 	if i := headerIndex(&p, "CC"); i >= 0 {
 		p.SetHeader("x-original-cc", p.Headers[i].Value)
 		p.DropHeader("CC")
@@ -135,7 +135,7 @@ func takeVisits(p *wire.PropertyPieces, uri, queue string) (visits int64, moved 
 	}
 	hops, err := wire.SplitArray(p.Headers[i].Value)
 	if err != nil {
-		return 0, false // not an array, so a publisher set the header, not a link
+		return 0, false // links always write an array, so this header came from a publisher
 	}
 	hops = slices.DeleteFunc(hops, func(encoded []byte) bool {
 		value, _ := wire.ParseValue(encoded)

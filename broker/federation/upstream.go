@@ -24,14 +24,14 @@ const (
 const (
 	defaultPrefetch       = 1000
 	defaultReconnectDelay = 5 * time.Second
-	// minReconnectDelay replaces RabbitMQ's delay of 0, which retries without a pause.
+	// minReconnectDelay is the lower bound for reconnect-delay. RabbitMQ allows 0 and then retries without a pause.
 	minReconnectDelay = time.Second
 	maxNameBytes      = 255
 	// notSet marks an absent duration, because 0 is a valid message TTL.
 	notSet = -1
 )
 
-// Upstream holds the settings of an upstream, with the defaults and the overrides of an upstream set applied.
+// Upstream holds the effective settings of an upstream. They include defaults and any overrides from an upstream set.
 type Upstream struct {
 	Name           string
 	URIs           []amqpclient.URI
@@ -39,7 +39,7 @@ type Upstream struct {
 	ReconnectDelay time.Duration
 	AckMode        forward.AckMode
 	TrustUserID    bool
-	MaxMessageRate float64 // per second and link; 0: unlimited
+	MaxMessageRate float64 // messages per second for each link; 0: unlimited
 	MaxByteRate    float64
 
 	// For exchange links.
@@ -56,7 +56,7 @@ type Upstream struct {
 	ConsumerTag string
 }
 
-// ParseUpstream parses the value of a federation-upstream parameter. Its errors quote no values, which may be secrets.
+// ParseUpstream parses the value of a federation-upstream parameter. Values may be secret, so errors never quote them.
 func ParseUpstream(name string, value any) (Upstream, error) {
 	u := Upstream{
 		Name: name, Prefetch: defaultPrefetch, ReconnectDelay: defaultReconnectDelay,
@@ -95,7 +95,8 @@ func parseURIs(value any) (uris []amqpclient.URI, err error) {
 	return uris, nil
 }
 
-// apply sets the keys common to upstreams and upstream set members. It skips null values and the key named by except.
+// apply handles the keys that are valid in both an upstream and an entry of an upstream set. It skips null values and the key given in the
+// last argument.
 func (u *Upstream) apply(keys map[string]any, except string) error {
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		if key == except || keys[key] == nil {

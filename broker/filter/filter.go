@@ -19,7 +19,7 @@ import (
 
 // Work is counted in steps, each of which takes a few nanoseconds at most.
 const (
-	// PassWork is how much work a queue should do before it yields to the other queues of its group.
+	// PassWork is a queue's work budget for one pass. After this much work, the queue yields to the other queues of its group.
 	PassWork = 512 << 10
 	// MessageWork is the work of finding a message and reading it from memory.
 	MessageWork = 256
@@ -33,18 +33,18 @@ const StreamValueHeader = "x-stream-filter-value"
 // Stream is a stream filter: it selects messages by their StreamValueHeader.
 type Stream struct {
 	Values     []string
-	Unfiltered bool // also select messages that have no such header, or one that is not a string
+	Unfiltered bool // also select messages whose StreamValueHeader is missing or not a string
 }
 
 // Filter is a compiled filter. It is not safe for concurrent use.
 type Filter struct {
 	expr   selector.Expr
-	size   int // length of the selector's text, which bounds the number of operations
+	size   int // length of the selector text; an upper bound on the number of operations
 	fields *selector.Fields
 	names  []source // the source of each name in the selector, by field index
 
 	headers  map[string]int // maps each needed header to its index in Filter.encoded
-	encoded  [][]byte       // the values of those headers in the current message; nil if absent
+	encoded  [][]byte       // values of the needed headers in the current message; nil if absent
 	needed   wire.PropertyFlags
 	property [16][]byte // the needed properties of the current message, by slot; nil if absent
 
@@ -54,7 +54,7 @@ type Filter struct {
 	set *compiledSet // replaces the selector; nil unless the consumer uses AMQP 1.0
 }
 
-// source says where the value of a name comes from.
+// source identifies the header or property behind a name in a selector.
 type source struct {
 	header   int       // index in Filter.encoded, or noHeader
 	property *property // used if the header is absent; may be nil
@@ -65,8 +65,7 @@ const noHeader = -1
 // Compile compiles a JMS selector. The error is a *jms.Error.
 func Compile(text string) (*Filter, error) { return CompileWithStream(text, nil) }
 
-// CompileWithStream compiles a filter that selects the messages that match both the selector and, unless it is nil,
-// the stream filter.
+// CompileWithStream compiles a selector and an optional stream filter into one Filter. A message must match both.
 func CompileWithStream(text string, stream *Stream) (*Filter, error) {
 	parsed, err := jms.Parse(text)
 	if err != nil {
@@ -105,7 +104,7 @@ func (f *Filter) needHeader(name string) int {
 	return i
 }
 
-// Match reports whether the filter selects m, and how much work that took. It keeps no reference to m.
+// Match reports whether the filter selects m. It also returns the number of steps used. It keeps no reference to m.
 func (f *Filter) Match(m *queue.Message) (ok bool, work int) {
 	ok, work = true, MessageWork
 	if f.set == nil || f.streamValues != nil {

@@ -97,8 +97,8 @@ func findProperty(properties []byte, wanted wire.PropertyFlags) []byte {
 	return nil
 }
 
-// qpidHeaders holds readers that return JMS headers as Qpid JMS presents them to an application. Headers without a
-// reader are rejected, because the broker does not know the value that the application would see.
+// qpidHeaders maps JMS header names to readers. Each reader yields the value that a Qpid JMS application would see. The broker cannot
+// determine that value for other JMS headers, so it rejects selectors that use them.
 var qpidHeaders = map[string]reader{
 	"JMSDeliveryMode":  readHeader("JMSDeliveryMode"),
 	"JMSPriority":      readHeader("JMSPriority"),
@@ -123,7 +123,7 @@ func setTimeOrZero(f *selector.Fields, i int, v wire10.Raw) {
 // prefix is escaped.
 var typedIDs = []string{"ID:AMQP_STRING:", "ID:AMQP_UUID:", "ID:AMQP_ULONG:", "ID:AMQP_BINARY:", "ID:AMQP_NO_PREFIX:"}
 
-// setID converts a message ID or a correlation ID to a string. prefix is added to a string that lacks "ID:".
+// setID returns a function that stores a message ID or correlation ID as a string. A string ID without "ID:" gets the given prefix.
 func setID(prefix string) func(*selector.Fields, int, wire10.Raw) {
 	return func(f *selector.Fields, i int, v wire10.Raw) {
 		b, _ := v.Bytes()

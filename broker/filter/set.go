@@ -19,9 +19,9 @@ import (
 // Set holds the filters of an AMQP 1.0 consumer. A message is selected if it matches every filter. Messages
 // published with other protocols are matched in their converted AMQP 1.0 form.
 type Set struct {
-	Selector string `json:"selector,omitempty"` // JMS, with the header names of Qpid JMS
+	Selector string `json:"selector,omitempty"` // JMS selector, with the header names of Qpid JMS
 	SQL      string `json:"sql,omitempty"`
-	// Properties and ApplicationProperties are encoded AMQP maps from a field name to the value that the field must match.
+	// Properties and ApplicationProperties are encoded AMQP maps from field names to required values.
 	Properties            []byte `json:"properties,omitempty"`
 	ApplicationProperties []byte `json:"application_properties,omitempty"`
 }
@@ -32,8 +32,8 @@ const (
 	MaxFieldBytes = 16 << 10 // all fields together
 )
 
-// Text encodes the set for Load and ParseSet. It is empty for an empty set, and otherwise never a valid JMS selector.
-// Equal sets have equal texts.
+// Text encodes the set for Load and ParseSet. An empty set yields "". Any other result is never a valid JMS selector, so Load can tell the
+// two apart. Equal sets yield equal results.
 func (s *Set) Text() string {
 	if s.Selector == "" && s.SQL == "" && len(s.Properties)+len(s.ApplicationProperties) == 0 {
 		return ""
@@ -61,8 +61,8 @@ func (s *Set) Check() error {
 	return err
 }
 
-// Load compiles the filter of a subscription. text is a JMS selector or the Text of a Set, and stream may be nil.
-// now is the clock of the SQL function UTC().
+// Load compiles the filter of a subscription. The text is a JMS selector or the result of Set.Text. The stream filter may be nil. The SQL
+// function UTC() gets its value from now().
 func Load(text string, stream *Stream, now func() time.Time) (*Filter, error) {
 	if !strings.HasPrefix(text, "{") {
 		return CompileWithStream(text, stream)

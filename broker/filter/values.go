@@ -15,7 +15,7 @@ import (
 
 // property is a value of a message other than a header.
 type property struct {
-	flag wire.PropertyFlags // 0 if it is not among the encoded properties
+	flag wire.PropertyFlags // 0 if the value is not stored in the encoded properties
 	// set stores the value in field i. encoded is nil if the message lacks the property.
 	set func(f *selector.Fields, i int, m *queue.Message, encoded []byte)
 }
@@ -92,7 +92,7 @@ func setJMSPriority(f *selector.Fields, i int, m *queue.Message, encoded []byte)
 	setNumber(f, i, m, encoded)
 }
 
-// setJMSTimestamp converts seconds to milliseconds. In JMS, a message without a timestamp has 0.
+// setJMSTimestamp converts seconds to milliseconds. As in JMS, a missing timestamp reads as 0.
 func setJMSTimestamp(f *selector.Fields, i int, _ *queue.Message, encoded []byte) {
 	const limit = math.MaxInt64 / 1000
 	f.SetInteger(i, min(max(unsigned(encoded), -limit), limit)*1000)

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// basic holds the encoded properties of a 0-9-1 message, in the form in which wire.PropertyValues yields them.
+// basic holds the encoded properties of a 0-9-1 message, as returned by wire.PropertyValues.
 type basic struct {
 	present wire.PropertyFlags
 	values  [16][]byte

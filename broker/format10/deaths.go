@@ -11,14 +11,14 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// An x-death entry has one timestamp, in seconds. For an AMQP 1.0 message it also has these two fields, in
-// milliseconds, which a 0-9-1 consumer does not see.
+// An x-death entry normally has one timestamp, in seconds. The entry of an AMQP 1.0 message also has these two timestamps, in milliseconds.
+// They are hidden from 0-9-1 consumers.
 const (
 	firstTime = "first-time"
 	lastTime  = "last-time"
 )
 
-// WithDeathTime records the time of a 1.0 message's latest death in an entry of x-death, which is a table value.
+// WithDeathTime adds the time of a 1.0 message's latest dead-lettering to an x-death entry. The entry is an encoded table.
 func WithDeathTime(entry []byte, died time.Time) []byte {
 	out, hasFirst := []byte{'F', 0, 0, 0, 0}, false
 	for name, value := range wire.Entries(entry[1:]) {
@@ -34,7 +34,7 @@ func WithDeathTime(entry []byte, died time.Time) []byte {
 
 // deathEntries returns the encoded tables of an x-death value, each including its length prefix.
 func deathEntries(value []byte) (tables [][]byte) {
-	items, _ := wire.SplitArray(value) // anything but an array has no entries
+	items, _ := wire.SplitArray(value) // a non-array value yields no entries
 	for _, item := range items {
 		if item[0] == 'F' {
 			tables = append(tables, item[1:])
@@ -83,7 +83,7 @@ func appendDeaths10(dst, value []byte) []byte {
 		}
 		add("exchange", validText(fields["exchange"]))
 		keys := wire10.Array{Type: wire10.TypeString}
-		items, _ := wire.SplitArray(fields["routing-keys"]) // anything but an array has no keys
+		items, _ := wire.SplitArray(fields["routing-keys"]) // a non-array value yields no keys
 		for _, item := range items {
 			keys.Items = append(keys.Items, validText(item))
 		}
@@ -106,7 +106,7 @@ func eightBytes(value []byte) int64 {
 	return int64(binary.BigEndian.Uint64(value[1:]))
 }
 
-// deaths091 renames the fields of a publisher's x-opt-deaths to those of x-death. It changes the decoded value.
+// deaths091 converts a publisher's x-opt-deaths to use the x-death field names. It modifies the decoded value in place.
 func deaths091(decoded any) any {
 	deaths, _ := decoded.(wire10.Array)
 	for i, item := range deaths.Items {

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// EnvelopeHeader marks a 0-9-1 message whose body is an encoded AMQP 1.0 message. A migration uses envelopes to
-// publish the messages of both protocols on one channel, which keeps their order and their routing keys.
+// EnvelopeHeader marks an envelope: a 0-9-1 message whose body is an encoded AMQP 1.0 message. Envelopes let a migration publish messages
+// of both protocols on one channel. This preserves message order and routing keys.
 const EnvelopeHeader = "x-warren-amqp10-envelope"
 
 // OpenEnvelope unwraps an envelope in place. The envelope's properties become the stored Properties. The broker

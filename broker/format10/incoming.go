@@ -17,8 +17,8 @@ var ErrInvalidField = errors.New("invalid message field")
 // maxKeptBytes is the largest buffer that an Incoming reuses.
 const maxKeptBytes = 16 << 10
 
-// Incoming turns the payloads of transfers into stored messages. The zero value is ready. It reuses its buffers, and
-// is not safe for concurrent use.
+// Incoming converts transfer payloads to stored messages. The zero value is ready to use. An Incoming reuses its buffers and is not safe
+// for concurrent use.
 type Incoming struct {
 	To, Subject []byte // slices of the last message's payload; nil if absent
 
@@ -26,8 +26,8 @@ type Incoming struct {
 	extensions queue.Extensions
 }
 
-// Read validates a message and sets m.Properties, m.Body and m.Extensions. They point into encoded and into buffers
-// that the next Read overwrites. An error wraps ErrInvalidField, or else is a decoding error.
+// Read validates a message and sets m.Properties, m.Body and m.Extensions. These fields point into the input and into internal buffers, so
+// they are valid only until the next Read. An error either wraps ErrInvalidField or is a decoding error.
 func (in *Incoming) Read(encoded []byte, m *queue.Message) error {
 	if cap(in.properties)+cap(in.extensions) > maxKeptBytes {
 		in.properties, in.extensions = nil, nil
@@ -63,7 +63,7 @@ func (in *Incoming) Read(encoded []byte, m *queue.Message) error {
 	return nil
 }
 
-// writeProperties encodes the values that the broker acts on into in.properties.
+// writeProperties fills in.properties with the encoded values that the broker uses.
 func (in *Incoming) writeProperties(header []byte, annotations wire10.Raw, fields *wire10.Properties) error {
 	var flags wire.PropertyFlags
 	b, err := appendBrokerHeaders(append(in.properties[:0], 0, 0, 0, 0, 0, 0), annotations)

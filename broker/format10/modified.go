@@ -8,8 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// modifications returns the annotations that consumers have added with the modified outcome as an encoded map, or nil
-// if there are none.
+// modifications returns an encoded map of the annotations added by "modified" outcomes. It returns nil if there are none.
 func modifications(e queue.Extensions) wire10.Raw {
 	added := e.Annotations()
 	if len(added) == 0 {
@@ -25,8 +24,8 @@ func modifications(e queue.Extensions) wire10.Raw {
 	return wire10.EndMap(out, mark, pairs)
 }
 
-// isMaintainedByBroker reports whether an annotation holds routing keys or message history. Consumers cannot modify these. Otherwise a
-// consumer that echoes the annotations it received would override the broker's later updates with old values.
+// isMaintainedByBroker reports whether an annotation holds routing keys or message history. Consumers cannot modify such annotations.
+// Otherwise a consumer could echo old values and override the broker's later updates.
 func isMaintainedByBroker(name []byte) bool {
 	switch string(name) {
 	case annotationCC, annotationDeaths, deliveryCount, "x-acquired-count", streamOffset:
@@ -35,8 +34,8 @@ func isMaintainedByBroker(name []byte) bool {
 	return bytes.HasPrefix(name, []byte("x-first-death-")) || bytes.HasPrefix(name, []byte("x-last-death-"))
 }
 
-// withModifications adds the annotations from "modified" outcomes to the headers of a non-AMQP 1.0 message, up to the
-// size limit, and returns the new properties.
+// withModifications returns properties with the annotations from "modified" outcomes added as headers, up to the size limit. It is for
+// messages that were not published with AMQP 1.0.
 func withModifications(properties []byte, modified wire10.Raw, maxBytes int) []byte {
 	if modified == nil {
 		return properties

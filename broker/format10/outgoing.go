@@ -17,14 +17,14 @@ import (
 type Delivery struct {
 	Redelivered bool
 	Failed      uint32 // the header's delivery-count
-	Requeued    uint32 // adds the annotation x-delivery-count, unless it is 0
+	Requeued    uint32 // value of the x-delivery-count annotation; 0 omits the annotation
 	Stream      bool   // adds the annotation x-stream-offset
 	Offset      uint64
 	Forward     bool // the message goes to another broker, so x-exchange and x-routing-key are not added
 }
 
-// AppendDelivery encodes a stored message of any protocol for an AMQP 1.0 consumer. The transfer's payload is head,
-// body and footer, in this order. head is the result of appending to dst; body and footer point into m.
+// AppendDelivery encodes a stored message of any protocol for an AMQP 1.0 consumer. The three results, in order, form the transfer's
+// payload. The head is appended to dst. The body and footer point into m.
 func AppendDelivery(dst []byte, m *queue.Message, d Delivery) (head, body, footer []byte) {
 	var s stored
 	var p basic
@@ -80,8 +80,8 @@ var (
 	offsetName, countName, typeName = []byte(streamOffset), []byte(deliveryCount), []byte(annotationType)
 )
 
-// appendAnnotations appends the map of message annotations. The sources of a value are, from the highest precedence
-// to the lowest: the delivery, modified outcomes, the headers, and the published annotations.
+// appendAnnotations appends the map of message annotations. It merges four sources, listed from highest to lowest precedence: the delivery,
+// "modified" outcomes, the headers, and the published annotations.
 func appendAnnotations(dst []byte, m *queue.Message, p *basic, published wire10.Raw, d Delivery) []byte {
 	dst, mark := wire10.BeginMap(dst)
 	seen := make(names, 0, 16)
@@ -123,7 +123,7 @@ func appendAnnotations(dst []byte, m *queue.Message, p *basic, published wire10.
 	return wire10.EndMap(dst, mark, pairs)
 }
 
-// appendHeaderAnnotations appends the headers that are annotations in 1.0, and adds their names to seen.
+// appendHeaderAnnotations appends the headers that map to AMQP 1.0 annotations, and adds their names to the "seen" set.
 func appendHeaderAnnotations(dst, headers []byte, died bool, seen names) ([]byte, names) {
 	for name, value := range wire.Entries(headers) {
 		convert := appendValue10
@@ -146,7 +146,7 @@ func appendHeaderAnnotations(dst, headers []byte, died bool, seen names) ([]byte
 	return dst, seen
 }
 
-// appendRoutingKeys10 converts the array CC. It keeps only strings, because brokers refuse any other value in x-cc.
+// appendRoutingKeys10 converts the CC header to x-cc. It keeps only strings, because brokers refuse any other value in x-cc.
 func appendRoutingKeys10(dst, array []byte) []byte {
 	items, _ := wire.SplitArray(array) // the array is known to be valid
 	dst, mark := wire10.BeginList(dst)
@@ -159,7 +159,7 @@ func appendRoutingKeys10(dst, array []byte) []byte {
 	return wire10.EndList(dst, mark, count)
 }
 
-// appendProperties appends the properties section of a 0-9-1 message, unless it would be empty.
+// appendProperties appends an AMQP 1.0 properties section for a 0-9-1 message. It omits an empty section.
 func appendProperties(dst []byte, p *basic) []byte {
 	const converted = wire.HasMessageID | wire.HasUserID | wire.HasReplyTo | wire.HasCorrelationID | wire.HasContentType |
 		wire.HasContentEncoding | wire.HasTimestamp | wire.HasAppID
@@ -231,7 +231,7 @@ func appendEscaped(dst, name []byte) []byte {
 	return dst
 }
 
-// appendApplicationProperties appends the application-properties section for a 0-9-1 message, unless it would be empty.
+// appendApplicationProperties appends an application-properties section for a 0-9-1 message. It omits an empty section.
 func appendApplicationProperties(dst []byte, p *basic) []byte {
 	headers, start := p.get(wire.HasHeaders), len(dst)
 	if headers == nil {

@@ -52,8 +52,8 @@ func AppendCorrelationID(dst []byte, m *queue.Message) []byte {
 	return appendID(dst, s.fields().CorrelationID)
 }
 
-// Lookup decodes the named annotation from a 1.0 message's extensions, falling back to the application property of
-// that name. It is cheap if neither exists.
+// Lookup decodes the named annotation from a 1.0 message's extensions. If the annotation is missing, it tries the application property of
+// that name. A failed lookup is cheap.
 func Lookup(e queue.Extensions, name string) (value any, ok bool) {
 	var s stored
 	if !bytes.Contains(e, []byte(name)) || !s.load(e) {

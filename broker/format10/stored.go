@@ -2,17 +2,17 @@
 //
 // A 1.0 message is stored once, in three fields of a queue.Message:
 //
-//   - Body is the payload of its only data section, or else its encoded body sections.
+//   - Body holds the payload if the message has a single data section. Otherwise it holds the encoded body sections.
 //   - The extension queue.ExtensionAMQP10 holds the other sections as they were published, except for the header and
 //     the delivery annotations.
-//   - Properties holds, in the encoding of 0-9-1, only the values that the broker acts on or changes: durability,
-//     priority, TTL, user ID, creation time and x-cc, and later the death history and the interceptors' headers.
+//   - Properties uses the 0-9-1 encoding. It holds only the values that the broker uses or changes: durability, priority,
+//     TTL, user ID, creation time and x-cc. The broker later adds the dead-letter history and the interceptors' headers.
 //
-// So the code that changes properties works on both formats and cannot touch the bare message. Where Properties and
-// the stored annotations disagree, Properties wins.
+// The same code can therefore update Properties for both protocols, and it never alters the AMQP 1.0 bare message.
+// Properties takes precedence over the stored annotations.
 //
-// The package is pure, and never changes the bytes that it is given. Its tests are in package message, because they
-// also need the readers of that package and dead-lettering.
+// The package is pure, and never changes its input bytes. Its tests are in package message, because they
+// also depend on that package's readers and on dead-lettering.
 package format10
 
 import (
@@ -31,7 +31,7 @@ const (
 	typedBody    bodyForm = 3 // an encoded amqp-value section, or amqp-sequence sections
 )
 
-// stored is the value of queue.ExtensionAMQP10, which documents the encoding.
+// stored is the decoded value of the extension queue.ExtensionAMQP10. See that constant for the encoding.
 type stored struct {
 	form                  bodyForm
 	annotations           wire10.Raw // a map, without the section's descriptor
@@ -110,7 +110,7 @@ const (
 	maxShortString = 255
 	queuePrefix    = "/queues/"
 	uuidPrefix     = "urn:uuid:"
-	// encodedBodyType is the 0-9-1 type property of a message whose body consists of encoded 1.0 sections.
+	// encodedBodyType is a value of the 0-9-1 "type" property. It means that the body consists of encoded AMQP 1.0 sections.
 	encodedBodyType = "amqp-1.0"
 )
 

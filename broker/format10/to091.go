@@ -14,9 +14,9 @@ import (
 // DefaultPropertyBytes is the maximum size of the encoded properties in a 0-9-1 frame of the default size.
 const DefaultPropertyBytes = 131_052
 
-// To091 prepares a message for a reader of 0-9-1 properties. It converts a 1.0 message, and turns the annotations of
-// modified outcomes into headers. It cannot fail: headers that 0-9-1 cannot express, or that would make the properties
-// larger than maxPropertyBytes, are left out.
+// To091 prepares a message for code that reads 0-9-1 properties. It converts a 1.0 message, and turns annotations from "modified" outcomes
+// into headers. It never fails. Instead, it omits a header if 0-9-1 cannot express the header or if the properties would exceed
+// maxPropertyBytes.
 func To091(m *queue.Message, maxPropertyBytes int) {
 	if len(m.Extensions) == 0 {
 		return
@@ -33,8 +33,7 @@ func To091(m *queue.Message, maxPropertyBytes int) {
 	}
 }
 
-// Properties091 returns the properties that To091 would produce. They are for inspection only, and may not fit
-// in a frame.
+// Properties091 returns the properties that To091 would produce. They are for inspection only, and can be too large for a frame.
 func Properties091(m *queue.Message) []byte {
 	if len(m.Extensions) == 0 {
 		return m.Properties
@@ -58,7 +57,7 @@ func concatenate(sections []byte) []byte {
 	return body
 }
 
-// properties091 converts the stored 1.0 sections to 0-9-1 properties, and merges them with the message's stored Properties (own).
+// properties091 converts the stored 1.0 sections to 0-9-1 properties. It merges in the message's stored Properties, passed as "own".
 func (s *stored) properties091(own []byte, modified wire10.Raw, maxBytes int) []byte {
 	var p basic
 	p.parse(own)
@@ -107,7 +106,7 @@ func isShortString(b []byte) bool {
 	return len(b) <= maxShortString && utf8.Valid(b) && bytes.IndexByte(b, 0) < 0
 }
 
-// setText sets a property, unless the value is not a valid short string.
+// setText sets a property if the value is a valid short string.
 func (p *basic) setText(flag wire.PropertyFlags, value wire10.Raw) {
 	if text, ok := value.Text(); ok && isShortString(text) {
 		p.set(flag, text)
@@ -123,7 +122,7 @@ func (p *basic) setReplyTo(value wire10.Raw) {
 	}
 }
 
-// setID sets the message ID or the correlation ID. An ID that is not a short string is returned as a header value.
+// setID sets the message ID or correlation ID property. For a binary or overlong ID, it returns an encoded header value instead.
 func (p *basic) setID(flag wire.PropertyFlags, id wire10.Raw) (header []byte) {
 	if id.IsNull() {
 		return nil
@@ -160,8 +159,8 @@ type headerTable struct {
 	maxBytes int
 	seen     map[string]struct{}
 	scratch  []byte
-	// simpleOnly is set once a compound value, such as an array, has been left out. Later compound values are then skipped. This bounds the
-	// conversion work, because a few bytes can encode a huge array.
+	// simpleOnly is set once a compound value, such as an array, has been omitted. All later compound values are then skipped. Without this
+	// rule, conversion could be very expensive, because a few bytes can encode a huge array.
 	simpleOnly bool
 }
 
@@ -179,7 +178,7 @@ func (t *headerTable) add(name, value []byte) bool {
 	return true
 }
 
-// convert adds a 1.0 value, unless 0-9-1 cannot express it.
+// convert adds a 1.0 value as a header if 0-9-1 can express the value.
 func (t *headerTable) convert(name []byte, value wire10.Raw) {
 	kind := value.Type()
 	compound := kind == wire10.TypeList || kind == wire10.TypeMap || kind == wire10.TypeArray || kind == wire10.TypeDescribed

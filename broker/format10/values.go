@@ -103,8 +103,8 @@ func isASCII(b []byte) bool {
 	return true
 }
 
-// appendValue091 converts a decoded 1.0 value to a 0-9-1 field value. It returns false for a value that 0-9-1 cannot
-// express, and the caller must then discard what was appended. depth counts the enclosing tables and arrays.
+// appendValue091 converts a decoded 1.0 value to a 0-9-1 field value. It returns false if 0-9-1 cannot express the value. The caller must
+// then discard the appended bytes. The depth is the number of enclosing tables and arrays.
 func appendValue091(dst []byte, value any, depth int) ([]byte, bool) {
 	be := binary.BigEndian
 	switch v := value.(type) {
@@ -159,7 +159,7 @@ func appendValue091(dst []byte, value any, depth int) ([]byte, bool) {
 	return dst, false
 }
 
-// maxDepth limits the nesting of header values. It reserves two levels for the tables in which the firehose wraps the headers.
+// maxDepth limits the nesting of header values. It reserves two levels, because the firehose wraps the headers in two more tables.
 const maxDepth = wire.TableDepthMax - 2
 
 func appendArray091(dst []byte, items []any, depth int) ([]byte, bool) {

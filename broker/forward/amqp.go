@@ -20,9 +20,9 @@ type Subscription struct {
 	Exclusive          bool
 	ServerTag          *string // if set, the server generates the consumer tag, which is stored here
 
-	// AwaitAcks makes Close wait until a canceled consumer's acks have reached the queue. It requires permission for
-	// a passive declare. RabbitMQ relays acks to a classic queue on another node asynchronously, so the channel close
-	// can arrive first and requeue messages that were already acknowledged.
+	// AwaitAcks makes Close wait until a canceled consumer's acks have reached the queue. It requires permission for a passive declare. If
+	// a classic queue is on another node, RabbitMQ relays acks asynchronously. Without the wait, the channel close can overtake the acks
+	// and requeue acknowledged messages.
 	AwaitAcks bool
 }
 
@@ -96,8 +96,8 @@ func (s *amqpSource) Ack(tags []uint64) error {
 	return nil
 }
 
-// remove deletes the given sorted tags from s.unacked. It returns how many of them formed a prefix of that list, and
-// so can be acknowledged with a single multiple ack.
+// remove deletes the given sorted tags from s.unacked. It returns the number of tags removed from the front of the list. A single ack with
+// the "multiple" flag can cover those tags.
 func (s *amqpSource) remove(tags []uint64) (oldest int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,7 +118,8 @@ func (s *amqpSource) Cancel() error { return s.consumer.Cancel() }
 
 func (s *amqpSource) Close(ctx context.Context) error {
 	if s.subscription.AwaitAcks && s.canceled.Load() {
-		// The declare reaches the queue behind the acks, so its reply shows that they have arrived. If it fails, the channel is closed.
+		// The declare reaches the queue after the acks, so its reply proves that the acks have arrived. A failed declare closes the
+		// channel.
 		err := s.ch.Do(ctx, &wire.QueueDeclare{Queue: s.subscription.Queue, Passive: true})
 		if amqpclient.HasCode(err, wire.NotFound) {
 			return nil // an auto-delete queue is deleted when its consumer is canceled
@@ -137,8 +138,8 @@ func ToConnection(conn *amqpclient.Conn) OpenDestination {
 	}
 }
 
-// ToDialed publishes on a dedicated connection, opened and set up by the connect function. Set queue to true if all messages go to one
-// queue. An unroutable message then means that the queue is gone, and fails the destination.
+// ToDialed publishes on a dedicated connection from the connect function. Set queue to true if all messages go to one queue. An unroutable
+// message then means that the queue is gone, so the Destination fails.
 func ToDialed(connect func(context.Context) (*amqpclient.Conn, error), queue bool) OpenDestination {
 	return func(ctx context.Context) (Destination, error) {
 		conn, err := connect(ctx)
@@ -202,7 +203,7 @@ func (d *amqpDestination) Confirms(ctx context.Context) ([]Confirm, error) {
 
 func (d *amqpDestination) Blocked() (bool, <-chan struct{}) { return d.conn.Blocked() }
 
-// Close ignores errors, because a message counts as forwarded once it is confirmed, however the channel ends.
+// Close ignores errors, because a confirmed message counts as forwarded even if the channel does not close cleanly.
 func (d *amqpDestination) Close(ctx context.Context) {
 	if d.ownsConn {
 		Disconnect(ctx, d.conn)
@@ -211,15 +212,15 @@ func (d *amqpDestination) Close(ctx context.Context) {
 	}
 }
 
-// Disconnect closes a connection on which nothing is pending, and aborts it if ctx ends first.
+// Disconnect closes an idle connection. If ctx ends first, it aborts the connection.
 func Disconnect(ctx context.Context, conn *amqpclient.Conn) {
 	stop := context.AfterFunc(ctx, conn.Abort)
 	defer stop()
-	_ = conn.Close() // a failure only keeps the peer from seeing a clean close
+	_ = conn.Close() // an error is harmless: the peer just sees an unclean close
 }
 
-// EnsureQueue checks that a queue exists. If it is missing and declare is set, EnsureQueue declares it as durable.
-// An existing queue is accepted whatever its arguments are.
+// EnsureQueue checks that a queue exists, without comparing arguments. If the queue is missing and declare is set, EnsureQueue declares a
+// durable queue.
 func EnsureQueue(ctx context.Context, conn *amqpclient.Conn, name string, declare bool, args wire.Table) (*wire.QueueDeclareOk, error) {
 	ok, err := Call[*wire.QueueDeclareOk](ctx, conn, &wire.QueueDeclare{Queue: name, Passive: true})
 	if declare && amqpclient.HasCode(err, wire.NotFound) {

@@ -31,7 +31,7 @@ func (s amqp10Source) Receive(ctx context.Context) ([]Message, error) {
 	}
 	messages := make([]Message, len(transfers))
 	for i, t := range transfers {
-		// The header section is optional. A message without one has no failed deliveries.
+		// The header section is optional. A missing section means that no delivery has failed.
 		header, err := wire10.ParseHeader(t.Payload)
 		messages[i] = Message{Tag: uint64(t.ID), Redelivered: err == nil && header.DeliveryCount > 0, Body: t.Payload, AMQP10: true}
 	}
@@ -48,8 +48,8 @@ func (s amqp10Source) Ack(tags []uint64) error {
 
 // ToSender publishes to address on an AMQP 1.0 link opened by the connect function. Messages must have AMQP10 set.
 //
-// A released message is unroutable only if the address names an exchange. For any other address it counts as
-// nacked, because brokers also release messages that they temporarily cannot accept.
+// If the address names an exchange, the "released" outcome means that the message is unroutable. For any other address, this outcome counts
+// as a nack, because brokers also use it for temporary refusals.
 func ToSender(connect func(context.Context) (*amqpclient.Sender, error), address string) OpenDestination {
 	released := Nacked
 	if IsExchangeAddress(address) {

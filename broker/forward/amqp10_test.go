@@ -44,7 +44,7 @@ func expect[P wire10.Performative](p *peer10) (P, []byte) {
 	return checked(f, err).(P), payload
 }
 
-// accept serves the handshake, and grants a sender credit for 10 messages.
+// accept serves the handshake. If the client is a sender, it gets credit for 10 messages.
 func (p *peer10) accept() {
 	greet := func() {
 		header := make([]byte, len(wire10.HeaderAMQP))

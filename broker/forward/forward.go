@@ -1,17 +1,17 @@
 // Package forward moves messages from a source to a destination. Shovels, federation links and warrenctl migrate use it.
 //
-// A message is acknowledged at the source only after the destination has confirmed it, unless the acknowledgement mode
-// says otherwise. A failure can therefore duplicate a message but cannot lose it.
+// In the default acknowledgement mode, a message is acknowledged at the source only after the destination has confirmed it.
+// A failure can therefore duplicate a message but cannot lose it.
 //
-// Requeuing is not safe, because a quorum queue drops a message that has been requeued too often. Run avoids it:
+// Requeuing is not safe, because a quorum queue drops a message after too many requeues. Run avoids requeues as follows:
 //   - It opens the destination before it consumes.
 //   - It holds a refused message and publishes it again.
 //   - It keeps the source open while it reconnects to the destination.
 //   - It forwards the prefetched messages before it stops.
-//   - If it loses a source that counts deliveries while the destination refuses messages, it does not return until
-//     the destination accepts one. Otherwise every consumer timeout would cost a delivery.
+//   - It can lose the source while the destination is refusing messages. If that source counts deliveries, Run returns only
+//     after the destination accepts a message. Otherwise each restart could time out again and raise the delivery counts.
 //
-// The package knows nothing of a node, so that warrenctl can import it.
+// The package does not depend on a node, so that warrenctl can import it.
 package forward
 
 import (
@@ -44,14 +44,14 @@ type Source interface {
 	Close(ctx context.Context) error
 }
 
-// Destination accepts messages, which it numbers from 1 in the order they are sent. Its methods run concurrently.
+// Destination accepts messages and numbers them in send order, starting at 1. Its methods are called concurrently.
 type Destination interface {
 	// Send publishes messages. It blocks under backpressure.
 	Send(ctx context.Context, messages []Message) error
 	// Confirms waits for at least one confirm. It fails once the destination has failed or is closed, and may
 	// return confirms along with the error.
 	Confirms(ctx context.Context) ([]Confirm, error)
-	// Blocked reports whether the destination has a resource alarm. The channel is closed at the next change.
+	// Blocked reports whether the destination has a resource alarm. The returned channel is closed when this state changes.
 	Blocked() (bool, <-chan struct{})
 	// Close releases the destination, without waiting any longer than ctx allows.
 	Close(ctx context.Context)
@@ -60,7 +60,7 @@ type Destination interface {
 // OpenSource starts a consumer. With noAck, the source expects no acknowledgements.
 type OpenSource func(ctx context.Context, prefetch int, noAck bool) (Source, error)
 
-// OpenDestination connects to a destination and checks that it can be published to.
+// OpenDestination connects to a destination and checks that publishing is possible.
 type OpenDestination func(ctx context.Context) (Destination, error)
 
 // Confirm is the destination's response to one message.
@@ -86,7 +86,7 @@ type AckMode uint8
 const (
 	OnConfirm AckMode = iota // after the destination has confirmed the message
 	OnPublish                // after the message has been sent
-	NoAck                    // never: the source removes the message when it delivers it
+	NoAck                    // never, because the source removes the message on delivery
 )
 
 // ParseAckMode parses the value of the key ack-mode.
@@ -101,7 +101,7 @@ var ErrSkip = errors.New("message skipped")
 // Config controls Run. The zero value forwards every message at least once until the context ends.
 type Config struct {
 	AckMode  AckMode
-	Prefetch int // 0 means DefaultPrefetch; it is lowered to fit Limit and the rates
+	Prefetch int // 0 means DefaultPrefetch; Limit and the rate limits can lower the value
 	MaxBytes int // Run stops receiving while it holds this much; 0 means 64 MiB
 
 	// Limit is the number of messages to move; 0 means no limit. With NoAck, the messages that are delivered
@@ -111,11 +111,11 @@ type Config struct {
 	MessageRate, ByteRate float64 // per second; 0 means no limit
 	KeepUnroutable        bool    // hold and retry unroutable messages instead of dropping them
 
-	// Rewrite is called once for each message before it is sent. After an error other than ErrSkip, Run holds the
-	// message without sending it. If ReconnectDelay is 0, Run returns the error instead.
+	// Rewrite is called once before each message is sent. If it returns an error other than ErrSkip, Run holds the message and does not
+	// send it. If ReconnectDelay is 0, Run returns the error instead.
 	Rewrite func(*Message) error
-	// Finished is called once a second while there is nothing to forward. Run completes when it returns true.
-	// It runs concurrently with Rewrite and Report.
+	// Finished is called once a second while there is nothing to forward. A true result completes Run. Finished may run concurrently with
+	// Rewrite and Report.
 	Finished func(context.Context) (bool, error)
 	// Report is called when both ends are open and whenever the statistics change. It must not block.
 	Report func(Stats)
@@ -124,7 +124,7 @@ type Config struct {
 	ReconnectDelay time.Duration
 	// StopTimeout bounds the wait for confirms after the context has ended; 0 means 10 seconds.
 	StopTimeout time.Duration
-	// UrgentCauses lists context cancellation causes (see context.Cause) that make Run return within 2 seconds.
+	// UrgentCauses lists cancellation causes (see context.Cause). After a cancellation with such a cause, Run returns within 2 seconds.
 	UrgentCauses []error
 }
 
@@ -148,7 +148,7 @@ type Stats struct {
 	Dropped          int64 // unroutable or skipped
 	Retries          int64
 	Acked            int64 // settled at the source
-	Pending          int   // received and not yet confirmed
+	Pending          int   // number of messages received but not yet confirmed
 	State            State
 	Reason           string // why State is not Running
 	Complete         bool   // Limit was reached, or Finished returned true

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// world is a source queue and a destination in memory. Messages are numbered from 1.
+// world simulates a source queue and a destination in memory. Messages are numbered from 1.
 type world struct {
 	t       *testing.T
 	mu      sync.Mutex
@@ -51,7 +51,7 @@ func (w *world) do(f func()) {
 	w.changed = make(chan struct{})
 }
 
-// await waits until the ready function, which runs under the lock, returns true.
+// await waits until ready returns true. It calls ready with the lock held.
 func (w *world) await(ctx context.Context, ready func() bool) error {
 	for {
 		w.mu.Lock()

@@ -7,14 +7,14 @@ import (
 )
 
 const (
-	// burst is the maximum lost time that a pacer makes up after a timer fires late.
+	// burst limits how far a pacer may catch up after a timer fires late.
 	burst = 50 * time.Millisecond
 	// assumedMessageSize converts a byte rate into a prefetch count.
 	assumedMessageSize = 4 << 10
 )
 
-// prefetch returns the prefetch count. Under a rate limit, it is about one second's worth of messages, so that
-// deliveries do not hit the source's consumer timeout and few remain to be forwarded on shutdown.
+// prefetch returns the prefetch count. Under a rate limit, the count covers about one second. Deliveries then stay within the source's
+// consumer timeout, and a shutdown has few messages left to forward.
 func (c *Config) prefetch() int {
 	n := float64(min(cmp.Or(c.Prefetch, DefaultPrefetch), math.MaxUint16))
 	for _, bound := range []float64{float64(c.Limit), c.MessageRate, c.ByteRate / assumedMessageSize} {
@@ -54,7 +54,7 @@ func (p *pacer) admit(size int) time.Duration {
 	return 0
 }
 
-// backoff doubles a delay up to a limit. If the first delay exceeds the limit, it is used every time.
+// backoff doubles a delay up to a limit. If the first delay already exceeds the limit, the delay stays constant.
 type backoff struct{ first, limit, last time.Duration }
 
 func (b *backoff) next() time.Duration {

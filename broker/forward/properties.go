@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// PrependTable adds a table to the front of an array header. A header of that name that is not an array is replaced.
+// PrependTable adds a table to the front of an array header. If the existing header is not an array, it is replaced.
 func PrependTable(p *wire.PropertyPieces, key string, table []wire.Entry) error {
 	first, err := wire.JoinTable([]byte{'F'}, table)
 	if err != nil {
@@ -23,8 +23,8 @@ func PrependTable(p *wire.PropertyPieces, key string, table []wire.Entry) error 
 	return nil
 }
 
-// SetProperty returns a copy of valid encoded properties in which one property is replaced. The value is encoded as
-// on the wire, so a string starts with its length. A nil value removes the property.
+// SetProperty returns a copy of the encoded properties with one property replaced. The input must be valid. The value uses the wire
+// encoding, so a string starts with its length. A nil value removes the property.
 func SetProperty(raw []byte, flag wire.PropertyFlags, value []byte) []byte {
 	flags := wire.PropertyFlags(binary.BigEndian.Uint16(raw))
 	start, end := 2, 2

@@ -11,7 +11,7 @@ type batch[T any] struct {
 	err   error
 }
 
-// pump turns a blocking read into a channel, which it closes after the first error or when ctx ends.
+// pump calls read in a loop and sends the results on a channel. It closes the channel after the first error or when ctx ends.
 func pump[T any](ctx context.Context, wg *sync.WaitGroup, read func(context.Context) ([]T, error)) <-chan batch[T] {
 	batches := make(chan batch[T])
 	wg.Go(func() {

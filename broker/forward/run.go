@@ -26,11 +26,11 @@ const (
 	idleInterval      = time.Second
 )
 
-// Run opens the destination and then the source, forwards messages, and closes both.
+// Run opens the destination and then the source, and forwards messages. It closes both ends before returning. It returns nil when the work
+// is complete.
 //
-// Canceling ctx stops Run gracefully: it cancels the consumer, forwards the messages already delivered without
-// rate limiting, and returns nil. It returns an error if it could not finish the messages in flight,
-// which may then be duplicated. It also returns nil when the work is complete.
+// Canceling ctx stops Run gracefully. Run cancels the consumer, forwards the prefetched messages at full speed, and returns nil. If it
+// cannot finish the in-flight messages, it returns an error, and those messages may be duplicated.
 func Run(ctx context.Context, from OpenSource, to OpenDestination, cfg Config) (Stats, error) {
 	f := &forwarder{
 		cfg: cfg, open: to, prefetch: cfg.prefetch(),
@@ -96,7 +96,7 @@ type forwarder struct {
 	canceled   bool
 	finished   bool
 	sourceErr  error
-	probe      bool // lost a source that counts failed deliveries; see window.abandon
+	probe      bool // set after losing a source that counts failed deliveries; see window.abandon
 
 	open           OpenDestination
 	outlet         *outlet // nil while reconnecting
@@ -183,8 +183,8 @@ func (f *forwarder) loop(ctx, work context.Context, wg *sync.WaitGroup) error {
 	}
 }
 
-// checkFinished calls Config.Finished in the background, because the source's reply can be queued behind deliveries
-// that the main loop must keep reading.
+// checkFinished calls Config.Finished in the background. The source's reply can be queued behind deliveries, so the main loop must keep
+// reading during the call.
 func (f *forwarder) checkFinished(ctx context.Context, wg *sync.WaitGroup) <-chan finishCheck {
 	checked := make(chan finishCheck, 1)
 	wg.Go(func() {

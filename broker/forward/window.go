@@ -19,8 +19,8 @@ type entry struct {
 	interrupted int // number of destination failures while this message was in flight
 }
 
-// isolated reports whether the message must be sent alone. Otherwise a message that makes the destination close the
-// channel would cause the other in-flight messages to be duplicated on every attempt.
+// isolated reports whether the message must be sent alone. A bad message can make the destination close the channel. Without isolation,
+// every retry would then duplicate the other in-flight messages.
 func (e *entry) isolated() bool { return e.interrupted >= 2 }
 
 func byOrder(a, b *entry) int { return cmp.Compare(a.order, b.order) }
@@ -49,7 +49,7 @@ type window struct {
 
 func (w *window) len() int { return len(w.waiting) + len(w.inFlight) + len(w.held) }
 
-// canSend reports whether the first waiting message can join those in flight.
+// canSend reports whether the first waiting message can be sent alongside the in-flight messages.
 func (w *window) canSend() bool {
 	if len(w.waiting) == 0 || len(w.inFlight) == 0 {
 		return len(w.waiting) > 0

@@ -1,8 +1,8 @@
-// Package inprocess connects shovels and federation links to their own node, through an in-memory pipe to the AMQP
-// 0-9-1 front end. Permissions, limits, quotas, alarms and flow control therefore apply as to any client.
+// Package inprocess connects shovels and federation links to their own node, through an in-memory pipe to the AMQP 0-9-1 front end. The
+// usual permissions, limits, quotas, alarms and flow control therefore apply.
 //
-// Such a connection can log in without a password. It is recognized by the Go type of its peer address, which no
-// network client can produce.
+// An in-process connection can log in without a password. It is recognized by the Go type of its peer address. A network client cannot have
+// an address of that type.
 package inprocess
 
 import (

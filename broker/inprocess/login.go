@@ -10,10 +10,10 @@ import (
 // InternalUser is the user name for a connection whose URI has no user. RabbitMQ uses this name for its own actions.
 const InternalUser = "rmq-internal"
 
-// Authenticator is a core.Authenticator that handles in-process connections, and passes all others to the Checker.
+// Authenticator is a core.Authenticator for in-process connections. It passes all other connections to the Checker.
 type Authenticator struct{ Checker *auth.Checker }
 
-// Offer offers PLAIN to an in-process connection, whichever mechanisms are enabled for the network.
+// Offer always offers PLAIN to an in-process connection, even if PLAIN is disabled for network clients.
 func (a Authenticator) Offer(attempt auth.Attempt) []string {
 	if _, ok := attempt.Peer.(*peer); ok {
 		return []string{auth.Plain}

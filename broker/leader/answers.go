@@ -16,12 +16,12 @@ const (
 	Unseen                    // the message never reached a client, so it is ready again and no requeue is counted
 )
 
-// These outcomes are variants of the ones above. A leader that predates level 4 applies Answer.Basic instead.
+// These outcomes are variants of the basic outcomes above. A leader older than cluster level 4 applies Answer.Basic instead.
 const (
 	// Skip removes a message like Ack, but counts it as skipped, because no client has received it.
 	Skip Answer = Unseen + 1 + iota
-	// Interrupt requeues a message whose delivery ended through no fault of the application. The message is flagged
-	// as redelivered, and the requeue does not count toward the delivery limit under any rule.
+	// Interrupt requeues a message when the application is not at fault. The message is flagged as redelivered, but the requeue never
+	// counts toward the delivery limit.
 	Interrupt
 )
 
@@ -44,7 +44,7 @@ var fates = map[Answer]control.Fate{
 // txAnswers maps the transaction outcomes stored in the log to Answer values.
 var txAnswers = [...]Answer{queue.TxAck: Ack, queue.TxReject: Reject, queue.TxRequeue: Requeue, queue.TxFail: Fail}
 
-// TxOutcome returns a as the outcome of a transaction's settlement. Unseen counts as Requeue.
+// TxOutcome converts the Answer to a transaction's settlement outcome. Unseen is treated as Requeue.
 func (a Answer) TxOutcome() queue.TxOutcome {
 	for outcome, answer := range txAnswers {
 		if answer == a {

@@ -14,7 +14,7 @@ import (
 type attachment struct {
 	edge     EdgeID
 	out      Outlet // receives the events for the edge
-	attached bool   // the edge's stream is connected
+	attached bool   // the edge's gRPC stream is connected
 	subs     map[uint64]*sub
 	before   map[uint64]*sub // the subscriptions of the replaced attachment, kept until Resumed
 	number   uint64          // the latest Settle.Number
@@ -30,9 +30,8 @@ type Attachment struct {
 	at *attachment
 }
 
-// Attach connects an edge to the engine, and events for the edge go to out. If the edge was already attached, the old
-// attachment is replaced and its subscriptions are kept for resuming. The edge must send any Resume requests,
-// followed by Resumed.
+// Attach connects an edge to the engine. The Outlet receives the edge's events. If the edge was already attached, Attach replaces the old
+// attachment and keeps its subscriptions for resuming. The edge must send any Resume requests, followed by Resumed.
 func (e *Engine) Attach(edge EdgeID, out Outlet) (*Attachment, error) {
 	at := &attachment{edge: edge, out: out, attached: true, subs: make(map[uint64]*sub)}
 	ok := e.loop.Post(func() {
@@ -66,15 +65,15 @@ func (a *Attachment) Request(r Request) error {
 	return nil
 }
 
-// Detach reports that the edge's stream is broken. The edge keeps its unacknowledged messages until its process is
-// known to have exited, the edge is evicted, or Config.Grace has passed.
+// Detach reports that the edge's gRPC stream is broken. The edge keeps its unacknowledged messages for Config.Grace. It loses them earlier
+// if it is evicted or its process is known to have exited.
 func (a *Attachment) Detach() {
 	a.e.loop.Post(func() { a.e.detached(a.at) })
 }
 
-// handle runs one request. It ignores those from a broken or replaced stream, because the edge repeats them.
+// handle runs one request. It ignores requests from a broken or replaced attachment, because the edge resends them.
 func (e *Engine) handle(at *attachment, r Request) {
-	at.watchdog.missed = 0 // any request counts as a ping, because the ping may be queued behind it
+	at.watchdog.missed = 0 // any request counts as a ping, because a backlog of requests can delay the real ping
 	if !at.attached {
 		return
 	}
@@ -128,8 +127,8 @@ func (e *Engine) do(at *attachment, r Request) {
 	}
 }
 
-// waits reports whether it has deferred r. Requests for a new exclusive consumer are deferred until this leader's takeover ends, because
-// the queue's other consumers are unknown until then.
+// waits defers r if necessary, and reports whether r was deferred. Requests for a new exclusive consumer must wait for the end of the
+// takeover. During the takeover, this leader does not know the queue's other consumers.
 func (at *attachment) waits(e *Engine, r Request) bool {
 	if e.serving {
 		return false
@@ -171,7 +170,7 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 		return nil, ErrNoQueue
 	}
 	q.upToDate()                             // expire and drop messages before the new consumer can receive them
-	if old := at.before[r.Sub]; old != nil { // the request is repeated after a stream broke
+	if old := at.before[r.Sub]; old != nil { // the edge resent the request after reconnecting
 		delete(at.before, r.Sub)
 		old.release()
 	}
@@ -201,7 +200,7 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 	return s, nil
 }
 
-// detached starts the grace period of an edge whose stream broke.
+// detached starts the grace period of a disconnected edge.
 func (e *Engine) detached(at *attachment) {
 	if e.edges[at.edge] != at || !at.attached {
 		return
@@ -249,7 +248,7 @@ func (e *Engine) settle(at *attachment, r Settle) {
 	s.q.UnackedChanged()
 	fate, known := fates[r.Answer]
 	if !known {
-		return // ignore an unknown outcome, which comes from an edge with a newer release
+		return // ignore unknown outcomes from newer releases
 	}
 	for _, span := range r.Spans {
 		s.q.msgs.EachUnacked(&s.Holder, tracker.Span(span), func(seq uint64) {
@@ -288,7 +287,7 @@ func (e *Engine) get(at *attachment, r Get) {
 	q.Schedule()
 }
 
-// holder returns the subscription that holds the messages from basic.get, and creates it if needed.
+// holder finds or creates the subscription that owns the messages fetched with basic.get.
 func (at *attachment) holder(id uint64, q *queueRuntime, noAck bool) *sub {
 	if s := at.subs[id]; s != nil && s.q == q {
 		s.NoAck = noAck
@@ -305,14 +304,14 @@ func (q *queueRuntime) refusesGet() error {
 	if q.dispatch.Traits().KeepsMessages {
 		return ErrStream
 	}
-	if q.settings.SingleActive && q.settings.Quorum { // as in RabbitMQ, only quorum queues refuse it; exclusive consumers do not matter
+	if q.settings.SingleActive && q.settings.Quorum { // as in RabbitMQ, only quorum queues refuse basic.get here, and exclusive consumers never block it
 		return ErrSingleActive
 	}
 	return nil
 }
 
-// awaitsSettlements reports whether a get or a drain must wait for the next commit. Otherwise a client that acks a
-// message and then requests the next one in the same message group would find the group's key still busy.
+// awaitsSettlements reports whether a get or a drain must wait for the next commit. A message group stays busy until its ack commits.
+// Without the wait, a client could not fetch the group's next message right after an ack.
 func (q *queueRuntime) awaitsSettlements() bool {
 	return q.dispatch.Traits().StrictOrder && q.msgs.Leaving()
 }

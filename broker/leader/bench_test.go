@@ -116,8 +116,8 @@ func (s *scatteredSink) Send(ev leader.Event) {
 	}
 }
 
-// BenchmarkGroups sends messages with 10,000 keys to 50 consumers. An operation is one message. It covers only the
-// engine and the state machine, which are a small part of what a message costs a node.
+// BenchmarkGroups sends messages with 10,000 keys to 50 consumers. One operation is one message. The benchmark covers only the engine and
+// the state machine, a small part of a node's cost per message.
 func BenchmarkGroups(b *testing.B) {
 	b.Run("plain", func(b *testing.B) { benchGroups(b, "") })
 	b.Run("grouped", func(b *testing.B) { benchGroups(b, "header:key") })
@@ -149,7 +149,7 @@ func benchGroups(b *testing.B, key queue.GroupKey) {
 	}
 }
 
-// counter is a consumer that counts deliveries and settles none.
+// counter is a consumer that counts deliveries and never settles them.
 type counter struct{ got chan int }
 
 func (c counter) Send(ev leader.Event) {

@@ -9,20 +9,20 @@ import (
 )
 
 const (
-	// browseScanLimit and browseTime limit how many messages one Browse scans and for how long. It stops earlier when
-	// it has found what was requested.
+	// browseScanLimit and browseTime limit the message count and duration of one Browse scan. The scan stops earlier if it has found enough
+	// messages.
 	browseScanLimit = 10_000
 	browseTime      = time.Second
 	// browseBytes is the approximate size limit of a result.
 	browseBytes = 4 << 20
-	// browsePage is how many messages are listed at once on the engine's goroutine.
+	// browsePage is the number of messages listed in one step on the engine's goroutine.
 	browsePage = 256
 )
 
 // Browse selects messages to inspect. Browsing does not change them.
 type Browse struct {
 	After   uint64 // list only messages whose Number is greater than this
-	Letters bool   // list the pending dead-lettered messages instead, which are numbered separately
+	Letters bool   // list pending dead letters instead; they have their own numbering
 	Held    bool   // list only unacknowledged messages
 	Limit   int
 	Bytes   int                       // bodies are truncated to this size
@@ -34,10 +34,10 @@ type Browsed struct {
 	queue.Item
 	Number      uint64 // Item.Seq, or the number of a dead-lettered message
 	Held        bool   // the message is unacknowledged
-	Consumer    string // the tag of the consumer that holds it
+	Consumer    string // tag of the consumer that holds the message
 	Redelivered bool   // whether its next delivery would be flagged as redelivered
 	Reason      queue.Reason
-	Died        time.Time // like Reason, set only for a dead-lettered message
+	Died        time.Time // time of the dead-lettering; Died and Reason are set only for a dead letter
 	BodyBytes   int
 	Message     queue.Message // the body is truncated to Browse.Bytes
 }
@@ -48,8 +48,8 @@ type Sight struct {
 	Next     uint64 // Browse.After for the next page, or 0 on the last page
 }
 
-// Browse lists messages in the order of their numbers. Its cost is bounded, so a Sight may have few or no messages
-// without being the last page.
+// Browse returns one page of messages, ordered by number. The work per call is bounded, so a short or empty page is not necessarily the
+// last page.
 func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s Sight, err error) {
 	end := time.Now().Add(browseTime)
 	for scanned, bytes := 0, 0; ; {
@@ -84,7 +84,7 @@ func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s Sight, er
 	}
 }
 
-// settledMeanwhile reports whether a message was removed after it was listed, which would explain a failed read.
+// settledMeanwhile reports whether a message was removed after it was listed. Such a removal explains a failed read.
 func (e *Engine) settledMeanwhile(id queue.ID, m *Browsed, dead bool) (gone bool) {
 	e.cfg.Log.Locked(func(s *queue.State) {
 		sq := s.Queue(id)

@@ -29,7 +29,7 @@ func (r *rig) publishKeys(bodies ...string) {
 	synctest.Wait()
 }
 
-// messagesOnly drops the events that are not deliveries or cancellations.
+// messagesOnly keeps only the delivery and cancellation events.
 func messagesOnly(events []string) []string {
 	return slices.DeleteFunc(events, func(ev string) bool {
 		return strings.HasSuffix(ev, "subscribed <nil>") || strings.HasPrefix(ev, "settled")
@@ -71,7 +71,7 @@ func TestABrowserGetsOnlyReadyMessages(t *testing.T) {
 		r.publish("1", "2", "3", "4")
 		at, o := r.connect("a", subscription(1, consumer(3)))
 		o.take()
-		// Block two control batches in flight, which is the limit, so that the settlements below cannot be proposed.
+		// At most two control batches can be in flight. Block two batches, so that the settlements below cannot be proposed.
 		log.hold(true)
 		for range 2 {
 			go func() { _ = r.engine.Unseal(t.Context(), q1) }()
@@ -145,7 +145,7 @@ func TestBrowserResumesOnlyAfterTakeoverEnds(t *testing.T) {
 		a, o := r.attach("a")
 		request(t, a, resume...)
 		want(t, "during the takeover", o.take())
-		a, o = r.attach("a") // reattach, as if the edge's stream had broken
+		a, o = r.attach("a") // reattach, as if the edge's gRPC stream had broken
 		request(t, a, resume...)
 		b, _ := r.attach("b")
 		request(t, b, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(2, 2)}, leader.Resumed{})

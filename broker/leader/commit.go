@@ -5,8 +5,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// controlFlights is how many control batches may be in flight at once. At that limit, new commands accumulate in
-// the next batch.
+// controlFlights is the maximum number of control batches in flight. At this limit, new commands accumulate in the next batch.
 const controlFlights = 2
 
 // pendingCommit is the next control batch, with the actions that wait for its commit.
@@ -96,9 +95,9 @@ func (e *Engine) flushControl() {
 	})
 }
 
-// flushUnackedReports adds each queue's changed totals of unacknowledged messages to the control batch. The reports come last, so they
-// exclude messages settled in this batch. Deliveries that a report includes are sent only after it commits. If a client receives one and
-// then publishes, the state machine therefore applies the report before the publish.
+// flushUnackedReports adds a report to the control batch for each queue whose unacknowledged totals have changed. The reports come last, so
+// they exclude messages settled in this batch. A reported delivery is sent only after the report commits. If the client reacts to that
+// delivery with a publish, the state machine therefore applies the report before the publish.
 func (e *Engine) flushUnackedReports() {
 	if !e.serving {
 		return
@@ -111,7 +110,7 @@ func (e *Engine) flushUnackedReports() {
 	clear(e.control.toReport)
 }
 
-// sendDeferred sends the events that waited for a commit to the edges that are still attached.
+// sendDeferred sends the deferred events after a commit. It skips detached edges.
 func sendDeferred(events []deferred) {
 	for _, d := range events {
 		if d.s != nil {

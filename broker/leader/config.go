@@ -15,14 +15,13 @@ type Config struct {
 	Log Log
 	// Term is the Raft term of this leader, or 0 if the log is not replicated.
 	Term uint64
-	// Edges lists the edges that may hold deliveries from an earlier leader. Announce is called for each. It may be
-	// nil.
+	// Edges lists the edges that may hold deliveries from an earlier leader. The engine calls Announce for each edge. Edges may be nil.
 	Edges func() []EdgeID
 	// Announce notifies an edge that this node is the new leader. attached is true if the edge will resume
 	// subscriptions. An error means that the edge could not be reached.
 	Announce func(ctx context.Context, edge EdgeID) (attached bool, err error)
-	// EdgeGone reports whether an edge's process is known to have exited. It must have no false positives, because the edge's messages are
-	// then requeued at once, without waiting for its delivery lease to expire.
+	// EdgeGone reports whether an edge's process is known to have exited. It must have no false positives. A true result requeues the
+	// edge's messages at once, even if the edge's delivery lease is still valid.
 	EdgeGone func(EdgeID) bool
 	// NetworkStable reports whether this node's connections have been free of recent outages. If so, an
 	// unresponsive edge is probably down, and a takeover waits only until the edge's delivery lease
@@ -33,20 +32,18 @@ type Config struct {
 	// Expired is called when a queue has been unused for its expiry period, and periodically after that. It must not
 	// block.
 	Expired func(queue.ID)
-	// Stopping reports whether the queues will be lost because their process is stopping. It is nil if they outlive the
-	// process.
+	// Stopping reports whether the process is stopping and will lose the queues. Stopping is nil if the queues outlive the process.
 	Stopping func() bool
-	// DeadLetter routes one dead-lettered message according to s. It must not block. If it is nil, such messages stay
-	// pending.
+	// DeadLetter routes one dead-lettered message according to s. It must not block. If DeadLetter is nil, such messages stay pending.
 	//
-	// done receives one final result, on any goroutine. Nil means that every target has stored the message, or that
-	// there is no target. A Full means that a target rejected it. Any other error causes a retry. Before the final
-	// result, done may receive Silent errors, unless an operator is moving the message.
+	// The done callback receives one final result, on any goroutine. A nil result means that every target has stored the message, or that
+	// there is no target. A *Full error means that a target rejected the message. Any other error causes a retry. Before the final result,
+	// the callback may receive *Silent errors, unless an operator is moving the message.
 	DeadLetter func(ctx context.Context, s queue.Settings, d Dead, done func(error))
 	// TxPeers contacts the other logs in a transaction. If it is nil, only the coordinator can end a transaction.
 	TxPeers TxPeers
-	// Underway limits the dead-lettered messages that all engines of a node have in flight, because their bodies are
-	// in memory. If it is nil, this engine has its own limit.
+	// Underway limits the in-flight dead letters across all engines of a node, because their bodies use memory. If Underway is nil, this
+	// engine has its own limit.
 	Underway *Underway
 	// CountReturns makes every requeue count toward the delivery limit, as in RabbitMQ before 4.3. Otherwise, only
 	// failed deliveries count. queue.Settings.Counting overrides it.
@@ -61,8 +58,8 @@ type Config struct {
 	DroppedAnnotations *atomic.Uint64
 	// Ledger is notified of the messages that are removed in this term: see queue.State.ObserveLedgers. It may be nil.
 	Ledger queue.LedgerObserver
-	// SettingsVerified is closed when the queues' settings are at least as new as the definitions were at the start of
-	// this term. If it is nil, the settings count as verified.
+	// SettingsVerified is closed once the queues' settings reflect all definition changes made before this term. If the channel is nil, the
+	// settings count as verified.
 	SettingsVerified <-chan struct{}
 	// Grace is how long the engine waits for an unreachable edge before it redelivers that edge's messages. The default
 	// is 5 s.
@@ -100,8 +97,8 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// TimeSource returns the cluster time. Use it for every time that is stored, or compared with a stored time.
-// Durations within one process are measured with package time. A nil TimeSource reads the system clock.
+// TimeSource returns the cluster time. Use it to create stored timestamps and to compare against them. Use package time to measure
+// durations within one process. A nil TimeSource reads the system clock.
 type TimeSource func() time.Time
 
 // Now returns the cluster time.

@@ -26,7 +26,7 @@ type Dead struct {
 	Dropped func(outcome queue.Counter)
 }
 
-// Full is the error for a dead-lettered message that a target rejects.
+// Full is the error reported when a target rejects a dead letter.
 type Full struct {
 	Target queue.ID
 	Safe   []queue.ID // the targets that already have the message
@@ -38,14 +38,14 @@ func (f *Full) Error() string { return fmt.Sprintf("target queue with ID %d: %v"
 // Unwrap returns the target's error.
 func (f *Full) Unwrap() error { return f.Err }
 
-// Silent lists the targets whose response to an in-flight dead-lettered message is overdue. They may still accept
-// the message, so it must not be sent again until they respond.
+// Silent lists the targets that have not responded to a dead letter in time. They may still accept the message, so it must not be resent
+// until they respond.
 type Silent struct{ Targets []queue.ID }
 
 func (s *Silent) Error() string { return fmt.Sprintf("target queues %v are not responding", s.Targets) }
 
-// maxNodeBytesInFlight limits the dead-lettered messages that a node has in flight. Each queue may exceed it by
-// one message, so that queues with unresponsive targets do not block the others.
+// maxNodeBytesInFlight limits the total size of a node's in-flight dead letters. Each queue may exceed the limit by one message, so that a
+// queue with an unresponsive target does not block other queues.
 const maxNodeBytesInFlight = 64 << 20
 
 // Underway counts the bytes of dead-lettered messages in flight. The zero value is ready for use, and it is safe

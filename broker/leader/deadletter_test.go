@@ -71,7 +71,7 @@ func TestRequeuesMayCountAsFailures(t *testing.T) {
 	})
 }
 
-// All engines of a node share a limit. Above it, each queue has only one message in flight.
+// All engines of a node share a limit. Above this limit, each queue has only one message in flight.
 func TestDeadLettersInFlightAreBoundedPerNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		shared := new(leader.Underway)
@@ -398,7 +398,7 @@ func TestDeadLettersAreRetriedOnlyForTheFullTarget(t *testing.T) {
 	})
 }
 
-// A full target may still accept messages that were dead-lettered more often, so these do not wait behind its retry backlog.
+// A full target may still accept a message with a higher hop count. Such a message does not wait behind the target's retry backlog.
 func TestDeadLettersWithMoreHopsOvertakeOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, overflowingAt(0))
@@ -418,7 +418,7 @@ func TestDeadLettersWithMoreHopsOvertakeOthers(t *testing.T) {
 	})
 }
 
-// A new leader resends the messages whose arrival was not committed.
+// A new leader resends a dead letter unless the log records its arrival at the targets.
 func TestDeadLetteringResumesAfterATakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, overflowingAt(0))
@@ -436,7 +436,7 @@ func TestDeadLetteringResumesAfterATakeover(t *testing.T) {
 	})
 }
 
-// A deleted queue disappears for clients at once, but is stored until its dead-lettered messages have arrived.
+// A deleted queue disappears for clients at once, but stays stored until its dead letters have reached their targets.
 func TestForgetWaitsForDeadLetters(t *testing.T) {
 	for name, arrives := range map[string]bool{"until they arrive": true, "until the timeout": false} {
 		subtest(t, name, func(t *testing.T) {

@@ -11,14 +11,14 @@ import (
 // lifecycle is the state that decides when a queue is deleted.
 type lifecycle struct {
 	hadConsumer   bool
-	used          time.Time // the last use, if the queue has no consumers
+	used          time.Time // time of the last use; relevant only while the queue has no consumers
 	reported      time.Time // when Config.Expired was last called
 	sealing       bool      // a delete with if-unused is in progress, so new consumers are refused
-	deletingUntil time.Time // a deletion is expected by this time; until then, consumers and declares are refused
+	deletingUntil time.Time // deadline of a pending deletion; consumers and declares are refused before this time
 	drainDeadline time.Time // deadline for removing a deleted queue; zero if the queue is not deleted
 }
 
-// draining reports whether the queue is deleted and only waits for its dead-lettered messages.
+// draining reports whether the queue is deleted but still forwarding its dead letters.
 func (l *lifecycle) draining() bool { return !l.drainDeadline.IsZero() }
 
 // Seal starts the deletion of a queue. If the ifUnused and ifEmpty conditions hold, the queue rejects further
@@ -95,8 +95,7 @@ const (
 	ifEmptyPoll = 10 * time.Millisecond
 )
 
-// forwarding reports whether the queue may have messages in flight to other queues. Deleting the queue would
-// lose any that fail to arrive.
+// forwarding reports whether the queue may have messages in flight to other queues. Deleting the queue now could lose these messages.
 func (q *queueRuntime) forwarding() bool {
 	return q.msgs.Moving() || q.deadLetters.Pending() > 0
 }
@@ -118,9 +117,8 @@ func (e *Engine) awaitForwarded(ctx context.Context, id queue.ID, deadline time.
 // drainTimeout is how long a deleted queue waits for its dead-lettered messages to reach their targets.
 const drainTimeout = 30 * time.Second
 
-// Forget drops the queue and all its messages. If the queue has pending dead-lettered messages, its consumers are
-// canceled at once, and it is removed when those messages have reached their targets or after drainTimeout. Forget
-// does not wait for that.
+// Forget drops the queue and all its messages, and cancels its consumers. If the queue has pending dead letters, the removal is deferred
+// until they reach their targets or drainTimeout passes. Forget does not wait for a deferred removal.
 func (e *Engine) Forget(ctx context.Context, id queue.ID) error {
 	return e.exec(ctx, func(done func()) {
 		if e.beginDrain(id) {
@@ -131,8 +129,7 @@ func (e *Engine) Forget(ctx context.Context, id queue.ID) error {
 	})
 }
 
-// beginDrain starts waiting for the dead-lettered messages of a deleted queue. It returns false if the queue has
-// none.
+// beginDrain gives a deleted queue time to forward its dead letters. It returns false if no dead letter is pending.
 func (e *Engine) beginDrain(id queue.ID) bool {
 	q := e.queues[id]
 	switch {

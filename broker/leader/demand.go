@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// DemandWait is the longest time for which AwaitDemand waits for a change.
+// DemandWait is the maximum duration of an AwaitDemand call.
 const DemandWait = 5 * time.Second
 
 // demandWatch is a pending call of AwaitDemand.
@@ -20,12 +20,10 @@ type demandWatch struct {
 	timeout loop.Timer
 }
 
-// AwaitDemand reports whether a federated queue wants messages from its upstreams. A queue has demand if it has no
-// ready messages and a consumer with priority 0 or higher could take one. Other brokers' federation links consume
-// with a negative priority, so they create no demand.
+// AwaitDemand reports whether a federated queue wants messages from its upstreams. Demand requires a queue without ready messages and an
+// available consumer with priority 0 or higher. Other brokers' federation links consume with a negative priority, so they create no demand.
 //
-// AwaitDemand returns once the demand differs from the "known" argument, or after DemandWait. The call does not count
-// as use of the queue.
+// AwaitDemand returns once the demand differs from the "known" argument, or after DemandWait. The call does not reset the queue's expiry.
 func (e *Engine) AwaitDemand(ctx context.Context, id queue.ID, known bool) (bool, error) {
 	return callQueue(ctx, e, id, func(q *queueRuntime, done func(bool, error)) { e.watchDemand(q, known, done) })
 }
@@ -52,7 +50,7 @@ func hasDemand(q *queueRuntime) bool {
 	return waiting != nil && q.msgs.ReadyCount() == 0
 }
 
-// reportDemand notifies AwaitDemand callers after a pass over q. It skips a queue whose deliveries only wait for a Mark to commit.
+// reportDemand notifies AwaitDemand callers after a pass over q. It does nothing while q is waiting for a Mark to commit.
 func (e *Engine) reportDemand(q *queueRuntime) {
 	if len(e.demandWatches[q.id]) == 0 || q.awaitsMark() {
 		return

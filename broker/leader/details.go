@@ -15,7 +15,7 @@ type Details struct {
 	// Priorities counts the ready messages by priority. It is nil if the queue has no priorities or is too long to
 	// scan.
 	Priorities map[uint8]uint64
-	// NextRetry and LastRetry are when the first and the last delayed retry are due. They are zero if there is none.
+	// NextRetry and LastRetry are the due times of the earliest and latest delayed retries. Both are zero if no retry is pending.
 	NextRetry, LastRetry time.Time
 }
 
@@ -25,11 +25,10 @@ type Returns [len(ReturnBounds) + 1]uint64
 // ReturnBounds are the inclusive upper bounds of the buckets of Returns. The last bucket is unbounded.
 var ReturnBounds = [...]uint64{0, 1, 3, 7, 15}
 
-// detailScanLimit is how many messages details scans while the state is locked.
+// detailScanLimit is the maximum number of messages scanned for Details. The scan holds the state's lock.
 const detailScanLimit = 1 << 14
 
-// details scans the first messages of a queue, which is where requeued messages are. The caller holds the state's
-// lock.
+// details scans the front of a queue, where the requeued messages are. The caller holds the state's lock.
 func (t *statistics) details(sq *queue.Queue) Details {
 	d := Details{Latency: t.log.Latency()}
 	if sq.Settings().MaxPriority > 0 {

@@ -6,11 +6,11 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// writes counts the messages that each virtual host stores under this leader. Followers do not count, so a message
-// counts once per queue, regardless of the number of replicas.
+// writes counts the messages stored in this term, by virtual host. Only the leader keeps these counts, so each message is counted once per
+// queue and not once per replica.
 type writes struct {
 	counted map[queue.ID]uint64 // last recorded value of queue.Queue.Published, if nonzero
-	fresh   map[string]uint64   // by virtual host; empty between calls of count
+	fresh   map[string]uint64   // new messages by virtual host; empty between calls to w.count
 }
 
 // begin records each queue's current publish count as a baseline, because earlier leaders have counted those messages.
@@ -23,8 +23,8 @@ func (w *writes) begin(s *queue.State) {
 	})
 }
 
-// record counts the messages that a queue has received since the last call. They are not counted until the queue
-// has its settings, which name its virtual host.
+// record counts a queue's new messages since the last call. The virtual host comes from the queue's settings, so counting is deferred until
+// the queue is configured.
 func (w *writes) record(id queue.ID, sq *queue.Queue) {
 	if sq == nil {
 		delete(w.counted, id)

@@ -14,7 +14,7 @@ import (
 // coldLog pretends that messages with the body "cold" are on disk.
 type coldLog struct {
 	leader.Log
-	repairedAt time.Time // cold messages read as corrupt until this time
+	repairedAt time.Time // time until which reads of cold messages report corruption
 }
 
 func (l *coldLog) Message(ref queue.Ref) (queue.Message, bool, error) {

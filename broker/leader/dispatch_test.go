@@ -74,8 +74,8 @@ func TestRequeuedMessageKeepsItsPositionAndIsFlagged(t *testing.T) {
 	})
 }
 
-// A message that never reached its client is resent after later messages. It needs the redelivered flag, or the client would see first
-// deliveries out of order.
+// If a message never reached its client, later messages can overtake it. The resent message then needs the redelivered flag, or the client
+// would see first deliveries out of order.
 func TestOvertakenUnseenMessageIsMarkedRedelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -167,7 +167,7 @@ func TestMarkIsReservedAheadOfDeliveries(t *testing.T) {
 	})
 }
 
-// Messages that were settled for a no-ack consumer reach it before cancel-ok, as in RabbitMQ.
+// As in RabbitMQ, a no-ack consumer receives all its already settled messages before cancel-ok.
 func TestCancelFollowsPendingNoAckDeliveries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
@@ -175,7 +175,7 @@ func TestCancelFollowsPendingNoAckDeliveries(t *testing.T) {
 		at, o := r.attach("a")
 		c := leader.Consumer{NoAck: true, Messages: -1, Bytes: 1 << 20}
 		request(t, at, leader.Resumed{}, subscription(1, c))
-		r.publish("1", "2") // also commits a Mark, so that later deliveries need not wait for one
+		r.publish("1", "2") // also commits a Mark, so that later deliveries need no new Mark
 		o.take()
 		log.hold(true)
 		r.publish("3", "4")
@@ -189,7 +189,7 @@ func TestCancelFollowsPendingNoAckDeliveries(t *testing.T) {
 	})
 }
 
-// An edge resends a requeue because its stream broke before the confirmation arrived. The message is redelivered once.
+// An edge resends a requeue because its gRPC stream broke before the confirmation arrived. The message is redelivered only once.
 func TestRepeatedRequeueRedeliversOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
@@ -210,7 +210,7 @@ func TestRepeatedRequeueRedeliversOnce(t *testing.T) {
 	})
 }
 
-// A leader does not send messages if its lease expires while it reads them, as with a slow disk or a paused process.
+// A slow disk or a process pause can let the leader's lease expire during a read. The leader must then not send the messages.
 func TestLeaseIsCheckedRightBeforeSending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}

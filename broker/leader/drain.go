@@ -80,7 +80,7 @@ func (q *queueRuntime) finishDrain(d *pendingDrain) bool {
 		s.at.out.Send(event)
 	case d.keepCredit: // respond after the next commit: on a busy queue, s.deferred may never reach 0
 		q.e.control.send(s.at, event)
-	default: // wait for the deferred deliveries: any that is withheld adds to the unused credit
+	default: // wait for the deferred deliveries, because a withheld delivery adds to the unused credit
 		return false
 	}
 	return true

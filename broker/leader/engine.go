@@ -19,7 +19,7 @@ type Engine struct {
 	cfg  Config
 	loop *loop.Loop
 
-	// Except for their atomic values, the remaining fields belong to the goroutine of Run.
+	// Only Run's goroutine may use the remaining fields, except for any atomic values in them.
 	queues     map[queue.ID]*queueRuntime
 	edges      map[EdgeID]*attachment
 	dirty      map[queue.ID]struct{} // queues scheduled for processing
@@ -73,9 +73,9 @@ func New(cfg Config) *Engine {
 	return e
 }
 
-// Run serves until ctx ends, which must happen when leadership is lost or the node stops. The log must already be
-// applied up to the start of this term (a Raft barrier). An error means that the engine's view of the log may be wrong.
-// If the node is still the leader, it must then start a new engine.
+// Run serves until ctx ends. The caller must cancel ctx when leadership is lost or the node stops. The log must already be applied up to
+// the start of this term (a Raft barrier). An error means that the engine's view of the log may be wrong. After an error, the node must
+// start a new engine if it is still the leader.
 func (e *Engine) Run(ctx context.Context) error {
 	ctx = e.loop.Start(ctx)
 	defer e.loop.Close()
@@ -101,8 +101,7 @@ func (e *Engine) Run(ctx context.Context) error {
 			}
 		case <-e.loop.Ready():
 		}
-		// Applied entries are handled before requests, so a request that follows a commit
-		// sees its effects.
+		// Handle applied entries before requests, so that a request sees the effects of all earlier commits.
 		posted, touched := e.loop.Take()
 		e.writes.count(e.cfg.Log, e.cfg.VHosts, touched)
 		for _, id := range touched {
@@ -141,8 +140,8 @@ func (e *Engine) work() {
 // Applied tells the engine which queues an applied entry touched. It never blocks.
 func (e *Engine) Applied(touched []queue.ID) { e.loop.Touch(touched) }
 
-// touched schedules a queue that was changed by an applied entry. If the queue has no runtime state yet, the state
-// is created only if there is work to do without consumers.
+// touched schedules a queue after an applied entry has changed it. A queue without runtime state has no consumers, so touched creates that
+// state only if the queue has work of its own.
 func (e *Engine) touched(id queue.ID) {
 	e.stats.lengths.changed(id)
 	q := e.queues[id]
@@ -180,7 +179,7 @@ func busy(sq *queue.Queue) bool {
 // forget drops the runtime state of a deleted queue and cancels its consumers.
 func (e *Engine) forget(q *queueRuntime) {
 	delete(e.queues, q.id)
-	delete(e.lastAtStart, q.id) // outdated: this leader may have delivered later messages
+	delete(e.lastAtStart, q.id) // the entry is stale, because this leader may have delivered later messages
 	delete(e.dirty, q.id)
 	q.msgs.Close()
 	e.loop.Cancel(&q.timer)
@@ -204,7 +203,7 @@ func (e *Engine) runtimeOf(id queue.ID) *queueRuntime {
 	return q
 }
 
-// Publish appends a publish batch. done is called once with the result, in call order. After an error, the outcome is
+// Publish appends a publish batch and calls done once with the result. Results arrive in call order. After an error, the outcome is
 // unknown.
 func (e *Engine) Publish(batch []byte, done func(queue.Answer, error)) {
 	e.cfg.Log.Propose(batch, func(answers []queue.Answer, err error) {

@@ -25,7 +25,7 @@ func (e *Engine) ping(at *attachment) {
 	at.out.Send(Pong{Leased: e.cfg.Log.Leased()})
 }
 
-// watch starts the attachment's watchdog if it is not running. The watchdog keeps running if the stream breaks.
+// watch starts the attachment's watchdog if it is not running. The watchdog keeps running if the edge disconnects.
 func (e *Engine) watch(at *attachment) {
 	w := &at.watchdog
 	if w.on {
@@ -46,7 +46,7 @@ func (e *Engine) watch(at *attachment) {
 	w.check.Do()
 }
 
-// evict requeues an unresponsive edge's messages and lets other consumers replace its single active consumers. The edge's subscriptions
+// evict requeues an unresponsive edge's messages. Its single active consumers lose their role to other consumers. The edge's subscriptions
 // stay registered a while longer, so that a short outage does not delete an auto-delete queue or displace an exclusive consumer. The edge
 // must reattach to resume its subscriptions.
 func (e *Engine) evict(at *attachment) {

@@ -27,8 +27,8 @@ func TestExclusiveConsumer(t *testing.T) {
 	})
 }
 
-// The consumers are unknown until every edge has resumed. An exclusive consumer must still keep other consumers out
-// (but not basic.get), and a delete with if-unused must still fail.
+// A new leader does not know all consumers until every edge has resumed. During this time, an exclusive consumer must still block other
+// consumers (but not basic.get), and a delete with if-unused must still fail.
 func TestTakeoverKeepsExclusiveConsumers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})

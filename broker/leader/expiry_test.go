@@ -167,7 +167,7 @@ func TestExpiryContinuesAfterATakeover(t *testing.T) {
 	})
 }
 
-// More messages expire at once than one scan step covers.
+// The expired backlog is too large for one scan step.
 func TestABacklogExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := queue.Settings{MessageTTL: limit(1000)}
@@ -191,7 +191,8 @@ func TestABacklogExpires(t *testing.T) {
 	})
 }
 
-// A queue that a publish creates has no settings until Configure. Nothing may expire before that, in case they enable dead-lettering.
+// A queue created by a publish has no settings until Configure. The settings may enable dead-lettering, so no message may expire before
+// Configure.
 func TestNothingExpiresBeforeTheQueueIsConfigured(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t, session: queue.Session{Incarnation: 1, Epoch: 1}}

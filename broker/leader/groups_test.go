@@ -69,7 +69,7 @@ func (g *groupRig) consume(sub uint64, credit int) {
 	g.do(leader.Subscribe{Sub: sub, Queue: q1, Consumer: leader.Consumer{Messages: credit, Bytes: 1 << 40}})
 }
 
-// answer settles messages that are on their first delivery. It grants no new credit.
+// answer settles the first deliveries of the given messages. It grants no new credit.
 func (g *groupRig) answer(sub uint64, a leader.Answer, numbers ...uint64) {
 	var spans []leader.Span
 	for _, seq := range numbers {
@@ -79,7 +79,7 @@ func (g *groupRig) answer(sub uint64, a leader.Answer, numbers ...uint64) {
 	g.do(leader.Settle{Sub: sub, Queue: q1, Number: g.number, Answer: a, Spans: spans})
 }
 
-// deliveries returns the events since the last call, without those that only confirm a request.
+// deliveries returns the events since the last call. It omits plain confirmations of requests.
 func (g *groupRig) deliveries() []string {
 	return slices.DeleteFunc(g.out.take(), func(s string) bool {
 		return strings.HasPrefix(s, "settled") || strings.Contains(s, "ed <nil>") || strings.Contains(s, "active")

@@ -21,7 +21,7 @@ type first struct {
 	ref   queue.Ref
 }
 
-// firstOf locates a queue's Head. Missing queues, empty queues and streams have none.
+// firstOf locates a queue's Head. It returns false for a missing queue, an empty queue or a stream.
 func firstOf(sq *queue.Queue) (first, bool) {
 	if sq == nil || sq.Settings().Stream {
 		return first{}, false
@@ -46,15 +46,15 @@ func (e *Engine) Heads(ctx context.Context, ids []queue.ID) (heads []Head, err e
 		if ctx.Err() != nil {
 			break
 		}
-		if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // ignore errors: the message was just settled, or its delivery will report them
+		if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // ignore a read error: either the message was just settled, or its delivery will report the error
 			heads = append(heads, Head{f.queue, m.Properties})
 		}
 	}
 	return heads, err
 }
 
-// HeadColumn computes a value for each queue that the include callback selects, from the properties of the queue's first message. It stops
-// at the time limit, but reads at least one message. The callback may still be called after ctx has ended.
+// HeadColumn computes one value per queue from the properties of the queue's first message. The include callback selects the queues, and
+// may still be called after ctx has ended. HeadColumn stops at the time limit, but reads at least one message.
 func (e *Engine) HeadColumn(ctx context.Context, limit time.Duration, include func(id queue.ID, vhost string) bool,
 	value func(properties []byte) float64) (c Column, err error) {
 	all, err := inspect(ctx, e, nil, func(s *queue.State) (all []first) {
@@ -80,7 +80,7 @@ func (e *Engine) HeadColumn(ctx context.Context, limit time.Duration, include fu
 	return c, err
 }
 
-// inLogOrder sorts by log index, so that an entry with the heads of several queues is fetched once.
+// inLogOrder sorts by log index. One log entry can hold the heads of several queues, and sorting avoids fetching it twice.
 func inLogOrder(all []first) {
 	slices.SortFunc(all, func(a, b first) int { return cmp.Compare(a.ref.Index, b.ref.Index) })
 }

@@ -50,8 +50,8 @@ func (q *queueRuntime) CountRead() {
 	}
 }
 
-// ErrAwaitsRepair is returned (wrapped) by Log.Message for a corrupt message that the log is trying to repair.
-// Other messages remain readable.
+// ErrAwaitsRepair means that a message is corrupt and the log is trying to repair it. Log.Message returns this error wrapped. Other
+// messages remain readable.
 var ErrAwaitsRepair = errors.New("the message is waiting for a repair")
 
 // repairRetry is the delay before retrying a read that failed with ErrAwaitsRepair.

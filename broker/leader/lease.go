@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// An edge may send a delivery to its client without the redelivered flag only while no leader can have
-// given the message to another consumer. The delivery lease establishes that without comparing clocks:
+// If a leader may have given a message to another consumer, the edge must set the redelivered flag when it sends that
+// message to its client. A valid delivery lease rules that case out, without comparing clocks:
 //
-//   - The edge sends a Ping every PingInterval. A Pong from a leader that held its Raft lease extends the
-//     delivery lease to LeaseDuration after the Ping was sent, by the edge's clock.
-//   - A leader requeues an edge's messages no sooner than leaseWait after it has received the last Ping,
-//     or after its own takeover began. Only proof that the edge's process has exited ends the wait earlier.
+//   - The edge sends a Ping every PingInterval. If the leader holds its Raft lease, its Pong renews the delivery lease.
+//     The lease then lasts for LeaseDuration from the sending of the Ping, measured on the edge's clock.
+//   - A leader waits for leaseWait before it requeues an edge's messages. The wait starts when the last Ping arrives, or
+//     when the leader's takeover begins. It ends early only if the edge's process is known to have exited.
 //
-// Both events follow the sending of the Ping, so the lease always expires first.
+// In both cases the wait starts after the Ping was sent, so the delivery lease always expires first.
 const (
 	// PingInterval is how often an edge renews its delivery lease.
 	PingInterval = 500 * time.Millisecond
@@ -27,8 +27,8 @@ const (
 // Lease is the delivery lease of one attachment. It is safe for concurrent use.
 // The zero value has expired, and a nil Lease never expires.
 type Lease struct {
-	// Leading reports that the attachment's engine runs in this process and holds its Raft lease, which
-	// is as good as an unexpired delivery lease. It is nil for a remote engine.
+	// Leading reports whether the attachment's local engine holds its Raft lease. If so, the delivery lease counts as valid. Leading is nil
+	// for a remote engine.
 	Leading func() bool
 
 	until   atomic.Pointer[time.Time]
@@ -62,7 +62,7 @@ func (l *Lease) Expired(now time.Time) bool {
 // Leased reports whether the engine is running and no other node can be leading its group.
 func (e *Engine) Leased() bool { return e.cfg.Log.Leased() && !e.loop.Ended() }
 
-// leaseRetry is how long an engine without a lease waits before it checks again.
+// leaseRetry is the interval between checks while an engine does not hold its Raft lease.
 const leaseRetry = 20 * time.Millisecond
 
 // checkLease reports whether the engine holds its Raft lease. If not, it schedules q to try again.

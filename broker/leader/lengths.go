@@ -18,7 +18,7 @@ type lengths struct {
 	touched map[queue.ID]struct{} // queues that changed since the last update
 	of      map[queue.ID]counted  // omits empty queues
 	vhosts  map[string]Length
-	settled atomic.Pointer[map[string]Length] // the last result of Changed; nil if it is outdated
+	settled atomic.Pointer[map[string]Length] // cached vhosts result of Changed; nil if outdated
 
 	oldest      int64        // the lowest nonzero counted.oldest, or 0
 	oldestQueue queue.ID     // the queue with the oldest message
@@ -93,9 +93,9 @@ func (l *lengths) set(id queue.ID, now counted) {
 	l.of[id] = now
 }
 
-// Changed returns the statistics of the queues that changed since the last call, and the message counts of each
-// virtual host. The first call counts all queues and lists none, because there is nothing to compare with. Changed
-// does not wake an idle engine. The caller must not modify vhosts.
+// Changed returns statistics for each queue changed since the last call. It also returns each virtual host's message counts, which the
+// caller must not modify. The first call has no baseline, so it counts all queues but returns an empty list. Changed does not wake an idle
+// engine.
 func (e *Engine) Changed(ctx context.Context) (list []Figures, vhosts map[string]Length, err error) {
 	if settled := e.stats.lengths.settled.Load(); settled != nil && !e.loop.Ended() {
 		return nil, *settled, nil

@@ -152,7 +152,8 @@ func TestUnackedTotalsAreCommittedBeforeDelivery(t *testing.T) {
 	})
 }
 
-// A delivery waits for a commit, and the lease is lost meanwhile. It must not be sent: another leader may have delivered the message.
+// The Raft lease is lost while a delivery waits for a commit. The delivery must not be sent, because another leader may have delivered the
+// message.
 func TestDeferredDeliveryNeedsTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
@@ -173,7 +174,7 @@ func TestDeferredDeliveryNeedsTheLease(t *testing.T) {
 	})
 }
 
-// A delivery waits for the unacknowledged totals to commit. If a policy then removes the limit, later deliveries must not overtake it.
+// A policy removes the limit while a delivery waits for a commit of the unacknowledged totals. Deliveries must stay in order.
 func TestDeliveriesStayOrderedWhenTheLimitIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}

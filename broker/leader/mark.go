@@ -23,10 +23,9 @@ func (q *queueRuntime) Reserve(seq uint64) {
 // awaitsMark reports whether a consumer is waiting while a higher mark is in flight.
 func (q *queueRuntime) awaitsMark() bool { return q.msgs.Stalled && q.msgs.Mark.Raising() }
 
-// Resign is called before a leadership transfer. It stops deliveries and commits the delivery position to the log.
-// Otherwise the next leader would have to assume that all reserved messages were delivered, and would flag unseen
-// messages as redelivered. Resign returns after the commit. If the engine remains the leader, a queue resumes only
-// after its Mark is committed.
+// Resign is called before a leadership transfer. It stops deliveries, commits each queue's delivery position as its Mark, and returns after
+// the commit. Without Resign, the next leader would flag all reserved messages as redelivered, including undelivered messages. If the
+// engine remains the leader, a queue resumes deliveries only after its Mark is committed.
 func (e *Engine) Resign(ctx context.Context) error {
 	return e.exec(ctx, func(done func()) {
 		e.resigning = true
@@ -37,8 +36,8 @@ func (e *Engine) Resign(ctx context.Context) error {
 	})
 }
 
-// LowerMarks is called before the node stops, when leadership transfer may be impossible. It commits the delivery
-// position of each queue that has delivered out of order, and returns after the commit. Deliveries continue.
+// LowerMarks commits the delivery position of each queue that has delivered out of order. It returns after the commit and does not stop
+// deliveries. It is called before the node stops, because a leadership transfer may be impossible.
 func (e *Engine) LowerMarks(ctx context.Context) error {
 	return e.exec(ctx, func(done func()) {
 		e.lowerMarks(func(q *queueRuntime) bool { return q.msgs.Mark.Overtaken() }, done)

@@ -7,9 +7,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Modification holds a consumer's changes to a message that it requeues or rejects. It requires cluster level 3.
+// Modification holds the changes that a consumer makes when requeuing or rejecting a message. It requires cluster level 3.
 type Modification struct {
-	Annotations queue.Annotations // all of the message's annotations, or empty to keep them; immutable
+	Annotations queue.Annotations // the complete new annotations, or empty for no change; immutable
 	NotBefore   int64             // the earliest time of the next delivery in Unix milliseconds; 0: none
 }
 
@@ -48,7 +48,7 @@ func (e *Engine) modified(modifies []queue.Modify, answers []queue.Answer) {
 // annotationWarnInterval is the minimum time between an engine's warnings about dropped annotations.
 const annotationWarnInterval = time.Minute
 
-// reportDroppedAnnotations warns the operator. The consumer cannot be notified, because a settlement has no response.
+// reportDroppedAnnotations logs a warning. The consumer cannot be notified, because a settlement has no response.
 func (e *Engine) reportDroppedAnnotations(q *queueRuntime) {
 	if e.cfg.DroppedAnnotations != nil {
 		e.cfg.DroppedAnnotations.Add(1)

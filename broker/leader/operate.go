@@ -15,15 +15,14 @@ const MaxOperated = 1000
 // movesAhead limits the messages that one Operation has in flight. dlx.MaxBytesInFlight also applies.
 const movesAhead = 64
 
-// Destination is where an operator moves a message. Set one of Queue, Exchange and Back. The message is routed like a
-// publish, and is otherwise unchanged. The zero Destination is the message's normal target, so a delayed message is
-// routed at once.
+// Destination is the target of an operator's move. Set one of Queue, Exchange and Back. The message is routed like a publish, and is
+// otherwise unchanged. The zero Destination means the message's normal target. Moving a delayed message there skips its delay.
 type Destination struct {
 	Queue    string // a queue in the same virtual host
-	Exchange string // routes by Key if HasKey is set, and otherwise by the message's routing key
+	Exchange string // an exchange; if HasKey is set, Key is used instead of the message's routing key
 	Key      string
 	HasKey   bool
-	Back     bool // the queue that last dead-lettered the message
+	Back     bool // move back to the queue that last dead-lettered the message
 }
 
 // Operation is an operator's request to move or drop individual messages.
@@ -36,16 +35,16 @@ type Operation struct {
 // Operated is the result of an Operation. Messages that were not found are not counted.
 type Operated struct {
 	Done   uint64
-	Held   uint64 // skipped because they are unacknowledged or already being moved
-	Failed uint64 // still in the queue because the move failed
+	Held   uint64 // messages skipped because they are unacknowledged or already being moved
+	Failed uint64 // messages left in the queue because their move failed
 	Cause  string // the error of the first failed move
 }
 
 // ErrNotMoved means that a move failed and the message stays in its queue.
 var ErrNotMoved = errors.New("not moved")
 
-// Operate drops or moves messages that no consumer holds. A moved message leaves its queue only after the target has
-// stored it. If leadership is lost in between, it may be in both queues.
+// Operate drops or moves messages, unless a consumer holds them. A moved message leaves its queue only after the target has stored it. If
+// leadership is lost between these two steps, the message may end up in both queues.
 func (e *Engine) Operate(ctx context.Context, id queue.ID, o Operation) (Operated, error) {
 	return callQueue(ctx, e, id, func(q *queueRuntime, done func(Operated, error)) {
 		switch {
@@ -75,8 +74,8 @@ type operation struct {
 	done     func()
 }
 
-// advance starts on the next messages, up to the in-flight limits. It finishes the operation when all messages are
-// handled and the result is committed.
+// advance starts moving or dropping the next messages, up to the in-flight limits. It finishes the operation when all messages are handled
+// and the result is committed.
 func (o *operation) advance() {
 	if q := o.e.queues[o.id]; q != nil && len(o.left) > 0 {
 		q.msgs.IndexLeaving() // a message that a consumer has just settled is still stored, and must not look ready
@@ -104,7 +103,7 @@ func (o *operation) advance() {
 // take moves or drops one message.
 func (o *operation) take(q *queueRuntime, seq uint64) {
 	it, ok := o.e.store.Lookup(q.id, seq)
-	restoreDelay := q.msgs.CancelDelay(seq) // a retry delay does not apply to operators
+	restoreDelay := q.msgs.CancelDelay(seq) // an operator can move or drop a message during its retry delay
 	switch {
 	case q.msgs.IsUnacked(seq), q.msgs.IsReturning(seq):
 		o.result.Held++

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Counts are the numbers that queue.declare-ok and queue listings report.
+// Counts holds the numbers reported in queue.declare-ok and in queue listings.
 type Counts struct {
 	Ready       uint64 // messages that wait for a consumer
 	Unacked     uint64 // delivered and not yet settled
@@ -70,8 +70,8 @@ func (e *Engine) afterTakeover(f func()) {
 	e.waiting = append(e.waiting, f)
 }
 
-// afterDeliveries runs f after any deliveries that are blocked only by an uncommitted Mark command, so that messages about to
-// be delivered do not count as ready. It waits for at most one Mark, because a busy queue may always have another in flight.
+// afterDeliveries runs f, but first waits for any deliveries blocked only by an uncommitted Mark command. Otherwise f would count those
+// messages as ready. The wait covers at most one Mark, because a busy queue may always have a Mark in flight.
 func (e *Engine) afterDeliveries(id queue.ID, f func()) {
 	if q := e.runtimeOf(id); q != nil {
 		q.upToDate()
@@ -104,8 +104,8 @@ func (q *queueRuntime) declare(done func(Counts, error)) {
 	q.counts(true, done) // wait for requeues: a client that closed a channel expects its messages to be ready
 }
 
-// counts passes the queue's counts to done. It first waits for the next commit in two cases: the queue has a length limit and settlements
-// are in flight, or awaitRequeues is set and requeues are in flight.
+// counts passes the queue's counts to done. If a length-limited queue has settlements in flight, counts first waits for the next commit. It
+// also waits if awaitRequeues is set and requeues are in flight.
 func (q *queueRuntime) counts(awaitRequeues bool, done func(Counts, error)) {
 	q.upToDate()
 	if (awaitRequeues && q.msgs.Returning()) || (q.msgs.Limited() && q.msgs.Leaving()) {
@@ -133,7 +133,7 @@ func (e *Engine) Configure(ctx context.Context, id queue.ID, settings queue.Sett
 	return e.Revise(ctx, queue.Revise{Queue: id, Settings: settings})
 }
 
-// Purge drops the ready and the scheduled messages and returns their number. Unacknowledged messages stay.
+// Purge drops the ready and scheduled messages and returns the number dropped. Unacknowledged messages stay.
 func (e *Engine) Purge(ctx context.Context, id queue.ID) (uint64, error) {
 	return call(ctx, e, func(done func(uint64, error)) {
 		e.afterTakeover(func() { e.afterDeliveries(id, onQueue(e, id, (*queueRuntime).purge, done)) })

@@ -88,7 +88,7 @@ func TestSealedQueueRefusesConsumers(t *testing.T) {
 	})
 }
 
-// A client that has closed a channel sees its requeued messages as ready.
+// After a client closes a channel, the channel's requeued messages count as ready.
 func TestCountsIncludeRequeuesInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -103,7 +103,7 @@ func TestCountsIncludeRequeuesInFlight(t *testing.T) {
 	})
 }
 
-// Messages that will be delivered as soon as a Mark commits are neither counted as ready nor purged.
+// If a delivery is waiting only for a Mark to commit, its message is neither counted as ready nor purged.
 func TestMessagesAboutToBeDeliveredAreNotReady(t *testing.T) {
 	for _, c := range []struct {
 		name string

@@ -47,8 +47,8 @@ type Consumer struct {
 	Priority  int32     // x-priority, 0 by default
 	Messages  int       // initial message credit; unlimited if negative
 	Bytes     int64     // initial byte credit
-	Since     time.Time // the subscription time by the edge's clock; a new leader orders consumers by it
-	Start     Start     // where a stream's consumer or a browser begins
+	Since     time.Time // subscription time on the edge's clock, used by a new leader to order consumers
+	Start     Start     // start position for a stream consumer or a queue browser
 
 	Filter       string         // a valid expression for filter.Load, or ""
 	StreamFilter *filter.Stream // x-stream-filter; nil: none
@@ -81,17 +81,17 @@ type Delivery struct {
 	Returned    uint32 // how often the message has been requeued
 	Failed      uint32 // how many of those requeues count toward the delivery limit
 	Message     queue.Message
-	// Lease is set by the edge on deliveries that need an acknowledgement. Once it has expired,
-	// the delivery must carry the redelivered flag.
+	// Lease is set by the edge on deliveries that need an acknowledgement. Once the lease has expired, the delivery must carry the
+	// redelivered flag.
 	Lease *Lease
 }
 
-// Cost returns the byte credit that the delivery uses: its body, properties and extensions, plus a fixed overhead. The
-// leader, the edge and the channel must all use this method, or credit leaks.
+// Cost returns the byte credit used by the delivery: the size of its body, properties and extensions, plus a fixed overhead. To avoid
+// leaking credit, the leader, the edge and the channel must all use this method.
 func (d *Delivery) Cost() int64 { return dispatch.Cost(&d.Message) }
 
-// Span identifies deliveries by a range of messages, First to Last, and their requeue count, Delivery.Returned. Each
-// committed requeue increments the count, so a resent settlement never matches a later delivery, even after a leader change.
+// Span identifies deliveries by a range of sequence numbers and a requeue count (Delivery.Returned). Each committed requeue increments the
+// count, so a retransmitted settlement never matches a later delivery, even after a leader change.
 type Span struct {
 	First, Last uint64
 	Returned    uint32
@@ -99,11 +99,11 @@ type Span struct {
 
 // Log stores a group's batches and messages. It is backed by a Raft group or by one node's memory.
 type Log interface {
-	// Propose appends batch and takes ownership of it. done is called once, on any goroutine, in call order. It
-	// receives one result per command when the batch is committed and applied on this node. ErrNotLeading means that
-	// the batch was not appended. After any other error, the outcome is unknown.
+	// Propose appends batch and takes ownership of it. The done callback runs once, on any goroutine, in the order of the Propose calls. It
+	// receives one result per command when the batch is committed and applied on this node. ErrNotLeading means that the batch was not
+	// appended. After any other error, the outcome is unknown.
 	Propose(batch []byte, done func(answers []queue.Answer, err error))
-	// Message reads the message at ref. Its slices are immutable. fromDisk is set if it was not in memory.
+	// Message reads the message at ref. The message's slices are immutable. fromDisk is true if the message was not in memory.
 	Message(ref queue.Ref) (m queue.Message, fromDisk bool, err error)
 	// Encoded reads the message at ref in the form of queue.EncodedMessage. The result is immutable.
 	Encoded(ref queue.Ref) ([]byte, error)
@@ -130,8 +130,8 @@ type Deliveries struct {
 	List []Delivery
 }
 
-// Subscribed is the response to Subscribe. Active is false if another consumer is the queue's single active one. Next
-// is the sequence number at which a reader starts.
+// Subscribed is the response to Subscribe. Active is false if the queue has a different single active consumer. Next is the starting
+// sequence number of a stream consumer or browser.
 type Subscribed struct {
 	Sub    uint64
 	Active bool
@@ -170,7 +170,7 @@ type Settled struct{ Number uint64 }
 // Pong is the response to a Ping. Leased is false when another node may be leading the group.
 type Pong struct{ Leased bool }
 
-// Evicted is the last event sent to an edge that has stopped pinging. The attachment's stream must then be closed.
+// Evicted is the last event sent to an edge that has stopped pinging. The attachment's gRPC stream must then be closed.
 type Evicted struct{}
 
 func (Pong) event()       {}
@@ -193,21 +193,20 @@ type Subscribe struct {
 	Consumer Consumer
 }
 
-// Resume restores a subscription at a new leader or over a new stream. Held lists the deliveries that are unacknowledged, or
-// settled but not yet confirmed by a Settled event. Any other delivery that the leader has recorded for Sub never reached a
-// client.
+// Resume restores a subscription at a new leader or over a new gRPC stream. Held lists the deliveries that are unacknowledged or still
+// await a Settled event. If a delivery to Sub is missing from Held, it never reached a client.
 type Resume struct {
 	Sub       uint64
 	Queue     queue.ID
-	Consumer  Consumer // its credit fields hold the remaining credit
-	Cancelled bool     // no further deliveries, but Held is still to be settled
+	Consumer  Consumer // the consumer's options and remaining credit
+	Cancelled bool     // the consumer gets no further deliveries, but must still settle those in Held
 	Get       bool     // the messages in Held came from basic.get, not from a consumer
 	Active    bool     // the value from the latest Subscribed or Active event
 	Held      []Span
 }
 
-// Resumed marks the end of an attachment's Resume requests and resent Settle requests. The engine applies those requests
-// together when Resumed arrives.
+// Resumed follows the last of an attachment's Resume requests and retransmitted Settle requests. The engine applies those requests together
+// when Resumed arrives.
 type Resumed struct{}
 
 // Get requests one message, which Sub then holds.
@@ -217,8 +216,7 @@ type Get struct {
 	NoAck bool
 }
 
-// Settle reports the outcome of deliveries to Sub. Number increases with each settlement that the edge sends to this
-// group.
+// Settle carries the outcome of Sub's deliveries. Number increases with each settlement that the edge sends to this group.
 type Settle struct {
 	Sub    uint64
 	Queue  queue.ID

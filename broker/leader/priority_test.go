@@ -20,7 +20,7 @@ func TestPrioritiesAreStrictAndInOrder(t *testing.T) {
 		r.send(withPriority("6", 2), withPriority("7", 3))
 		o.take()
 		request(t, at, settle(1, 1, leader.Requeue, 4, 4), settle(1, 2, leader.Unseen, 2, 2), leader.Credit{Sub: 1, Messages: 10})
-		// Message 1 is flagged as redelivered too: when a delivery is lost in transit, a priority queue flags all lower numbers.
+		// Message 1 is flagged as redelivered too. When a delivery is lost in transit, a priority queue flags all earlier messages.
 		want(t, "requeued messages keep their priority", o.take(), "settled 2", "1:4*", "1:7", "1:6", "1:2*", "1:5", "1:1*")
 	})
 }
@@ -74,7 +74,7 @@ func TestPrioritiesAfterATakeover(t *testing.T) {
 		r.send(withPriority("1", 1), withPriority("2", 5), withPriority("3", 3), withPriority("4", 4))
 		want(t, "two", o.take(), "1:subscribed <nil>", "1:2", "1:4")
 		r.changeLeader(resumes, "a")
-		synctest.Wait() // messages published after the engine has started are not flagged
+		synctest.Wait() // let the engine start first, so that new messages are not flagged as redelivered
 		at, o := r.attach("a")
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(2, 2)}, leader.Resumed{})
 		r.send(withPriority("5", 4))

@@ -17,7 +17,7 @@ import (
 type queueRuntime struct {
 	e        *Engine
 	id       queue.ID
-	settings queue.Settings // as of the last refresh; the components point to this field
+	settings queue.Settings // the settings as of the last refresh; the components hold pointers to this field
 
 	msgs        *tracker.Queue
 	dispatch    *dispatch.Queue
@@ -61,7 +61,7 @@ func (q *queueRuntime) sync(sq *queue.Queue) {
 	q.partlyLoaded = schedule.PartlyLoaded(sq)
 }
 
-// refresh catches up with the applied log entries. It returns false if the queue has been removed.
+// refresh updates q from the state machine. It returns false if the queue has been removed.
 func (q *queueRuntime) refresh() (exists bool) {
 	var before *queue.Settings
 	q.e.store.With(q.id, func(sq *queue.Queue) {
@@ -84,7 +84,7 @@ func (q *queueRuntime) refresh() (exists bool) {
 	return exists
 }
 
-// upToDate runs q's scheduled pass now, if there is one, so that a request does not see messages that should already have expired or been
+// upToDate runs any scheduled pass over q immediately. Otherwise a request could see messages that should already have expired or been
 // dropped.
 func (q *queueRuntime) upToDate() {
 	if _, ok := q.e.dirty[q.id]; ok && q.e.serving {

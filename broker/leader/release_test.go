@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// identified returns m with its body as its message ID.
+// identified returns m with the message ID set to the body.
 func identified(m queue.Message) queue.Message {
 	m.Properties = append([]byte{0, 0x80, byte(len(m.Body))}, m.Body...)
 	return m
@@ -35,7 +35,7 @@ func (r *rig) listed() (bodies []string) {
 	return bodies
 }
 
-// scheduled returns the bodies of the scheduled messages, which it lists two at a time.
+// scheduled returns the bodies of the scheduled messages. It lists them in pages of two.
 func (r *rig) scheduled() (bodies []string) {
 	r.t.Helper()
 	for query, more := (leader.ScheduleQuery{Limit: 2, Bytes: 100}), true; more; {

@@ -72,7 +72,7 @@ func TestResignLowersTheMark(t *testing.T) {
 	})
 }
 
-// A resigning leader also lowers the mark of a crashed predecessor, even in a queue that it never served.
+// A resigning leader also lowers a mark left by a crashed leader, even if the queue has been idle since the crash.
 func TestResignLowersAnEarlierLeadersMark(t *testing.T) {
 	for _, served := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -119,8 +119,8 @@ func TestResignReturnsWhenContextIsCanceled(t *testing.T) {
 	})
 }
 
-// The command that lowers the mark may commit after Resign has timed out. Until then, deliveries must not use the old
-// reservation, because the next leader would not flag them as redelivered.
+// The command to lower the mark may commit after Resign has timed out. While that command is in flight, deliveries must not use the old
+// reservation. The next leader would not flag such messages as redelivered.
 func TestStayWaitsForTheLowerMarkToCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}

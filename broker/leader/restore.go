@@ -11,12 +11,12 @@ import (
 // RestorePatience is how long the due messages of a partly restored queue wait for the restore to make progress.
 const RestorePatience = schedule.RestorePatience
 
-// RestoreStatus is the queue state that a restore checks before loading messages.
+// RestoreStatus describes a queue's restore progress and contents. It is checked before messages are loaded from a backup.
 type RestoreStatus struct {
 	Backup   uint64 // the backup ID of the queue's latest restore, or 0
 	Loaded   uint64 // messages loaded from that backup
 	Complete bool
-	Numbered bool // the restore preserves sequence numbers; a leader below level 4 may not report this
+	Numbered bool // the restore preserves sequence numbers; might be unset below cluster level 4
 
 	Stored  uint64 // messages, including scheduled ones and pending dead letters
 	NextSeq uint64
@@ -38,6 +38,6 @@ func (e *Engine) RestoreStatus(ctx context.Context, id queue.ID) (RestoreStatus,
 var (
 	// ErrRestoreRefused means that a queue cannot start the restore of a backup.
 	ErrRestoreRefused = errors.New("the queue has an unfinished restore of another backup, or messages at the offsets of this one")
-	// ErrRestoreGap means that a restore did not resume at the next message that the queue expects.
+	// ErrRestoreGap means that a restore did not resume at the queue's next expected message.
 	ErrRestoreGap = errors.New("the restore does not continue where the queue's last one ended; another restore may be running")
 )

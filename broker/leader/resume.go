@@ -6,8 +6,9 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 )
 
-// buffers adds r to a buffer if the edge is resuming, and reports whether it did. Buffered requests are applied together, so that no
-// delivery, drop or consumer election sees partial state. The buffer is bounded by the edge's number of subscriptions and deliveries.
+// buffers reports whether r was buffered, which happens while the edge is resuming. Buffered requests are applied together, so the engine
+// never delivers, drops or selects an active consumer based on partial state. The buffer is bounded by the edge's number of subscriptions
+// and deliveries.
 func (at *attachment) buffers(r Request) bool {
 	_, begins := r.(Resume)
 	if _, ends := r.(Resumed); ends || (!begins && at.resuming == nil) {
@@ -17,7 +18,7 @@ func (at *attachment) buffers(r Request) bool {
 	return true
 }
 
-// resume restores a subscription from an earlier stream or an earlier leader.
+// resume restores a subscription made on an earlier gRPC stream or at an earlier leader.
 func (e *Engine) resume(at *attachment, r Resume) {
 	q := e.runtimeOf(r.Queue)
 	old := at.before[r.Sub]
@@ -66,14 +67,14 @@ func (e *Engine) resume(at *attachment, r Resume) {
 		}
 	}
 	q.Schedule()
-	if r.Cancelled && !r.Get && (old == nil || old.Active) { // cancelled while the stream was down
+	if r.Cancelled && !r.Get && (old == nil || old.Active) { // cancelled while the edge was disconnected
 		q.abandoned()
 	}
 }
 
-// resumed applies the buffered requests, and releases the subscriptions that the edge did not resume.
+// resumed applies the buffered requests. It ends any subscription that the edge did not resume.
 func (e *Engine) resumed(at *attachment) {
-	// Resume requests still list the messages whose settlement is in flight. Keep the edge from claiming and settling them again.
+	// Resume requests still list messages with a settlement in flight. The edge must not claim or settle these messages again.
 	for _, s := range e.control.Uncommitted() {
 		if q := e.queues[s.Queue]; q != nil {
 			q.msgs.IndexSettlement(&s)
@@ -90,7 +91,7 @@ func (e *Engine) resumed(at *attachment) {
 	e.arrived(at.edge)
 }
 
-// resumeBrowser replaces the browser subscription old, which may be nil. A cancelled browser holds no messages, so it is not restored.
+// resumeBrowser restores a browser, replacing its old subscription, if any. A cancelled browser holds no messages and is not restored.
 func (at *attachment) resumeBrowser(q *queueRuntime, r Resume, old *sub) {
 	if old != nil {
 		old.release()
@@ -103,7 +104,8 @@ func (at *attachment) resumeBrowser(q *queueRuntime, r Resume, old *sub) {
 	}
 }
 
-// replace transfers the old subscription's unacknowledged messages to s if they reached the edge. The rest become ready again.
+// replace makes s the successor of old. Unacknowledged messages that reached the edge move to s. All other messages held by old become
+// ready again.
 func (s *sub) replace(old *sub, arrived []Span) {
 	msgs := s.q.msgs
 	s.q.dispatch.Remove(&old.Consumer, &s.Consumer)

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// delivering returns a queue that has delivered messages to a consumer on edge a, up to its credit.
+// delivering returns a rig in which a consumer on edge "a" has received as many messages as its credit allows.
 func delivering(t *testing.T, s queue.Settings, credit int, bodies ...string) *rig {
 	r := newQueue(t, s)
 	_, o := r.connect("a", subscription(1, consumer(credit)))
@@ -20,7 +20,7 @@ func delivering(t *testing.T, s queue.Settings, credit int, bodies ...string) *r
 	return r
 }
 
-// resumeSlowly attaches edge a again, and waits for the engine to become idle after each request.
+// resumeSlowly reattaches edge "a". After each request, it waits for the engine to become idle.
 func (r *rig) resumeSlowly(requests ...leader.Request) *recorder {
 	at, o := r.attach("a")
 	for _, each := range append(requests, leader.Resumed{}) {
@@ -56,7 +56,7 @@ func TestMaxLengthDoesNotDropMessagesLostInTransit(t *testing.T) {
 	})
 }
 
-// An edge that missed the takeover can still settle a message that is ready again but was not redelivered.
+// If an edge misses the takeover, its messages become ready again. The edge can still settle them until they are redelivered.
 func TestEdgeThatMissedTakeoverCanStillSettle(t *testing.T) {
 	for answer, events := range map[leader.Answer][]string{leader.Fail: {"1:1*", "settled 1"}, leader.Ack: {"settled 1"}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -110,7 +110,7 @@ func TestRepeatedAckSubtractsItsBytesOnce(t *testing.T) {
 	})
 }
 
-// An abandoned auto-delete queue must be reported as unused, because declares block until it is deleted.
+// An abandoned auto-delete queue must be reported as unused, because queue.declare blocks until the queue is deleted.
 func TestLateResumeOfACanceledConsumerReportsTheQueueUnused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{})

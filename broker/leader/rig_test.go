@@ -101,7 +101,7 @@ func (b *fakeRouter) hold() {
 	b.holds = true
 }
 
-// take waits until the engine is idle, and returns the messages since the last call.
+// take waits until the engine is idle, and returns the messages routed since the last call.
 func (b *fakeRouter) take() []string {
 	synctest.Wait()
 	b.mu.Lock()
@@ -271,7 +271,7 @@ func (o *recorder) Send(ev leader.Event) {
 	o.events = append(o.events, ev)
 }
 
-// take waits until the engine is idle, and formats the events since the last call.
+// take waits until the engine is idle, and formats the events received since the last call.
 func (o *recorder) take() []string {
 	synctest.Wait()
 	o.mu.Lock()
@@ -345,11 +345,11 @@ func want(t *testing.T, what string, got []string, want ...string) {
 
 func seqs(first, last uint64) []leader.Span { return []leader.Span{{First: first, Last: last}} }
 
-// slowLog is a log that can lose its lease and delay the results of proposals.
+// slowLog is a Log that lets a test revoke the Raft lease and delay the results of proposals.
 type slowLog struct {
 	*transient.Log
 	mu      sync.Mutex
-	lease   func() bool // if nil, the lease is held
+	lease   func() bool // overrides Leased; nil means that the lease is held
 	holding bool
 	waiting []func()
 	broken  error // the error for the delayed results
@@ -428,7 +428,7 @@ func overflowingAt(length int64) queue.Settings {
 	return s
 }
 
-// connect attaches an edge that has nothing to resume, and sends its first requests.
+// connect attaches an edge with nothing to resume, and then sends rs.
 func (r *rig) connect(name string, rs ...leader.Request) (*leader.Attachment, *recorder) {
 	r.t.Helper()
 	at, o := r.attach(name)
@@ -454,7 +454,7 @@ func (r *rig) wantDeadLetters(want uint64) {
 	}
 }
 
-// retryAfter runs change under the router's lock, and waits until the engine has retried its messages.
+// retryAfter calls the change function under the router's lock, and waits until the engine has retried its dead letters.
 func (b *fakeRouter) retryAfter(change func()) {
 	b.mu.Lock()
 	change()

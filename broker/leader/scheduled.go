@@ -14,7 +14,7 @@ import (
 type ScheduleQuery struct {
 	After queue.ScheduleKey
 	Limit int
-	Bytes int // bodies are truncated to this size
+	Bytes int // maximum body size; longer bodies are truncated
 }
 
 // SchedulePage is a page of scheduled messages in the order of their due times.
@@ -30,7 +30,7 @@ type ScheduleChange struct {
 	MessageID string
 	Numbers   queue.Range
 	Cancel    bool
-	Due       int64 // Unix milliseconds, unless Cancel is set. A past time means now
+	Due       int64 // new due time in Unix milliseconds, ignored if Cancel is set; a past time means now
 }
 
 // ScheduleChanged is the result of one ChangeScheduled.
@@ -39,7 +39,7 @@ type ScheduleChanged struct {
 	Rest  queue.Range // the numbers that are still to be searched; empty if the change is complete
 }
 
-// scheduleOf returns the scheduled messages of a queue, which may belong to a delayed message exchange.
+// scheduleOf returns a Source for a queue's scheduled messages. The queue may belong to a delayed message exchange.
 func (e *Engine) scheduleOf(ctx context.Context, id queue.ID) (*schedule.Source, error) {
 	source, err := inspect(ctx, e, nil, func(s *queue.State) *schedule.Source {
 		if sq := s.Queue(id); sq != nil {
@@ -56,7 +56,7 @@ func (e *Engine) scheduleOf(ctx context.Context, id queue.ID) (*schedule.Source,
 	return source, err
 }
 
-// ListScheduled lists scheduled messages. A page may be shorter than the limit without being the last.
+// ListScheduled returns a page of scheduled messages. A short page is not necessarily the last page.
 func (e *Engine) ListScheduled(ctx context.Context, id queue.ID, query ScheduleQuery) (page SchedulePage, err error) {
 	source, err := e.scheduleOf(ctx, id)
 	if err != nil {
@@ -86,14 +86,14 @@ func (e *Engine) ListScheduled(ctx context.Context, id queue.ID, query ScheduleQ
 	return page, nil
 }
 
-// ChangeScheduled cancels or reschedules up to MaxOperated messages. Call it again for the remaining range. Messages that
-// were already released are not counted, so a message reported as canceled is never delivered.
+// ChangeScheduled cancels or reschedules up to MaxOperated messages. Call it again for the remaining range. The returned count excludes
+// messages already released into the queue, so a message reported as canceled is never delivered.
 func (e *Engine) ChangeScheduled(ctx context.Context, id queue.ID, c ScheduleChange) (ScheduleChanged, error) {
 	source, err := e.scheduleOf(ctx, id)
 	if err != nil {
 		return ScheduleChanged{}, err
 	}
-	c.Numbers.Last = min(c.Numbers.Last, source.Last) // rescheduling gives a delayed message a new number; do not find it again
+	c.Numbers.Last = min(c.Numbers.Last, source.Last) // exclude messages already rescheduled, which may have new numbers
 	c.Due = min(max(c.Due, e.cfg.Clock.Now().UnixMilli()), queue.MaxDue)
 	s := schedule.Search{Source: *source, Limit: MaxOperated, KeepCopies: source.Delayed && !c.Cancel}
 	rest, err := s.Run(c.MessageID, c.Numbers)
@@ -126,15 +126,14 @@ func (e *Engine) submitCounted(ctx context.Context, command queue.Command) (uint
 	})
 }
 
-// redelay replaces delayed messages with copies that expire at the given time. It skips those that are already
-// expiring or being moved.
+// redelay replaces delayed messages with copies that expire at the given time. It skips a message if it is already expiring or being moved.
 func (e *Engine) redelay(ctx context.Context, id queue.ID, numbers []uint64, copies []queue.Message, due time.Time) (uint64, error) {
 	return callQueue(ctx, e, id, func(q *queueRuntime, done func(uint64, error)) {
 		var b queue.Builder
 		c := queue.Copies{Queue: id}
 		for i, seq := range numbers {
 			if !q.msgs.Taken(seq) {
-				q.msgs.BeginReplace(seq) // hide the original, or canceling it could succeed while the copy lives on
+				q.msgs.BeginReplace(seq) // hide the original; otherwise a cancellation could succeed without removing the copy
 				copies[i].TTL = max(e.cfg.Clock.Until(due), 0)
 				b.Add([]queue.ID{id}, &copies[i])
 				c.Numbers = append(c.Numbers, seq)

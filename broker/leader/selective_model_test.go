@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Random clients, delayed commits and leader changes are checked by an oracle that tracks only each message's holder.
+// The test runs random clients, delayed commits and leader changes. An oracle checks the results by tracking each message's holder.
 func TestGroupsAndFiltersAgainstAnOracle(t *testing.T) {
 	seeds := uint64(200)
 	if testing.Short() {
@@ -43,15 +43,15 @@ type oracleMessage struct {
 	priority uint8
 	holder   *oracleClient
 	returned uint32
-	sent     bool // a client has seen it
-	first    bool // its current delivery is the first
+	sent     bool // a client has seen the message
+	first    bool // the current delivery is the message's first
 }
 
 type oracleClient struct {
 	id       uint64
 	edge     int
-	consumer leader.Consumer // Messages is the credit that is left
-	selects  int             // the key that its filter selects; 0: all
+	consumer leader.Consumer // consumer.Messages holds the remaining credit
+	selects  int             // the key selected by the client's filter, or 0 for all keys
 	active   bool
 	get      bool
 }
@@ -69,9 +69,9 @@ type oracle struct {
 	clients  map[uint64]*oracleClient
 	last     uint64 // the sequence number of the last published message
 	numbers  uint64 // the last number given to a subscription or settlement
-	exact    bool   // redelivered flags must be exact; cleared by events that allow spurious flags
+	exact    bool   // whether redelivered flags must be exact; false once an event may cause spurious flags
 	holding  bool   // commits are delayed
-	pauses   bool   // a key's messages may be withheld from its holder; set after a sleep or a failover
+	pauses   bool   // whether the engine may pause deliveries for a held key; set after a sleep or a failover
 
 	mu     sync.Mutex
 	events []leader.Event
@@ -170,7 +170,7 @@ func (o *oracle) step() {
 	case n < 80 && len(held) > 0:
 		o.settle(c, held[o.rng.IntN(len(held))], leader.Requeue)
 	case n < 84 && len(held) > 0:
-		o.exact = o.exact && !o.filters // unfiltered consumers get out-of-order messages as redelivered
+		o.exact = o.exact && !o.filters // unfiltered consumers see the redelivered flag on out-of-order messages
 		o.settle(c, held[len(held)-1], leader.Unseen)
 	case n < 84 || o.holding:
 	case n < 87 && c != nil:
@@ -311,7 +311,7 @@ func (o *oracle) toggleGroups() {
 	o.configure(o.settings)
 }
 
-// check takes the events of one step, and then looks for a message that should have been delivered.
+// check processes the events of one step, and then verifies that no deliverable message was left undelivered.
 func (o *oracle) check() {
 	synctest.Wait()
 	o.mu.Lock()

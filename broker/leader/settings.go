@@ -10,8 +10,8 @@ import (
 // Revise is like Configure, but for settings with a revision. On return, the queue has these settings or newer ones.
 func (e *Engine) Revise(ctx context.Context, c queue.Revise) error {
 	return e.exec(ctx, func(done func()) {
-		// If the change removes the dead-letter exchange, suspend removals until it commits. Otherwise a message could expire under the old
-		// settings, and then be discarded instead of dead-lettered under the new ones.
+		// If the change removes the dead-letter exchange, stop removing messages until the change commits. Otherwise a message could expire
+		// under the old settings, and the new settings would then discard it instead of dead-lettering it.
 		q := e.queues[c.Queue]
 		waits := q != nil && q.settings.DeadLetters && !c.Settings.DeadLetters
 		if waits {
@@ -27,13 +27,13 @@ func (e *Engine) Revise(ctx context.Context, c queue.Revise) error {
 	})
 }
 
-// settingsPatience is how long a new leader pauses deliveries from a queue with a TTL while the queue's settings are
-// unverified. The pause is bounded so that queues can be drained while the meta group has no leader.
+// settingsPatience limits a new leader's wait for verified settings. Queues with a TTL deliver nothing during that wait. The limit lets
+// consumers drain those queues even if the meta group has no leader.
 const settingsPatience = 5 * time.Second
 
-// settingsCheck keeps a new leader from discarding messages under a policy that was removed while the group had no
-// leader. Until Config.SettingsVerified is closed, no TTL, length limit, retention or queue expiry removes a message,
-// and no dead letter is sent.
+// settingsCheck keeps a new leader from discarding messages under a stale policy. The policy may have been removed while the group had no
+// leader. TTLs, length limits, retention, queue expiry and the sending of dead letters are all suspended until Config.SettingsVerified is
+// closed.
 type settingsCheck struct {
 	verified <-chan struct{} // Config.SettingsVerified; set to nil once that channel is closed
 	deadline time.Time       // the end of settingsPatience
@@ -41,7 +41,8 @@ type settingsCheck struct {
 
 func (c *settingsCheck) pending() bool { return c.verified != nil }
 
-// withholds reports whether deliveries must wait for the check. Skipping overdue messages would reorder them if the TTL was removed.
+// withholds reports whether deliveries must wait until the settings are verified. Skipping only the expired messages is not enough: if the
+// TTL turns out to have been removed, they would be delivered out of order.
 func (c *settingsCheck) withholds(s *queue.Settings) bool {
 	return c.pending() && s.MessageTTL.Set && time.Now().Before(c.deadline)
 }

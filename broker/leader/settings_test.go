@@ -105,7 +105,7 @@ func TestANewLeaderUsesTheCurrentDeadLetterExchange(t *testing.T) {
 	}
 }
 
-// heldLog keeps proposals from being applied, and then applies them together.
+// heldLog buffers proposals and later applies them together.
 type heldLog struct {
 	*transient.Log
 	holding  atomic.Bool

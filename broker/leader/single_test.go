@@ -64,7 +64,7 @@ func TestSingleActiveQuorumQueueRefusesGet(t *testing.T) {
 	})
 }
 
-// In a quorum queue, a consumer with a higher priority takes over once the active one has settled its messages.
+// In a quorum queue, a higher-priority consumer takes over once the active consumer has settled its messages.
 func TestSingleActiveYieldsToAHigherPriority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{SingleActive: true, Quorum: true})

@@ -23,8 +23,8 @@ func (t *statistics) spilled(sq *queue.Queue) uint64 {
 // Resident is the part of a transient queue that is in memory.
 type Resident struct{ Ready, Unacked, Bytes uint64 }
 
-// Resident estimates the part of a transient queue that was not spilled to disk. It assumes that
-// messages are equally large, and that the unacknowledged ones are the oldest.
+// Resident estimates the in-memory part of a transient queue. It assumes that all messages have the same size and that the unacknowledged
+// messages are the oldest.
 func (f *Figures) Resident() Resident {
 	if f.Spilled == 0 {
 		return Resident{f.Ready, f.Unacked, f.Bytes}

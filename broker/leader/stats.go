@@ -8,32 +8,31 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// The statistics of a group's queues are collected in one pass over the state, for all queues or for
-// the requested ones. Nothing is stored for a queue that is empty and unused.
+// One pass over the group's state collects the statistics of all requested queues. Nothing is stored for an empty, unused queue.
 
 // Figures are the statistics of one queue.
 type Figures struct {
 	Queue       queue.ID
 	VHost       string
 	Ready       uint64 // messages that wait for a consumer
-	Delayed     uint64 // the part of Ready that waits for a delayed retry
+	Delayed     uint64 // messages in a retry delay; included in Ready
 	Unacked     uint64 // delivered and not yet settled
-	Scheduled   uint64 // not due yet, and not part of Ready or Bytes
+	Scheduled   uint64 // messages that are not due yet; not included in Ready or Bytes
 	DeadLetters uint64
 	DeadBytes   uint64 // body bytes of the pending dead-lettered messages
 	Bytes       uint64 // body bytes of all messages
 	OutBytes    uint64 // body bytes of the unacknowledged messages, where known
-	Spilled     uint64 // messages of a transient queue that are on disk; an estimate
+	Spilled     uint64 // estimated number of messages that a transient queue has spilled to disk
 	Consumers   int
-	Starved     bool   // messages are ready although the queue has consumers
+	Starved     bool   // the queue has consumers, but messages are still waiting for delivery
 	Unread      uint64 // the lag of a stream's slowest consumer, in messages
 	Published   uint64
 	Before      Length      // the length at the previous call of Changed
 	Gone        bool        // set by Changed for a deleted queue
-	Events      stats.Tally // counted since this node became the leader; Published covers the queue's lifetime
+	Events      stats.Tally // event counts since this node became the leader, except that Published covers the queue's lifetime
 
 	Duplicates       uint64 // messages dropped by deduplication since the queue was created
-	DeduplicationIDs uint64 // the number of IDs in its deduplication windows
+	DeduplicationIDs uint64 // the number of IDs in the queue's deduplication windows
 
 	RestoreIncomplete bool `json:",omitempty"` // a restore has begun and is not complete
 
@@ -49,10 +48,10 @@ type Figures struct {
 
 // GroupStats are the statistics of a queue with message groups.
 type GroupStats struct {
-	GroupKey  queue.GroupKey // "" if the queue has no groups
+	GroupKey  queue.GroupKey // "" if the queue does not use message groups
 	KeysOwned uint64         // keys with unacknowledged messages
-	// KeyWaiting counts the ready messages that were passed over because their key was busy. The leader looks ahead
-	// only while a consumer has credit, so there may be more.
+	// KeyWaiting is the number of ready messages skipped because their key was busy. It is a lower bound, because the leader scans ahead
+	// only while a consumer has credit.
 	KeyWaiting uint64
 }
 
@@ -146,8 +145,8 @@ func (t *statistics) oldest(sq *queue.Queue, scanLimit int) (ready, unacked time
 	return ready, unacked
 }
 
-// Limits on the number of messages scanned to find the oldest ready and oldest unacknowledged message. One applies to
-// requests for specific queues, the other to requests for all queues.
+// These constants limit the scan for the oldest ready and oldest unacknowledged messages. The lower limit applies when statistics are
+// requested for all queues.
 const (
 	oldestScanLimit    = 4096
 	oldestScanLimitAll = 64
@@ -218,8 +217,8 @@ func (e *Engine) These(ctx context.Context, ids []queue.ID) ([]Figures, error) {
 	})
 }
 
-// inspect runs the read callback on the engine's goroutine with the state locked. It first updates the queues in the "exact" argument. The
-// callback may still run after ctx has ended, so it must not write to the caller's variables.
+// inspect runs the read callback on the engine's goroutine with the state locked. It first brings the queues listed in exact up to date.
+// The callback may still run after ctx has ended, so it must not write to the caller's variables.
 func inspect[T any](ctx context.Context, e *Engine, exact []queue.ID, read func(*queue.State) T) (seen T, err error) {
 	found := make(chan T, 1)
 	now := func() {

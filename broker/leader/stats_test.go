@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// Statistics report a queue's contents and events. Changed lists only the changed queues, and sums the lengths of all.
+// Statistics report a queue's contents and events. Changed lists only the changed queues, but its totals cover all queues.
 func TestQueueStatisticsFollowChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -84,7 +84,7 @@ func TestRequeueHistogram(t *testing.T) {
 	})
 }
 
-// The details of a queue count its ready messages by priority, and give the times of its delayed retries.
+// A queue's Details include the number of ready messages per priority and the due times of delayed retries.
 func TestDetailsCountReadyMessagesByPriority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		settings := retrying(queue.RetryFailed)
@@ -186,7 +186,7 @@ func TestStatisticsNeverExceedTheLengthLimit(t *testing.T) {
 	})
 }
 
-// Totals follow deliveries, settlements and deletion, and end at zero.
+// Totals reflect each delivery, settlement and deletion, and finally return to zero.
 func TestTotalsMatchTheQueueCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})

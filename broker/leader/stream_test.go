@@ -123,7 +123,7 @@ func TestReaderResumesAtANewLeader(t *testing.T) {
 	})
 }
 
-// A publish may create a queue before its settings arrive. The engine then infers that it is a stream from a consumer's start position.
+// A publish may create a queue before its settings arrive. If a consumer gives a start position, the engine treats the queue as a stream.
 func TestStreamIsReadableBeforeItIsConfigured(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStream(t, queue.Settings{})

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// sub is a subscription: a consumer, a browser, or the holder of the messages from basic.get. It is the dispatch.Sink
-// of its consumer, so every delivery passes through it on the way to the edge.
+// sub is a subscription: a consumer, a browser, or the holder of the messages from basic.get. A sub implements dispatch.Sink and forwards
+// every delivery to the edge.
 type sub struct {
 	dispatch.Consumer
 	id       uint64
@@ -60,8 +60,8 @@ func (s *sub) Append(d dispatch.Delivery, more int) {
 	s.list = append(s.list, deliveryOf(&d))
 }
 
-// Send checks the lease again, because reading the bodies may have been slow, or the process may have been paused.
-// A no-ack delivery needs no lease: it waits for a commit, which also proves leadership.
+// Send sends the collected deliveries. It first rechecks the Raft lease, which may have expired during slow reads or a process pause. A
+// no-ack delivery needs no lease: it waits for a commit, which also proves leadership.
 func (s *sub) Send() bool {
 	list := s.list
 	s.list = nil
@@ -116,7 +116,7 @@ func (s *sub) CancelFiltered() {
 	s.release()
 }
 
-// sendCancelled sends Cancelled after any deliveries that wait for a commit.
+// sendCancelled sends a Cancelled event. The event follows any deliveries still waiting for a commit.
 func (s *sub) sendCancelled(err error) {
 	if event := (Cancelled{Sub: s.id, Err: err}); s.awaitsCommit() {
 		s.q.e.control.send(s.at, event)
@@ -138,9 +138,9 @@ func (s *sub) count(list []Delivery, event, noAckEvent stats.Event, noAck bool) 
 	}
 }
 
-// awaitsCommit reports whether deliveries to s must wait for a commit. No-ack deliveries wait for their settlement, which makes them
-// at-most-once. In a reject-publish queue, deliveries wait for the new unacknowledged totals, so that later publishes see the freed
-// capacity. Any delivery also waits if an earlier one is still waiting.
+// awaitsCommit reports whether deliveries to s must wait for a commit. No-ack deliveries wait for their settlement to commit, which
+// guarantees at-most-once delivery. In a reject-publish queue, deliveries wait for the unacknowledged totals to commit, so that later
+// publishes see the freed capacity. A delivery also waits behind any earlier waiting delivery.
 func (s *sub) awaitsCommit() bool {
 	return s.NoAck || s.q.msgs.ReportsUnacked() || s.deferred > 0 || s.q.dispatch.AwaitsCommit()
 }
@@ -156,8 +156,8 @@ func (s *sub) deliver(event Event) {
 	c.events = append(c.events, deferred{s.at, event, s})
 }
 
-// sendDeferred sends deliveries that were waiting for a commit. It rechecks the lease if they need an acknowledgement,
-// because time may have passed since the commit, for example if the process was paused.
+// sendDeferred sends deliveries that were waiting for a commit. Unless they are no-ack, it rechecks the Raft lease. The lease may have
+// expired since the commit, for example during a process pause.
 func (s *sub) sendDeferred(event Event) {
 	withheld := s.Withheld
 	s.deferred--
@@ -185,7 +185,7 @@ func (s *sub) sendDeferred(event Event) {
 	}
 }
 
-// takeBack makes an unsent message ready again. It is used when the lease is lost, because another leader may have delivered it.
+// takeBack makes an unsent message ready again after the Raft lease is lost. Another leader may have delivered the message.
 func (s *sub) takeBack(seq uint64) {
 	s.q.msgs.Settle(&s.Holder, seq, control.Unseen)
 	s.q.ScheduleIn(leaseRetry)

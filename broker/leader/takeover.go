@@ -9,12 +9,12 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// takeover tracks the first phase of a leader's term, in which the edges report their consumers and deliveries.
+// takeover tracks the first phase of a leader's term. During this phase, the edges report their consumers and deliveries.
 type takeover struct {
 	serving     bool                // the takeover has ended
-	pending     map[EdgeID]bool     // the edges that must still resume; true once they have responded to Announce
+	pending     map[EdgeID]bool     // edges that have yet to resume; the value is true once the edge has responded to Announce
 	waiting     []func()            // operations that are deferred until the takeover ends
-	lastAtStart map[queue.ID]uint64 // each queue's last sequence number at the start, if its mark was higher
+	lastAtStart map[queue.ID]uint64 // each queue's last sequence number when the takeover began, if below the queue's mark
 }
 
 // takeOver asks every edge for its unacknowledged messages before anything is delivered. A message delivered by an earlier
@@ -36,8 +36,8 @@ func (e *Engine) takeOver(ctx context.Context) {
 // takeoverPoll is how often a takeover checks whether it can stop waiting for an edge.
 const takeoverPoll = 50 * time.Millisecond
 
-// limitTakeover stops waiting for all edges after Config.Grace. It stops earlier for an edge that appears
-// to be down, but not before the delivery lease from the previous leader has expired.
+// limitTakeover limits the wait for edges to Config.Grace. If an edge appears to be down, the wait for that edge ends sooner, but never
+// before its delivery lease from the previous leader expires.
 func (e *Engine) limitTakeover() {
 	began := time.Now()
 	var check loop.Timer
@@ -60,8 +60,8 @@ func (e *Engine) limitTakeover() {
 	e.loop.At(&check, began.Add(takeoverPoll))
 }
 
-// startBusyQueues starts the queues that may have work even without consumers. It also records last sequence numbers in lastAtStart. Later
-// messages need no redelivered flag: an earlier leader may have reserved their numbers, but cannot have delivered them.
+// startBusyQueues starts the queues that may have work even without consumers. It also fills in lastAtStart. Messages published after this
+// point need no redelivered flag: an earlier leader may have reserved their numbers, but cannot have delivered them.
 func (e *Engine) startBusyQueues() {
 	var list []*queueRuntime
 	e.cfg.Log.Locked(func(s *queue.State) {
@@ -103,7 +103,7 @@ func (e *Engine) announceTo(ctx context.Context, edge EdgeID) {
 	}
 }
 
-// arrived stops waiting for an edge, and ends the takeover if it was the last.
+// arrived removes an edge from e.pending. The takeover ends when no edge is left.
 func (e *Engine) arrived(edge EdgeID) {
 	maps.DeleteFunc(e.pending, func(p EdgeID, _ bool) bool { // also stop waiting for the node's earlier processes, which have exited
 		return p.Node == edge.Node && p.Epoch <= edge.Epoch

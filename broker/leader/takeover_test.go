@@ -39,7 +39,7 @@ func TestTakeoverWaitsForEdges(t *testing.T) {
 		_, b := r.connect("b", subscription(7, consumer(10)))
 		want(t, "nothing before a has resumed", b.take(), "7:subscribed <nil>")
 
-		// Edge a holds 1 and 3. It has acknowledged 2, but does not know whether the old leader committed that.
+		// Edge "a" holds messages 1 and 3. It has acknowledged message 2, but does not know whether the old leader committed the ack.
 		at, o := r.attach("a")
 		request(t, at,
 			leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(1, 3)},
@@ -52,7 +52,7 @@ func TestTakeoverWaitsForEdges(t *testing.T) {
 	})
 }
 
-// Messages that are published after a takeover are not flagged, even if the old leader had reserved their numbers.
+// Messages published after a takeover are not flagged as redelivered, even if the old leader had reserved their numbers.
 func TestMessagesPublishedAfterTakeoverAreNotMarkedRedelivered(t *testing.T) {
 	for _, served := range []bool{true, false} { // whether the new leader serves the queue before the publish
 		synctest.Test(t, func(t *testing.T) {
@@ -96,7 +96,7 @@ func TestTakeoverGrace(t *testing.T) {
 	})
 }
 
-// Messages lost in a broken stream are sent again, without the redelivered flag.
+// Messages lost in a broken gRPC stream are sent again, without the redelivered flag.
 func TestReattachToTheSameLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -124,7 +124,7 @@ func TestSubscriptionsAreReleasedIfEdgeDoesNotReattach(t *testing.T) {
 	})
 }
 
-// A detached edge gets no messages: no-ack deliveries would be lost, and other deliveries can go to other consumers.
+// A detached edge gets no messages. No-ack deliveries to it would be lost, and other consumers can take the remaining messages.
 func TestDetachedEdgeGetsNoDeliveries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -141,7 +141,7 @@ func TestDetachedEdgeGetsNoDeliveries(t *testing.T) {
 	})
 }
 
-// After its stream breaks, an edge repeats an unconfirmed requeue.
+// After its gRPC stream breaks, an edge resends an unconfirmed requeue.
 func TestRepeatedRequeueCountsOnce(t *testing.T) {
 	for name, known := range map[string]bool{"the leader knows that it is committed": true, "it does not": false} {
 		subtest(t, name, func(t *testing.T) {
@@ -179,8 +179,8 @@ func (r *rig) failed(times uint32) {
 	})
 }
 
-// A requeued message is redelivered over a broken stream, so the redelivery is lost. On reconnecting, the edge reports only the first
-// delivery and resends its requeue. The leader must send the message again after each reconnection.
+// The redelivery of a requeued message is lost in a broken gRPC stream. On reconnecting, the edge reports only the first delivery and
+// resends the requeue request. The leader must send the message again after each reconnection.
 func TestResumeDoesNotClaimALostRedelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{Quorum: true})
@@ -200,7 +200,7 @@ func TestResumeDoesNotClaimALostRedelivery(t *testing.T) {
 	})
 }
 
-// A resent requeue counts only once, even after a leader change or after the edge's grace period.
+// A retransmitted requeue is counted only once, even after a leader change or after the edge's grace period.
 func TestRepeatedRequeueCountsOnceAtANewLeader(t *testing.T) {
 	for name, away := range map[string]time.Duration{"for a moment": 0, "for long": time.Minute} {
 		subtest(t, name, func(t *testing.T) {
@@ -223,7 +223,7 @@ func TestRepeatedRequeueCountsOnceAtANewLeader(t *testing.T) {
 			log.hold(false)
 			time.Sleep(away)
 			resume.Consumer = consumer(1)
-			r.attach("a") // this stream breaks before its first request
+			r.attach("a") // this attachment breaks before its first request
 			at, o = r.attach("a")
 			request(t, at, resume, settle(1, 1, leader.Fail, 1, 1), leader.Resumed{})
 			if got := o.take(); !slices.Contains(got, "1:1*") {

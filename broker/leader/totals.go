@@ -6,13 +6,13 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Totals are sums over the queues of an engine. They may be off by the settlements that are in flight.
+// Totals holds sums over the queues of an engine. In-flight settlements may make the sums inexact.
 type Totals struct {
 	Ready, Unacked uint64
 	Bytes          uint64 // body bytes of the ready and unacknowledged messages, where known
 	DeadLetters    uint64 // dead-lettered messages that have not reached their targets
 	Scheduled      uint64 // messages that are not due yet
-	// Oldest is the publish time of the oldest message outside of streams, as of the last call of Changed, or zero.
+	// Oldest is the publish time of the oldest message in any non-stream queue, or zero. It is updated by Changed.
 	Oldest time.Time
 }
 
@@ -28,7 +28,7 @@ func (e *Engine) Totals() Totals {
 	return sum
 }
 
-// Usage returns the bytes that the group stores, for quotas. It does not wait for the engine.
+// Usage returns the group's storage use in bytes, for quota checks. It does not wait for the engine.
 func (e *Engine) Usage() (u queue.Usage) {
 	e.cfg.Log.Locked(func(s *queue.State) { u = s.Usage() })
 	return u

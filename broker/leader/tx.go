@@ -12,13 +12,13 @@ import (
 )
 
 var (
-	// ErrTxUnknown means that the outcome of a transaction is unknown. It is either fully committed or not at all.
+	// ErrTxUnknown means that the outcome of a transaction is unknown. The transaction is still atomic.
 	ErrTxUnknown = errors.New("transaction outcome unknown")
-	// ErrTxUnfinished means that a transaction is committed, but some queues will only apply it later.
+	// ErrTxUnfinished means that a transaction is committed, but some queues have yet to apply it.
 	ErrTxUnfinished = errors.New("transaction committed, but not yet visible in every queue")
 )
 
-// TxAbortedError means that no part of a transaction was committed or ever will be.
+// TxAbortedError means that a transaction was aborted. No part of it will ever be committed.
 type TxAbortedError struct{ queue.TxRefusal }
 
 func (e *TxAbortedError) Error() string {
@@ -31,11 +31,11 @@ const MaxTxBytes = 1000 << 20
 // KeepPreparedInterval is how often a coordinator calls KeepPrepared while a part is prepared.
 const KeepPreparedInterval = 500 * time.Millisecond
 
-// TxPeers reaches the logs that hold the other parts of a transaction. Its methods retry until ctx ends.
+// TxPeers gives access to the logs holding the other parts of a transaction. Its methods retry until ctx ends.
 type TxPeers interface {
-	// Resolve aborts a transaction in the primary's log unless it is already committed, and returns the outcome.
+	// Resolve returns a transaction's outcome from the primary's log. If the transaction is not committed, Resolve aborts it.
 	Resolve(ctx context.Context, primary queue.TxTarget, id queue.TxID) (committed bool, err error)
-	// Finish returns when a participant has applied its part of a committed transaction, or no longer has it.
+	// Finish returns when a participant has applied its part of a committed transaction, or no longer stores that part.
 	Finish(ctx context.Context, participant queue.TxTarget, id queue.TxID) error
 }
 
@@ -48,14 +48,14 @@ type TxRequest struct {
 	From EdgeID
 }
 
-// pausingLog is a Log that lets a backup pause transaction commit decisions.
+// pausingLog is a Log whose transaction commit decisions can be paused for a backup.
 type pausingLog interface {
 	// AwaitDecisionPause blocks until multi-part transactions are allowed to commit.
 	AwaitDecisionPause(ctx context.Context) error
 }
 
-// Transact applies a step of a transaction, and returns the transaction's state in this log. After an error, the
-// step may or may not be applied, and it can be repeated.
+// Transact applies a step of a transaction, and returns the transaction's state in this log. After an error, the step may or may not have
+// been applied. Retrying the step is safe.
 func (e *Engine) Transact(ctx context.Context, r TxRequest) (queue.TxResult, error) {
 	if log, ok := e.cfg.Log.(pausingLog); ok && r.Command.Step == queue.TxCommit && len(r.Command.Peers) > 0 {
 		if err := log.AwaitDecisionPause(ctx); err != nil {
@@ -63,7 +63,7 @@ func (e *Engine) Transact(ctx context.Context, r TxRequest) (queue.TxResult, err
 		}
 	}
 	return call(ctx, e, func(done func(queue.TxResult, error)) {
-		if len(r.Command.Settlements) > 0 { // wait for the takeover, which establishes which edge holds each message
+		if len(r.Command.Settlements) > 0 { // the holder of each message is unknown until the takeover ends
 			e.afterTakeover(func() { e.transact(r, done) })
 			return
 		}

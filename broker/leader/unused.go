@@ -18,7 +18,7 @@ func (q *queueRuntime) abandoned() {
 	q.e.cfg.Unused(q.id)
 }
 
-// expiredAgain is how often Config.Expired is called again for the same queue, in case the queue's deletion failed.
+// expiredAgain is the interval between calls of Config.Expired for one queue. The call is repeated in case the deletion failed.
 const expiredAgain = 5 * time.Second
 
 // checkUnused calls Config.Expired for a queue that has been unused for its whole expiry period.
@@ -42,8 +42,8 @@ func (q *queueRuntime) expired() bool {
 	return q.settings.Expires.Set && q.dispatch.Consumers() == 0 && time.Since(q.used) >= tracker.Milliseconds(q.settings.Expires)
 }
 
-// SealExpired is like Seal, but for a queue reported by Config.Expired. It returns ErrInUse if the queue has been used since
-// the report, so a declare and an expiry that race cannot both succeed.
+// SealExpired is like Seal, but for a queue reported by Config.Expired. It returns ErrInUse if the queue has been used since the report. If
+// queue.declare races with the expiry, at most one of them succeeds.
 func (e *Engine) SealExpired(ctx context.Context, id queue.ID) error {
 	_, err := callQueue(ctx, e, id, func(q *queueRuntime, done func(uint64, error)) {
 		if !q.expired() {
@@ -55,8 +55,8 @@ func (e *Engine) SealExpired(ctx context.Context, id queue.ID) error {
 	return err
 }
 
-// declared marks the queue as used by a declare. If the queue can expire, a nil result guarantees that it will not expire for
-// another full expiry period.
+// declared records a queue.declare as a use of the queue. A nil result guarantees that the queue will not expire for another full expiry
+// period.
 func (q *queueRuntime) declared() error {
 	expires := q.settings.Expires.Set
 	switch {
@@ -82,8 +82,8 @@ func (q *queueRuntime) deleting() (sealed bool) {
 type Removal struct {
 	// Pending is set if the deletion has begun, or if the queue lives in a process that is stopping.
 	Pending bool
-	// Abandoned is set if the queue has had consumers but none is still connected. An abandoned auto-delete queue is deleted
-	// unless a consumer's node reconnects.
+	// Abandoned is set if the queue once had consumers but has no connected consumer now. An abandoned auto-delete queue is deleted unless
+	// a consumer's node reconnects.
 	Abandoned bool
 	// Consumer is the edge of one connected consumer, or zero if there is none.
 	Consumer EdgeID

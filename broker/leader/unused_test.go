@@ -107,7 +107,7 @@ func TestAnExpiredQueueRefusesDeclaresWhileItIsSealed(t *testing.T) {
 	})
 }
 
-// A leader without a lease may have a successor that would expire the queue without knowing of the declare.
+// A leader without a Raft lease may already have been replaced. The new leader would miss the queue.declare and expire the queue.
 func TestADeclareOfAnExpiringQueueNeedsTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}

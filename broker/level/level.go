@@ -1,9 +1,8 @@
-// Package level defines the levels, or state machine versions, that this version of Warren supports.
+// Package level defines the levels (state machine versions) supported by this version of Warren.
 //
-// An entry in the meta group's log enables a level for the cluster once every node supports it. An entry in a
-// queue group's log enables it for that group. All replicas apply earlier entries with the old rules and later
-// entries with the new rules. Until a level is enabled, nothing is written that an older version cannot read, so a
-// node can still be downgraded. A level is never lowered.
+// Once every node supports a level, an entry in the meta group's log enables that level for the cluster. Each queue group enables the level
+// with an entry in its own log. Replicas use the old rules before that entry and the new rules after it. Until a level is enabled, all data
+// stays readable by older versions, so a node can still be downgraded. A level is never lowered.
 package level
 
 import (
@@ -11,22 +10,22 @@ import (
 	"fmt"
 )
 
-// First is the initial level, and the default for data that specifies none.
+// First is the initial level. Data without an explicit level is treated as level First.
 const First = 1
 
-// Second corrects which arguments a redeclaration compares and how patterns match. It adds the
-// default queue type stream and the policy key delivery-count-semantics, and lets the headers
-// that the broker adds to a message exceed the limit on table entries.
+// Second fixes policy pattern matching and the comparison of arguments on redeclaration. It allows "stream" as a default queue type and
+// adds the policy key delivery-count-semantics. It also lets broker-added message headers exceed the limit on table entries.
 const Second = 2
 
 // Third adds deduplication, atomic transactions, message groups, scheduled messages, consumer filters, quotas and
 // paused queues.
 const Third = 3
 
-// Fourth adds per-queue message counters (queue.Ledger) and settings revisions. docs/internals/membership.md lists all of its changes.
+// Fourth adds per-queue message counters (queue.Ledger) and revisions of queue settings. For the full list of changes, see
+// docs/internals/membership.md.
 const Fourth = 4
 
-// Trial is the level after the newest real one. Only a build with the tag nextlevel supports it.
+// Trial is a test-only level above the newest real level. It is supported only with the build tag "nextlevel".
 const Trial = Fourth + 1
 
 // Require returns an error if the cluster's level is lower than the level that the feature needs.
@@ -41,7 +40,7 @@ func Require(feature string, needed, cluster uint64) error {
 // it.
 var ErrUnknown = errors.New("upgrade this node to a newer version")
 
-// Check returns ErrUnknown if written > known. The what argument describes the data in the error message.
+// Check returns ErrUnknown if written > known. The argument "what" names the data in the error message.
 func Check(what string, written, known uint64) error {
 	if written <= known {
 		return nil

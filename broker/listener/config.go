@@ -12,17 +12,17 @@ import (
 
 // Config holds the limits that apply before login. A zero field uses the default given in the field's comment.
 type Config struct {
-	HandshakeTimeout time.Duration // from accept to the end of the login; default 10 s
-	TLSTimeout       time.Duration // for the PROXY header, and for the TLS handshake; default 5 s
+	HandshakeTimeout time.Duration // time limit from accept to the end of the login; default 10 s
+	TLSTimeout       time.Duration // time limit for the PROXY header and for the TLS handshake; default 5 s
 
 	// MaxConnections is the node's connection limit (default 50,000). This package uses it only to size the pool of lingering
 	// sockets. The front ends enforce the limit, because each protocol reports its own error.
 	MaxConnections int
-	// MaxHandshakes limits the clients that have not logged in yet (default 1,000). Further clients wait.
+	// MaxHandshakes limits the number of pending logins (default 1,000). Further clients wait.
 	MaxHandshakes int
-	// MaxHandshakesPerAddress limits pending logins per address. Further clients are refused. A negative value disables the
-	// limit. The default is MaxHandshakes + MaxHandshakes/8 + 1, so that a reconnect storm from one address can use every
-	// slot even while some of its clients wait out a failed-login penalty.
+	// MaxHandshakesPerAddress limits pending logins per address. Further clients are refused. A negative value disables the limit. The
+	// default is MaxHandshakes + MaxHandshakes/8 + 1. The margin covers clients in a failed-login penalty, so that a reconnect storm from
+	// one address can still use every handshake slot.
 	MaxHandshakesPerAddress int
 
 	Stats  *stats.Node  // nil: nothing is reported

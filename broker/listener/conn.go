@@ -22,7 +22,7 @@ type Conn struct {
 	TLS         *tls.ConnectionState // nil without TLS
 	AcceptedAt  time.Time
 	WebSocket   bool
-	Credentials *auth.Credentials // from HTTP Basic authentication of a WebSocket; usually nil
+	Credentials *auth.Credentials // HTTP Basic credentials of a WebSocket request; usually nil
 
 	server   *Server
 	slot     *slot
@@ -32,25 +32,25 @@ type Conn struct {
 // LoginDeadline is the time by which the client must have logged in. The handler enforces it.
 func (c *Conn) LoginDeadline() time.Time { return c.AcceptedAt.Add(c.server.cfg.HandshakeTimeout) }
 
-// AwaitClient records that the login has advanced by one step and the next step is the client's.
-// A client that then stays silent may be disconnected when other clients need its slot. Call it
-// once per step, not per read, or a client could keep its slot by sending single bytes.
+// AwaitClient records that the login has advanced by one step and is now waiting for the client. A silent client may then be disconnected
+// to free its slot. Call AwaitClient once per step, not once per read. Otherwise a client could keep its slot by sending one byte at a
+// time.
 func (c *Conn) AwaitClient() { c.slot.setTurn(clientTurn) }
 
-// AwaitServer records that the client is waiting for this node, for example for an authentication
-// backend. The client keeps its slot at least until the next AwaitClient.
+// AwaitServer records that the client is waiting for this node, for example during a call to an authentication backend. The client keeps
+// its slot at least until the next AwaitClient.
 func (c *Conn) AwaitServer() { c.slot.setTurn(serverTurn) }
 
-// LoggedIn records a successful login and releases the handshake slot. Call it before the client
-// is notified, so that a client that knows it is connected is never evicted.
+// LoggedIn records a successful login and releases the handshake slot. Call it before reporting success to the client. Otherwise the client
+// could be evicted after seeing its login succeed.
 func (c *Conn) LoggedIn() { c.slot.loggedIn() }
 
 // EndHandshake releases the handshake slot. It is idempotent, and the server calls it when the
 // handler returns.
 func (c *Conn) EndHandshake() { c.slot.release() }
 
-// BeginPenalty frees the handshake slot for other clients while this client waits out the penalty
-// for a failed login. The client still counts against its address. Call end when the penalty is over.
+// BeginPenalty frees the handshake slot during the penalty delay for a failed login. The client still counts toward the per-address limit.
+// Call the returned function when the penalty is over.
 func (c *Conn) BeginPenalty() (end func()) { return c.slot.beginPenalty() }
 
 const connectionFailed = "client connection failed"
@@ -67,7 +67,7 @@ func (s *Server) logFailure(err error, refused bool, attrs ...any) {
 	switch {
 	case refused:
 		s.refusals.Log(logger, connectionFailed, attrs...)
-	case errors.Is(err, io.EOF): // the client just disconnected, as TCP health checks do
+	case errors.Is(err, io.EOF): // a plain disconnect, typical of TCP health checks
 		logger.Debug(connectionFailed, attrs...)
 	default:
 		logger.Info(connectionFailed, attrs...)

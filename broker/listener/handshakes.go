@@ -11,25 +11,24 @@ import (
 	"time"
 )
 
-// handshakeLimiter limits the clients that have not logged in yet. Further clients wait in the
-// kernel's accept queue, so a reconnect storm is admitted as fast as clients log in and no client is
-// refused. When clients are waiting and too few log in, an idle client is evicted, starting with the
-// address that holds the most slots.
+// handshakeLimiter limits the number of pending logins. Further clients wait in the kernel's accept queue instead of being refused, so a
+// reconnect storm is admitted as fast as logins complete. If clients are waiting and too few logins complete, the limiter evicts an idle
+// client. It picks that client from the address with the most slots.
 type handshakeLimiter struct {
 	slots       chan struct{}
-	penalties   chan struct{} // semaphore for clients that wait out a failed-login penalty without a slot
-	perAddress  int           // limit on pending logins of one address; < 0: none
-	idleTimeout time.Duration // how long a client may be idle in a slot that another client needs
+	penalties   chan struct{} // semaphore for clients that have released their slot during a failed-login penalty
+	perAddress  int           // maximum pending logins per address; unlimited if negative
+	idleTimeout time.Duration // idle time after which a client may be evicted to free its slot
 	logger      *slog.Logger
 
 	mu       sync.Mutex
 	held     map[*slot]struct{}
-	logins   []time.Time    // times of the latest logins; at most as many as there are slots
-	pending  map[string]int // pending logins by address, if perAddress limits them
+	logins   []time.Time    // times of the latest logins; the length is limited to the number of slots
+	pending  map[string]int // number of pending logins per address; unused if perAddress is negative
 	warnedAt time.Time
 }
 
-// slot is held by a client while it counts against the handshakeLimiter.
+// slot represents one pending login in the handshakeLimiter.
 type slot struct {
 	limiter *handshakeLimiter
 	socket  net.Conn
@@ -95,8 +94,8 @@ func (s *slot) setTurn(t turn) {
 	s.since, s.turn = time.Now(), t
 }
 
-// trackedConn counts a client as idle only while the server is reading from it. The TLS handshake's computation between reads
-// is slow during a reconnect storm, and must not count as client idle time.
+// trackedConn counts a client as idle only while the server is waiting in Read. During a reconnect storm, the server's TLS computation
+// between reads is slow. That time must not count as client idle time.
 type trackedConn struct {
 	net.Conn
 	slot *slot // nil after the TLS handshake
@@ -165,8 +164,8 @@ func (s *slot) free() {
 	})
 }
 
-// beginPenalty frees the slot while the client waits out a penalty. If too many clients are doing
-// that already, the client keeps its slot, which bounds the rate of password guesses.
+// beginPenalty frees the slot during a failed-login penalty. If too many clients are already in a penalty, the client keeps its slot. This
+// bounds the rate of password guesses.
 func (s *slot) beginPenalty() (end func()) {
 	select {
 	case s.limiter.penalties <- struct{}{}:
@@ -177,10 +176,9 @@ func (s *slot) beginPenalty() (end func()) {
 	}
 }
 
-// evictIdle finds the address that holds the most slots and closes its longest-idle connection, if that connection has been
-// idle long enough. It returns the delay before the next attempt. It evicts nothing while there are at least as many recent
-// logins as idle clients, because slots are then being freed anyway. Unauthenticated clients cannot exploit this rule, since
-// they cannot fake logins.
+// evictIdle tries to evict one client and returns the delay before the next attempt. It picks the longest-idle connection of the address
+// with the most slots. That connection must have been idle for l.idleTimeout. Idle clients must also outnumber recent logins, because
+// logins otherwise free enough slots. Unauthenticated clients cannot exploit this rule, since they cannot fake logins.
 func (l *handshakeLimiter) evictIdle() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -216,7 +214,7 @@ func (l *handshakeLimiter) evictIdle() time.Duration {
 	if idle <= len(l.logins) {
 		return l.idleTimeout - now.Sub(l.logins[0])
 	}
-	if hasUnreadInput(oldest.socket) { // the client has sent input that this node has not read, so it is not idle
+	if hasUnreadInput(oldest.socket) { // the client is not idle, because this node has yet to read its input
 		oldest.since = now
 		return 0
 	}
@@ -238,7 +236,7 @@ func hasUnreadInput(socket net.Conn) (unread bool) {
 	return unread && err == nil
 }
 
-// addressKey returns the key for per-address limits: an IPv4 address, or an IPv6 /64, which one client may control.
+// addressKey returns the key for per-address limits: an IPv4 address or an IPv6 /64 prefix. One client may control a whole /64.
 func addressKey(a net.Addr) string {
 	p, err := netip.ParseAddrPort(a.String())
 	if err != nil {

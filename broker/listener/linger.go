@@ -9,21 +9,20 @@ import (
 	"time"
 )
 
-// linger closes sockets without a TCP reset. The kernel sends a reset if a closed socket has unread input or receives more.
-// The client's writes then fail, and the client may lose the server's final frames. To avoid that, linger half-closes the
-// socket and discards input until the client closes too. Lingering sockets do not count against the connection or handshake
-// limits.
+// linger closes sockets without a TCP reset. The kernel sends a reset if a socket is closed with unread input, or if input arrives after
+// the close. The client's writes then fail, and the client may lose the server's final frames. To avoid that, linger half-closes the socket
+// and discards input until the client closes too. Lingering sockets do not count against the connection or handshake limits.
 type linger struct {
-	slots   chan struct{} // limits the lingering sockets; if it is full, a socket is closed at once
+	slots   chan struct{} // semaphore for lingering sockets; when it is full, further sockets are closed at once
 	timeout time.Duration
 	bytes   int64
 }
 
-// lingerAtShutdown is how much longer a socket may linger once the server stops.
+// lingerAtShutdown is the maximum time that a socket lingers after the server stops.
 const lingerAtShutdown = 200 * time.Millisecond
 
-// newLingers returns one linger for logged-in connections that end gracefully, and one for all other sockets. Together they
-// use far fewer file descriptors than a node keeps in reserve.
+// newLingers returns two pools of lingering sockets: one for graceful closes of logged-in connections, and one for all other closes.
+// Together they stay well within the node's reserve of file descriptors.
 func newLingers(cfg *Config) (graceful, other *linger) {
 	return &linger{make(chan struct{}, min(512, 1+cfg.MaxConnections/4)), 10 * time.Second, 128 << 20},
 		&linger{make(chan struct{}, min(64, 1+cfg.MaxHandshakes/4)), time.Second, 1 << 20}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// WrongProtocol returns an error naming the client's protocol if a connection's first bytes belong to a known protocol that
-// the port does not serve. The served argument is "AMQP", "MQTT" or "STOMP".
+// WrongProtocol identifies a client's protocol from its first bytes. If it recognizes a protocol other than the port's, it returns an error
+// naming that protocol. The served argument is the port's protocol: "AMQP", "MQTT" or "STOMP".
 func WrongProtocol(first []byte, served string) error {
 	switch spoken := protocolOf(first); spoken {
 	case "", served:
@@ -31,7 +31,7 @@ func protocolOf(first []byte) string {
 		return "AMQP"
 	case begins("CONNECT\n"), begins("CONNECT\r"), begins("STOMP\n"), begins("STOMP\r"):
 		return "STOMP"
-	case begins("\x10") && bytes.Contains(first[:min(len(first), 9)], []byte("MQ")): // CONNECT has the name "MQTT" or "MQIsdp"
+	case begins("\x10") && bytes.Contains(first[:min(len(first), 9)], []byte("MQ")): // CONNECT packet with protocol name "MQTT" or "MQIsdp"
 		return "MQTT"
 	}
 	return ""

@@ -16,11 +16,11 @@ type originAccess int
 const (
 	originRefused originAccess = iota
 	originAllowed
-	originNotLoopback // allowed, but not as a user who is restricted to loopback connections
+	originNotLoopback // allowed, but loopback-only users may not log in
 )
 
-// checkOrigin returns the access granted to a request for host, based on its Origin header, which only browsers send. The
-// rules are stricter on a shared port, because the operator did not open that port for web pages.
+// checkOrigin determines a request's access from its Origin and Host headers. Only browsers send an Origin header. The rules are stricter
+// on a shared HTTP port, because the operator did not open that port for WebSocket clients.
 func checkOrigin(allowList []string, origin, host string, sharedPort bool) originAccess {
 	listed := slices.ContainsFunc(allowList, func(pattern string) bool { return matchOrigin(pattern, origin) })
 	if origin == "" || listed || (!sharedPort && len(allowList) == 0) {

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// ProxyProtocol says which peers must start their connections with a PROXY protocol header
-// (version 1 or 2), which gives the address of the client behind the proxy.
+// ProxyProtocol specifies which peers must start their connections with a PROXY protocol header (version 1 or 2). The header gives the
+// address of the client behind the proxy.
 type ProxyProtocol struct {
 	On bool
 	// Sources are the proxies' addresses. Other peers are direct clients. If Sources is nil,
@@ -58,7 +58,7 @@ func behindProxy(nc net.Conn, timeout time.Duration) (net.Conn, error) {
 	return &proxied{nc, h.client, h.server}, nil
 }
 
-// unknownAddr stands in for a client's address if the proxy does not report one, or if a remote proxy reports a loopback
+// unknownAddr is a placeholder for a client's address. It is used if the proxy reports no address, or if a remote proxy reports a loopback
 // address (see also originNotLoopback). An unknownAddr never counts as loopback, even if the peer is local.
 type unknownAddr struct{ peer string }
 
@@ -72,7 +72,7 @@ func (a unknownAddr) String() string  { return a.peer }
 
 // proxyHeader is the content of a PROXY header.
 type proxyHeader struct {
-	client, server net.Addr // nil: unknown to the proxy, or not TCP
+	client, server net.Addr // nil if the proxy does not know the addresses or they are not TCP addresses
 	local          bool     // the proxy itself is the client, as in a health check
 }
 
@@ -131,7 +131,7 @@ func parseProxyLine(line string) (h proxyHeader, err error) {
 
 // readProxyBinary reads what follows the signature of version 2.
 func readProxyBinary(r io.Reader) (h proxyHeader, err error) {
-	var head [4]byte // version and command, family and protocol, length
+	var head [4]byte // version/command (1 byte), family/protocol (1 byte), length (2 bytes)
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return h, err
 	}

@@ -68,7 +68,7 @@ func TestB23ProxyHeaders(t *testing.T) {
 	}
 }
 
-// A remote peer must not be able to claim a loopback address, because some users may log in only from there.
+// A remote peer must not be able to claim a loopback address, because some users may log in only over loopback.
 func TestB23RemoteProxyCannotClaimLoopback(t *testing.T) {
 	for _, c := range []struct {
 		from, header string

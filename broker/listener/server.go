@@ -28,7 +28,7 @@ type Endpoint struct {
 // The server then closes the socket without a TCP reset.
 type Handler func(ctx context.Context, c *Conn)
 
-// Server holds the limits that all protocols of a node share.
+// Server holds the limits shared by all protocols on a node.
 type Server struct {
 	cfg        Config
 	handshakes *handshakeLimiter
@@ -51,9 +51,8 @@ func NewServer(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// Serve takes over the endpoints' listeners and calls handle for each client, on the client's own
-// goroutine. It stops when ctx ends or a listener fails, and returns after all handlers have
-// returned. The result is nil if ctx ended. Several calls may run concurrently.
+// Serve takes ownership of the endpoints' listeners and calls handle on a new goroutine for each client. It stops when ctx ends or a
+// listener fails, and returns after all handlers have returned. The result is nil if ctx ended. Several calls may run concurrently.
 func (s *Server) Serve(ctx context.Context, handle Handler, endpoints ...Endpoint) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -116,8 +115,8 @@ func (s *Server) accept(ctx context.Context, e *Endpoint, handle Handler, runnin
 	}
 }
 
-// prepare reads the PROXY header, applies the per-address limit and performs the TLS handshake.
-// If one of them fails, it logs the reason and returns false.
+// prepare reads the PROXY header, applies the per-address limit and performs the TLS handshake. If any step fails, prepare logs the reason
+// and returns false.
 func (c *Conn) prepare(ctx context.Context, e *Endpoint) bool {
 	cfg, socket := &c.server.cfg, c.Conn
 	c.AwaitClient()
@@ -171,8 +170,8 @@ func (c *Conn) startTLS(ctx context.Context, config *tls.Config) error {
 	return nil
 }
 
-// finish releases the handshake slot and closes the socket. It must be deferred directly: it
-// recovers from a panic, so that a bug in one connection does not stop the node.
+// finish releases the handshake slot and closes the socket. It also recovers from panics, so that a bug in one connection does not stop the
+// node. For recover to work, finish must be deferred directly.
 func (c *Conn) finish(ctx context.Context) {
 	if r := recover(); r != nil {
 		c.server.cfg.Logger.Error("connection failed", "connection", c.name(), "panic", r, "stack", string(debug.Stack()))

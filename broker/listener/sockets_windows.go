@@ -1,4 +1,4 @@
 package listener
 
-// readable is never called on Windows. Only warrenctl is built there, and it imports this package just for its types.
+// readable is never called on Windows. The only Windows binary is warrenctl, which needs only this package's types.
 func readable(uintptr) bool { return false }

@@ -30,8 +30,8 @@ type acceptResult struct {
 	err  error
 }
 
-// Listen listens on all of the comma-separated addresses, or on none if one fails. It calls listen
-// again when the listener is resumed.
+// Listen listens on all of the comma-separated addresses. If one address fails, no socket stays open. Resume calls the listen function
+// again to reopen the sockets.
 func Listen(addrs string, listen func(addr string) (net.Listener, error)) (*Suspendable, error) {
 	open, err := listenAll(strings.Split(addrs, ","), listen)
 	if err != nil {
@@ -110,7 +110,7 @@ func (s *Suspendable) forward(i int) {
 	}
 }
 
-// awaitOpen returns the socket of one address, or nil after Close.
+// awaitOpen waits until the socket for address i is open, and returns it. It returns nil after Close.
 func (s *Suspendable) awaitOpen(i int) net.Listener {
 	s.mu.Lock()
 	defer s.mu.Unlock()

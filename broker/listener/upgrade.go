@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// upgrade is an acceptable opening handshake of a WebSocket client (RFC 6455, section 4.2).
+// upgrade is a validated opening handshake from a WebSocket client (RFC 6455, section 4.2).
 type upgrade struct {
 	acceptKey   string
 	subprotocol string
@@ -35,7 +35,7 @@ func (r *refusal) Error() string {
 	return fmt.Sprintf("WebSocket upgrade refused with status %d: %s", r.status, r.text)
 }
 
-// isWarning reports whether the refusal should be logged as a warning. That is so if a well-formed WebSocket request was refused.
+// isWarning reports whether to log the refusal as a warning. Only refusals of well-formed WebSocket requests are warnings.
 func (r *refusal) isWarning() bool {
 	return r.status == http.StatusForbidden || r.status >= http.StatusInternalServerError
 }

@@ -21,24 +21,24 @@ type WebSocketOptions struct {
 	Path string // URL path on dedicated ports; default "/ws"
 
 	Subprotocols       []string // in the server's order of preference
-	RequireSubprotocol bool     // refuse a client that offers none of them
+	RequireSubprotocol bool     // refuse a client that offers none of the Subprotocols
 
-	TextFrames bool // send each Write that is valid UTF-8 as a text message
+	TextFrames bool // send valid UTF-8 as text messages instead of binary messages
 	RejectText bool // close the connection with status 1003 on a text message
 
 	IdleTimeout  time.Duration // how long the handler may wait for input; 0: no limit
-	MaxFrameSize int64         // bytes of an incoming message, including all its fragments; 0: no limit
+	MaxFrameSize int64         // maximum bytes per incoming message, including all fragments; 0: no limit
 
 	HTTPAuth bool // put the request's Basic credentials in Conn.Credentials
 
-	// Origins lists the web pages that may connect: "https://example.com", "http://example.com:*"
-	// or "*". A dedicated port accepts every page if the list is empty. A shared port accepts the
-	// list, its own origin and localhost. Requests without an Origin header are always accepted.
+	// Origins lists the allowed web origins, such as "https://example.com", "http://example.com:*" or "*". If the list is empty, a
+	// dedicated port accepts every origin. A shared port accepts the listed origins, its own origin and localhost. Requests without an
+	// Origin header are always accepted.
 	Origins        []string
 	OriginsSetting string // name of the Origins setting, for error messages
 
 	Header    http.Header  // added to every HTTP response
-	Available func() error // optional; if it fails, new connections get status 503
+	Available func() error // optional check; if it returns an error, new connections get status 503
 }
 
 // Validate reports every invalid value.
@@ -80,7 +80,7 @@ type hijacked struct {
 }
 
 const (
-	// maxWaitingUpgrades limits how many shared-port connections may wait for a handshake slot. They no longer count against
+	// maxWaitingUpgrades limits the number of hijacked connections waiting for a handshake slot. Hijacked connections do not count against
 	// the HTTP server's connection limit, so they cannot lock out other HTTP clients.
 	maxWaitingUpgrades = 256
 	// maxRequestBytes limits the upgrade request on a dedicated port.
@@ -101,8 +101,8 @@ func (s *Server) NewWebSocket(handle Handler, opts WebSocketOptions) (*WebSocket
 	return &WebSocket{server: s, handle: handle, opts: opts, hijacked: make(chan hijacked), stopped: make(chan struct{})}, nil
 }
 
-// Serve is like Server.Serve for the dedicated ports, if any. It also serves the connections accepted by ServeHTTP. It may be
-// called only once.
+// Serve serves any dedicated ports in the same way as Server.Serve. It also serves the connections accepted by ServeHTTP. It may be called
+// only once.
 func (w *WebSocket) Serve(ctx context.Context, endpoints ...Endpoint) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
@@ -162,8 +162,7 @@ func buffered(r *bufio.Reader) []byte {
 	return bytes.Clone(b)
 }
 
-// ServeHTTP upgrades a request on a shared port, whatever its path. The connection then leaves the
-// HTTP server and is run by Serve.
+// ServeHTTP upgrades a request on a shared port, regardless of the URL path. It hijacks the connection and passes it to Serve.
 func (w *WebSocket) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	u, refused := w.opts.negotiate(r, true)
 	if refused == nil {

@@ -155,7 +155,8 @@ func TestWebSocketOnEveryKindOfPort(t *testing.T) {
 	}
 }
 
-// The rig's shared ports allow one HTTP connection. Later clients can connect only if upgraded connections do not count toward that.
+// The rig's shared ports have a limit of one HTTP connection. Later clients can connect only if upgraded connections are exempt from that
+// limit.
 func TestWebSocketsCloseWhenServeStops(t *testing.T) {
 	rig := newWSRig(t, Config{}, WebSocketOptions{}, echo)
 	var clients []*wsClient

@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	closeTimeout = 5 * time.Second  // for writing a close frame or an HTTP response
+	closeTimeout = 5 * time.Second  // time limit for writing a close frame or an HTTP response
 	pongTimeout  = 30 * time.Second // for writing pongs
 	// maxPongBytes limits the size of the queued pongs. Above the limit, older pongs are dropped, as RFC 6455, section 5.5.3
 	// allows.
 	maxPongBytes = 2 << 10
-	// coalesceBytes is how much of a payload is copied, to be written together with its header.
+	// coalesceBytes is the maximum number of payload bytes copied into the same write as the frame header.
 	coalesceBytes = 16<<10 - ws.MaxHeaderSize
 )
 
-// wsConn is a net.Conn over the messages of a WebSocket. Reading may continue after a timeout. One
-// goroutine may read at a time, and it never waits for a write.
+// wsConn presents the messages of a WebSocket as a net.Conn. Reading may continue after a timeout. Only one goroutine may read at a time. A
+// read never waits for a write.
 type wsConn struct {
 	net.Conn
 	opts   *WebSocketOptions
@@ -36,13 +36,13 @@ type wsConn struct {
 	readErr error
 
 	writeMu  sync.Mutex // held while a frame is written; taken before mu
-	writeErr error      // fails all later writes, because the failed write may have sent a partial frame
+	writeErr error      // sticky write error; a failed write may have sent a partial frame
 
 	mu            sync.Mutex
 	readDeadline  time.Time // as set by the handler
 	writeDeadline time.Time // as set by the handler
 	idleDeadline  time.Time // deadline of the latest read; zero without an idle timeout
-	pongs         []byte    // pending pong frames; if there are any, sendPongs has been started
+	pongs         []byte    // pending pong frames; nonempty only if sendPongs has been started
 	closeStatus   ws.StatusCode
 	closing       bool
 }
@@ -55,8 +55,8 @@ func newWSConn(nc net.Conn, opts *WebSocketOptions, early []byte) *wsConn {
 
 func (c *wsConn) RemoteAddr() net.Addr { return c.remote }
 
-// Read returns io.EOF after the client's close frame. The server's close frame is sent only when the
-// connection is closed, so that the handler can still write its protocol's last bytes.
+// Read returns io.EOF after the client's close frame. The server does not answer that frame until the connection is closed, so the handler
+// can still write its final bytes.
 func (c *wsConn) Read(p []byte) (int, error) {
 	for c.readErr == nil && len(p) > 0 {
 		n, err := c.readRaw(p)
@@ -77,8 +77,8 @@ func (c *wsConn) Read(p []byte) (int, error) {
 	return 0, c.readErr
 }
 
-// readRaw reads undecoded input. Only the time spent here counts as idle, so a client is not
-// disconnected while backpressure keeps the handler from reading.
+// readRaw reads undecoded input. Only the time spent here counts as idle time. Backpressure can therefore pause the handler without
+// disconnecting the client.
 func (c *wsConn) readRaw(p []byte) (int, error) {
 	if len(c.early) > 0 {
 		n := copy(p, c.early)
@@ -181,8 +181,8 @@ func (c *wsConn) queuePong(payload []byte) {
 	c.pongs = append(c.pongs, ws.MustCompileFrame(ws.NewPongFrame(payload))...)
 }
 
-// sendPongs sets its own write deadline, because the handler's last deadline may have passed. If sending fails, the next
-// Write returns the error.
+// sendPongs writes the queued pongs. It sets its own write deadline, because the handler's last deadline may have passed. If sending fails,
+// the next Write returns the error.
 func (c *wsConn) sendPongs() {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
@@ -204,8 +204,7 @@ func (c *wsConn) takePongs() (pongs []byte) {
 	return pongs
 }
 
-// sendClose sends the close frame after any write in progress. It is best effort: the socket is
-// closed next in any case.
+// sendClose sends the close frame after any write in progress. It ignores errors, because the socket is about to be closed.
 func (c *wsConn) sendClose() {
 	payload := c.beginClose()
 	c.writeMu.Lock()
@@ -213,7 +212,7 @@ func (c *wsConn) sendClose() {
 	c.writeClose(payload)
 }
 
-// beginClose bounds the time of all further writes, and returns the close frame's payload.
+// beginClose sets a deadline for all further writes, and returns the close frame's payload.
 func (c *wsConn) beginClose() []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -232,8 +231,8 @@ func (c *wsConn) writeClose(payload []byte) {
 	c.writeErr = net.ErrClosed
 }
 
-// Close interrupts a write in progress. If there is none, it sends the close frame first, in the
-// same way that tls.Conn sends its alert.
+// Close closes the connection and interrupts any write in progress. If no write is in progress, Close first sends the close frame. This
+// mirrors how tls.Conn sends its close alert.
 func (c *wsConn) Close() error {
 	if c.writeMu.TryLock() {
 		c.writeClose(c.beginClose())

@@ -11,8 +11,8 @@ import (
 	"github.com/gobwas/ws"
 )
 
-// wsDecoder turns a client's WebSocket frames into a byte stream. It decodes in place and accepts
-// input that is split at any byte. So it needs no buffer, and a read timeout never loses its state.
+// wsDecoder turns a client's WebSocket frames into a byte stream. It decodes in place, so it needs no buffer. The input may be split at any
+// byte, so decoding can continue after a read timeout.
 type wsDecoder struct {
 	maxMessage int64 // 0: no limit
 	rejectText bool
@@ -36,7 +36,7 @@ type wsDecoder struct {
 // wsClose describes why the input ended. Its status is sent in the server's close frame.
 type wsClose struct {
 	status ws.StatusCode // 0: the close frame has no payload
-	err    error         // for Read to return: io.EOF if the client sent a close frame
+	err    error         // the error returned by Read; io.EOF if the client sent a close frame
 }
 
 func violation(status ws.StatusCode, format string, args ...any) *wsClose {

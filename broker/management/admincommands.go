@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
-// Order is an admin command for a node's process, named as in the audit log. Its effect
-// lasts until the node restarts.
+// Order is an admin command for one node. Its value is the command's name in the audit log. A command's effect lasts until the node
+// restarts.
 type Order string
 
 // The admin commands. Some take a value.
@@ -62,7 +62,7 @@ func (s *nodeAPI) adminCommand(o Order, valued bool) api.Handler {
 	}
 }
 
-// sendAdminCommand runs an admin command on a node, and returns the node's reason if it refuses.
+// sendAdminCommand runs an admin command on a node. If the node refuses the command, sendAdminCommand returns the reason.
 func (s *nodeAPI) sendAdminCommand(ctx context.Context, node string, o Order, value string) (refusal string, err error) {
 	if node == s.nodes.Self() {
 		return s.runAdminCommand(o, value).Refusal, nil

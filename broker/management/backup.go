@@ -43,7 +43,7 @@ func (s *backupAPI) routes() []api.Route {
 
 const (
 	backupPath = "/api/warren/backup"
-	// backupStall is how long a write to the client may block. It is limited because the cluster cannot free disk space meanwhile.
+	// backupStall is the timeout for each write to the client. A stalled backup keeps the cluster from freeing disk space.
 	backupStall = 2 * time.Minute
 )
 
@@ -97,7 +97,7 @@ func (scope backupScope) check(c backupContents) error {
 	return nil
 }
 
-// backupScopeOf reads the query of a request, or returns why it is invalid.
+// backupScopeOf parses the scope from a request's query string. If the query is invalid, it returns the reason.
 func backupScopeOf(r *http.Request) (scope backupScope, reason string) {
 	query := r.URL.Query()
 	for key, values := range query {
@@ -168,7 +168,7 @@ func (s *backupAPI) startBackup(ctx context.Context, scope backupScope) (*starte
 	}
 	var d transfer.DefinitionsJSON
 	paused := s.pauses(scope)
-	if !paused { // progress must not be newer than the capture, and without a pause, view runs after it
+	if !paused { // read progress now: it must not be newer than the capture, and view would run too late
 		b.progress = s.readProgress(b, scope)
 	}
 	view := func(ctx context.Context) ([]*topology.Queue, error) {
@@ -200,8 +200,8 @@ func (s *backupAPI) startBackup(ctx context.Context, scope backupScope) (*starte
 
 func (s *backupAPI) pauses(scope backupScope) bool { return scope.queue == "" && s.cut != nil }
 
-// cutFunc returns the function that captures a scope. A single queue is captured without a pause, and the definitions are
-// read afterward, so that a concurrently deleted queue is omitted instead of appearing empty.
+// cutFunc returns the function that captures a scope. A single queue is captured without pausing clients, and the definitions are read
+// afterward. If the queue is deleted concurrently, the backup omits it instead of showing it as empty.
 func (s *backupAPI) cutFunc(scope backupScope) CutFunc {
 	if s.pauses(scope) {
 		return s.cut
@@ -301,7 +301,7 @@ func writeMQTTState(w *backup.Writer, store mqttstate.Store, progress *backupPro
 	return nil
 }
 
-// backupResponse replaces the server's timeout for the whole response with a timeout for each write.
+// backupResponse applies a timeout to each write, instead of one timeout to the whole response.
 type backupResponse struct {
 	w       http.ResponseWriter
 	control *http.ResponseController
@@ -320,7 +320,7 @@ func (b backupResponse) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// breakOff aborts the response, so that even a client that does not verify the backup sees an error.
+// breakOff aborts the HTTP response. The client then sees an error even if it does not verify the backup.
 func (b backupResponse) breakOff() {
 	if b.control.Flush() == nil {
 		b.setDeadline(time.Unix(1, 0))

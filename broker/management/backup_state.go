@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// backupProgress holds the checkpoints and MQTT flows that tell a restored cluster which messages not to send again. If it were newer than
-// the captured queues, that cluster would skip messages that the backup lacks. It is empty in backup format 1.
+// backupProgress holds checkpoints and MQTT flows, which a restored cluster uses to avoid resending messages. It must not be newer than the
+// captured queues, or the restored cluster would skip messages missing from the backup. It is empty in backup format 1.
 type backupProgress struct {
 	format        uint32
 	checkpoints   []*backup.Checkpoint
@@ -77,7 +77,8 @@ func (p *backupProgress) matchQueues(queues []*topology.Queue) {
 	}
 }
 
-// complete converts a captured record to its file format. It keeps only the stamps of unfinished QoS 2 flows: no others can recur.
+// complete converts a captured record to its file format. It keeps only the stamps of unfinished QoS 2 flows, because only those flows can
+// repeat a publish.
 func (p *backupProgress) complete(r backup.Record) backup.Record {
 	switch r := r.(type) {
 	case *backup.Window:

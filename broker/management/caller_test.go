@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// as sends a request as a user whose password equals its name. An empty user sends no credentials.
+// as sends a request as the given user, with the user name as the password. If user is "", it sends no credentials.
 func (w *world) as(user, request string) *httptest.ResponseRecorder {
 	w.t.Helper()
 	method, rest, _ := strings.Cut(request, " ")

@@ -33,7 +33,7 @@ type expiring struct {
 	CACertExpires []string `json:"cacertfile_expires_on"`
 }
 
-// certificates checks whether a certificate of this node's TLS listeners expires within the period in the path.
+// certificates checks whether any of this node's TLS listener certificates expires within the period given in the URL path.
 func (s *healthAPI) certificates(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	unit, known := units[strings.ToLower(p["unit"])]
 	if !known {
@@ -57,8 +57,8 @@ func (s *healthAPI) certificates(w http.ResponseWriter, _ *http.Request, p api.P
 	return healthy(w)
 }
 
-// expiriesBefore lists the expiry dates of the file's certificates that expire before the given time. For an unusable
-// certificate, it lists the reason instead.
+// expiriesBefore reads the certificates in file and lists any expiry dates before the given time. For an unusable certificate, it lists a
+// description of the problem instead.
 func expiriesBefore(file string, until time.Time) []string {
 	found := []string{}
 	if file == "" {

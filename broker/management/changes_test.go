@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// recordedChanges holds the responses of every mutating route to a valid, a repeated and an invalid request.
+// recordedChanges holds each mutating route's responses to three requests: one valid, one repeated and one invalid.
 const recordedChanges = "testdata/changes.json"
 
 // change is a request and its response.
@@ -68,7 +68,7 @@ var exampleBodies = map[string]string{
 	"POST /api/warren/exchanges/{vhost}/{exchange}/messages/move": `{"numbers":[3],"to":{"queue":"q1"}}`,
 }
 
-// silent lists the routes that are not audited, because they change nothing or only publish or get messages.
+// silent lists the routes that are not audited. Apart from publishing or getting messages, they change nothing.
 var silent = []string{
 	"POST /api/login", "DELETE /api/login", "POST /api/warren/authenticate", "POST /api/warren/restore/check",
 	"POST /api/exchanges/{vhost}//publish", "POST /api/exchanges/{vhost}/{exchange}/publish", "POST /api/queues/{vhost}/{queue}/get",

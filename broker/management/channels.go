@@ -54,7 +54,7 @@ type channelDetails struct {
 	Deliveries      []any      `json:"deliveries"` // always empty
 }
 
-// DescribeChannel returns a channel's API representation, with its latest sample taken at the given second.
+// DescribeChannel returns a channel's API representation. The argument named second is the time of the latest sample.
 func DescribeChannel(node string, i *core.ChannelInfo, second int64, r *stats.Ranges) Channel {
 	c := Channel{
 		Name: i.Name(), Number: i.Number, Node: node,
@@ -72,7 +72,7 @@ func DescribeChannel(node string, i *core.ChannelInfo, second int64, r *stats.Ra
 	return c
 }
 
-// channels returns the channels of a connection, or all if connection is "", sorted by connection and number.
+// channels returns a connection's channels, or all channels if connection is "". They are sorted by connection and channel number.
 func (s *clientAPI) channels(ctx context.Context, connection string, sampling stats.Ranges) []Channel {
 	list := nodequery.Collect[Channel](ctx, s.peers, nodequery.Request{Kind: nodequery.Channels, Name: connection, Ranges: sampling})
 	slices.SortFunc(list, func(a, b Channel) int {

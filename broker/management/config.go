@@ -24,8 +24,8 @@ import (
 type Definitions interface {
 	View(func(*topology.Topology))
 	Apply(ctx context.Context, c topology.Command) (topology.Result, error)
-	// Current is a read barrier. After it returns, View and Access reflect every change that was visible on any node. It
-	// fails if no majority is available.
+	// Current is a read barrier. After it returns, View and Access reflect every change visible on any node before the call. It fails if no
+	// majority is available.
 	Current(ctx context.Context) error
 }
 
@@ -55,7 +55,7 @@ type Authenticator interface {
 	LoginPassword(ctx context.Context, user, password string, peer net.Addr) (*auth.Identity, error)
 }
 
-// Queues gives access to every queue of the cluster, on whichever node leads it.
+// Queues gives access to every queue in the cluster, regardless of which node is the queue's leader.
 type Queues interface {
 	// Place returns a queue's placement from local state, without querying other nodes.
 	Place(q *topology.Queue) Place
@@ -84,7 +84,7 @@ type Nodes interface {
 	ForgetNode(ctx context.Context, node string, force bool) error
 }
 
-// Dialer opens the in-process clients that publish and get messages with a caller's permissions. See direct.Dialer.
+// Dialer opens in-process clients, which publish and get messages with the API caller's permissions. See direct.Dialer.
 type Dialer interface {
 	Open(ctx context.Context, id *auth.Identity, from, vhost string) (*direct.Client, error)
 }
@@ -101,7 +101,7 @@ type Messages interface {
 // Schedules gives access to the scheduled messages of queues and delayed message exchanges.
 type Schedules interface {
 	ListScheduled(ctx context.Context, id queue.ID, q leader.ScheduleQuery) (leader.SchedulePage, error)
-	// ChangeScheduled returns how many messages it canceled or rescheduled, even when it fails.
+	// ChangeScheduled returns the number of messages canceled or rescheduled. The number is valid even with an error.
 	ChangeScheduled(ctx context.Context, id queue.ID, c leader.ScheduleChange) (uint64, error)
 }
 
@@ -113,7 +113,7 @@ type MQTT struct {
 	RoutingKey func(topic string) string
 }
 
-// RabbitMQVersion is the RabbitMQ release that Warren reports to clients that check the version.
+// RabbitMQVersion is the RabbitMQ release that Warren reports to clients.
 const RabbitMQVersion = "4.2.0"
 
 // Config holds a Server's dependencies and settings. Fields without a default are required.
@@ -147,15 +147,15 @@ type Config struct {
 	Passwords auth.PasswordRule // validates and hashes new passwords
 	Settings  []Setting         // the settings that this node was started with
 
-	// Core configures the rules for declaring, binding, purging and deleting, and is optional. The Server sets
-	// its Definitions, ReviseQueues, CallTimeout and Logger.
+	// Core optionally configures the rules for declaring, binding, purging and deleting. The fields Definitions, ReviseQueues, CallTimeout
+	// and Logger of Core are filled in by the Server.
 	Core core.Config
 	// Door is used if Dialer is nil.
 	//
 	// Deprecated: Use Dialer.
 	Door Dialer
 
-	// DefaultQueueType is used for new virtual hosts that specify no default queue type. The default is "classic".
+	// DefaultQueueType applies to new virtual hosts that do not specify their own. If empty, "classic" is used.
 	DefaultQueueType string
 	// ReviseQueues lets a PUT change the arguments of an existing queue. See topology.Revise.
 	ReviseQueues bool
@@ -175,12 +175,12 @@ type Config struct {
 // MatchMessages decodes the filter that is passed to Messages.Browse.
 func MatchMessages(filter string) (func(*queue.Message) bool, error) { return messages.Match(filter) }
 
-// CaptureFunc takes a snapshot of replicated queues that includes everything confirmed before the call. The returned Capture
-// is valid until ctx is done.
+// CaptureFunc takes a snapshot of replicated queues. The snapshot includes everything confirmed before the call. The returned Capture is
+// valid until ctx is done.
 type CaptureFunc func(ctx context.Context, queues []*topology.Queue) (Capture, error)
 
-// CutFunc is like CaptureFunc, but captures all queues at the same instant. It may call view several times, and that instant falls within
-// the last call. The "expected" argument lists the queues that were known beforehand.
+// CutFunc is like CaptureFunc, but captures all queues at the same instant. It may call view several times. The captured instant falls
+// within the last call of view. The "expected" argument lists the queues known in advance.
 type CutFunc func(ctx context.Context, expected []*topology.Queue, view ViewFunc) (Capture, error)
 
 // ViewFunc reads the current definitions, and returns the queues to capture. Clients wait while it runs.

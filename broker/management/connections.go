@@ -92,7 +92,7 @@ type Connection struct {
 	SSLHash          *string        `json:"ssl_hash"`
 	ClientProperties map[string]any `json:"client_properties"`
 	ConnectedAt      int64          `json:"connected_at"` // milliseconds since 1970
-	// ProtocolDetails has the columns that only list_stomp_connections or list_mqtt_connections shows.
+	// ProtocolDetails holds the columns specific to list_stomp_connections or list_mqtt_connections.
 	ProtocolDetails map[string]any `json:"protocol_details,omitempty"`
 
 	ReceivedBytes uint64  `json:"recv_oct"`
@@ -110,7 +110,7 @@ type Connection struct {
 	erlangProcess
 }
 
-// names returns the fields matched by the "name" query parameter, including the MQTT client or AMQP 1.0 container ID.
+// names returns the values that the "name" query parameter can match. They include any MQTT client ID or AMQP 1.0 container ID.
 func (c *Connection) names() []string {
 	if c.ContainerID != "" {
 		return []string{c.Name, c.ContainerID}
@@ -121,7 +121,7 @@ func (c *Connection) names() []string {
 	return []string{c.Name}
 }
 
-// erlangProcess holds RabbitMQ's statistics of the Erlang process of a connection or channel. They are always zero.
+// erlangProcess holds the Erlang process statistics that RabbitMQ reports for a connection or channel. In Warren they are always zero.
 type erlangProcess struct {
 	Reductions     uint64     `json:"reductions"`
 	ReductionsMove details    `json:"reductions_details"`
@@ -132,7 +132,7 @@ type minorCount struct {
 	MinorGCs int `json:"minor_gcs"`
 }
 
-// DescribeConnection returns a connection's API representation, with its latest sample taken at the given second.
+// DescribeConnection returns a connection's API representation. The argument named second is the time of the latest sample.
 func DescribeConnection(node string, i *core.Info, second int64, r *stats.Ranges) Connection {
 	c := Connection{
 		Name: i.Name, UserProvidedName: i.ClientName(), Node: node, VHost: i.VHost, User: i.User, WhoPerformed: i.User,
@@ -180,7 +180,7 @@ func hostPort(a net.Addr) (string, int) {
 	return host, n
 }
 
-// connections returns the cluster's connections that match the path's virtual host and user, sorted by name.
+// connections returns the cluster's connections, sorted by name. It filters them by the virtual host and user in the URL path.
 func (s *clientAPI) connections(ctx context.Context, p api.Params) []Connection {
 	return s.sampledConnections(ctx, p, stats.Ranges{})
 }
@@ -205,14 +205,14 @@ func (s *clientAPI) listConnections(w http.ResponseWriter, r *http.Request, p ap
 	return api.ReplyListBy(w, r, (*Connection).names, list)
 }
 
-// findConnection returns the connection in the path, if the caller may act on it.
+// findConnection returns the connection named in the URL path. It fails if the caller may not access that connection.
 func (s *clientAPI) findConnection(r *http.Request, p api.Params) (c Connection, err error) {
 	sampling, err := ranges(r)
 	if err != nil {
 		return c, err
 	}
 	list := nodequery.Collect[Connection](r.Context(), s.peers, nodequery.Request{Kind: nodequery.Connections, Name: p["name"], Ranges: sampling})
-	i := slices.IndexFunc(list, func(c Connection) bool { return c.Name == p["name"] }) // an older node ignores the name filter
+	i := slices.IndexFunc(list, func(c Connection) bool { return c.Name == p["name"] }) // older versions ignore the name filter
 	if i < 0 {
 		return c, api.ErrMissing
 	}
@@ -255,7 +255,7 @@ func (s *clientAPI) deleteConnectionsOf(w http.ResponseWriter, r *http.Request, 
 	return api.Done(w, false)
 }
 
-// closeWhere closes the matching connections on all nodes and returns their number.
+// closeWhere closes the matching connections on all nodes and returns the number closed.
 func (s *clientAPI) closeWhere(ctx context.Context, which func(*Connection) bool, reason string) (n int) {
 	for _, c := range s.connections(ctx, nil) {
 		if which(&c) && s.closeConnection(ctx, c.Name, reason) {
@@ -287,7 +287,7 @@ func protocolName(version uint16) string {
 	return strings.Replace(tls.VersionName(version), "TLS ", "tlsv", 1)
 }
 
-// SuiteParts splits a cipher suite into the parts that Erlang reports and that operators filter by.
+// SuiteParts splits a cipher suite into key exchange, cipher and hash. It uses Erlang's names, because operators filter by them.
 func SuiteParts(id uint16) (exchange, cipher, hash string) {
 	name := strings.ToLower(strings.TrimPrefix(tls.CipherSuiteName(id), "TLS_"))
 	exchange, rest, old := strings.Cut(name, "_with_")

@@ -19,7 +19,7 @@ type Consumer struct {
 	Queue          QueueName      `json:"queue"`
 	ChannelDetails ChannelDetails `json:"channel_details"`
 	Tag            string         `json:"consumer_tag"`
-	Timeout        int64          `json:"consumer_timeout"` // in ms; 0 if none (RabbitMQ sends a string then, which breaks strict clients)
+	Timeout        int64          `json:"consumer_timeout"` // in ms, or 0 for none; RabbitMQ uses a string for none, which breaks strict clients
 	Exclusive      bool           `json:"exclusive"`
 	AckRequired    bool           `json:"ack_required"`
 	Prefetch       int            `json:"prefetch_count"`
@@ -75,7 +75,7 @@ func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *core
 	return c
 }
 
-// consumers returns the consumers of the path's virtual host, or all, sorted by queue, channel and tag.
+// consumers returns consumers sorted by queue, channel and tag. It filters them by the virtual host in the URL path, if any.
 func (s *clientAPI) consumers(ctx context.Context, p api.Params) []Consumer {
 	list := nodequery.Collect[Consumer](ctx, s.peers, nodequery.Request{Kind: nodequery.Consumers, Name: p["vhost"]})
 	slices.SortFunc(list, func(a, b Consumer) int {

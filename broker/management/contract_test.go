@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// contract lists the fields that strict clients require, with their JSON types: n number, s string, b boolean, l list,
-// o object, * any.
+// contract lists the fields required by strict clients, with their JSON types: n (number), s (string), b (boolean), l (list), o (object) or
+// * (any).
 var contract = []struct{ path, fields string }{
 	{"/api/overview", `cluster_name:s node:s erlang_version:s erlang_full_version:s rabbitmq_version:s product_name:s product_version:s
 		statistics_db_event_queue:n churn_rates:o queue_totals:o object_totals:o message_stats:o listeners:l management_version:s

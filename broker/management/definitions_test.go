@@ -19,14 +19,14 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// sinceThen lists, by category, the fields that RabbitMQ has added to its exports since 3.10. onlyBefore lists the fields that RabbitMQ 4.3
-// no longer exports, but that Warren still writes for older versions.
+// sinceThen lists, by category, the fields added to RabbitMQ's exports since 3.10. onlyBefore lists the fields that RabbitMQ 4.3 no longer
+// exports. Warren still writes them for older versions.
 var (
 	sinceThen  = map[string][]string{"vhosts": {"description", "tags", "metadata", "limits"}, "queues": {"type"}}
 	onlyBefore = map[string][]string{"vhosts": {"description", "tags"}, "exchanges": {"internal"}}
 )
 
-// byIdentity indexes the entries of a category by their identifying fields, and drops the fields in without.
+// byIdentity indexes the entries of a category by their identifying fields. The last argument lists fields to drop.
 func byIdentity(t *testing.T, category string, list any, without []string) map[string]any {
 	t.Helper()
 	things := make(map[string]any)
@@ -126,8 +126,8 @@ func TestSyntheticRabbitMQ4DefinitionsRoundTrip(t *testing.T) {
 	})
 }
 
-// Both files come from one RabbitMQ 4.2.5 node with objects of every kind. One is from the HTTP API. The other is from
-// rabbitmqctl, which writes maps as lists of pairs.
+// Both files come from the same RabbitMQ 4.2.5 node, which had objects of every kind. One file is an HTTP API export. The other is a
+// rabbitmqctl export, in which maps are lists of pairs.
 func TestRealRabbitMQ4DefinitionsRoundTrip(t *testing.T) {
 	file, ctls := read(t, "definitions-4.2.5.json"), read(t, "definitions-rabbitmqctl-4.2.5.json")
 	w := newWorld(t)
@@ -213,8 +213,7 @@ func TestInvalidDefinitionsAreRefused(t *testing.T) {
 	}
 }
 
-// Queues and exchanges are durable by default, as in RabbitMQ. Objects with reserved names and their bindings are
-// skipped.
+// Queues and exchanges are durable by default, as in RabbitMQ. An object with a reserved name is skipped, along with its bindings.
 func TestImportDefaultsOmittedFields(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{

@@ -5,7 +5,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 )
 
-// deprecatedRoutes maps each deprecated route to the route that replaces it.
+// deprecatedRoutes maps each deprecated route to its replacement.
 var deprecatedRoutes = map[string]string{
 	"POST /api/warren/nodes/{node}/collection": "POST /api/warren/nodes/{node}/gc",
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
-// Every renamed field of a response type is encoded under both names, and is documented.
+// Every renamed response field is documented, and is encoded under both its old and new names.
 func TestRenamedFieldsHaveBothNames(t *testing.T) {
 	doc, err := os.ReadFile("../../docs/reference/deprecated-names.md")
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// ledWorld is a two-node world whose statistics come from real engines and recorders. Requests go to n1.
+// ledWorld is a two-node test cluster that gets its statistics from real engines and recorders. Requests go to n1.
 type ledWorld struct {
 	*world
 	servers map[string]*Server
@@ -166,7 +166,7 @@ func (w *ledWorld) publish(q *topology.Queue, messages int) {
 	g := w.led[q.Group]
 	for i := range messages {
 		var p wire.Properties
-		if n := (int(g.batch) + i) * 7 % 11; n < 9 { // unordered timestamps, some before 1970; some messages have none
+		if n := (int(g.batch) + i) * 7 % 11; n < 9 { // timestamps are unordered, and may be missing or before 1970
 			p.Timestamp = time.Unix(int64(n-2), 0)
 		}
 		properties, err := p.Append(nil)
@@ -188,7 +188,7 @@ func (w *ledWorld) consume(q *topology.Queue, messages int) (sub uint64) {
 	return w.subs
 }
 
-// fill declares queues in nonalphabetical order. Each has a consumer without credit, and half of them have messages.
+// fill declares queues in nonalphabetical order. Each queue has a consumer without credit. Half of the queues have messages.
 func (w *ledWorld) fill(count int) (queues []*topology.Queue) {
 	w.do(`PUT /api/policies/%2F/p {"pattern":"7$","definition":{"max-length":1000000}}`)
 	for i := range count {

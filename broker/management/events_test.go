@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/watch"
 )
 
-// An event stream requests each watched path with the caller's permissions. It sends each response once, and again when it changes.
+// An event stream polls each watched path with the caller's permissions. It sends the first response and then only changed responses.
 func TestEventStreamSendsChangedResponses(t *testing.T) {
 	w := newWorld(t)
 	server := httptest.NewServer(w.server.Operator())
@@ -61,7 +61,7 @@ func TestEventStreamSendsChangedResponses(t *testing.T) {
 	}
 }
 
-// A stream logs in once and lasts until the password changes. Denied paths are reported in events, but not logged.
+// An event stream authenticates once and lasts until the password changes. Denied paths are reported in events, but not logged.
 func TestEventStreamCountsAsOneLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -94,7 +94,7 @@ func TestEventStreamCountsAsOneLogin(t *testing.T) {
 	})
 }
 
-// A stream that follows a node's log receives each line once, and frees its slot when it ends.
+// An event stream tailing a node's log sends each line once. The stream's slot is freed when the stream ends.
 func TestEventStreamTailsANodeLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

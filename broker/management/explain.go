@@ -73,7 +73,7 @@ func explainQueue(t *topology.Topology, q *topology.Queue) explainJSON {
 	return j
 }
 
-// policyValue returns the value of key in p, or nil. Some keys may also have the prefix "x-". p may be nil.
+// policyValue returns the value of key in p, or nil. For some keys, it also accepts the spelling with an "x-" prefix. p may be nil.
 func policyValue(p *policy.Policy, key string) any {
 	if p == nil {
 		return nil

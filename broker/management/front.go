@@ -21,7 +21,7 @@ type Front struct {
 	// may cache a preflight response. The default is 30 minutes.
 	Origins []string
 	MaxAge  time.Duration
-	// Headers are added to every response. Headers that a handler sets take precedence.
+	// Headers are added to every response. A handler can override them.
 	Headers map[string]string
 	// Page serves the paths outside /api. It is optional.
 	Page http.Handler
@@ -52,7 +52,7 @@ func (s *Server) Handler(f Front) http.Handler {
 			w.Header().Set(name, value)
 		}
 		path, ok := strings.CutPrefix(r.URL.EscapedPath(), f.Prefix)
-		if ok && path == "" && f.Page != nil { // add the trailing slash, which the UI's relative URLs need
+		if ok && path == "" && f.Page != nil { // the UI's relative URLs need a trailing slash
 			http.Redirect(w, r, f.Prefix+"/", http.StatusMovedPermanently)
 			return
 		}
@@ -80,8 +80,8 @@ func (s *Server) Handler(f Front) http.Handler {
 	})
 }
 
-// needsPreflight reports whether a browser sends a CORS preflight before this cross-origin request. Such a request is safe even if the
-// allowed origin is "*", because the preflight response then does not allow the browser's cached credentials.
+// needsPreflight reports whether a browser sends a CORS preflight before this cross-origin request. Such a request is safe from CSRF even
+// if the allowed origin is "*". With "*", the preflight response forbids the browser to send cached credentials.
 func needsPreflight(r *http.Request) bool {
 	kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	return r.Method != http.MethodPost || (err == nil && kind == "application/json")

@@ -68,7 +68,7 @@ func TestCrossOriginChangesAreRefused(t *testing.T) {
 	}
 }
 
-// Browsers submit cross-origin forms with cached credentials and without a CORS preflight, so accepting them would allow CSRF.
+// Browsers submit cross-origin forms with cached credentials and without a CORS preflight. Accepting such forms would allow CSRF.
 func TestCrossOriginFormIsRefusedDespiteWildcardOrigin(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("adm", "administrator")

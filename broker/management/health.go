@@ -61,12 +61,12 @@ func (s *healthAPI) routes() []api.Route {
 	}
 }
 
-// Health is a node's local state. Reading it queries no other node.
+// Health is a node's local health status. It is computed without contacting other nodes.
 type Health struct {
 	InService       bool     // the node accepts clients: it has started and is not in maintenance
 	MetadataReady   bool     // the definitions are loaded, including those imported at startup
-	MetadataAtEdge  bool     // without this node the cluster's metadata would have no majority
-	MetadataVoters  int      // voters in the meta group's configuration
+	MetadataAtEdge  bool     // the meta group would lose its majority without this node
+	MetadataVoters  int      // number of voters in the meta group's configuration
 	MetadataNodes   []string // names of the meta group's voters, except replaced or forgotten servers
 	FirstStart      bool     // no earlier process has used this node's data directory
 	Connections     int      // open AMQP connections
@@ -79,7 +79,7 @@ type Health struct {
 
 func healthy(w http.ResponseWriter) error { return api.Reply(w, map[string]any{"status": "ok"}) }
 
-// unhealthy returns the 503 response for a failed check. The entries of the found map are added to the body.
+// unhealthy returns the 503 response for a failed check. The map argument holds extra fields for the response body.
 func unhealthy(reason string, found map[string]any) error {
 	body := map[string]any{"status": "failed", "reason": reason}
 	maps.Copy(body, found)
@@ -168,7 +168,7 @@ func (s *healthAPI) portListener(w http.ResponseWriter, _ *http.Request, p api.P
 	return api.Reply(w, map[string]any{"status": "ok", "port": port})
 }
 
-// protocolNames maps aliases to the protocol names that listeners report.
+// protocolNames maps each alias to the protocol name used by listeners.
 var protocolNames = map[string]string{
 	"amqp091": "amqp", "amqp0.9.1": "amqp", "amqp0-9-1": "amqp", "amqp0_9_1": "amqp",
 	"amqp10": "amqp", "amqp1.0": "amqp", "amqp1-0": "amqp", "amqp1_0": "amqp", "amqps": "amqp/ssl",
@@ -209,7 +209,7 @@ type affectedQueue struct {
 	Type         string `json:"type"`
 }
 
-// replicated lists the matching replicated queues of a virtual host, or of all if vhost is "".
+// replicated lists the matching replicated queues in vhost, or in all virtual hosts if vhost is "".
 func (s *healthAPI) replicated(vhost string, match func(*topology.Queue, Place) bool) []affectedQueue {
 	var queues []topology.Queue
 	s.defs.View(func(t *topology.Topology) {
@@ -240,8 +240,8 @@ func (s *healthAPI) replicated(vhost string, match func(*topology.Queue, Place) 
 	return list
 }
 
-// visibleQueues removes the queues in virtual hosts that the caller cannot access, and reports whether it removed any. A health check must
-// still fail if it affects only queues that the caller cannot see.
+// visibleQueues returns the queues in virtual hosts accessible to the caller, and reports whether any other queues were hidden. A health
+// check must fail even if all affected queues are hidden.
 func visibleQueues(r *http.Request, all []affectedQueue) (visible []affectedQueue, hidden bool) {
 	allowed := make(map[string]bool) // cached, because an access check can query an external backend
 	visible = slices.DeleteFunc(all, func(q affectedQueue) bool {
@@ -253,8 +253,8 @@ func visibleQueues(r *http.Request, all []affectedQueue) (visible []affectedQueu
 	return visible, len(visible) < len(all)
 }
 
-// quorumCritical fails if stopping this node would leave a queue without a majority, or dependent on a lagging replica. It also checks
-// groups that have no queues, because a new queue may be placed in one.
+// quorumCritical fails if stopping this node would cost a queue its majority or make the majority depend on a lagging replica. It also
+// checks empty queue groups, because new queues may be placed in them.
 func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	h, self := s.health(), s.nodes.Self()
 	if h.Members == 1 {
@@ -288,8 +288,8 @@ func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api
 	return healthy(w)
 }
 
-// leaderless fails if a queue that matches the path has no leader. A queue without a replica on this node is assumed to
-// have a leader while a majority of its replicas is online.
+// leaderless fails if any queue selected by the URL path has no leader. If a queue has no replica on this node, the check requires only
+// that a majority of its replicas is online.
 func (s *healthAPI) leaderless(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	names, err := pattern.Compile(p["pattern"])
 	if err != nil {
@@ -343,7 +343,7 @@ func (s *healthAPI) alarmsCheck(local bool) api.Handler {
 	}
 }
 
-// nodeCheck checks that a node is running and has no alarms. Older tools use it.
+// nodeCheck checks that a node is running and has no alarms. The route exists for older tools.
 func (s *healthAPI) nodeCheck(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	name := cmp.Or(p["node"], s.nodes.Self())
 	nodes := s.nodeAPI.allNodes(r.Context())
@@ -373,8 +373,8 @@ var (
 	secureProtocol    = regexp.MustCompile(`^(mqtt|stomp)(?:s|\+tls|\+ssl)$`)
 )
 
-// ListenerProtocol maps a lowercase MQTT or STOMP alias accepted by RabbitMQ's health checks to the protocol name that
-// listeners report. It returns other names unchanged.
+// ListenerProtocol maps a lowercase MQTT or STOMP alias to the protocol name used by listeners. It accepts the same aliases as RabbitMQ's
+// health checks, and returns other names unchanged.
 func ListenerProtocol(name string) string {
 	if m := webProtocol.FindStringSubmatch(name); m != nil {
 		if m[2] != "" {

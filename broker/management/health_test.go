@@ -18,7 +18,7 @@ import (
 
 const ok = `{"status":"ok"}`
 
-// The bodies equal those of RabbitMQ 4.2, except for the key order.
+// The response bodies match RabbitMQ 4.2, except for the order of the JSON keys.
 func TestUnauthenticatedHealthChecks(t *testing.T) {
 	w := newWorld(t)
 	amqp := []Listener{{Node: "n1", Protocol: "amqp", Port: 5672}}

@@ -49,7 +49,7 @@ func wantNotes(t *testing.T, list string, notes []definitions.ImportNote, want .
 	}
 }
 
-// withoutReported returns the file without the entries that the report lists as not imported.
+// withoutReported returns the file with only the entries that were imported according to the report.
 func withoutReported(t *testing.T, file []byte, report definitions.ImportReport) []byte {
 	t.Helper()
 	f, _ := spec.ParseObject(file)
@@ -83,8 +83,8 @@ func unexpected(notes []definitions.ImportNote, known ...string) []definitions.I
 	})
 }
 
-// The definitions-plugins-* files are exports of one RabbitMQ 4.2.5 node with running federation links,
-// shovels, sharding, a super stream, MQTT and STOMP subscribers, limits, odd names and every argument type.
+// The definitions-plugins-* files were exported from one RabbitMQ 4.2.5 node. The node had running federation links, shovels, sharding, a
+// super stream, MQTT and STOMP subscribers, limits, unusual names and every argument type.
 func TestEveryEntryOfARealExportIsImportedOrReported(t *testing.T) {
 	file := read(t, "definitions-plugins-http-4.2.5.json")
 	unsupported := []string{
@@ -276,8 +276,8 @@ func TestCommandLineImportMayExceedTheHTTPBodyLimit(t *testing.T) {
 	w.steps([]step{{`POST /api/definitions {"vhosts":[{"name":"v"}]}`, 204, ""}, {`PUT /api/vhosts/v {"description":"long"}`, 400, "size limit"}})
 }
 
-// FuzzDefinitions checks that a syntax error has a position, that no entry stops an import, that
-// repeating an import changes nothing, and that the resulting state survives an export and an import.
+// FuzzDefinitions checks four properties. Every syntax error has a position. No entry aborts an import. A repeated import changes nothing.
+// The resulting state survives an export/import round trip.
 func FuzzDefinitions(f *testing.F) {
 	f.Add([]byte(`{"users":[{"name":"u","tags":"a","password_hash":"AQIDBAUG"}],"vhosts":[{"name":"v","metadata":{}}],"bindings":[{}]}`))
 	f.Add([]byte(`{"parameters":[{"vhost":"/","component":"vhost-limits","name":"limits","value":{"max-queues":-1}}]}`))
@@ -307,7 +307,7 @@ func FuzzDefinitions(f *testing.F) {
 			t.Fatalf("the import stopped: %v", err)
 		}
 		state := exportedEntries(t, w)
-		if _ = take(w, file); !maps.Equal(state, exportedEntries(t, w)) { // any error just repeats that of the first import
+		if _ = take(w, file); !maps.Equal(state, exportedEntries(t, w)) { // the first import already returned the same error, if any
 			t.Fatalf("a second import changed\n%v\nto\n%v", state, exportedEntries(t, w))
 		}
 		_, own := w.do("GET /api/definitions")

@@ -212,7 +212,7 @@ func (w *world) idleSupervisor() func() *worker.Supervisor {
 	}
 }
 
-// unwatched stores the supervisor's change callback for the test to call, because the fixture sends no change notifications.
+// unwatched stores the supervisor's change callback. The fixture sends no notifications, so the test invokes the callback itself.
 type unwatched struct {
 	*world
 	changed func([]topology.Change)
@@ -220,7 +220,7 @@ type unwatched struct {
 
 func (u *unwatched) Watch(changed func([]topology.Change)) { u.changed = changed }
 
-// emptyWorkerStore accepts every command and assigns nothing. Its other methods are only for a running supervisor.
+// emptyWorkerStore accepts every command and assigns no workers. It omits the methods that only a running supervisor calls.
 type emptyWorkerStore struct{ worker.Store }
 
 func (emptyWorkerStore) Watch(func())                       {}

@@ -27,28 +27,28 @@ type Local interface {
 	Channels(connection string, second int64, ranges *stats.Ranges) []Channel
 	Sessions(connection string) []Session
 	Consumers(vhost string) []Consumer // all consumers if vhost is ""
-	Publishers(to queue.ID) int        // channels that have published to a queue
+	Publishers(to queue.ID) int        // number of channels that have published to the queue
 	Node() (n Node, machine []uint64)  // the second result has one value per column of observe.NodeSchema
 	Memory() Memory
 	Sight() Sight
-	// Log returns the newest log lines and the total number of lines ever logged. The "most" argument limits the result, and
-	// "after" is the number of lines to skip from the start of the log.
+	// Log returns the newest log lines and the total number of lines ever logged. The "most" argument limits the number of lines returned.
+	// The "after" argument is the number of lines to skip from the start of the log.
 	Log(after uint64, most int) (lines []string, ever uint64)
 	// Obey runs an admin command.
 	Obey(o Order, value string) error
 	// Status returns the node's view of itself and the cluster, for encoding as JSON.
 	Status() any
-	// Rebalance transfers the groups that this node leads to their preferred leaders, without waiting.
+	// Rebalance starts transferring each group led by this node to its preferred leader. It does not wait for the transfers.
 	Rebalance()
 }
 
-// Answer responds to a query from any node's Server. It returns nil if the query is unknown or for another node.
+// Answer responds to a query from any node's Server. It returns nil if the query is unknown or is addressed to another node.
 func (s *Server) Answer(ctx context.Context, request []byte) []byte {
 	r := nodequery.Responder{Node: s.cfg.Nodes.Self(), Observer: s.cfg.Observer, Publishers: s.cfg.Local.Publishers, Objects: s.localObjects, Logger: s.cfg.Logger}
 	return r.Respond(ctx, request)
 }
 
-// localObjects handles commands from other nodes, and node queries that return HTTP API objects.
+// localObjects handles two kinds of requests from other nodes: commands, and queries for HTTP API objects.
 func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list [][]byte, ok bool) {
 	local := s.cfg.Local
 	switch req.Kind {

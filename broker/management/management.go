@@ -1,14 +1,14 @@
 // Package management implements RabbitMQ's HTTP API: its paths, JSON, status codes and error texts.
 //
-// It reaches the rest of the broker only through the interfaces in Config, and knows nothing about
-// sockets or replication. Requests that arrive through the Operator handler have full access.
+// It reaches the rest of the broker only through the interfaces in Config, and knows nothing about sockets or replication. Requests that
+// arrive through the Operator handler have full access.
 //
-// Each resource is a type with its own dependencies and its own route table, and wiring.go lists them all. A route
-// declares its tag and its virtual host check, which internal/api enforces before the handler runs. reference.txt has a
-// line of documentation for each route.
+// Each resource is a type with its own dependencies and route table. The file wiring.go lists all resources. A route declares its required
+// user tag and its virtual host check. Package internal/api enforces both before the handler runs. The file reference.txt has a line of
+// documentation for each route.
 //
-// New resources go under internal/. The resources in this package use its exported types, which are released and so
-// cannot move.
+// New resources go under internal/. Some resources remain in this package because they use its exported types. Those types are part of a
+// released API and cannot move.
 package management
 
 import (
@@ -107,8 +107,8 @@ func (s *Server) Operator() http.Handler {
 	})
 }
 
-// CaughtUp reports whether this node is a caught-up voter in every queue group assigned to it. It returns false while any
-// group has no leader, because the next node to be restarted or replaced may hold that group's last copy.
+// CaughtUp reports whether this node is a caught-up voter in all of its assigned queue groups. It returns false while any group has no
+// leader. Restarting or replacing the next node would then be unsafe, because that node may hold the group's last copy.
 func (s *Server) CaughtUp(ctx context.Context) bool { return s.queueGroups.caughtUp(ctx) }
 
 // Monitors wraps h so that it requires the monitoring tag.
@@ -121,7 +121,7 @@ func (s *Server) ImportFrom(ctx context.Context, name string, file []byte, keepE
 	return err
 }
 
-// ClientChanged audits a change by a messaging client. Its log lines have a category, so that they can be filtered out.
+// ClientChanged audits a change made by a messaging client. These events have their own log category, so they can be filtered out.
 func (s *Server) ClientChanged(i *core.Info, c topology.Change) { s.audit.RecordClient(i, c) }
 
 // Made lists the objects that a node's configuration has created.

@@ -48,7 +48,7 @@ type world struct {
 	place        Place
 	replicas     fakeReplicas
 	leaderless   bool  // no queue has a leader
-	unready      error // returned by Apply although the change is stored
+	unready      error // an error for Apply to return after it has stored the change
 	groups       []GroupPlan
 	sight        Sight
 	browse       func(queue.ID, leader.Browse, string) (leader.Sight, error)
@@ -59,7 +59,7 @@ type world struct {
 	forgot       int           // number of statistics resets
 
 	described            int // number of connections described
-	placed, looked, told int // calls of Place, queues whose statistics were read, and bytes of node responses
+	placed, looked, told int // counters for Place calls, per-queue statistics reads, and node response bytes
 	heads                int // number of head messages read
 	elsewhere            func() error
 	lostOwner            string // an owner ID without a connection
@@ -104,7 +104,8 @@ func newWorld(t testing.TB) *world {
 	return w
 }
 
-// View locks exclusively, so that a nested View always deadlocks in tests. On a real node it does only if a writer is waiting.
+// View takes an exclusive lock, so that a nested View always deadlocks in tests. On a real node, a nested View deadlocks only if a writer
+// is waiting.
 func (w *world) View(look func(*topology.Topology)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -473,7 +474,7 @@ func TestQueues(t *testing.T) {
 			`"message_bytes":70,"message_bytes_ready":50,"message_bytes_unacknowledged":20,"message_bytes_persistent":70,"message_bytes_ram":0,` +
 			`"consumers":1,"consumer_capacity":0,"consumer_utilisation":0,"memory":1152,"head_message_timestamp":1700000000,` +
 			`"message_stats":{"ack":3,"ack_details":{"rate":1},"deliver":9,"deliver_details":{"rate":1},"deliver_get":10,`},
-		{"GET /api/queues/%2F/q2?", 200, `"state":"down"`}, // its leader does not respond
+		{"GET /api/queues/%2F/q2?", 200, `"state":"down"`}, // q2's leader does not respond
 		{"GET /api/queues?columns=name,messages,state", 200, `[{"messages":7,"name":"q1","state":"running"},{"name":"q2","state":"down"},`},
 		{"GET /api/queues/v", 404, objectNotFound},
 		{"GET /api/queues/%2F?page=1&page_size=2&columns=name", 200,

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
-// Memory is a node's memory use in the RabbitMQ categories that have an equivalent in Go's runtime.
+// Memory is a node's memory use, broken down into RabbitMQ's categories. It omits categories with no equivalent in Go's runtime.
 type Memory struct {
 	Node string `json:"node"`
 
@@ -70,7 +70,7 @@ func (s *nodeAPI) nodeTables(w http.ResponseWriter, r *http.Request, p api.Param
 	return api.ReplyOne(w, r, map[string]string{"ets_tables_memory": "no_tables"})
 }
 
-// percentage returns at least 1 for a nonzero part, as in RabbitMQ.
+// percentage returns part as a percentage of total. As in RabbitMQ, a nonzero part is at least 1 percent.
 func percentage(part, total uint64) int {
 	if part == 0 || total == 0 {
 		return 0

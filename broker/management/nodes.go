@@ -175,7 +175,7 @@ func (n *Node) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// Listener is an address on which a node accepts connections.
+// Listener describes one of a node's listening addresses.
 type Listener struct {
 	Node      string `json:"node"`
 	Protocol  string `json:"protocol"` // amqp, amqp/ssl, clustering
@@ -269,7 +269,7 @@ func (s *nodeAPI) getNode(w http.ResponseWriter, r *http.Request, p api.Params) 
 	return api.ErrMissing
 }
 
-// Setting is a setting that this node was started with. Secret values are redacted.
+// Setting is a key and value from this node's startup configuration. Secret values are redacted.
 type Setting struct{ Key, Value string }
 
 // environment serves this node's settings as Erlang terms, as RabbitMQ does.
@@ -291,7 +291,7 @@ const (
 // logJSON is the end of a node's log.
 type logJSON struct {
 	Lines []string `json:"lines"` // the oldest first
-	Next  uint64   `json:"next"`  // pass it as "after" to get the following lines
+	Next  uint64   `json:"next"`  // the "after" parameter for fetching the next lines
 }
 
 func (s *nodeAPI) localLog(after uint64, most int) logJSON {

@@ -14,7 +14,7 @@ import (
 
 // This file provides fake statistics for the world fixture. The local node leads the queues with odd IDs.
 
-// AskAll returns the node's response, and a response from a node of an unknown version.
+// AskAll returns this node's response, plus a fake response from a node running an unknown version.
 func (w *world) AskAll(ctx context.Context, question []byte) [][]byte {
 	answer := w.server.Answer(ctx, question)
 	w.told += len(answer)

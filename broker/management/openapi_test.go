@@ -26,7 +26,7 @@ func documented(t *testing.T, w *world) (d apiDocument) {
 	return d
 }
 
-// at returns the value at a path of keys, or at a reference that starts with #.
+// at looks up a value in the document. The path is either a list of keys or a reference starting with "#".
 func (d apiDocument) at(path ...string) any {
 	if ref, ok := strings.CutPrefix(path[0], "#/"); ok {
 		path = strings.Split(ref, "/")
@@ -115,7 +115,7 @@ func (d apiDocument) misfitOfObject(schema, v map[string]any, where string) stri
 	return ""
 }
 
-// This checks the rules of OpenAPI 3.1 for the features that the document uses.
+// The document must follow the OpenAPI 3.1 rules for each feature that it uses.
 func TestOpenAPIDocumentIsValidAndCoversEveryRoute(t *testing.T) {
 	w := newWorld(t)
 	d := documented(t, w)
@@ -213,7 +213,7 @@ func TestResponsesMatchTheirSchemas(t *testing.T) {
 	}
 }
 
-// A route rejects invalid values of its documented parameters, and ignores the other parameters.
+// A route rejects invalid values of its documented parameters, and ignores undocumented parameters.
 func TestQueryParametersMatchOpenAPI(t *testing.T) {
 	w := populatedWorld(t)
 	d := documented(t, w)

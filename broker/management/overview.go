@@ -81,8 +81,8 @@ type nodeListenersJSON struct {
 	Contexts  []Context  `json:"contexts"`
 }
 
-// retentionJSON holds the retention periods of samples in seconds. Detailed is empty, because Warren keeps no samples
-// per pair of channel and queue.
+// retentionJSON holds the sample retention periods, in seconds. Detailed is empty, because Warren keeps no samples for individual
+// channel-queue pairs.
 type retentionJSON struct {
 	Global   []int64 `json:"global"`
 	Basic    []int64 `json:"basic"`
@@ -236,7 +236,7 @@ func classesOf(counts, bounds []uint64) []class {
 	return list
 }
 
-// messageSizes serves a histogram of the sizes in bytes of all messages published since the nodes started.
+// messageSizes serves a histogram of message sizes in bytes. It covers all messages published since the nodes started.
 func (s *overviewAPI) messageSizes(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	sum := clusterTotals(r.Context(), s.peers, stats.Ranges{}).Sizes
 	return api.ReplyList(w, r, classesOf(sum.Classes[:], stats.SizeBounds[:]))

@@ -21,7 +21,7 @@ func TestAPolicyThatIsNotInEffectYetIsReportedAndAudited(t *testing.T) {
 			t.Errorf("%s: %d %s, logged %s", c.method, got.Code, got.Body, w.log.String())
 		}
 	}
-	// An import only warns if a queue group is down. It must not fail, because nodes import definitions during startup.
+	// If a queue group is down, an import succeeds with a warning. A failure would stop a node that imports definitions at startup.
 	got := w.warnings(`POST /api/definitions {"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"max-length":1}}]}`)
 	if !strings.Contains(got, "not in effect") {
 		t.Errorf("the import warns %q", got)

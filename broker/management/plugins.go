@@ -9,7 +9,7 @@ import (
 // Plugin describes a RabbitMQ plugin.
 type Plugin struct{ Name, Description string }
 
-// Plugins are the built-in plugins, which always run. Package cmd/plugins has the optional ones.
+// Plugins returns the built-in plugins, which always run. The optional plugins are in package cmd/plugins.
 func Plugins() []Plugin {
 	return []Plugin{
 		{"rabbitmq_amqp1_0", "AMQP 1.0 on the AMQP listeners"},
@@ -44,8 +44,7 @@ func Plugins() []Plugin {
 // ShardingPlugin is not listed by Plugins, because Warren implements only that plugin's exchange type.
 const ShardingPlugin = "rabbitmq_sharding"
 
-// UnsupportedPlugins are the plugins that ship with RabbitMQ and that Warren lacks. Each
-// description says what is missing, or what to use instead.
+// UnsupportedPlugins returns the standard RabbitMQ plugins that Warren lacks. Each description names the missing feature or an alternative.
 func UnsupportedPlugins() (list []Plugin) {
 	for _, group := range []struct{ names, reason string }{
 		{"auth_backend_internal_loopback", "use loopback_users"},

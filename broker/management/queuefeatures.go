@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// ledgerJSON is a queue's message counters (queue.Ledger). Its maps count by reason, and omit zero counts.
+// ledgerJSON holds a queue's message counters (queue.Ledger). Its maps are keyed by reason and omit zero counts.
 type ledgerJSON struct {
 	Stored       uint64            `json:"stored"`
 	Held         uint64            `json:"held"`
@@ -48,7 +48,7 @@ func showLedger(l *queue.Ledger) *ledgerJSON {
 	return j
 }
 
-// missingDeadLetterExchange returns the name of q's dead-letter exchange if that exchange does not exist, or else "".
+// missingDeadLetterExchange returns the name of q's dead-letter exchange if no such exchange exists. Otherwise it returns "".
 func missingDeadLetterExchange(t *topology.Topology, q *topology.Queue) string {
 	name := t.Settings(q).DeadLetterExchange
 	if t.Exchange(q.VHost, name) != nil {

@@ -32,8 +32,8 @@ func (a queueName) compare(b queueName) int {
 	return strings.Compare(a.name, b.name)
 }
 
-// names returns the queues to list, sorted by virtual host and name. It detects changes by comparing the last queue ID, which
-// every declare increases, and the queue count, which every delete decreases.
+// names returns the queues to list, sorted by virtual host and name. It detects changes by checking the last queue ID and the queue count.
+// Creating a queue increases the ID, and deleting a queue decreases the count.
 func (x *queueIndex) names(t *topology.Topology) []queueName {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -17,8 +17,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// A page is selected from the queue names alone (queueindex.go, queuesort.go). Only the queues on the
-// page are then described, with current statistics.
+// Paging operates on a list of queue names (queueindex.go, queuesort.go). Details and current statistics are fetched only for the queues on
+// the requested page.
 
 func (s *queueAPI) listQueues(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	sampling, err := ranges(r)
@@ -33,7 +33,7 @@ func (s *queueAPI) listQueues(w http.ResponseWriter, r *http.Request, p api.Para
 	if _, isStatistic := nodequery.LookupColumn(sort, &sampling); !isStatistic || (shown.statistics && sort != nodequery.HeadColumn) {
 		return api.ReplyList(w, r, s.describeQueues(ctx, s.queueNames(ctx, p), shown))
 	}
-	names, err := s.sortedQueueNames(ctx, sort, s.defs.Visible(ctx, p), sampling) // the items may lack the sort column
+	names, err := s.sortedQueueNames(ctx, sort, s.defs.Visible(ctx, p), sampling) // sort the names, because the response items may lack the sort column
 	if err != nil {
 		return err
 	}
@@ -90,8 +90,8 @@ type listOptions struct {
 	heads    func(queues int) bool
 }
 
-// readsHeads reports whether to read each queue's head message to get its timestamp. It is true if that column is requested. A request
-// without columns reads heads only if the list fits on one page and the caller is not an event stream.
+// readsHeads reports whether to read the timestamp of each queue's head message. If the request lists columns, the timestamp column must be
+// among them. Otherwise the list must fit on one page, and the caller must not be an event stream.
 func readsHeads(r *http.Request, queues int) bool {
 	columns := r.URL.Query().Get("columns")
 	if columns == "" {
@@ -109,7 +109,7 @@ func listOptionsOf(r *http.Request, sampling stats.Ranges) listOptions {
 	}
 }
 
-// describeQueues builds the items of a list. It omits queues that have been deleted meanwhile.
+// describeQueues returns the API representations of the named queues. It omits queues that no longer exist.
 func (s *queueAPI) describeQueues(ctx context.Context, names []queueName, w listOptions) []queueJSON {
 	list, queues := make([]queueJSON, 0, len(names)), make([]topology.Queue, 0, len(names))
 	s.eachQueue(names, func(t *topology.Topology, _ int, q *topology.Queue) {
@@ -140,8 +140,8 @@ func (s *queueAPI) describeQueues(ctx context.Context, names []queueName, w list
 	return list
 }
 
-// addStats queries the leaders of all queues at once. A queue is shown as down if its leader does not respond, and as empty
-// if the leader's response omits it.
+// addStats queries the leaders of all queues at once. A queue is shown as down if its leader does not respond. If the leader responds but
+// omits the queue, the queue is shown as empty.
 func (s *queueAPI) addStats(ctx context.Context, list []queueJSON, ids []queue.ID, request nodequery.Request) {
 	if request.Kind == nodequery.Queues {
 		request.Queues = ids
@@ -220,7 +220,7 @@ func (j *queueJSON) setStats(q *observe.Queue, r *stats.Ranges, now time.Time) {
 // timestamp formats a time as RabbitMQ 4 does.
 func timestamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000-07:00") }
 
-// userQueues lists the queues that a user has declared in the virtual hosts that the caller may access.
+// userQueues lists the queues declared by a user. It includes only virtual hosts accessible to the caller.
 func (s *queueAPI) userQueues(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	sampling, err := ranges(r)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// For any page size, the pages add up to the full list, sorted by the statistic and then by name, or in reverse.
+// For any page size, the concatenated pages equal the full list. The list is sorted by the statistic and then by name, in either direction.
 func TestPagesSortedByStatisticCoverTheList(t *testing.T) {
 	w := newWorld(t)
 	if code, body := w.do("PUT /api/vhosts/v"); code != 201 {
@@ -131,7 +131,7 @@ func TestPagesMatchTheListForEverySortColumn(t *testing.T) {
 		if _, err := w.top.Apply(topology.DeclareQueue{Queue: q}); err != nil {
 			t.Fatal(err)
 		}
-		if i%2 == 1 { // its leader does not respond
+		if i%2 == 1 { // this queue's leader does not respond
 			w.do("DELETE /api/queues/%2F/" + q.Name)
 			continue
 		}
@@ -169,7 +169,7 @@ func TestPagesMatchTheListForEverySortColumn(t *testing.T) {
 	}
 }
 
-// A list of any length can be sorted by head timestamps or averages, even if it does not show that column.
+// A list of any length can be sorted by head timestamp or by an average, even if the response omits the sort column.
 func TestLongListsCanBeSortedByHeadTimestampOrAverage(t *testing.T) {
 	w := newWorld(t)
 	const length = 2*api.MaxPageSize + 1
@@ -191,7 +191,7 @@ func TestLongListsCanBeSortedByHeadTimestampOrAverage(t *testing.T) {
 	})
 }
 
-// Head messages are read for one queue, for a page, or if the column is requested. A long list causes no reads.
+// Head messages are read only for a single queue, a page, or a request that names the timestamp column. A long list causes no reads.
 func TestHeadMessagesAreReadOnlyWhenNeeded(t *testing.T) {
 	w := newWorld(t)
 	const length = api.MaxPageSize + 1

@@ -99,7 +99,7 @@ type queueJSON struct {
 	*queueDetails
 }
 
-// queueStats are omitted when the queue's leader does not respond or the request disables statistics.
+// queueStats holds a queue's statistics. They are omitted if the queue's leader does not respond or the request disables them.
 type queueStats struct {
 	Persistent         uint64   `json:"messages_persistent"`
 	InMemory           uint64   `json:"messages_ram"`
@@ -151,7 +151,7 @@ type queueDetails struct {
 	Deliveries []any          `json:"deliveries"`                // always empty
 	Returns    []class        `json:"message_returns,omitempty"` // histogram of requeue counts near the head of the queue
 	Latency    float64        `json:"commit_latency,omitempty"`  // commit time of the group's last batch, in ms
-	Publishers int            `json:"publishers"`                // channels that have published to the queue
+	Publishers int            `json:"publishers"`                // number of channels that have published to the queue
 	ReadyAgain uint64         `json:"messages_ready_returned"`
 	// ByPriority counts ready messages. It is omitted for long queues and for queues without priorities.
 	ByPriority   map[uint8]uint64 `json:"messages_by_priority,omitempty"`
@@ -183,7 +183,7 @@ func (s *queueAPI) delayed(ctx context.Context, hidden []queue.ID, sampling stat
 	return sum
 }
 
-// delaysFor returns the hidden queues of the delayed message exchanges that q is bound to.
+// delaysFor returns the hidden queue of each delayed message exchange with a binding to q.
 func (s *queueAPI) delaysFor(q *topology.Queue) (hidden []queue.ID) {
 	s.defs.View(func(t *topology.Topology) {
 		for _, b := range t.BindingsTo(q.VHost, q.Name, false) {
@@ -203,12 +203,12 @@ func (s *queueAPI) retries(q *topology.Queue) (wait bool) {
 
 // Place names the nodes that hold a queue.
 type Place struct {
-	Leader          string // "" while none is known
+	Leader          string // "" if no leader is known
 	Members, Online []string
 }
 
-// describeQueue fills in the fields that come from the definitions. If its last argument names a field, it skips all other fields that are
-// expensive to compute.
+// describeQueue fills in the fields that come from the definitions. If the "only" argument names a field, describeQueue skips every
+// expensive field except that one.
 func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJSON {
 	wanted := func(member string) bool { return only == "" || only == member }
 	j := queueJSON{
@@ -240,8 +240,8 @@ func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJS
 	return j
 }
 
-// place fills in the nodes that hold a queue. It must not be called inside View, because it locks the definitions again and
-// would deadlock if a writer were waiting.
+// place fills in a queue's placement. Do not call it inside View: place also locks the definitions, and nested locking deadlocks if a
+// writer is waiting.
 func (s *queueAPI) place(j *queueJSON, q *topology.Queue) {
 	j.at(q, s.placeOf(q))
 }
@@ -330,7 +330,7 @@ func (s *queueAPI) purgeQueue(w http.ResponseWriter, r *http.Request, p api.Para
 	})
 }
 
-// queueAction rejects every action, as RabbitMQ 4 does. Actions applied only to mirrored queues.
+// queueAction rejects every action, as RabbitMQ 4 does. Actions existed only for classic mirrored queues.
 func (s *queueAPI) queueAction(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if _, err := s.defs.FindQueue(p); err != nil {
 		return err

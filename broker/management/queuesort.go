@@ -21,8 +21,8 @@ import (
 const (
 	snapshotTTL  = 5 * time.Second // how long a sort order is reused
 	maxSnapshots = 16              // at this limit, a new snapshot evicts the oldest one
-	// uncachedQueues is the number of queues that a cluster must exceed before sort orders are cached. Sorting fewer queues is cheap, and a
-	// stale order would be noticeable in a short list.
+	// uncachedQueues is the threshold for caching sort orders. Up to this number of queues in the cluster, nothing is cached. A short list
+	// is cheap to sort, and a stale order would be noticeable.
 	uncachedQueues = 1000
 )
 
@@ -30,13 +30,13 @@ const (
 type queueSnapshot struct {
 	key     string
 	expires time.Time
-	column  nodequery.Column // the values sorted by; set only if the column is a statistic
+	column  nodequery.Column // the sort keys; set only if the column is a statistic
 	index   []queueName      // the queue index from which this snapshot was built
 	sorted  []queueName
 }
 
-// snapshotCache holds recent snapshots. No lock is held while nodes are queried, so concurrent
-// requests that miss the cache each build a snapshot.
+// snapshotCache holds recent snapshots. It holds no lock while nodes are queried, so concurrent cache misses may build the same snapshot
+// more than once.
 type snapshotCache struct {
 	mu   sync.Mutex
 	list []*queueSnapshot // oldest first
@@ -71,8 +71,8 @@ func (c *snapshotCache) removeExpired() {
 	c.list = slices.DeleteFunc(c.list, func(s *queueSnapshot) bool { return !time.Now().Before(s.expires) })
 }
 
-// sortedQueueNames returns the current queues of some vhosts in ascending order of a column, with ties
-// ordered by vhost and name. The order may be up to snapshotTTL old. The caller must not modify the result.
+// sortedQueueNames returns the current queues in vhosts, sorted by column in ascending order. Ties are ordered by vhost and name. The order
+// may be stale by up to snapshotTTL. The caller must not modify the result.
 func (s *queueAPI) sortedQueueNames(ctx context.Context, column string, vhosts []string, ranges stats.Ranges) ([]queueName, error) {
 	index := s.allQueueNames()
 	if column == "" || len(index) == 0 {
@@ -85,7 +85,7 @@ func (s *queueAPI) sortedQueueNames(ctx context.Context, column string, vhosts [
 		return snap.sorted, nil
 	}
 	var err error
-	if isStatistic && !cached { // if cached, only the set of queues changed, so reuse the cached values
+	if isStatistic && !cached { // a cached snapshot's values are reused, even though the set of queues has changed
 		if !snap.column.Partial() {
 			snap.column = nodequery.Column{}
 		}
@@ -122,7 +122,7 @@ func sortByStatistic(names []queueName, name string, column nodequery.Column) []
 	}, cmp.Compare[float64])
 }
 
-// sortByField sorts by a field that is not a statistic: a part of the queue's definition, its placement, its state or its owner.
+// sortByField sorts by a field of the queues' definition, placement, state or owner. It does not handle statistics.
 func (s *queueAPI) sortByField(ctx context.Context, names []queueName, column string) []queueName {
 	type location struct { // queues with the same location have the same Place
 		group uint64
@@ -159,7 +159,7 @@ func (s *queueAPI) sortByField(ctx context.Context, names []queueName, column st
 	return api.SortedByKeys(names, keys, api.SortKey.Compare)
 }
 
-// eachQueue calls f within a View for each of the named queues that still exists.
+// eachQueue calls f for each named queue, skipping deleted queues. The calls run inside a View.
 func (s *queueAPI) eachQueue(names []queueName, f func(t *topology.Topology, i int, q *topology.Queue)) {
 	s.defs.View(func(t *topology.Topology) {
 		for i, n := range names {

@@ -22,7 +22,7 @@ func (w *ledWorld) list(path string) (names []listed) {
 	return names
 }
 
-// A node reads head messages for one second per query. Further queries read the rest, even if other queues are busy.
+// A node spends one second per query reading head messages. Further queries read the remaining heads, even if other queues are busy.
 func TestSortByHeadTimestampOnASlowDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLedWorld(t)
@@ -68,7 +68,7 @@ func TestTimedOutSortFailsAndResumes(t *testing.T) {
 	}
 }
 
-// Sorting reads no messages of other virtual hosts, and a cached order reads none at all.
+// Sorting reads no messages from other virtual hosts. With a cached order, it reads no messages at all.
 func TestSortingReadsOnlyTheHeadsItNeeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLedWorld(t)

@@ -126,7 +126,7 @@ func statisticColumns() []string {
 	})
 }
 
-// After any changes, a page has the same order as the unpaged list, which is sorted by the values that it shows.
+// After any changes, a page has the same order as the unpaged list. That list is sorted by its displayed values.
 func TestPagesMatchTheListAfterRandomChanges(t *testing.T) {
 	rng := seeded(t)
 	columns := append(statisticColumns(), "vhost", "policy", "type", "node", "state", "arguments.x-max-length", "effective_policy_definition.max-length")
@@ -190,7 +190,7 @@ func (s *shaker) comparePage(step int, path, filter string) {
 	case s.silent == "":
 		_, body := s.do(path)
 		s.must(json.Unmarshal([]byte(body), &want))
-	default: // a node is down, and unpaged lists sort its queues differently; compare with an uncached page
+	default: // compare with an uncached page, because an unpaged list sorts the queues of a down node differently
 		kept := s.server
 		fresh, err := New(kept.cfg)
 		s.must(err)

@@ -9,7 +9,7 @@ import (
 type toleranceJSON struct {
 	NodeFailures      int      `json:"node_failures"`
 	Metadata          int      `json:"metadata"`           // failures that the meta group tolerates; -1 if it has no majority
-	LimitingGroups    []uint64 `json:"limiting_groups"`    // queue groups that tolerate no more than NodeFailures
+	LimitingGroups    []uint64 `json:"limiting_groups"`    // queue groups that tolerate at most NodeFailures node failures
 	UnavailableGroups []uint64 `json:"unavailable_groups"` // queue groups that have no majority now
 }
 
@@ -49,7 +49,7 @@ func metadataNeeds(node string, h Health, views []Sight) bool {
 	return slices.Contains(live, node) && spareVoters(len(live), h.MetadataVoters) < 1
 }
 
-// spareVoters is the number of live voters beyond a majority; it is negative without a majority.
+// spareVoters returns the number of live voters minus the quorum size. The result is negative if the quorum is lost.
 func spareVoters(live, voters int) int { return live - (voters/2 + 1) }
 
 func (g *groupJSON) spareVoters() int { return spareVoters(g.liveVoters(), len(g.Replicas)) }
@@ -71,8 +71,8 @@ func (g *groupJSON) awaits(node string) bool {
 	return slices.ContainsFunc(g.Replicas, func(r groupReplicaJSON) bool { return r.Node == node && !r.follows() })
 }
 
-// awaitsNewReplica reports whether a node that has no replica of the group must wait for the group to be fully replicated before it counts
-// as caught up. Moving a replica only for balance does not make a group under-replicated.
+// awaitsNewReplica reports whether node must wait for g to be fully replicated before counting as caught up. It applies only to nodes
+// without a replica of g. A replica move for load balancing does not make g under-replicated.
 func (g *groupJSON) awaitsNewReplica(node string, plan GroupPlan, h Health) bool {
 	if g.lists(node) {
 		return false
@@ -80,9 +80,8 @@ func (g *groupJSON) awaitsNewReplica(node string, plan GroupPlan, h Health) bool
 	if slices.Contains(plan.Target, node) {
 		return g.liveVoters() < plan.Size
 	}
-	// The node may still be assigned a replica, because only a few groups get new replicas at a time. A new server may be replacing a lost
-	// one, so it waits for all under-replicated groups. A restarted node waits only if the cluster is so small that no other node can take
-	// the replica.
+	// The node may still be assigned a replica, because only a few groups get new replicas at a time. A new node may be replacing a lost
+	// node, so it waits for all under-replicated groups. A restarted node waits only if the cluster has no spare node for the replica.
 	return len(plan.Replicas)-len(plan.Replaced) < plan.Size && (h.FirstStart || h.Members <= plan.Size)
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
-// A node that was frozen or partitioned may not know yet that a user has lost the administrator tag.
+// After a process pause or a partition, a node may not know yet that a user has lost the administrator tag.
 func TestChangesAreAuthorizedAfterTheReadBarrier(t *testing.T) {
 	const makeAnother = `PUT /api/users/back {"password":"x","tags":"administrator"}`
 	for _, c := range []struct {

@@ -50,7 +50,7 @@ func TestReadinessConditions(t *testing.T) {
 	}
 }
 
-// n2 was replaced by a new server of the same name. That server responds with an empty replica, while the groups still list the old one.
+// n2 was replaced by a new server with the same name. The new server reports an empty replica, and the groups still list the old server.
 func TestQuorumCheckDoesNotCountAReplacedServer(t *testing.T) {
 	all, sights := []string{"n1", "n2", "n3"}, ledByN1(voting("n2"), voting("n3"))
 	if g := groupOf(GroupPlan{ID: 7, Replicas: all, Replaced: []string{"n2"}}, sights); !g.needs("n3") {

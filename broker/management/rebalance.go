@@ -43,12 +43,12 @@ func (s *rebalanceAPI) routes() []api.Route {
 
 // Balancer moves the leaders of queue groups. Nodes are identified by name.
 type Balancer interface {
-	// SpreadLeaders assigns group leaders so that each node leads a similar number of the selected queues. It returns the
-	// leader of each group that contains selected queues or was reassigned. Groups with no eligible leader are omitted.
+	// SpreadLeaders assigns group leaders so that each node leads a similar number of the selected queues. The result maps groups to
+	// leaders. It covers groups with selected queues and reassigned groups, but omits any group without an eligible leader.
 	SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad) (map[uint64]string, error)
-	// Transfer starts one attempt to move the leadership of a group, if this node leads it.
+	// Transfer starts one attempt to transfer a group's leadership. It does nothing unless this node is the leader.
 	Transfer(group uint64, to string)
-	// Ineligible says why a node cannot lead, such as "down" or "drained". It returns "" if the node can.
+	// Ineligible returns the reason why a node cannot lead, such as "down" or "drained". It returns "" for an eligible node.
 	Ineligible(node string) string
 }
 
@@ -58,7 +58,7 @@ type GroupLoad struct {
 	Leader   string // "": none
 }
 
-// rebalanceJSON is the outcome of a rebalance. All counts are of the selected queues.
+// rebalanceJSON is the outcome of a rebalance. Its counts include only the selected queues.
 type rebalanceJSON struct {
 	Complete     bool              `json:"complete"`
 	LargestGroup int               `json:"largest_group"` // queue count of the largest group; a group's queues move together
@@ -70,7 +70,7 @@ type leaderShareJSON struct {
 	Name         string `json:"name"`
 	Queues       int    `json:"queues"`
 	QueuesBefore int    `json:"queues_before"`
-	Ineligible   string `json:"ineligible"` // why the node cannot lead, or "" if it can
+	Ineligible   string `json:"ineligible"` // the reason why the node cannot lead; "" for an eligible node
 }
 
 // pendingMoveJSON describes a group whose leadership has not yet moved to the assigned node.
@@ -78,18 +78,18 @@ type pendingMoveJSON struct {
 	Group  uint64 `json:"group"`
 	Queues int    `json:"queues"`
 	Leader string `json:"leader"` // "": none
-	Target string `json:"target"` // "": no eligible node can lead it, so waiting does not help
+	Target string `json:"target"` // "" if no node is eligible to lead the group; waiting does not help then
 	Reason string `json:"reason"`
 }
 
 const (
-	// rebalancePoll is how often a rebalance checks the leaders and repeats its transfer requests.
+	// rebalancePoll is the interval for checking the leaders and repeating transfer requests during a rebalance.
 	rebalancePoll = 200 * time.Millisecond
 	// reportTime is the part of the request timeout reserved for the report. One unresponsive node delays the report by 2 s.
 	reportTime = 2500 * time.Millisecond
 )
 
-// queueSelection is the set of replicated queues that a rebalance evens out.
+// queueSelection selects the replicated queues to rebalance.
 type queueSelection struct {
 	kind           string // a queue type, or "all"
 	vhosts, queues string // regular expressions
@@ -151,7 +151,7 @@ func (s *rebalanceAPI) rebalanceAll(w http.ResponseWriter, r *http.Request, _ ap
 	return api.Done(w, false)
 }
 
-// rebalanceSelected takes a queue type and patterns, and always responds with the report.
+// rebalanceSelected rebalances the queues selected by queue type and name patterns. It always responds with the rebalance report.
 func (s *rebalanceAPI) rebalanceSelected(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	f, err := api.Body(r)
 	if err != nil {
@@ -168,7 +168,7 @@ func (s *rebalanceAPI) rebalanceSelected(w http.ResponseWriter, r *http.Request,
 	return api.Reply(w, report)
 }
 
-// rebalance spreads the leaders of the selected queues evenly. It waits for the transfers as long as the timeout allows.
+// rebalance distributes the leaders of the selected queues evenly. It waits until the transfers finish or the time runs out.
 func (s *rebalanceAPI) rebalance(r *http.Request, x queueSelection) (rebalanceJSON, error) {
 	ctx := r.Context()
 	waiting, cancel := context.WithTimeout(ctx, s.timeout-min(reportTime, s.timeout/2))

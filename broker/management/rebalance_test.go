@@ -25,7 +25,7 @@ func (b *fakeBalancer) SpreadLeaders(_ context.Context, loads map[uint64]GroupLo
 func (b *fakeBalancer) Transfer(uint64, string)  { b.transfers++ }
 func (b *fakeBalancer) Ineligible(string) string { return "" }
 
-// rebalanceWorld has a classic queue, a quorum queue and a stream in group 7, which n1 leads.
+// rebalanceWorld returns a fixture with a classic queue, a quorum queue and a stream in group 7. Node n1 leads the group.
 func rebalanceWorld(t *testing.T) *world {
 	w := newWorld(t)
 	for _, kind := range []string{"classic", "quorum", "stream"} {

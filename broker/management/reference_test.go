@@ -63,7 +63,7 @@ func routeTables(s *Server) string {
 	return b.String()
 }
 
-// generatedMark ends the part of docs/reference/http-api.md that is written by hand.
+// generatedMark marks the start of the generated part of docs/reference/http-api.md.
 const generatedMark = "<!-- The rest is generated from broker/management/reference.txt: go test ./broker/management -run Reference -docs -->\n"
 
 // requiredTag returns the user tag that a route requires.

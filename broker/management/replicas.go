@@ -20,7 +20,7 @@ type replicaAPI struct {
 	placeOf  func(*topology.Queue) Place
 	nodes    api.NodeSet
 	replicas Replicas
-	closed   string // if set, the reason why only the control socket may use the routes
+	closed   string // the reason for restricting the routes to the control socket, or ""
 }
 
 func (s *replicaAPI) routes() []api.Route {
@@ -65,11 +65,11 @@ type Replicas interface {
 	Replicas(ctx context.Context, group uint64) []Replica
 	AddReplica(ctx context.Context, group uint64, node string) error
 	RemoveReplica(ctx context.Context, group uint64, node string) error
-	// GrowGroup adds replicas until the group has the given number or every eligible node has a replica.
+	// GrowGroup grows the group to count replicas. It stops early if every eligible node already has a replica.
 	GrowGroup(ctx context.Context, group uint64, count int) error
 	// Lead pins the group's leadership to a node.
 	Lead(ctx context.Context, group uint64, node string) error
-	// Rebalance unpins the leaders that Lead has pinned, so that the cluster spreads them again.
+	// Rebalance removes the leader pins set by Lead, so that the cluster balances the leaders again.
 	Rebalance(ctx context.Context) error
 	// Lost describes the groups that have lost a majority of their replicas and cannot elect a leader.
 	Lost(ctx context.Context) ([]Remains, error)
@@ -136,7 +136,8 @@ func (s *replicaAPI) quorumStatus(w http.ResponseWriter, r *http.Request, p api.
 	return api.Reply(w, rows)
 }
 
-// changeReplicas calls change with the group of the queue named in the path, and the node named in the body.
+// changeReplicas returns a handler that applies the change function to a queue's group. The URL path names the queue, and the request body
+// names the node.
 func (s *replicaAPI) changeReplicas(what string, change func(Replicas, context.Context, uint64, string) error) api.Handler {
 	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
 		q, err := s.defs.FindQueue(p)
@@ -155,7 +156,7 @@ func (s *replicaAPI) changeReplicas(what string, change func(Replicas, context.C
 		}
 		s.audit.Record(r, "replicas."+what, "vhost", q.VHost, "queue", q.Name, "group", q.Group, "node", node)
 		if r.Method == http.MethodDelete {
-			w.WriteHeader(http.StatusAccepted) // 202, because the replica is removed only after its replacement is added
+			w.WriteHeader(http.StatusAccepted) // the removal is asynchronous, because a replacement replica must be added first
 			return nil
 		}
 		return api.Done(w, false)
@@ -175,7 +176,7 @@ func nodeIn(r *http.Request) (node string, err error) {
 	return node, nil
 }
 
-// growReplicas adds a replica on the path's node to each group with a matching queue.
+// growReplicas adds a replica to each group with a matching queue. The URL path names the node for the new replicas.
 func (s *replicaAPI) growReplicas(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if !slices.Contains(s.nodes.Names(), p["node"]) {
 		return api.ErrMissing
@@ -200,7 +201,7 @@ func (s *replicaAPI) growToCount(w http.ResponseWriter, r *http.Request, _ api.P
 	return s.grow(w, r, f, []any{"count", count}, func(group uint64, members int) error {
 		to := int(count)
 		if f["strategy"] == "even" {
-			to = min(to, members+1) // "even" selects groups of even size, and adds one replica to make it odd
+			to = min(to, members+1) // the "even" strategy adds one replica to each even-sized group
 		}
 		return s.replicas.GrowGroup(r.Context(), group, to)
 	})

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// groupAPI serves the state of the cluster and its queue groups, and forced recovery.
+// groupAPI serves the routes for cluster status, queue group status and forced recovery.
 type groupAPI struct {
 	defs     api.Catalog
 	audit    *auditlog.Log
@@ -34,19 +34,18 @@ func (s *groupAPI) routes() []api.Route {
 	}
 }
 
-// Sight is a node's local view of the cluster: the nodes that it can reach, its disk latency, and
-// the queue groups that it has replicas of.
+// Sight is a node's local view of the cluster: its reachable peers, its disk latency and its queue group replicas.
 type Sight struct {
 	Node       string             `json:"node"`
 	Zone       string             `json:"zone"`
-	Sees       []string           `json:"sees"`        // the nodes that it can reach
+	Sees       []string           `json:"sees"`        // the nodes reachable from this node
 	RoundTrips map[string]float64 `json:"round_trips"` // round-trip time to each node, in ms
 	SyncTime   float64            `json:"sync_time"`   // p99 latency of log syncs, in ms
 	Groups     []GroupMember      `json:"groups"`
 
-	MetadataLost bool `json:"metadata_lost"` // its replica of the meta group is being rebuilt and does not vote
+	MetadataLost bool `json:"metadata_lost"` // the node's meta group replica is being rebuilt and does not vote
 
-	Transactions *TransactionStats `json:"transactions,omitempty"` // nil from an older node
+	Transactions *TransactionStats `json:"transactions,omitempty"` // nil if the node runs an older version
 	Clock        *ClockSkew        `json:"clock,omitempty"`        // nil if the node has not measured any other node's clock
 }
 
@@ -61,7 +60,7 @@ type TransactionStats struct {
 	Committed       uint64            `json:"committed"`
 	Aborted         map[string]uint64 `json:"aborted"` // by reason
 	Unknown         uint64            `json:"unknown"`
-	Prepared        int               `json:"prepared_parts"`   // prepared transaction parts now in the groups that the node leads
+	Prepared        int               `json:"prepared_parts"`   // current number of prepared transaction parts in groups led by the node
 	ResolvedCommits uint64            `json:"resolved_commits"` // prepared parts committed after their coordinator stopped responding
 	ResolvedAborts  uint64            `json:"resolved_aborts"`
 }
@@ -71,16 +70,16 @@ type GroupMember struct {
 	Group         uint64     `json:"group"`
 	Leading       bool       `json:"leading"`
 	Damaged       bool       `json:"damaged"`   // the replica is being rebuilt
-	NoLeader      bool       `json:"no_leader"` // it knows of no leader, as after a restart
+	NoLeader      bool       `json:"no_leader"` // the replica knows no leader, for example after a restart
 	Term          uint64     `json:"term"`
-	LedSince      int64      `json:"led_since"` // Unix ms; 0 if it is not the leader
+	LedSince      int64      `json:"led_since"` // when the replica became leader, in Unix ms; 0 if it is not the leader
 	Elections     uint64     `json:"elections"` // elections seen since the replica was opened
-	Lately        uint64     `json:"lately"`    // elections that it has seen in the last hour
+	Lately        uint64     `json:"lately"`    // elections seen in the last hour
 	Last          uint64     `json:"last"`      // last log index
 	Bytes         int64      `json:"bytes"`     // size of the log on disk
 	Snapshot      uint64     `json:"snapshot"`  // index of the latest snapshot
 	SnapshotBytes int        `json:"snapshot_bytes"`
-	SnapshotAt    int64      `json:"snapshot_at"` // Unix ms; 0 if taken before the replica was opened
+	SnapshotAt    int64      `json:"snapshot_at"` // time of the latest snapshot, in Unix ms; 0 if taken before the replica was opened
 	Followers     []Follower `json:"followers"`   // the leader's view of its followers
 }
 
@@ -91,16 +90,16 @@ type Follower struct {
 	Last  uint64 `json:"last"`
 	Bytes int64  `json:"bytes"` // approximate size of the missing entries
 	Since int64  `json:"since"` // when the first missing entry was written, in Unix ms; 0 if unknown
-	Heard int64  `json:"heard"` // last contact in Unix ms; 0 if it was just now
+	Heard int64  `json:"heard"` // time of the last contact, in Unix ms; 0 means just now
 
-	Overdue bool `json:"overdue"` // the follower still lacks an entry that is seconds old by the leader's clock
+	Overdue bool `json:"overdue"` // the follower's first missing entry is seconds old, measured on the leader's clock
 }
 
 // GroupPlan is the current and desired placement of a group.
 type GroupPlan struct {
 	ID        uint64
 	Replicas  []string // names of nodes
-	Replaced  []string // entries of Replicas that are permanently gone, even if a new node reuses the name
+	Replaced  []string // elements of Replicas that are permanently gone; a new node may have reused the name
 	Target    []string // names of the nodes that should have replicas
 	Size      int      // desired number of replicas
 	Preferred string   // the preferred leader
@@ -114,7 +113,7 @@ type groupJSON struct {
 	Leader        string             `json:"leader"`
 	Preferred     string             `json:"preferred"`
 	Chosen        bool               `json:"chosen" renamed:"leader_pinned"` // an operator has pinned Preferred
-	LeaderSince   int64              `json:"leader_since"`                   // Unix ms; 0 while the leader takes over
+	LeaderSince   int64              `json:"leader_since"`                   // start of the current leadership, in Unix ms; 0 during a takeover
 	Queues        int                `json:"queues"`
 	Term          uint64             `json:"term"`
 	Elections     uint64             `json:"elections"`
@@ -135,22 +134,21 @@ type groupReplicaJSON struct {
 	Behind  uint64 `json:"behind"`                    // number of entries behind the leader
 	Bytes   int64  `json:"behind_bytes"`              // approximate size of the missing entries
 	Since   int64  `json:"behind_since"`              // when the first missing entry was written, in Unix ms; 0 if unknown
-	Heard   int64  `json:"last_contact"`              // Unix ms; 0 if it was just now
+	Heard   int64  `json:"last_contact"`              // time of the last contact, in Unix ms; 0 means just now
 
-	catchingUp bool // it has not heard from the leader yet, or lacks old entries
+	catchingUp bool // the replica has not heard from the leader yet, or lacks old entries
 }
 
 // live reports whether the replica counts toward a majority.
 func (r *groupReplicaJSON) live() bool { return r.Alive && r.Voter && !r.Damaged && r.Heard == 0 }
 
-// follows reports whether the replica is live and caught up, so that it would not delay a commit.
+// follows reports whether the replica is live and caught up. Such a replica does not delay commits.
 func (r *groupReplicaJSON) follows() bool { return r.live() && !r.catchingUp && r.Behind <= maxLag }
 
 // groupStates lists the states of a group, worst first.
 var groupStates = []string{"no leader", "damaged", "under-replicated", "lagging", "ok"}
 
-// maxLag is how many entries a replica may be behind before it counts as lagging. It is nonzero because some entries are
-// always in flight under load.
+// maxLag is the maximum lag, in entries, of a caught-up replica. It is nonzero because some entries are always in flight under load.
 const maxLag = 1000
 
 // clusterViews asks every node for its view of the cluster.
@@ -161,8 +159,8 @@ func (s *groupAPI) clusterViews(ctx context.Context) []Sight {
 // clusterJSON is the cluster as its nodes see it.
 type clusterJSON struct {
 	Nodes      []clusterNodeJSON             `json:"nodes"`
-	Sight      map[string]map[string]bool    `json:"sight" renamed:"reachability"` // by source and destination node
-	RoundTrips map[string]map[string]float64 `json:"round_trips"`                  // in ms, by source and destination node
+	Sight      map[string]map[string]bool    `json:"sight" renamed:"reachability"` // reachability, keyed by source node and then destination node
+	RoundTrips map[string]map[string]float64 `json:"round_trips"`                  // in ms, keyed by source node and then destination node
 	Tolerance  toleranceJSON                 `json:"failure_tolerance"`
 }
 
@@ -226,8 +224,8 @@ func (s *groupAPI) groupStatuses(views []Sight) []groupJSON {
 	return list
 }
 
-// needs reports whether stopping the node would leave the group without a majority, or dependent on a lagging replica. It is false for a
-// group with one replica, which is not expected to stay available.
+// needs reports whether stopping the node would cost the group its majority or make the majority depend on a lagging replica. It returns
+// false for a single-replica group, because such a group is not expected to stay available.
 func (g *groupJSON) needs(node string) bool {
 	here, others := false, 0
 	for _, r := range g.Replicas {

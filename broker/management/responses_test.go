@@ -85,7 +85,7 @@ func populatedWorld(t *testing.T) *world {
 // variable matches a parameter in a path pattern.
 var variable = regexp.MustCompile(`{(\w+)}`)
 
-// examplePath returns a path of the endpoint that refers to an object in populatedWorld.
+// examplePath returns an example URL path for the endpoint. The path refers to an object in populatedWorld.
 func examplePath(r api.Endpoint) string {
 	values := map[string]string{
 		"vhost": "%2F", "user": "u", "queue": "q1", "exchange": "x", "source": "x", "destination": "q1", "props": "k", "node": "n1", "group": "1",

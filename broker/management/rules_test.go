@@ -31,7 +31,7 @@ func TestDeclareStripsLineBreaksFromNames(t *testing.T) {
 	})
 }
 
-// A definitions import can create names with line breaks. Stripping the line break would delete the wrong object.
+// A definitions import can create names with line breaks. If DELETE stripped line breaks, it would delete the wrong object.
 func TestDeleteUsesTheExactName(t *testing.T) {
 	w := newWorld(t)
 	for _, name := range []string{"a", "a\n"} {
@@ -135,7 +135,7 @@ func TestRelaxedRedeclareApplies(t *testing.T) {
 	})
 }
 
-// countingQueues counts the declares that reach a queue's leader. Each one restarts the queue's x-expires timer.
+// countingQueues counts the declare requests sent to a queue's leader. Each request restarts the queue's x-expires timer.
 type countingQueues struct {
 	core.Queues
 	declares int

@@ -23,7 +23,7 @@ type sample struct {
 	Timestamp int64  `json:"timestamp"` // milliseconds since 1970
 }
 
-// add adds the rate and samples of other. It does not update the averages.
+// add adds other's rate and samples to d. It does not update the averages.
 func (d *details) add(other *details) {
 	d.Rate += other.Rate
 	for i, s := range other.Samples {
@@ -35,10 +35,10 @@ func (d *details) add(other *details) {
 	}
 }
 
-// samplesMax is how many steps a request may ask for, as in RabbitMQ.
+// samplesMax is the maximum number of sample intervals per request, as in RabbitMQ.
 const samplesMax = 500
 
-// ranges parses the age and step in seconds for each family of statistics. It ignores values that are not numbers.
+// ranges parses the <family>_age and <family>_incr query parameters, which are in seconds. It ignores non-numeric values.
 func ranges(request *http.Request) (r stats.Ranges, err error) {
 	q, now := request.URL.Query(), time.Now()
 	for family, prefix := range [stats.Families]string{"lengths", "msg_rates", "data_rates", "node_stats"} {
@@ -77,7 +77,7 @@ func detail(s stats.Schema, f *stats.Figures, r *stats.Ranges, column int) detai
 	return d
 }
 
-// statsMap holds each column of a family under the keys name and name_details.
+// statsMap holds a family of statistics. Each statistic has two keys: <name> and <name>_details.
 type statsMap map[string]any
 
 func statsOf(s stats.Schema, f *stats.Figures, r *stats.Ranges, family stats.Family) statsMap {

@@ -13,7 +13,7 @@ import (
 // object is a JSON object.
 type object = map[string]any
 
-// schemas derives JSON Schemas from Go types. It stores the schemas of structs by name, for references.
+// schemas derives JSON Schemas from Go types. It stores struct schemas by name, so that other schemas can refer to them.
 type schemas object
 
 func (s schemas) of(t reflect.Type) object {
@@ -73,7 +73,7 @@ func (s schemas) named(t reflect.Type) object {
 	return s.keep(name, schema)
 }
 
-// page returns the schema for a page of a list, such as QueuePage.
+// page returns the schema for one page of a list. An example is the QueuePage schema.
 func (s schemas) page(list reflect.Type) object {
 	whole := s.named(reflect.TypeFor[api.PageJSON]())
 	if list.Elem().Kind() == reflect.Interface {

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
-// Session is an AMQP 1.0 session in listings. Directions are relative to the broker: clients publish on incoming links.
+// Session is the API representation of an AMQP 1.0 session. Directions are relative to the broker: clients publish on incoming links.
 type Session struct {
 	Channel              uint16         `json:"channel_number"`
 	HandleMax            uint32         `json:"handle_max"`
@@ -56,7 +56,7 @@ type linkFilter struct {
 	Value      json.RawMessage `json:"value"`
 }
 
-// DescribeSession converts a session to its form in listings, with the links sorted by handle.
+// DescribeSession returns a session's API representation, with the links sorted by handle.
 func DescribeSession(i *core.SessionInfo) Session {
 	s := Session{
 		Channel: i.Channel, HandleMax: i.HandleMax, NextIncomingID: i.NextIncomingID, IncomingWindow: i.IncomingWindow,

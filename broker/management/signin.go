@@ -17,8 +17,7 @@ type Login struct {
 	// At lists the identity providers in display order. If it is empty, users log in with passwords.
 	At        []*oauth2.SignIn
 	Passwords bool // also offer password login
-	// Page is the public URL of the UI, for OAuth 2 redirects. If empty, the URL from the browser is validated and
-	// used.
+	// Page is the public URL of the UI, for OAuth 2 redirects. If Page is empty, the server validates and uses the browser's URL.
 	Page string
 	// Certified reports whether this node has a certificate for a host. It may be nil.
 	Certified func(host string) bool
@@ -53,15 +52,15 @@ func (s *loginAPI) authSettings(w http.ResponseWriter, _ *http.Request, _ api.Pa
 	return api.Reply(w, how)
 }
 
-// The UI needs these paths before a login, so they are outside /api, which requires credentials.
+// The UI needs these paths before login. They are outside /api because /api requires credentials.
 const (
 	loginMethodsFile = "login.json" // lists the login methods
 	providerRedirect = "login"      // redirects to an identity provider
-	// callback is the OAuth 2 redirect path. It matches RabbitMQ's, because an identity provider may allow only that path.
+	// callback is the OAuth 2 redirect path. It is the same as in RabbitMQ, because an identity provider may allow only that path.
 	callback = "js/oidc-oauth/login-callback.html"
 )
 
-// withLoginFiles serves the management UI, if there is one, and the paths that it needs before a login.
+// withLoginFiles serves the paths needed before login. It also serves the management UI unless page is nil.
 func (s *loginAPI) withLoginFiles(page http.Handler) http.HandlerFunc {
 	if page == nil {
 		return func(w http.ResponseWriter, _ *http.Request) { api.WriteError(w, api.ErrMissing) }
@@ -117,10 +116,11 @@ var (
 		"When management.oauth_client_secret is set, the node needs either management_url or a TLS certificate for the host name")
 )
 
-// back returns the OAuth 2 redirect URI, which must point to this UI so that no other site receives the authorization code. A client can
-// forge both the page argument and the Host header. Without a client secret that is harmless: the provider redirects only to registered
-// URIs, and issues a token only to the client that started the login. With a secret, the host must be a loopback host or match this node's
-// certificate.
+// back returns the OAuth 2 redirect URI. The URI must point to this UI, so that no other site receives the authorization code.
+//
+// A requester can forge both the page argument and the Host header. Without an OAuth 2 client secret, forgery is harmless. The provider
+// redirects only to registered URIs, and issues a token only to the requester that started the login. With a client secret, the host must
+// be a loopback host or match this node's certificate.
 func (l *Login) back(r *http.Request, page string, secret bool) (string, error) {
 	if l.Page != "" {
 		return url.JoinPath(l.Page, callback)
@@ -139,7 +139,7 @@ func (l *Login) back(r *http.Request, page string, secret bool) (string, error) 
 	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).JoinPath(callback).String(), nil
 }
 
-// provider returns the identity provider of a resource server and the redirect URI.
+// provider returns a resource server's identity provider, together with the OAuth 2 redirect URI.
 func (s *loginAPI) provider(r *http.Request, server, page string) (at *oauth2.SignIn, back string, err error) {
 	i := slices.IndexFunc(s.methods.At, func(at *oauth2.SignIn) bool { return at.Server == server })
 	if i < 0 {

@@ -19,8 +19,8 @@ func (a answering) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(a(r)))}, nil
 }
 
-// provider returns an HTTP client for a fake identity provider that issues the token "t" for any code. The callback receives
-// each token request.
+// provider returns an HTTP client connected to a fake identity provider. The provider issues the token "t" for any authorization code. The
+// callback receives each token request.
 func provider(traded func(*http.Request)) *http.Client {
 	return &http.Client{Transport: answering(func(r *http.Request) string {
 		if r.Method == http.MethodPost {
@@ -31,7 +31,7 @@ func provider(traded func(*http.Request)) *http.Client {
 	})}
 }
 
-// A client that forges the page URL and the Host header must not obtain a code or benefit from the client secret.
+// Forging the page URL and the Host header must not yield an authorization code or make the server use its OAuth 2 client secret.
 func TestOAuthRedirectLeadsOnlyToThisUI(t *testing.T) {
 	for _, c := range []struct {
 		name, page, host string

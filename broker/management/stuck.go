@@ -36,19 +36,19 @@ func (s *stuckAPI) routes() []api.Route {
 }
 
 const (
-	maxStuck            = 100         // entries per category; a list of thousands would not help
-	recentConnectionAge = time.Minute // how long a connection counts as recent
-	minChurnRate        = 0.2         // connection churn below this rate, in connections per second, is not reported
+	maxStuck            = 100         // maximum entries per category; longer lists would not help an operator
+	recentConnectionAge = time.Minute // maximum age of a recent connection
+	minChurnRate        = 0.2         // lowest churn rate to report, in connections per second
 )
 
-// stuckJSON lists common causes of stalled messages, worst first in each category. Each node finds its own problems and
-// sends only those. The node that serves the request adds the leaderless queues.
+// stuckJSON lists common causes of stalled messages, worst first in each category. Each node reports only its local problems. Leaderless
+// queues are added by the node serving the HTTP request.
 type stuckJSON struct {
 	Blocked        []stuckClient       `json:"blocked"` // blocked publishers
 	Leaderless     []leaderlessQueue   `json:"leaderless"`
-	Unacknowledged []stuckQueue        `json:"unacknowledged"` // consumers hold messages but acknowledge none
-	Unconsumed     []stuckQueue        `json:"unconsumed"`     // ready messages but no consumers
-	Undelivered    []stuckQueue        `json:"undelivered"`    // ready messages and consumers, but no deliveries
+	Unacknowledged []stuckQueue        `json:"unacknowledged"` // queues whose consumers hold messages without acknowledging any
+	Unconsumed     []stuckQueue        `json:"unconsumed"`     // queues with ready messages but no consumers
+	Undelivered    []stuckQueue        `json:"undelivered"`    // queues with ready messages and consumers, but no deliveries
 	Paused         []stuckQueue        `json:"paused"`         // paused queues that have ready messages
 	Unroutable     []stuckChannel      `json:"unroutable"`     // channels that publish unroutable messages
 	Transactional  []stuckChannel      `json:"transactional"`
@@ -167,7 +167,7 @@ func worst[T interface{ rank() (float64, string) }](lists ...*[]T) {
 
 func (c stuckClient) rank() (float64, string) { return 0, c.Name }
 
-// rank orders a queue by the number of replicas that must return before it can elect a leader.
+// rank returns the queue's severity and name. The severity is the number of additional replicas needed for a majority.
 func (q leaderlessQueue) rank() (float64, string) {
 	return float64(len(q.Members)/2 + 1 - len(q.Online)), q.VHost + "/" + q.Name
 }
@@ -273,7 +273,8 @@ func (s *stuckAPI) addStuckQueues(ctx context.Context, j *stuckJSON, req *nodequ
 	j.Paused = find(nil, func(_ uint64, f *leader.Figures) float64 { return when(paused[f.Queue], f.Ready) })
 }
 
-// largest returns up to limit queues in vhosts with the highest values, skipping hidden and reply queues. It sorts values in place.
+// largest returns the queues with the highest values, up to limit. It considers only the given vhosts, and skips hidden queues and reply
+// queues. It sorts values in place.
 func (s *stuckAPI) largest(values []leader.Value, vhosts []string, limit int) (found []queueName) {
 	slices.SortFunc(values, func(a, b leader.Value) int {
 		return cmp.Or(cmp.Compare(b.Value, a.Value), cmp.Compare(a.Queue, b.Queue))

@@ -19,7 +19,7 @@ type Firehose interface {
 
 var errNoFirehose = errors.New("this server has no firehose")
 
-// switchTracing returns a handler that turns tracing on or off. It affects all nodes unless the query names one.
+// switchTracing returns a handler that turns tracing on or off. The change affects all nodes unless a query parameter names a node.
 func (s *vhostAPI) switchTracing(on bool) api.Handler {
 	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
 		node := r.URL.Query().Get("node")
@@ -33,7 +33,8 @@ func (s *vhostAPI) switchTracing(on bool) api.Handler {
 	}
 }
 
-// setTracing fails if the named node does not respond. If the name is "" (all nodes), a missing response is only a warning.
+// setTracing turns tracing on or off on one node, and fails if that node does not respond. If node is "", it addresses all nodes and only
+// warns about missing responses.
 func (s *vhostAPI) setTracing(w http.ResponseWriter, r *http.Request, vhost, node string, on bool) error {
 	if s.firehose == nil {
 		return errNoFirehose
@@ -63,7 +64,7 @@ func (s *vhostAPI) setTracing(w http.ResponseWriter, r *http.Request, vhost, nod
 	return nil
 }
 
-// applyTracing serves a request of the kind nodequery.Tracing, and reports whether it is for this node.
+// applyTracing serves a nodequery.Tracing request. It returns false if the request is addressed to another node.
 func (s *vhostAPI) applyTracing(req *nodequery.Request) bool {
 	if s.firehose == nil || len(req.VHosts) != 1 || (req.Name != "" && req.Name != s.nodes.Self()) {
 		return false

@@ -135,7 +135,7 @@ func (s *vhostAPI) listVHosts(w http.ResponseWriter, r *http.Request, _ api.Para
 	}
 	list := []vhostJSON{}
 	for _, name := range s.defs.VHosts(api.CallerOf(r.Context()).CanSeeVHost) {
-		if v, ok := s.findVHost(name); ok { // it may have been deleted meanwhile
+		if v, ok := s.findVHost(name); ok { // the vhost may have been deleted concurrently
 			list = append(list, s.showVHost(&v))
 		}
 	}
@@ -252,7 +252,7 @@ func (s *vhostAPI) protectVHost(protected bool) api.Handler {
 	}
 }
 
-// startVHost only validates the path, because a virtual host has no process that could be down.
+// startVHost only validates the URL path. Unlike in RabbitMQ, a virtual host has no process to start.
 func (s *vhostAPI) startVHost(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	switch {
 	case !s.defs.HasVHost(p["vhost"]):

@@ -197,7 +197,7 @@ func TestConversionFrom091(t *testing.T) {
 	}
 }
 
-// wideData is a data section in a non-minimal encoding, which re-encoding would change.
+// wideData is a data section in a non-minimal encoding. Re-encoding the section would change its bytes.
 var wideData = []byte("\x00\x80\x00\x00\x00\x00\x00\x00\x00\x75\xb0\x00\x00\x00\x02hi")
 
 func TestBrokerAnnotationsLeaveTheBareMessageUnchanged(t *testing.T) {
@@ -267,7 +267,7 @@ func TestRoutingSeesModifiedAnnotations(t *testing.T) {
 	}
 }
 
-// A client that adds an annotation often also sends back all the annotations that it received.
+// When adding an annotation, clients often send back all the received annotations as well.
 func TestModifiedAnnotationsCannotReplaceTheBrokersHistory(t *testing.T) {
 	for _, m := range inBothFormats(t) {
 		for _, name := range []string{"x-first-death-queue", "x-last-death-queue", "x-delivery-count", "x-acquired-count", "x-stream-offset"} {

@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// AppendGroupKey appends m's message group key to dst. If the field specified by source is missing, void or empty, m belongs
-// to no group and nothing is appended.
+// AppendGroupKey appends m's message group key to dst. The source argument names the field holding the key. If that field is missing, void
+// or empty, m belongs to no group and nothing is appended.
 func AppendGroupKey(dst []byte, source queue.GroupKey, m *queue.Message) []byte {
 	if source == queue.GroupByRoutingKey {
 		return append(dst, m.RoutingKey...)
@@ -51,8 +51,8 @@ func encodedProperty(properties []byte, wanted wire.PropertyFlags) []byte {
 	return nil
 }
 
-// appendKeyValue appends an encoded header value as a key. An integer becomes decimal text, because client libraries
-// choose different widths for the same number, and STOMP and MQTT can only send text.
+// appendKeyValue converts an encoded header value to a group key and appends it to dst. An integer becomes decimal text, so that equal
+// numbers give equal keys. Client libraries use different integer widths, and STOMP and MQTT can send only text.
 func appendKeyValue(dst, value []byte) []byte {
 	var n int64
 	switch b := value[1:]; value[0] {

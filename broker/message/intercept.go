@@ -14,7 +14,7 @@ const (
 	sentTime     = "x-opt-rabbitmq-sent-time"
 )
 
-// Mode says whether an interceptor is on, and what it does with a value that the publisher has set.
+// Mode specifies whether an interceptor is enabled and whether it overwrites a value set by the publisher.
 type Mode uint8
 
 const (
@@ -86,13 +86,14 @@ func hasHeader(p *wire.PropertyPieces, name string) bool {
 	return false
 }
 
-// replaceHeader sets a header and removes its duplicates, so that a client library cannot pick a duplicate over the broker's value.
+// replaceHeader sets a header and removes its duplicates. Otherwise a client library might read a duplicate instead of the new value.
 func replaceHeader(p *wire.PropertyPieces, name string, value []byte) {
 	p.DropHeader(name)
 	p.SetHeader(name, value)
 }
 
-// setTimestamp sets the timestamp in valid properties, in place. It finds the offset from the end, since only short strings follow.
+// setTimestamp sets the timestamp property in place. The properties must be valid. Only short strings follow the timestamp, so its offset
+// is computed from the end.
 func setTimestamp(properties []byte, now time.Time) []byte {
 	flags, at := flagsOf(properties), len(properties)
 	for flag, value := range wire.PropertyValues(properties) {

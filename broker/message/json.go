@@ -18,8 +18,8 @@ func JSONTable(t map[string]any) map[string]any {
 	return out
 }
 
-// JSONValue converts a field value for encoding/json, as RabbitMQ's HTTP API does. Times become seconds,
-// bytes become text if they are UTF-8, and numbers that are not finite become nil.
+// JSONValue converts a field value for encoding/json, as RabbitMQ's HTTP API does. Times become Unix seconds, valid UTF-8 byte slices
+// become strings, and NaN and infinities become nil.
 func JSONValue(v any) any {
 	switch v := v.(type) {
 	case map[string]any:

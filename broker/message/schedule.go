@@ -21,8 +21,8 @@ func (v *View) MessageID() string {
 // deliveryTime is the AMQP 1.0 annotation that JMS clients use instead of DeliverAt.
 const deliveryTime = "x-opt-delivery-time"
 
-// RequestedDueTime returns the name and value of the DeliverAt header or, in an AMQP 1.0 message, of the x-opt-delivery-time
-// annotation. It is cheap if the message has neither.
+// RequestedDueTime returns the name and value of the DeliverAt header. For an AMQP 1.0 message, it also accepts the x-opt-delivery-time
+// annotation. The call is cheap if the message has neither.
 func (v *View) RequestedDueTime() (name string, value any, ok bool) {
 	if !v.amqp10 {
 		value, ok = v.DeliverAtHeader()
@@ -36,7 +36,7 @@ func (v *View) RequestedDueTime() (name string, value any, ok bool) {
 	return "", nil, false
 }
 
-// DeliverAtHeader returns the value of the header DeliverAt. It is cheap for a message that has none.
+// DeliverAtHeader returns the value of the DeliverAt header. The call is cheap if the header is absent.
 func (v *View) DeliverAtHeader() (value any, ok bool) {
 	if !bytes.Contains(v.PropertyView.Headers, []byte(DeliverAt)) {
 		return nil, false
@@ -44,9 +44,9 @@ func (v *View) DeliverAtHeader() (value any, ok bool) {
 	return v.Header(DeliverAt)
 }
 
-// DueTime converts an integer, a timestamp or a decimal string to Unix milliseconds. A time before 1970 becomes 0.
-// A time that is more than ten years after now is refused, because it is probably in another unit. name is the header
-// or field that the value came from.
+// DueTime converts an integer, a timestamp or a decimal string to Unix milliseconds. A time before 1970 becomes 0. A time more than ten
+// years in the future is rejected, because it probably uses the wrong unit. The name argument identifies the header or field in error
+// messages.
 func DueTime(name string, value any, now time.Time) (int64, error) {
 	due, ok := topology.Integer(value)
 	switch v := value.(type) {

@@ -1,6 +1,6 @@
-// Package message reads and annotates the properties of a stored message. Properties are always stored in the AMQP 0-9-1
-// encoding. For an AMQP 1.0 message, they include only the fields that the broker acts on (see package format10). Use Of or
-// Converted to read its headers and remaining properties.
+// Package message reads and annotates the properties of a stored message. Properties are always stored in the AMQP 0-9-1 encoding. For an
+// AMQP 1.0 message, the stored properties include only the fields used by the broker (see package format10). To read such a message's
+// headers and other properties, call [Of] or [Converted].
 //
 // The package is pure. It never modifies its input, and changing one property preserves all others byte for byte.
 package message
@@ -21,7 +21,7 @@ import (
 const (
 	// MaxBodyBytes is the largest body that any configuration allows.
 	MaxBodyBytes = wire.BodySizeMax
-	// MaxLevel1Headers is the number of headers that a node at level 1 can decode.
+	// MaxLevel1Headers is the maximum number of headers that a node at cluster level 1 can decode.
 	MaxLevel1Headers = wire.TableEntriesMax
 
 	persistent    = 2               // the highest delivery mode
@@ -29,10 +29,10 @@ const (
 	maxExpiration = 315_360_000_000 // ten years in milliseconds
 )
 
-// View exposes the properties that the broker acts on, without copying them. It implements routing.Message.
+// View gives zero-copy access to the message properties used by the broker. It implements routing.Message.
 type View struct {
 	wire.PropertyView
-	Encoded []byte // the properties that the view was made from
+	Encoded []byte // the encoded properties underlying the view
 
 	amqp10     bool             // the message was published with AMQP 1.0
 	extensions queue.Extensions // set only if the extensions hold additional properties or headers
@@ -50,7 +50,7 @@ func Of(m *queue.Message) View {
 	return v
 }
 
-// Converted returns m in the form delivered to an AMQP 0-9-1 consumer that uses the default frame size.
+// Converted returns m as an AMQP 0-9-1 consumer would receive it, assuming the default frame size.
 func Converted(m *queue.Message) queue.Message {
 	converted := *m
 	format10.To091(&converted, format10.DefaultPropertyBytes)
@@ -77,8 +77,8 @@ func Parse(properties []byte) (View, error) {
 	return View{PropertyView: v, Encoded: properties}, err
 }
 
-// Stored returns a view of the properties of a stored message, which were validated when it was published.
-// The view of invalid properties is empty.
+// Stored returns a view of a stored message's properties. They were validated at publish time, so Stored returns no error. Invalid
+// properties yield an empty view.
 func Stored(properties []byte) *View {
 	v, _ := Parse(properties)
 	return &v
@@ -110,7 +110,7 @@ func (v *View) Headers() topology.Arguments {
 	return headers
 }
 
-// Property decodes one of the properties that a hash exchange can route by.
+// Property decodes the named property. It supports only the properties that hash exchanges use for routing.
 func (v *View) Property(name string) (string, bool) {
 	p, err := wire.ParseAcceptedProperties(v.complete().Encoded)
 	if err != nil {
@@ -119,7 +119,7 @@ func (v *View) Property(name string) (string, bool) {
 	return p.Text(name)
 }
 
-// invalid returns a refusal with RabbitMQ's text, which quotes Erlang terms.
+// invalid returns a validation error with RabbitMQ's wording, including its Erlang syntax.
 func invalid(format string, args ...any) error {
 	return &topology.Error{Kind: topology.ErrPreconditionFailed, Text: fmt.Sprintf(format, args...)}
 }

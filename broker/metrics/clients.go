@@ -18,11 +18,11 @@ type Channel struct {
 	Consumers, Unacked           int
 	Unconfirmed                  uint64
 	Uncommitted, UncommittedAcks int64 // publishes and acknowledgements in the open transaction
-	Prefetch, SharedPrefetch     int   // per consumer, and for the whole channel
+	Prefetch, SharedPrefetch     int   // prefetch limits: per consumer, and for the whole channel
 	Events                       stats.Tally
 }
 
-// perConnection adds the per-connection metrics. As in RabbitMQ, the connection's label is named "channel".
+// perConnection adds the per-connection metrics. As in RabbitMQ, the label that identifies a connection is named "channel".
 func (s *scrape) perConnection() {
 	add := func(name, help string, value func(*Connection) float64) {
 		addColumn(s, s.connections, func(line []byte, c *Connection) []byte { return appendLabel(line, "channel", c.Name) }, name, help, value)

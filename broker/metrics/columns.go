@@ -18,7 +18,7 @@ type column struct {
 	line       func(line []byte, i int) (labels []byte, value float64) // appends the labels of object i
 }
 
-// addColumn adds a column for the objects in list, whose names must already be escaped.
+// addColumn adds a column for the objects in list. The objects' names must already be escaped.
 func addColumn[T any](s *scrape, list func() []T, labels func([]byte, *T) []byte, name, help string, value func(*T) float64) {
 	s.columns = append(s.columns, column{s.prefixed(name), help, func() int { return len(list()) }, func(line []byte, i int) ([]byte, float64) {
 		object := &list()[i]
@@ -26,8 +26,8 @@ func addColumn[T any](s *scrape, list func() []T, labels func([]byte, *T) []byte
 	}})
 }
 
-// columnWriter inserts the per-object metric families (columns) at the start of a response. It takes the text format from the Content-Type
-// header that the handler has set.
+// columnWriter inserts the per-object metric families (columns) at the start of a response. The response's Content-Type header determines
+// the text format.
 type columnWriter struct {
 	http.ResponseWriter
 	columns []column
@@ -88,7 +88,7 @@ func appendValue(line []byte, value float64, open bool) []byte {
 
 var escapes = strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
 
-// escaped escapes a label value for both text formats. AMQP names may be invalid UTF-8.
+// escaped escapes a label value for the Prometheus and OpenMetrics text formats. It also replaces invalid UTF-8 from AMQP names.
 func escaped(name string) string { return escapes.Replace(strings.ToValidUTF8(name, "\uFFFD")) }
 
 // respond writes the response. If the request has name[] parameters, only those families are included.

@@ -40,7 +40,7 @@ func (f *Families) add(kind dto.MetricType, name, help string, labels []string) 
 	return m
 }
 
-// prefixed replaces the leading rabbitmq_ in name with f.prefix, if that is set.
+// prefixed replaces the leading "rabbitmq_" in name with f.prefix, unless f.prefix is empty.
 func (f *Families) prefixed(name string) string {
 	if rest, ok := strings.CutPrefix(name, "rabbitmq_"); ok && f.prefix != "" {
 		return f.prefix + rest

@@ -7,9 +7,9 @@ import (
 	"unicode/utf8"
 )
 
-// repairLabels makes label values valid UTF-8, because the first release stored invalid names. Each invalid byte becomes
-// U+FFFD. If two distinct values would then collide, the byte is also appended in hexadecimal, because Prometheus rejects
-// duplicate series.
+// repairLabels makes label values valid UTF-8, because Warren's first release could store invalid names. Each invalid byte becomes U+FFFD.
+// That can make distinct values collide, and Prometheus rejects duplicate series. In colliding values, the invalid byte is therefore also
+// appended in hexadecimal.
 func repairLabels(values iter.Seq[*string]) {
 	var suspect []*string
 	first, ambiguous := make(map[string]string), make(map[string]bool) // both are keyed by the repaired value

@@ -2,8 +2,8 @@ package metrics
 
 import rtm "runtime/metrics"
 
-// memory serves /metrics/memory-breakdown. It reports the Go runtime's memory classes under the closest RabbitMQ names.
-// They add up to the total.
+// memory serves /metrics/memory-breakdown. It reports the Go runtime's memory classes under the closest RabbitMQ names. The classes add up
+// to the total memory use.
 func (s *Server) memory(f *Families) {
 	f.identity(s.cfg.Identity(), "memory-breakdown")
 	samples := []rtm.Sample{

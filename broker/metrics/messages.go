@@ -10,7 +10,7 @@ import (
 type event struct {
 	event      stats.Event
 	global     string   // rabbitmq_global_messages_..._total
-	aggregated []string // rabbitmq_..._total in /metrics: RabbitMQ's sums over channels, queues and exchanges
+	aggregated []string // names of RabbitMQ's sums over channels, queues and exchanges (rabbitmq_<name>_total)
 	help       string
 }
 
@@ -142,7 +142,8 @@ const (
 	helpConsumers = "Number of queue consumers."
 )
 
-// traffic adds the bytes exchanged with clients, per virtual host. A node-wide counter would decrease when a virtual host is deleted.
+// traffic adds per-vhost counters for bytes sent to and received from clients. There is no node-wide counter, because deleting a virtual
+// host would make it decrease.
 func (f *Families) traffic(s *stats.Node) {
 	s.VHosts.All(func(vhost string, v *stats.VHost) {
 		f.Counter("rabbitmq_connection_incoming_bytes_total", "Bytes received from clients.", v.Traffic.ReceivedBytes.Load(), "vhost", vhost)
@@ -150,7 +151,7 @@ func (f *Families) traffic(s *stats.Node) {
 	})
 }
 
-// sums adds the metrics that RabbitMQ aggregates over channels, queues and exchanges in /metrics.
+// sums adds the totals over all channels, queues and exchanges, as in RabbitMQ's /metrics.
 func (f *Families) sums(n *Node, s *stats.Node) {
 	total := s.Total()
 	for _, list := range [][]event{incoming, outgoing} {

@@ -28,7 +28,7 @@ type Node struct {
 	LogBytes, LogSyncs      uint64   // bytes written to the log, and disk syncs
 }
 
-// Queues are the totals of the queues that a node leads.
+// Queues holds totals over the queues led by a node.
 type Queues struct {
 	Count          int
 	Paused         int
@@ -54,7 +54,7 @@ func flag(b bool) float64 {
 	return 0
 }
 
-// identity adds the info metrics that every panel of RabbitMQ's dashboards joins on.
+// identity adds the info metrics. Every panel in RabbitMQ's dashboards uses them in a join.
 func (f *Families) identity(i Identity, endpoint string) {
 	f.Gauge("rabbitmq_identity_info", "Node and cluster identity, in the labels. The value is always 1.", 1,
 		"rabbitmq_node", i.Node, "rabbitmq_cluster", i.Cluster, "rabbitmq_cluster_permanent_id", i.ClusterID, "rabbitmq_endpoint", endpoint)

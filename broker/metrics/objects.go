@@ -39,14 +39,14 @@ type Queue struct {
 	KeysOwned      uint64      // group keys owned by consumers
 	KeyWaiting     uint64      // messages waiting for their group key to become free
 	Duplicates     uint64      // messages dropped by deduplication
-	WindowIDs      uint64      // IDs in its deduplication windows
+	WindowIDs      uint64      // number of IDs in the queue's deduplication windows
 	Spilled        uint64      // messages that an InMemory queue has moved to disk
 	SpilledBytes   uint64      // total size of the spilled messages
 	Scheduled      uint64      // messages that are not due yet
 	Oldest         time.Time   // publish time of the first message; zero if the queue is empty
 	Unread         uint64      // for a stream, the lag of the slowest consumer
 	Published      uint64      // messages ever enqueued
-	Events         stats.Tally // since this node became leader
+	Events         stats.Tally // event counts since this node became the queue's leader
 
 	Ledger *queue.Ledger // nil if it is unknown
 }
@@ -239,7 +239,7 @@ func (s *scrape) queueSizes() {
 	s.perQueue("warren_queue_oldest_message_age_seconds", "Age of the oldest message in the queue.", func(q *Queue) float64 { return age(q.Oldest) })
 }
 
-// maxHeads is the queue count above which a scrape does not read head messages.
+// maxHeads limits the reading of head messages. A scrape with more queues than this reads no head messages.
 const maxHeads = 500
 
 // head is the timestamp of a queue's first message.
@@ -300,7 +300,7 @@ func (s *scrape) queueInfo() {
 	}, "rabbitmq_queue_info", "1 for each queue that this node leads.", func(*Queue) float64 { return 1 })
 }
 
-// published adds each queue's publish count. Unlike RabbitMQ, it has no exchange label.
+// published adds each queue's publish count. Unlike RabbitMQ's metric, this one has no exchange label.
 func (s *scrape) published(name string) {
 	addColumn(s, s.queues, func(line []byte, q *Queue) []byte {
 		return appendLabel(appendLabel(line, "queue", q.Name), "queue_vhost", q.VHost)

@@ -1,8 +1,8 @@
-// Package metrics serves RabbitMQ's Prometheus endpoints, with the same names, labels and types, and
-// the paths for Kubernetes probes.
+// Package metrics serves RabbitMQ's Prometheus endpoints, with the same metric names, labels and types. It also serves the Kubernetes
+// probes.
 //
-// A RabbitMQ metric that has no meaning in Warren is omitted, not reported as zero. The cost of
-// scraping /metrics does not depend on the number of queues.
+// A RabbitMQ metric that has no meaning in Warren is omitted, not reported as zero. The cost of scraping /metrics does not depend on the
+// number of queues.
 package metrics
 
 import (
@@ -26,12 +26,12 @@ import (
 )
 
 const (
-	// scrapes is the maximum number of concurrent scrapes, and scrapeTime is the timeout of each.
+	// scrapes is the maximum number of concurrent scrapes. scrapeTime is the timeout for one scrape.
 	scrapes    = 4
 	scrapeTime = 30 * time.Second
 	// maxPerObjectScrapes limits concurrent per-object scrapes.
 	maxPerObjectScrapes = 2
-	// headerTime and headerBytes limit what an unauthenticated client may send.
+	// headerTime and headerBytes limit the read time and size of request headers, which arrive before authentication.
 	headerTime  = 5 * time.Second
 	headerBytes = 16 << 10
 	idleTime    = 2 * time.Minute
@@ -52,7 +52,7 @@ type Config struct {
 	Health   Health
 	// Queues returns the queues that this node leads.
 	Queues func(context.Context) []Queue
-	// Heads returns the timestamp property, in Unix seconds, of the first message in each given queue. It may be nil.
+	// Heads is optional. It returns the timestamp property of each given queue's first message, in Unix seconds.
 	Heads func(context.Context, []queue.ID) map[queue.ID]int64
 	// Connections and Channels list this node's client connections and channels.
 	Connections func() []Connection
@@ -168,7 +168,7 @@ func probe(check func() error) http.HandlerFunc {
 // ServeHTTP answers one request.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.ServeHTTP(w, r) }
 
-// HTTP returns a server that limits how much an unauthenticated client may send and how long it may take.
+// HTTP returns an HTTP server with size limits and timeouts that protect against unauthenticated clients.
 func (s *Server) HTTP() *http.Server {
 	return &http.Server{
 		Handler: s, ReadHeaderTimeout: headerTime, ReadTimeout: headerTime, WriteTimeout: 2 * scrapeTime, IdleTimeout: idleTime, MaxHeaderBytes: headerBytes,

@@ -23,7 +23,7 @@ const (
 	kindRestoreExchanges // a RestoreSession with Exchanges
 )
 
-// AppendHeader appends the beginning of a batch. Encoded commands follow it directly.
+// AppendHeader appends an encoded batch header to buf. The encoded commands must follow the header directly.
 func AppendHeader(buf []byte, h Header) []byte {
 	c := coder{buf: buf}
 	c.header(&h)

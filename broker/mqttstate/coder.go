@@ -9,11 +9,10 @@ import (
 
 var errEncoding = errors.New("malformed MQTT state; it is corrupt or was written by a newer version of Warren")
 
-// coder encodes or decodes, so that one function describes each layout for both directions. Numbers are varints,
-// and strings and lists start with their length. Encoding never writes to the value. After a decoding error, all
-// further values are zero.
+// coder is either an encoder or a decoder, so each type needs only one function for both directions. Numbers are varints. Strings and lists
+// have a length prefix. Encoding never modifies the value. After a decoding error, all further values decode as zero.
 type coder struct {
-	buf      []byte // the output, or the rest of the input
+	buf      []byte // the output when encoding; the remaining input when decoding
 	decoding bool
 	failed   bool
 }
@@ -71,7 +70,7 @@ func (c *coder) flag(v *bool) {
 	}
 }
 
-// text encodes or decodes a string or byte slice. Decoding makes a copy, so that the state does not pin log entries.
+// text encodes or decodes a string or byte slice. Decoding makes a copy, so that the state does not keep log entries in memory.
 func text[T string | []byte](c *coder, v *T) {
 	switch n := c.length(len(*v)); {
 	case !c.decoding:

@@ -16,7 +16,7 @@ type Batch struct {
 type Header struct {
 	Now     time.Time // stored with millisecond precision
 	Process Process
-	Seed    [16]byte // random; producer IDs are derived from it
+	Seed    [16]byte // random seed for new producer IDs
 	Limits  Limits   // with defaults applied
 }
 
@@ -25,22 +25,21 @@ type Command interface {
 	apply(*change) (Result, error)
 }
 
-// Open connects a client to its session and evicts the previous owner. The previous owner's will message is released for
-// publishing, unless the session is resumed and the will has a delay. An existing session ends if it has expired or
-// CleanStart is set. CleanStart also deletes a durable session queue that has no session record, such as a queue imported
-// from RabbitMQ.
+// Open connects a client to its session and evicts the previous owner. The evicted connection's will message becomes ready to publish,
+// unless the session is resumed and the will has a delay. An existing session ends if it has expired or CleanStart is set. CleanStart
+// deletes the durable session queue even if there is no session record, for example after an import from RabbitMQ.
 type Open struct {
 	Key
 	Connection string // unique within the process
 	User       string
 	CleanStart bool
-	IfAbsent   bool // fail with ErrFenced if a record exists
+	IfAbsent   bool // fail with ErrFenced if the session already exists
 	Expiry     uint32
 	Will       *Will
 }
 
 // Update changes a connected session, applying removals before additions. It is idempotent. A failed Update changes nothing, with one
-// exception: even on ErrFenced, the queue of a shared subscription listed in Leave is deleted if it has no members.
+// exception. If Leave lists a shared subscription with no members, that subscription's queue is deleted even on ErrFenced.
 type Update struct {
 	Key
 	Generation uint64
@@ -48,18 +47,18 @@ type Update struct {
 	Forget     []uint16   // packet IDs for which the client has sent PUBREL
 	Release    []Delivery // QoS 2 deliveries for which the client has sent PUBREC
 	Pin        []Pinned
-	Complete   []Delivery // removes released and pinned deliveries, after their acknowledgement is committed
-	// CompleteBelow, if its Queue is set, completes that queue's deliveries with a lower Seq, and all deliveries of other
-	// queues. Such deliveries are left over when a connection fails after an acknowledgement but before Complete.
+	Complete   []Delivery // deliveries to remove from Session.Released and Session.Pinned; their acks are committed
+	// CompleteBelow removes leftover deliveries, which occur if a connection fails between an acknowledgement and Complete. It removes
+	// every delivery with a lower Seq or a different Queue. It is ignored if its Queue is 0.
 	CompleteBelow Delivery
-	Join          []Share // replaces the options of an existing subscription
-	Leave         []Share // only Name and Filter are used
+	Join          []Share // shared subscriptions to join; joining again replaces the options
+	Leave         []Share // shared subscriptions to leave; only Name and Filter are used
 	DropWill      bool
 	HasQueue      bool // sets Session.HasQueue
 }
 
-// Close disconnects a session, and ends it if the expiry is 0. Unless the will message is dropped, it is released for
-// publishing when its delay elapses or the session ends, whichever comes first.
+// Close disconnects a session. The session ends if its expiry interval is 0. Unless the command drops the will message, that message
+// becomes ready to publish after its delay or at the end of the session, whichever comes first.
 type Close struct {
 	Key
 	Generation uint64
@@ -67,8 +66,8 @@ type Close struct {
 	Expiry     *uint32 // nil leaves it unchanged
 }
 
-// Abort undoes an Open whose result did not reach the client. If the connection owns the session, the session is closed
-// without publishing its will. The Store submits Abort automatically.
+// Abort undoes an Open whose result did not reach the client. If the connection owns the session, Abort closes the session without
+// publishing the will message. The Store submits Abort automatically.
 type Abort struct {
 	Key
 	Connection string
@@ -83,7 +82,7 @@ type Retain struct {
 	VHost   string
 	Message Message
 	// Generation, if nonzero, is the generation of the publisher's session (Message.ClientID). If another connection has taken over the
-	// session, Retain fails with ErrFenced, so that a late message cannot replace one from the new connection.
+	// session, Retain fails with ErrFenced. A late message from the old connection therefore cannot overwrite a newer message.
 	Generation uint64
 }
 
@@ -103,11 +102,11 @@ type Unclaim struct {
 	Delivery            Delivery
 }
 
-// Abandon disconnects the sessions of a process that has exited or was declared dead.
+// Abandon disconnects a process's sessions after the process has exited or was declared dead.
 type Abandon struct{ Process Process }
 
-// Expire releases delayed wills that are due, and removes expired sessions and retained messages. One command handles at most
-// 1024 items.
+// Expire queues due will messages for publishing. It also removes expired sessions and expired retained messages. One command handles at
+// most 1024 items.
 type Expire struct{}
 
 // WillsPublished removes pending wills by their IDs.
@@ -117,14 +116,14 @@ type WillsPublished struct{ IDs []uint64 }
 type Handover struct {
 	ClientID string
 	Stamp    queue.Stamp
-	Ended    bool // the winner's session has ended, and its queue with it
+	Ended    bool // the winning session has ended, and its queue was deleted
 }
 
 // Result is the result of a command.
 type Result struct {
 	Session  *Session // set by Open: a copy of the session record
 	Resumed  bool     // set by Open if the session existed
-	Removed  bool     // set if Remove, or Retain with an empty payload, removed something
+	Removed  bool     // set if something was removed by Remove or by a Retain with an empty payload
 	Handover Handover // set by Claim
 	Kept     bool     // set if RestoreRetained or RestoreSession kept the existing message or session
 }
@@ -141,7 +140,7 @@ type Reason uint8
 const (
 	// TakenOver means that another connection opened the session.
 	TakenOver Reason = iota + 1
-	// Removed means that a clean start, an operator or the deletion of the virtual host ended the session.
+	// Removed means that the session was ended by a clean start, by an operator, or by the deletion of its virtual host.
 	Removed
 	// Abandoned means that the cluster declared the owner's process dead.
 	Abandoned

@@ -8,15 +8,15 @@ import (
 )
 
 // Queues detect duplicates by stamp: a producer ID and a number. A restored session must recognize messages received before the backup. But
-// it must not reuse a stamp issued after the backup, or a queue that was not restored would drop the new message. So the session gets a new
-// producer ID that shares only its first half with the original. QoS flows from the backup are stamped with only that half, and their
-// numbers have the restoredNumber bit set.
+// it must not reuse a stamp issued after the backup: a surviving queue would drop the new message as a duplicate. The restored session
+// therefore gets a new producer ID, which keeps only the first half of the original ID. Stamps of QoS flows from the backup use only that
+// half, and have the restoredNumber bit set in their number.
 const (
 	sharedProducerBytes = 8
 	restoredNumber      = 1 << 63
 )
 
-// Exchanges holds a backed-up session's unfinished QoS 1 and 2 flows. They are unrelated to AMQP exchanges.
+// Exchanges holds a backed-up session's unfinished QoS 1 and 2 flows. The type is unrelated to AMQP exchanges.
 type Exchanges struct {
 	Producer   queue.ProducerID // as returned by RestoredStamp
 	NextNumber uint64
@@ -28,7 +28,7 @@ type Exchanges struct {
 // IsRestored reports whether the number of an inbound QoS flow comes from a backup.
 func IsRestored(number uint64) bool { return number&restoredNumber != 0 }
 
-// RestoredStamp returns the stamp to store in a backup for an inbound QoS flow. The stamp is stable across restores.
+// RestoredStamp converts an inbound QoS flow's stamp to the form stored in backups. The result is stable across restores.
 func RestoredStamp(producer queue.ProducerID, number uint64) queue.StoredStamp {
 	clear(producer[sharedProducerBytes:])
 	return queue.StoredStamp{Producer: producer, Number: number | restoredNumber}

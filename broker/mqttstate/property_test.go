@@ -89,7 +89,7 @@ func restored(t testing.TB, s *State) *State {
 	return r
 }
 
-// indexes formats the derived fields of s for comparison. Restore computes these fields from scratch.
+// indexes formats the derived fields of s for comparison. Restoring a snapshot recomputes these fields from scratch.
 func indexes(s *State) string {
 	var timers []timer
 	s.timers.Ascend(func(t timer) bool { timers = append(timers, t); return true })
@@ -100,7 +100,7 @@ func indexes(s *State) string {
 	return fmt.Sprint(s.Stats(), s.willBytes, s.pendingWills, timers, members, len(s.owned), len(s.retained))
 }
 
-// One replica gets commands directly. The other gets them through the codec and restarts from snapshots.
+// One replica receives commands directly. The other replica receives encoded commands and is restarted from snapshots.
 func TestReplicasAgree(t *testing.T) {
 	t.Logf("seed %d", *seed)
 	rng := rand.New(rand.NewPCG(*seed, 0))
@@ -133,7 +133,7 @@ func TestReplicasAgree(t *testing.T) {
 			t.Fatalf("step %d: limits exceeded: %+v, %d bytes of wills", step, st, a.willBytes)
 		}
 
-		// A connection loses its session only by its own command or with an eviction.
+		// A connection may lose its session only through its own command or a reported eviction.
 		lost := maps.Clone(owners)
 		for i, c := range batch.Commands {
 			if outA[i].Result.Handover != outB[i].Result.Handover || fmt.Sprint(outA[i].Err) != fmt.Sprint(outB[i].Err) {

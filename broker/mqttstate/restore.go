@@ -14,7 +14,7 @@ type RestoreRetained struct {
 }
 
 // RestoreSession creates a disconnected session from a backup. It needs cluster level 3. Queues deduplicate by producer ID and message
-// number, so the session gets a new producer ID to keep its new messages from being dropped as duplicates.
+// number, so the session gets a new producer ID. With the old ID, its new messages could be dropped as duplicates.
 type RestoreSession struct {
 	Key
 	User         string
@@ -22,7 +22,7 @@ type RestoreSession struct {
 	Disconnected time.Time // zero means now
 	HasQueue     bool
 	Shares       []Share
-	Overwrite    bool // replace an existing session and evict its client, instead of keeping it
+	Overwrite    bool // replace any existing session and evict its client; by default, that session is kept
 
 	Exchanges *Exchanges // optional; needs cluster level 4
 }

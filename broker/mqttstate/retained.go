@@ -32,7 +32,7 @@ func (m *Message) validate() error {
 	return nil
 }
 
-// retain stores or clears a retained message. The limits never prevent replacing a message with one that is no larger.
+// retain stores or clears a retained message. A replacement of equal or smaller size is always allowed, regardless of the limits.
 func (c *change) retain(vhost string, m Message) (Result, error) {
 	if len(m.Payload) == 0 {
 		return Result{Removed: c.removeRetained(vhost, m.Topic)}, nil

@@ -53,12 +53,12 @@ func (o Open) validate(c *change) error {
 	return c.checkVHost(o.VHost)
 }
 
-// checkSessionLimits checks that the limits allow a session with the given will. old is the session being replaced, or nil. Pending wills
-// count toward the session limit, so that they cannot pile up without bound when they cannot be published.
+// checkSessionLimits checks that the limits allow a session with the given will message. old is the session being replaced, or nil. Pending
+// wills count toward the session limit. Otherwise they could accumulate without bound while publishing fails.
 func (c *change) checkSessionLimits(old *Session, will *Will) error {
 	count := int64(c.sessions.Len() + c.wills.Len())
 	if old != nil && (old.Will == nil || !c.HasPendingWill(old.Key)) {
-		count = 0 // a reconnect skips the limit, unless it would add to the client's pending wills
+		count = 0 // a reconnect is exempt, unless it would give the client more than one pending will
 	}
 	if count >= c.Limits.Sessions {
 		return fmt.Errorf("%w: the cluster has %d sessions and pending wills; delete unused sessions", ErrLimit, count)
@@ -132,7 +132,7 @@ func (a Abandon) apply(c *change) (Result, error) {
 	return Result{}, nil
 }
 
-// fenced returns the session if the connection with that generation still owns it.
+// fenced returns the session if its current owner has the given generation. Otherwise it returns ErrFenced.
 func (s *State) fenced(k Key, generation uint64) (*Session, error) {
 	session := s.find(k)
 	if session == nil || !session.Connected() || session.Generation != generation {
@@ -151,8 +151,8 @@ func (c *change) disconnect(s *Session) {
 	c.modify(s, func() { s.Owner, s.Disconnected = Owner{}, c.Now })
 }
 
-// advance handles a disconnected session's deadlines: it releases the will if its delay has elapsed, and ends the session if
-// it has expired. It reports whether the session ended.
+// advance handles a disconnected session's deadlines. If the will delay has elapsed, it queues the will message for publishing. If the
+// session has expired, advance ends it and returns true.
 func (c *change) advance(s *Session) (ended bool) {
 	// A zero interval is always due, even if this batch's time is earlier than the session's disconnect time.
 	due := func(seconds uint32) bool { return seconds == 0 || !c.Now.Before(after(s.Disconnected, seconds)) }
@@ -166,7 +166,7 @@ func (c *change) advance(s *Session) (ended bool) {
 	return false
 }
 
-// end removes a session with its queue and its shared subscriptions, and releases its will.
+// end removes a session along with its queue and shared subscriptions. It queues the session's will message for publishing.
 func (c *change) end(s *Session) {
 	c.releaseWill(s)
 	for _, sub := range s.Shares {
@@ -181,7 +181,7 @@ func (c *change) deleteQueue(vhost, name string) {
 	c.effects.Delete = append(c.effects.Delete, QueueRef{vhost, name})
 }
 
-// modify runs edit, which changes the owner, expiry or will of a session, and updates the indexes.
+// modify calls edit and then updates the indexes. The callback may change the session's owner, expiry or will message.
 func (s *State) modify(session *Session, edit func()) {
 	s.unindex(session)
 	edit()
@@ -243,7 +243,7 @@ func (s *State) Sessions(from Key) iter.Seq[*Session] {
 	}
 }
 
-// Clone returns a copy that later commands do not change.
+// Clone returns a copy of s. Later commands do not affect the copy.
 func (s *Session) Clone() *Session {
 	c := *s
 	c.Inbound, c.Released, c.Shares = slices.Clone(s.Inbound), slices.Clone(s.Released), slices.Clone(s.Shares)

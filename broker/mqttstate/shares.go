@@ -7,9 +7,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// maxClaims limits a shared subscription's open claims (see Claim). A claim leaks if a node fails after acknowledging the message but
-// before submitting Unclaim. At the limit, the oldest claim is dropped. If its message was still being moved to the claiming session's
-// queue, the message may be delivered twice, but is not lost.
+// maxClaims limits the number of open claims per shared subscription (see Claim). A claim leaks if a node fails between acknowledging the
+// message and submitting Unclaim. At the limit, the oldest claim is dropped. This never loses the claimed message, but may duplicate it if
+// its move to the session's queue is still in progress.
 const maxClaims = 1 << 14
 
 type shareKey struct{ vhost, name, filter string }
@@ -18,7 +18,7 @@ type shareKey struct{ vhost, name, filter string }
 type share struct {
 	members  int
 	producer queue.ProducerID // producer ID in the deduplication stamps of new claims
-	issued   uint64           // claims issued; reset when no claim is open or the producer changes
+	issued   uint64           // number of claims issued; reset when all claims are closed or the producer ID changes
 	claims   []claim          // oldest first
 }
 
@@ -84,9 +84,9 @@ func (cl Claim) apply(c *change) (Result, error) {
 	return Result{Handover: Handover{won.clientID, won.stamp, winner == nil || winner.Producer != won.session}}, nil
 }
 
-// nextStamp returns the deduplication stamp for a new claim. Queues discard messages numbered below a stamp's Floor, so Floor is the number
-// of the producer's oldest open claim. Dropping that claim at maxClaims would raise Floor and could lose its message, so nextStamp switches
-// to a new producer ID first. The switch also keeps a leaked claim from holding Floor down forever.
+// nextStamp returns the deduplication stamp for a new claim. The stamp's Floor is the number of the producer's oldest open claim, and
+// queues discard messages with lower numbers. Dropping the oldest claim at maxClaims would raise Floor and could lose the claimed message.
+// nextStamp therefore switches to a new producer ID before that limit. The switch also prevents a leaked claim from pinning Floor forever.
 func (c *change) nextStamp(sh *share) queue.Stamp {
 	if sh.producer == (queue.ProducerID{}) || sh.issued >= maxClaims {
 		sh.producer, sh.issued = c.newProducer(), 0

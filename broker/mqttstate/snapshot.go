@@ -29,7 +29,7 @@ type retainedEntry struct {
 	messages []*Retained
 }
 
-// Snapshot encodes the state deterministically. The encoding of a state that was never used is empty.
+// Snapshot encodes the state deterministically. The result is empty if the state has never been used.
 func (s *State) Snapshot() []byte {
 	if s.serial == 0 && s.retainedCount == 0 {
 		return nil

@@ -17,7 +17,7 @@ const treeDegree = 16
 
 // State is the state machine. Concurrent reads are safe; a change needs exclusive access.
 type State struct {
-	serial       uint64           // last value of the counter that numbers session generations, wills and claims
+	serial       uint64           // last number assigned to a session generation, will message or claim
 	willProducer queue.ProducerID // producer ID in the deduplication stamps of all wills
 	sessions     *btree.BTreeG[*Session]
 	shares       map[shareKey]*share
@@ -76,7 +76,7 @@ func (c *change) nextSerial() uint64 {
 	return c.serial
 }
 
-// newProducer returns a producer ID that was never used, even in log entries that a forced recovery has lost.
+// newProducer returns an unused producer ID. The ID also differs from any ID in log entries lost in a forced recovery.
 func (c *change) newProducer() queue.ProducerID {
 	sum := sha256.Sum256(binary.BigEndian.AppendUint64(c.Seed[:], c.nextSerial()))
 	return queue.ProducerID(sum[:])
@@ -101,8 +101,8 @@ func (s *State) DeleteVHost(name string) []Eviction {
 	return c.effects.Evictions
 }
 
-// Recover advances all counters after a forced recovery. The lost log entries may have issued numbers that queues still
-// remember, and a queue would drop a new message with a reused number as a duplicate.
+// Recover advances all counters after a forced recovery. Queues may still remember numbers issued by the lost log entries. If a new message
+// reused one of these numbers, it would be dropped as a duplicate.
 func (s *State) Recover() {
 	const jump = 1 << 40
 	if s.serial == 0 {
@@ -136,8 +136,8 @@ func (s *State) Stats() Stats {
 // Processes lists the processes that own sessions, in no particular order.
 func (s *State) Processes() []Process { return slices.Collect(maps.Keys(s.owned)) }
 
-// EvictedSince lists the connections of process p that own a session in the old state but not in s. A node that installs a
-// snapshot uses it to reconstruct the evictions from the skipped log entries.
+// EvictedSince lists p's connections that own a session in the old state but not in s. After installing a snapshot, a node calls
+// EvictedSince to find the evictions caused by the skipped log entries.
 func (s *State) EvictedSince(old *State, p Process) (evictions []Eviction) {
 	for before := range old.owned[p] {
 		reason := Removed

@@ -16,7 +16,7 @@ var (
 	bob   = Key{"/", "bob"}
 )
 
-// machine applies commands one at a time, through the codec.
+// machine encodes, decodes and applies one command at a time.
 type machine struct {
 	*State
 	t           *testing.T
@@ -227,7 +227,7 @@ func TestTheFirstClaimWins(t *testing.T) {
 		t.Error("the claim passed to a later session with the same client ID")
 	}
 
-	// Near maxClaims, the producer ID must change. Until it does, no stamp's Floor may exceed the number of the first claim.
+	// The producer ID must change as the count approaches maxClaims. Before the change, Floor must not pass the first claim's number.
 	m.shares[shareKey{"/", "g", "f"}].issued = maxClaims - 5
 	for seq := uint64(3); seq < 20; seq++ {
 		if s := claim(bob, seq).Stamp; s.Producer == first.Stamp.Producer && (s.Floor > first.Stamp.Number || seq > 10) {

@@ -6,18 +6,18 @@ import (
 	"time"
 )
 
-// Store is a node's access to the replicated State. It adds the Header to commands.
+// Store gives a node access to the replicated State. The Store adds the Header to submitted commands.
 type Store interface {
-	// Submit queues a command and never blocks. A node's commands are applied in the order submitted, each at most once. c
-	// itself is not retained, but the Store may retain data that c points to.
+	// Submit queues a command and never blocks. A node's commands are applied in submission order, each at most once. The Store does not
+	// retain c, but may retain data referenced by c.
 	//
-	// done may be nil. It is called once, possibly before Submit returns, and must not block. Callbacks run in order, except
-	// that those for Open, Remove and Retain wait until the change is visible after a Sync on any node.
+	// The done callback is optional and must not block. It is called once, possibly before Submit returns. Callbacks run in order, with one
+	// exception: for Open, Remove and Retain, the callback is delayed until every node would see the change after a Sync.
 	//
-	// After ErrUnavailable the outcome is unknown, but the command is never applied after a later one and is safe to repeat.
-	// The Store itself retries Close until it is applied, and aborts an Open with an unknown outcome.
+	// ErrUnavailable means that the outcome is unknown. The command is safe to repeat, and is never applied after a later command. The
+	// Store automatically retries a Close until it is applied. It aborts an Open if the outcome is unknown.
 	Submit(c Command, done func(Result, error))
-	// Apply submits a command and waits for its result. It aborts an Open if ctx ends first.
+	// Apply submits a command and waits for its result. If ctx is done before an Open completes, the Open is aborted.
 	Apply(ctx context.Context, c Command) (Result, error)
 	// Sync blocks until Read reflects every Open, Remove and Retain that completed on any node before the call. It normally
 	// needs no round trip.
@@ -34,9 +34,8 @@ type Store interface {
 // matchPiece is the number of topics that MatchRetained examines each time it takes the lock.
 const matchPiece = 256
 
-// MatchRetained iterates in topic order over the unexpired retained messages that match filter, which must be valid. The
-// empty filter matches every topic. The iterator takes the Store's lock for one small batch at a time, and never holds it
-// while yielding.
+// MatchRetained yields the unexpired retained messages that match filter, in topic order. The filter must be valid. An empty filter matches
+// every topic. The iterator locks the Store for one small batch at a time, and never holds the lock while yielding.
 func MatchRetained(store Store, vhost, filter string, now time.Time) iter.Seq[*Retained] {
 	return func(yield func(*Retained) bool) {
 		var piece []*Retained

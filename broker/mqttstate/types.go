@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// NeverExpires is the expiry interval of a session that lasts until it is removed.
+	// NeverExpires is a special expiry interval that keeps a session until it is explicitly removed.
 	NeverExpires uint32 = math.MaxUint32
-	// MaxClientIDLength is the length of the longest client ID for which QueueName returns a valid queue name.
+	// MaxClientIDLength is the maximum length of a client ID. With a longer ID, QueueName would return an invalid name.
 	MaxClientIDLength = maxQueueName - len("mqtt-subscription-qos1")
-	// MaxMessageBytes bounds the Size of a retained message or a will, which must fit into one meta command.
+	// MaxMessageBytes limits the Size of a retained message or will message. Each message must fit in one meta group command.
 	MaxMessageBytes = 1_000_000
 	// MaxShares bounds the shared subscriptions of a session.
 	MaxShares = 1024
-	// MaxInFlight bounds a session's QoS 2 state in each direction. It is the number of packet IDs.
+	// MaxInFlight limits a session's in-flight QoS 2 messages in each direction. It equals the number of possible packet IDs.
 	MaxInFlight = math.MaxUint16
 
 	maxQueueName = 255
@@ -46,7 +46,7 @@ var (
 	ErrUnavailable = errors.New("the cluster's MQTT state is not available")
 )
 
-// Limits bound the state, which every node keeps in memory and in its meta snapshots. Zero selects the default.
+// Limits caps the size of the state, which every node keeps in memory and in meta group snapshots. A zero field selects the default.
 type Limits struct {
 	Sessions         int64 // number of session records plus pending wills; default 1,000,000
 	WillBytes        int64 // total Size of stored and pending wills; default 128 MiB
@@ -54,12 +54,11 @@ type Limits struct {
 	RetainedBytes    int64 // total Size of retained messages; default 64 MiB
 }
 
-// MaxRetainedBytes is the highest effective value of Limits.RetainedBytes. It keeps a meta snapshot within the
-// size that nodes accept.
+// MaxRetainedBytes caps Limits.RetainedBytes, so that meta group snapshots stay within their size limit.
 const MaxRetainedBytes = 1 << 30
 
-// WithDefaults returns the effective limits. Each Batch includes the limits, so that replicas apply the same values even if
-// their settings or versions differ.
+// WithDefaults returns the effective limits. Each Batch includes these limits, so replicas with different settings or versions still apply
+// the same values.
 func (l Limits) WithDefaults() Limits {
 	return Limits{
 		Sessions:         cmp.Or(l.Sessions, 1_000_000),
@@ -92,7 +91,8 @@ type Owner struct {
 	Connection string
 }
 
-// Message is a retained message or a will. Its slices are immutable once it is submitted or returned.
+// Message is a retained message or a will message. Its slices must not be modified after the Message is submitted to or returned by a
+// Store.
 type Message struct {
 	Topic      string
 	QoS        uint8
@@ -113,7 +113,7 @@ type Retained struct {
 	Stored time.Time
 }
 
-// ExpiresAt returns when the message expires, or the zero time if it does not.
+// ExpiresAt returns the message's expiration time, or the zero time if the message never expires.
 func (r *Retained) ExpiresAt() time.Time {
 	if r.Expiry == 0 {
 		return time.Time{}
@@ -133,7 +133,7 @@ type Will struct {
 	InternalUser bool
 }
 
-// Inbound maps the packet ID of a received QoS 2 message to the number that queues use to deduplicate it. It is kept until PUBREL.
+// Inbound maps the packet ID of a received QoS 2 message to its deduplication number. The mapping is kept until PUBREL.
 type Inbound struct {
 	PacketID uint16
 	Number   uint64
@@ -177,10 +177,10 @@ type Session struct {
 	Expiry       uint32    // Session Expiry Interval in seconds
 	Disconnected time.Time // zero while connected
 	Will         *Will
-	HasQueue     bool       // the session's queue was created; if it is now missing, the subscriptions are lost
+	HasQueue     bool       // whether the queue was created; if so, a missing queue means that the subscriptions are lost
 	NextNumber   uint64     // the next inbound publish number
 	Inbound      []Inbound  // sorted by packet ID
-	Released     []Delivery // outbound QoS 2 messages after PUBREC, sorted
+	Released     []Delivery // sorted list of outbound QoS 2 messages acknowledged with PUBREC
 	Pinned       []Pinned   // sorted
 	Shares       []Share    // sorted by name and filter
 }
@@ -188,7 +188,7 @@ type Session struct {
 // Connected reports whether a connection owns the session.
 func (s *Session) Connected() bool { return s.Owner != Owner{} }
 
-// ExpiresAt returns when the session ends, or the zero time if it is connected or never expires.
+// ExpiresAt returns the session's expiration time, or the zero time if the session is connected or never expires.
 func (s *Session) ExpiresAt() time.Time {
 	if s.Connected() || s.Expiry == NeverExpires {
 		return time.Time{}
@@ -198,11 +198,11 @@ func (s *Session) ExpiresAt() time.Time {
 
 func after(t time.Time, seconds uint32) time.Time { return t.Add(time.Duration(seconds) * time.Second) }
 
-// QueueName returns the name of a session's queue, which is the same as in RabbitMQ.
+// QueueName returns the name of a session's queue. RabbitMQ uses the same name.
 func QueueName(clientID string) string { return "mqtt-subscription-" + clientID + "qos1" }
 
-// ShareQueueName returns the name of a shared subscription's queue. A name that would be too long, or that contains
-// a line break, is shortened and ends in a hash.
+// ShareQueueName returns the name of a shared subscription's queue. If the name is too long or contains a line break, it is truncated and a
+// hash is appended.
 func ShareQueueName(name, filter string) string {
 	full := "mqtt-share-" + name + "/" + filter
 	if len(full) <= maxQueueName && !strings.ContainsAny(full, "\r\n") {

@@ -6,21 +6,21 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// PendingWill is a will message that is due but not yet known to have been published. It is immutable.
+// PendingWill is a due will message whose publication is not yet confirmed. It is immutable.
 type PendingWill struct {
 	Key
-	ID          uint64 // increases in the order in which wills become due
+	ID          uint64 // sequence number, assigned when the will message becomes due
 	User        string
 	Will        *Will
-	NotRetained bool // the will has the retain flag, but a limit on retained messages was reached
+	NotRetained bool // set if a limit prevented retaining the message despite its retain flag
 }
 
 func (c *change) dropWill(s *Session) {
 	c.modify(s, func() { s.Will = nil })
 }
 
-// releaseWill moves the will of s, if any, to the pending list. A will with the retain flag is stored as a retained message now. Storing it
-// at publish time could overwrite a newer retained message that the client sent after reconnecting.
+// releaseWill moves the session's will message, if any, to the pending list. If the retain flag is set, the message is retained
+// immediately. Retaining it at publish time could overwrite a newer retained message from the reconnected client.
 func (c *change) releaseWill(s *Session) {
 	if s.Will == nil {
 		return
@@ -65,7 +65,7 @@ func (s *State) removeWill(id uint64) {
 // HasPendingWill reports whether a will of the client is pending.
 func (s *State) HasPendingWill(k Key) bool { return s.pendingWills[k] > 0 }
 
-// PendingWills iterates over the pending wills in release order, starting at the given ID.
+// PendingWills yields the pending will messages in ID order, starting at the given ID.
 func (s *State) PendingWills(from uint64) iter.Seq[*PendingWill] {
 	return func(yield func(*PendingWill) bool) { s.wills.AscendGreaterOrEqual(&PendingWill{ID: from}, yield) }
 }

@@ -10,17 +10,17 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// Column selects one statistic of every queue, for sorting a list.
+// Column selects the statistic by which a list of queues is sorted.
 type Column struct {
 	Kind    ColumnKind
 	Of      func(group uint64, f *leader.Figures) float64 // returns the current value, for the kinds Figure, Age and Average
 	Sampled int                                           // index into stats.QueueSchema, for the kinds Rate, Average and AverageRate
-	Samples stats.Range                                   // time range for Average and AverageRate, which are 0 without samples
+	Samples stats.Range                                   // time range for Average and AverageRate; both are 0 if there are no samples
 	OnDisk  bool                                          // for Rate and the averages: if set, transient queues (group 0) report 0
 
 	// These fields apply only to the kind HeadTimestamp.
-	VHosts []string              // only messages of these vhosts are read
-	Resume bool                  // only the queues in Unread are read
+	VHosts []string              // vhosts whose messages are read
+	Resume bool                  // if set, read only the queues in Unread
 	Unread map[uint64][]queue.ID // queues that an earlier query left unread, by group
 }
 
@@ -36,13 +36,13 @@ const (
 	Capacity                        // consumer capacity, as in Queue.Served
 	Average                         // the mean of the samples
 	AverageRate                     // growth per second over the samples
-	HeadTimestamp                   // see Recorder.Heads; 0 means none, so a timestamp of 0 becomes the smallest positive float
+	HeadTimestamp                   // see Recorder.Heads; a zero timestamp becomes the smallest positive float, since 0 means absent
 )
 
 // Averages reports whether the column depends on Samples.
 func (c *Column) Averages() bool { return c.Kind == Average || c.Kind == AverageRate }
 
-// Idle reports whether a queue is idle. changed is the Unix time of the queue's last change, or 0 if unknown.
+// Idle reports whether a queue is idle, given the Unix time of its last change (0 if unknown).
 func Idle(changed int64, now time.Time) bool {
 	return changed > 0 && now.Unix()-changed > stats.RateWindow
 }

@@ -2,10 +2,10 @@ package observe
 
 import "github.com/warrenmq/warren/broker/leader"
 
-// leadership tracks the groups that this node leads and their message counts, so that a leader change does not appear
-// as messages being published or consumed.
+// leadership tracks the message counts of the groups led by this node. It prevents a leader change from being counted as publishing or
+// consuming activity.
 type leadership struct {
-	groups map[uint64]led // as of the last poll
+	groups map[uint64]led // groups led at the last poll
 }
 
 // led is a group that this node leads.
@@ -29,8 +29,8 @@ func (l *leadership) unchanged(group uint64, e *leader.Engine) bool {
 	return l.groups[group].engine == e
 }
 
-// update records the groups that this node now leads. It returns the message counts of gained groups minus those of lost groups. A negative
-// difference wraps around as a uint64, so adding it to a sample still subtracts the right amount.
+// update records the groups now led by this node. It returns the net change in message counts caused by gaining and losing groups. A
+// negative change wraps around as a uint64, so adding it to a sample still gives the right result.
 func (l *leadership) update(now map[uint64]led) (moved lengths) {
 	moved = make(lengths)
 	for group, g := range l.groups {

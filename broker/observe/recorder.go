@@ -1,9 +1,7 @@
-// Package observe samples the statistics of the queues, virtual hosts, exchanges and clients on one
-// node, and keeps their recent history.
+// Package observe samples statistics for one node's queues, virtual hosts, exchanges and clients, and keeps the recent samples.
 //
-// Once a second, the Recorder records what has changed. It does not poll idle objects, and stores
-// nothing for objects that were never used. Presenting statistics and combining them across nodes
-// is left to the caller.
+// The Recorder records changes once per second. It does not poll idle objects, and stores nothing for objects that were never used. The
+// caller is responsible for presenting the statistics and aggregating them across nodes.
 package observe
 
 import (
@@ -24,9 +22,9 @@ type Config struct {
 	Machine  func() []uint64                  // returns the process metrics, in NodeSchema order
 	HasVHost func(name string) bool           // if nil, every vhost is assumed to exist
 
-	// Global is the retention for the node and its virtual hosts (default 1 hour), and Detailed for individual objects
-	// (default 10 minutes). The samples needed for rates are always kept. If the number of a group's queues that change in
-	// one second exceeds Busy (default 10,000), those queues keep only the samples needed for rates.
+	// Global is the sample retention for the node and its virtual hosts (default 1 hour). Detailed is the retention for individual objects
+	// (default 10 minutes). The samples needed for rates are always kept. Busy limits the number of changed queues per group and second
+	// (default 10,000). Above this limit, the changed queues keep only the samples needed for rates.
 	Global, Detailed stats.Retention
 	Busy             int
 }
@@ -65,7 +63,7 @@ type Recorder struct {
 // record holds the samples of a queue that has had activity.
 type record struct {
 	stats.History        // uses stats.QueueSchema
-	group         uint64 // the group in which it was last seen
+	group         uint64 // the queue's last known group
 }
 
 // query is a request to the Run goroutine, which owns the samples.
@@ -92,7 +90,7 @@ func New(cfg Config) *Recorder {
 	}
 }
 
-// Run samples until ctx ends, at the beginning of each second.
+// Run takes samples at the start of every second until ctx is done.
 func (r *Recorder) Run(ctx context.Context) error {
 	r.sample(ctx, time.Now().Unix()-1)
 	timer := time.NewTimer(untilNext(time.Now()))
@@ -120,8 +118,8 @@ func untilNext(now time.Time) time.Duration {
 	return now.Truncate(time.Second).Add(time.Second).Sub(now)
 }
 
-// with runs f on the Run goroutine. It returns false if ctx is done before f starts. Otherwise it always waits for f to
-// finish, because f writes to the caller's variables.
+// with calls f on the Run goroutine and waits for it. It returns false if ctx is done before f starts. Once f has started, cancellation is
+// ignored, because f writes to the caller's variables.
 func (r *Recorder) with(ctx context.Context, f func()) bool {
 	a := query{f, make(chan struct{})}
 	select {
@@ -133,7 +131,7 @@ func (r *Recorder) with(ctx context.Context, f func()) bool {
 	}
 }
 
-// machineEvery is the sampling interval for process metrics, in seconds. They cost more to collect than the rest.
+// machineEvery is the sampling interval for process metrics, in seconds. They are more expensive to collect than other metrics.
 const machineEvery = 5
 
 // sample records all statistics as of the end of the given second.
@@ -212,8 +210,7 @@ func (r *Recorder) note(group uint64, f *leader.Figures, second int64, keep stat
 	q.Add(second, f.Row(), keep)
 }
 
-// baselineRow reconstructs a queue's sample row from before the first change that this leader saw. It leaves out the events and publishes
-// that have happened since then.
+// baselineRow reconstructs a queue's initial sample row. It excludes the events and publishes seen by this leader.
 func baselineRow(f *leader.Figures) []uint64 {
 	e := &f.Events
 	came := f.Ready + f.Unacked + e[stats.Ack] + e[stats.DeliverNoAck] + e[stats.GetNoAck]
@@ -238,8 +235,8 @@ func (r *Recorder) Forget(ctx context.Context) {
 	})
 }
 
-// sweepEvery is the interval, in seconds, for dropping the samples of deleted virtual hosts and of queues that other
-// nodes now lead.
+// sweepEvery is the interval between sweeps, in seconds. A sweep drops the samples of deleted virtual hosts and of queues now led by other
+// nodes.
 const sweepEvery = 60
 
 func (r *Recorder) sweep() {
@@ -248,7 +245,7 @@ func (r *Recorder) sweep() {
 	if r.cfg.HasVHost == nil {
 		return
 	}
-	// Drop the counters of deleted virtual hosts. Queues briefly outlive their virtual host, and may have re-created them.
+	// Drop the counters of deleted virtual hosts. Queues briefly outlive their virtual host and may have re-created its counters.
 	var names []string
 	r.cfg.Stats.VHosts.All(func(name string, _ *stats.VHost) { names = append(names, name) })
 	for _, name := range names {

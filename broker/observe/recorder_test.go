@@ -50,8 +50,7 @@ func (g *group) publish(to queue.ID, n int) {
 	g.engine.Publish(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, g.batch), func(queue.Answer, error) {})
 }
 
-// Current statistics update immediately, and samples and rates every second. Preexisting messages do not count as a
-// change.
+// Current statistics update immediately. Samples and rates update every second. Preexisting messages do not count as a change.
 func TestQueuesAreSampledEachSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
@@ -128,8 +127,7 @@ func TestQueuesAreSampledEachSecond(t *testing.T) {
 	})
 }
 
-// When leadership moves between newly started nodes, their samples add up to the true length at all times, even while
-// there is no leader.
+// Leadership moves between newly started nodes. Their samples must always add up to the true queue length, even while there is no leader.
 func TestMessagesAreCountedOnceAcrossLeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, t.Context(), 1)
@@ -236,7 +234,7 @@ func TestLeaderChangeDoesNotAffectRates(t *testing.T) {
 	})
 }
 
-// When a node regains a queue, messages published under other leaders do not affect its rates, even if old samples
+// A node regains leadership of a queue. Messages published under other leaders must not affect the queue's rates, even if old samples
 // remain.
 func TestRegainedLeadershipDoesNotAffectQueueRates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -313,7 +311,7 @@ func (l slowLog) Message(ref queue.Ref) (queue.Message, bool, error) {
 	return l.Log.Message(ref)
 }
 
-// All groups share one 1 s limit for reading head messages, because a node that requests the result waits only 2 s for it.
+// All groups share a single 1 s limit for reading head messages, because the requesting node times out after 2 s.
 func TestHeadMessageReadsStopAfterOneSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())

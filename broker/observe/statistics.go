@@ -28,7 +28,7 @@ func (r *Recorder) Queues(ctx context.Context, ids []queue.ID, ranges *stats.Ran
 	return r.sampled(ctx, list, ranges)
 }
 
-// AllQueues returns the statistics of every queue that this node leads and that has ever been used.
+// AllQueues returns statistics for the queues led by this node. It omits queues that have never been used.
 func (r *Recorder) AllQueues(ctx context.Context) []Queue {
 	var list []leader.Figures
 	for _, e := range r.cfg.Engines() {
@@ -39,8 +39,8 @@ func (r *Recorder) AllQueues(ctx context.Context) []Queue {
 	return r.sampled(ctx, list, &stats.Ranges{})
 }
 
-// Values evaluates a metric for each queue that this node leads, and returns the nonzero results in no particular
-// order; see leader.Engine.Values.
+// Values evaluates a metric for each queue led by this node. It returns the nonzero results in no particular order. See
+// leader.Engine.Values.
 func (r *Recorder) Values(ctx context.Context, ages bool, of func(group uint64, f *leader.Figures) float64) []leader.Value {
 	if ages {
 		return r.values(ctx, Column{Kind: Age, Of: of})

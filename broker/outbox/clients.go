@@ -18,7 +18,7 @@ type ClientEvents struct {
 	Node string
 }
 
-// Login implements core.Events. The event omits the failure reason, which may quote an external backend and is only logged.
+// Login implements core.Events. The failure reason may quote an external backend, so it appears in the log but not in the event.
 func (e ClientEvents) Login(i *core.Info, a auth.Attempt, err error) {
 	c := management.DescribeConnection(e.Node, i, 0, nil)
 	f := events.Fields{
@@ -99,7 +99,7 @@ func consumerFields(i *core.Info, channel uint16, k *core.Subscriber) events.Fie
 	return events.Fields{"consumer_tag": k.Tag, "channel": channelPID(i, channel), "queue": k.Queue.Name, "vhost": i.VHost, events.ActorField: i.User}
 }
 
-// channelPID returns the Erlang-style process ID of a channel, or that of the connection if the protocol has no channels.
+// channelPID returns a channel's Erlang-style process ID. If the protocol has no channels, it returns the connection's process ID.
 func channelPID(i *core.Info, channel uint16) string {
 	if channel == 0 {
 		return events.PID(i.ID)
@@ -117,7 +117,7 @@ func protocolTerm(protocol string) string {
 	return protocol
 }
 
-// addressTerm formats an IP address as an Erlang tuple, as consumers of RabbitMQ's events expect.
+// addressTerm formats an IP address as an Erlang tuple, for compatibility with RabbitMQ's events.
 func addressTerm(host string) string {
 	addr, err := netip.ParseAddr(host)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// shortenedBytes is the length to which the strings of an oversized event are cut.
+// shortenedBytes is the maximum string length after an oversized event is shortened.
 const shortenedBytes = 255
 
 // Events is the events.Publisher of a node.
@@ -35,7 +35,7 @@ func NewEvents(vhost string, maxPropertyBytes int) *Events {
 	return &Events{buffer: buffer{wake: make(chan struct{}, 1)}, vhost: vhost, maxPropertyBytes: maxPropertyBytes}
 }
 
-// SetEnabled turns events on or off, and reports whether that is a change.
+// SetEnabled turns events on or off, and reports whether the setting changed.
 func (e *Events) SetEnabled(enabled bool) (changed bool) {
 	e.state.Lock()
 	defer e.state.Unlock()
@@ -65,7 +65,7 @@ func (e *Events) Changed(changes []topology.Change) {
 	e.wanted.Store(e.enabled && e.bindings > 0)
 }
 
-// bindingDelta returns by how much a change alters the number of bindings from an exchange.
+// bindingDelta returns the effect of c on the number of bindings with the given source exchange.
 func bindingDelta(c *topology.Change, exchange string) int {
 	switch {
 	case c.Kind == topology.BindingAdded && c.Binding.Source == exchange:
@@ -79,8 +79,8 @@ func bindingDelta(c *topology.Change, exchange string) int {
 // Wanted implements events.Publisher.
 func (e *Events) Wanted() bool { return e.wanted.Load() }
 
-// Publish implements events.Publisher. An event that does not fit into a frame is shortened instead of dropped,
-// so that a client cannot hide from the event exchange by sending large arguments or client properties.
+// Publish implements events.Publisher. An event larger than a frame is shortened, not dropped. Otherwise a client could suppress its own
+// events by sending large arguments or client properties.
 func (e *Events) Publish(key string, fields events.Fields) {
 	if !e.Wanted() {
 		return
@@ -110,7 +110,7 @@ func deliverable(properties []byte, maxBytes int) bool {
 	return err == nil && len(properties) <= maxBytes
 }
 
-// shorten leaves out lists and tables, and cuts long strings.
+// shorten removes lists and tables, and truncates long strings.
 func shorten(fields events.Fields) events.Fields {
 	short := events.Fields{"truncated": true}
 	for name, v := range fields {

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// encodeAMQP10 builds an event whose fields are message annotations: auto_delete becomes x-opt-auto-delete.
+// encodeAMQP10 encodes an event's fields as message annotations. For example, auto_delete becomes x-opt-auto-delete.
 func (e *Events) encodeAMQP10(fields events.Fields, now time.Time) (m queue.Message, ok bool) {
 	annotations := make(wire10.Map, 0, len(fields))
 	for _, name := range slices.Sorted(maps.Keys(fields)) {

@@ -38,7 +38,7 @@ func NewFirehose(node string, maxPropertyBytes int) *Firehose {
 	}
 }
 
-// SetTracing turns tracing of a virtual host on or off. Deleting the virtual host also turns it off.
+// SetTracing enables or disables tracing for a virtual host. Deleting the virtual host also disables tracing.
 func (f *Firehose) SetTracing(vhost string, on bool) {
 	f.state.Lock()
 	defer f.state.Unlock()
@@ -176,7 +176,7 @@ func propertyTable(properties []byte) ([]byte, error) {
 
 func text(s string) []byte { return wire.AppendLongstr(nil, s) }
 
-// integer encodes n as a field value. Like RabbitMQ, it uses 32 bits, unless n needs more.
+// integer encodes n as a field value. If n fits, it uses 32 bits, as RabbitMQ does.
 func integer(n uint64) []byte {
 	if n > math.MaxInt32 {
 		return binary.BigEndian.AppendUint64([]byte{'l'}, n)

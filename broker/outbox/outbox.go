@@ -1,8 +1,7 @@
-// Package outbox publishes the messages that the broker itself originates: events to amq.rabbitmq.event, and the
-// firehose's traces to amq.rabbitmq.trace.
+// Package outbox publishes broker-generated messages. Events go to amq.rabbitmq.event, and firehose traces go to amq.rabbitmq.trace.
 //
-// Both are delivered at most once. They wait in a bounded buffer and are dropped and counted when it is full, so they
-// never block the operation that caused them. Nothing is built while their exchange has no binding.
+// These messages are delivered at most once and never block the operation that caused them. They wait in a bounded buffer. When the buffer
+// is full, new messages are dropped and counted. No messages are built for an exchange without bindings.
 package outbox
 
 import (
@@ -23,8 +22,8 @@ const (
 	bufferBytes = 32 << 20
 	// messageOverhead is a buffered message's size, excluding its properties and body.
 	messageOverhead = 512
-	// batchTimeout is how long a batch may wait for congested queues. Afterward, its messages for those queues are
-	// dropped, so that they do not hold up the others.
+	// batchTimeout limits a batch's wait for congested queues. After the timeout, messages for those queues are dropped to avoid delaying
+	// other messages.
 	batchTimeout = time.Second
 )
 
@@ -53,7 +52,7 @@ type pending struct {
 	cost    int64
 }
 
-// add calls build if there is room for about size bytes. A message that build rejects is dropped.
+// add calls build if the buffer has space for a message of the estimated size. If build returns false, the message is dropped.
 func (b *buffer) add(vhost string, size int, build func() (m queue.Message, ok bool)) {
 	cost := int64(size + messageOverhead)
 	if total := b.bytes.Add(cost); total <= bufferBytes || total == cost {
@@ -77,7 +76,7 @@ func (b *buffer) Run(ctx context.Context, to Target) error {
 		case <-b.wake:
 			b.flush(ctx, to)
 		case <-ctx.Done():
-			b.flush(ctx, to) // publish the shutdown's connection.closed events without waiting
+			b.flush(ctx, to) // publish the connection.closed events caused by the shutdown, without blocking
 			return nil
 		}
 	}
@@ -94,7 +93,7 @@ func (b *buffer) flush(ctx context.Context, to Target) {
 	for i := range batch {
 		p := &batch[i]
 		switch queues := to.Route(p.vhost, &p.message); {
-		case len(queues) == 0: // no binding matches its routing key
+		case len(queues) == 0: // no binding matches the routing key
 		case to.Blocked != nil && to.Blocked(queues), to.Publisher.Publish(ctx, queues, &p.message, receipt) != nil:
 			b.dropped.Add(1)
 		}
@@ -103,7 +102,7 @@ func (b *buffer) flush(ctx context.Context, to Target) {
 	}
 }
 
-// Counts returns how many messages were stored in all of their queues, and how many were dropped.
+// Counts returns the numbers of published and dropped messages. A message counts as published once all its queues have stored it.
 func (b *buffer) Counts() (published, dropped uint64) { return b.published.Load(), b.dropped.Load() }
 
 // outcomes is the confirm.Hearer of a buffer's messages.

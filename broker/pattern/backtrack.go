@@ -2,8 +2,8 @@ package pattern
 
 import "slices"
 
-// backtracker holds the state of one match. Each method matches starting at offset "at", and calls next with each possible
-// end offset, in PCRE's order of preference, until next returns true.
+// backtracker holds the state of one match. Each method starts matching at the given offset and passes each possible end offset to the
+// callback next. It tries the end offsets in PCRE's order of preference and stops when the callback returns true.
 type backtracker struct {
 	s        string
 	captures []capture // nil if the expression has no backreferences
@@ -31,7 +31,7 @@ func (t *tree) searchBounded(name string) (matched, finished bool) {
 	for at := 0; at <= len(name) && !matched && m.steps <= MaxSteps; at++ {
 		matched = m.match(t.root, at, accept)
 	}
-	finished = m.steps <= MaxSteps // past the limit, submatches fail, which can make a negative lookaround pass wrongly
+	finished = m.steps <= MaxSteps // submatches fail beyond the limit, so a negative lookaround may wrongly succeed
 	return matched && finished, finished
 }
 
@@ -146,7 +146,7 @@ func (m *backtracker) reference(n *node, at int, next func(int) bool) bool {
 	return next(at + len(c.text))
 }
 
-// atomic matches atomic groups and lookarounds, which keep their first match.
+// atomic matches an atomic group or a lookaround. Neither backtracks after its first match.
 func (m *backtracker) atomic(n *node, at int, next func(int) bool) bool {
 	before := slices.Clone(m.captures)
 	m.steps += len(before) / 8 // the copy counts toward MaxSteps

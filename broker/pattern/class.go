@@ -81,7 +81,7 @@ func (p *parser) member() (member, error) {
 	return member{char: p.next()}, nil
 }
 
-// posixName returns the name in a text that starts with [:name:].
+// posixName returns the class name if text starts with [:name:].
 func posixName(text string) (name string, ok bool) {
 	name, _, ok = strings.Cut(text[len("[:"):], "]")
 	name, colon := strings.CutSuffix(name, ":")

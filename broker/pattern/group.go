@@ -62,7 +62,7 @@ func (p *parser) seesRecursion() bool {
 	return p.sees("R") || p.sees("&") || p.sees("P>") || numbered
 }
 
-// namedGroup parses a group's name, whose opening delimiter has just been taken.
+// namedGroup parses a group's name. The caller has already consumed the opening delimiter.
 func (p *parser) namedGroup(n *node) error {
 	name, err := p.name(closing(p.s[p.at-1]))
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// linear compiles n with Go's regexp package. Names must be converted with latin1 before matching. It returns nil if n uses a
-// construct that regexp does not support, or exceeds regexp's repetition limit.
+// linear compiles n with Go's regexp package. It returns nil if n uses an unsupported construct or exceeds the package's repetition limit.
+// Callers must convert names with latin1 before matching.
 func linear(n *node) *regexp.Regexp {
 	text, ok := goSyntax(n)
 	if !ok {
@@ -58,7 +58,7 @@ func writeNode(b *strings.Builder, n *node) bool {
 	return true
 }
 
-// goQuantifier ignores laziness, which does not change whether a name matches.
+// goQuantifier formats a quantifier in Go syntax. Lazy and greedy quantifiers match the same names, so it does not distinguish them.
 func goQuantifier(least, most int) string {
 	if most == unbounded {
 		return fmt.Sprintf("{%d,}", least)

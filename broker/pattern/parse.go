@@ -24,7 +24,7 @@ type parser struct {
 	pending []reference
 }
 
-// reference is a backreference, which is resolved at the end because it may precede its group.
+// reference is a backreference. It may precede its group, so it is resolved after the whole expression is parsed.
 type reference struct {
 	node *node
 	name string // "" if node.group is set
@@ -103,7 +103,7 @@ func (p *parser) takeQuoteMark() bool {
 	return true
 }
 
-// skipIgnored skips quote marks, comments, and white space in extended mode.
+// skipIgnored skips \Q, \E and comments. In extended mode, it also skips white space.
 func (p *parser) skipIgnored() error {
 	for p.more() {
 		switch {
@@ -173,7 +173,7 @@ func (p *parser) sequence() (*node, error) {
 	}
 }
 
-// atom returns nil for items that match nothing themselves, such as (?i).
+// atom parses one element. It returns nil for an element that takes no part in matching, such as (?i).
 func (p *parser) atom() (*node, error) {
 	if p.quoting {
 		return p.literal(p.next()), nil

@@ -1,10 +1,10 @@
-// Package pattern matches names against the regular expressions of policies and permissions, with RabbitMQ's syntax and
-// semantics: PCRE 8 on bytes, with ISO 8859-1 character classes.
+// Package pattern matches names against the regular expressions in policies and permissions. It uses RabbitMQ's syntax and semantics: PCRE
+// 8 on bytes, with ISO 8859-1 character classes.
 //
-// An expression is parsed into a tree. If Go's regexp package can express the tree, matching takes time linear in the name's
-// length. Lookahead, lookbehind, atomic groups, possessive quantifiers and backreferences need the backtracking matcher,
-// which reports no match after MaxSteps. Recursion, conditional groups, callouts and backtracking verbs are rejected with an
-// error that names the construct.
+// An expression is parsed into a tree. If Go's regexp package can express the tree, matching time is linear in the name's length.
+// Lookahead, lookbehind, atomic groups, possessive quantifiers and backreferences need the backtracking matcher. That matcher gives up
+// after MaxSteps and reports no match. Recursion, conditional groups, callouts and backtracking verbs are rejected with an error that names
+// the construct.
 package pattern
 
 import (
@@ -18,9 +18,9 @@ import (
 // MaxSteps bounds the work of the backtracking matcher for one name.
 const MaxSteps = 50_000
 
-// Limits on client-supplied expressions, which could otherwise take seconds to match against thousands of queue names. maxBytes limits the
-// text. maxSize limits the compiled size, with repetitions expanded. TooLarge also accepts a compiled size of up to twice the text's
-// length, so that a long list of plain names is allowed.
+// Without these limits, matching a client's expression against thousands of queue names could take seconds. maxBytes limits the length of
+// the expression. maxSize limits its compiled size, with repetitions expanded. To allow long lists of plain names, TooLarge also accepts a
+// compiled size of up to twice the expression's length.
 const (
 	maxSize  = 2000
 	maxBytes = 16 << 10
@@ -40,8 +40,8 @@ func TooLarge(expression string) bool {
 	return n > max(maxSize, 2*len(expression))
 }
 
-// instructions estimates an expression's compiled size: 1,000 for (a{10}){100}. It returns 0 if the expression is
-// invalid or needs the backtracking matcher, which has its own step limit.
+// instructions estimates an expression's compiled size, for example 1,000 for (a{10}){100}. It returns 0 if the expression is invalid or
+// needs the backtracking matcher. That matcher has its own step limit.
 func instructions(expression string) int {
 	re, err := syntax.Parse(expression, syntax.Perl)
 	if err != nil {
@@ -78,10 +78,10 @@ func (e *Error) Error() string { return fmt.Sprintf("%s at %d", e.Text, e.At) }
 // Term formats the error as an Erlang term, the way RabbitMQ shows it.
 func (e *Error) Term() string { return fmt.Sprintf("{%q,%d}", e.Text, e.At) }
 
-// Compile parses an expression. Its errors are *Error.
+// Compile parses an expression. Any error is of type *Error.
 //
-// The pattern engine of cluster level 1 accepted some expressions that PCRE rejects, such as \x{20ac}. These keep their level 1 meaning,
-// because stored policies and permissions may use them.
+// The pattern engine of cluster level 1 accepted some expressions that PCRE rejects, such as \x{20ac}. Stored policies and permissions may
+// use these expressions, so Compile preserves their level 1 meaning.
 func Compile(expression string) (*Pattern, error) {
 	t, err := parse(expression)
 	if err == nil {

@@ -85,7 +85,7 @@ func TestBacktrackingIsBounded(t *testing.T) {
 	}
 }
 
-// Compares the backtracking matcher with Go's regexp on patterns that both accept.
+// The backtracking matcher and Go's regexp must agree on any pattern that is valid for both.
 func TestBothEnginesAgree(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 7))
 	parts := []string{"a", "b", ".", "[ab]", "[^a]", "(", ")", "|", "*", "+", "?", "{1,2}", "^", "$", `\w`, `\.`, "(?:", "*?", "a{2}", `\b`}

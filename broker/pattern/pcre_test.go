@@ -79,7 +79,7 @@ func TestStoredPatternsThatPCRERefusesKeepWorking(t *testing.T) {
 	}
 }
 
-// portable finds expressions that mean the same to Go and PCRE when the name is printable ASCII.
+// portable matches expressions that behave identically in Go and PCRE for printable ASCII names.
 var (
 	portable    = regexp.MustCompile(`^(?:[ -'*-Z\]-z|~^()]|\[\^?[\w.]+\]|\[[a-z]-[a-z]\]|\{[1-9](?:,\d?)?\}|\\[dDwWsSbBAz.$^*+?()|\\])*$`)
 	unprintable = regexp.MustCompile(`[^ -~]`)

@@ -18,7 +18,7 @@ func (s byteSet) or(t byteSet) byteSet {
 
 func (s byteSet) not() byteSet { return byteSet{^s[0], ^s[1], ^s[2], ^s[3]} }
 
-// spans makes a set from pairs of first and last bytes.
+// spans builds a set from byte ranges. Each pair of arguments gives the first and last byte of a range.
 func spans(pairs ...byte) (s byteSet) {
 	for ; len(pairs) > 0; pairs = pairs[2:] {
 		for c := int(pairs[0]); c <= int(pairs[1]); c++ {
@@ -28,7 +28,7 @@ func spans(pairs ...byte) (s byteSet) {
 	return s
 }
 
-// The classes of Erlang's build of PCRE, which reads bytes as ISO 8859-1.
+// These character classes match Erlang's build of PCRE, which interprets bytes as ISO 8859-1.
 var (
 	digit   = spans('0', '9')
 	upper   = spans('A', 'Z', 0xc0, 0xd6, 0xd8, 0xde)
@@ -45,7 +45,7 @@ var (
 	vertical   = spans('\n', '\r', 0x85, 0x85)
 )
 
-// escapeSets are the classes with a lowercase escape. The uppercase escape is the complement.
+// escapeSets maps lowercase escape letters to character classes. The uppercase letter selects the complement.
 var escapeSets = map[byte]byteSet{'d': digit, 'w': word, 's': space, 'h': horizontal, 'v': vertical}
 
 var posixSets = map[string]byteSet{

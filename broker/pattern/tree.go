@@ -7,8 +7,8 @@ type tree struct {
 	root       *node
 	groups     int  // capturing groups
 	references bool // there are backreferences
-	lineEdges  bool // there are anchors that a newline in the name can satisfy
-	wordEdges  bool // there is \b or \B
+	lineEdges  bool // whether the expression has an anchor that can match at a newline
+	wordEdges  bool // whether the expression contains \b or \B
 }
 
 type op uint8
@@ -19,14 +19,14 @@ const (
 	opEither              // alternation: the first element of sub that leads to a match
 	opRepeat              // sub[0], repeated between node.least and node.most times
 	opCapture             // sub[0], captured as group number node.group
-	opReference           // a backreference to the text captured by group
+	opReference           // a backreference to group number node.group
 	opAnchor              // a zero-width assertion, such as ^ or \b
 	opAtomic              // the first match of sub[0], without backtracking into it
 	opAhead               // positive or negative lookahead for sub[0]
 	opBehind              // positive or negative lookbehind for sub[0], of length [least, most]
 )
 
-// unbounded is the maximum of a repetition or length that has no limit.
+// unbounded means that a repetition count or length has no upper limit.
 const unbounded = -1
 
 type node struct {
@@ -108,7 +108,7 @@ func (n *node) length() (least, most int) {
 	return min(least, long), most
 }
 
-// matcher returns the fastest matching function that is exact for t.
+// matcher returns the fastest matching function that gives correct results for t.
 func (t *tree) matcher() func(name string) bool {
 	re := linear(t.root)
 	if re == nil {

@@ -28,7 +28,7 @@ func Check(p *Policy, operator bool) error {
 	return fault("Validation failed\n\n" + strings.Join(faults, ""))
 }
 
-// CheckLevel rejects a policy that passes Check but uses a key or pattern syntax that requires a higher cluster level.
+// CheckLevel rejects a policy if its keys or pattern syntax require a higher cluster level. The policy must already have passed Check.
 func CheckLevel(p *Policy, cluster uint64) error {
 	for _, name := range slices.Sorted(maps.Keys(p.Definition)) {
 		if err := level.Require("policy key '"+name+"'", keys[name].level, cluster); err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// The arguments that configure deduplication. All but queue.DeduplicationHeader are also policy keys, with and without "x-".
+// These arguments configure deduplication. Except for queue.DeduplicationHeader, each is also a policy key, with an optional "x-" prefix.
 const (
 	MessageDeduplication = "x-message-deduplication"
 	CacheTTL             = "x-cache-ttl"
@@ -80,7 +80,7 @@ func init() {
 // key is the policy key without "x-".
 func (a deduplicationArgument) key() string { return strings.TrimPrefix(a.name, "x-") }
 
-// inPolicy returns the value that p sets, or nil. If p has both spellings, the key without "x-" takes precedence.
+// inPolicy returns the argument's value in p, or nil. The key without the "x-" prefix takes precedence over the prefixed key.
 func (a deduplicationArgument) inPolicy(p *Policy) any {
 	if v, ok := definition(p)[a.key()]; ok {
 		return a.parse(v)
@@ -88,8 +88,8 @@ func (a deduplicationArgument) inPolicy(p *Policy) any {
 	return a.parse(definition(p)[a.name])
 }
 
-// resolve returns the effective value. A policy overrides the argument. An operator policy overrides both, but can only lower
-// numeric values. An invalid argument, which may have been stored at an earlier level, is treated as unset.
+// resolve returns the effective value. A policy overrides the argument. An operator policy overrides both, but cannot raise a numeric
+// value. Invalid arguments may have been stored at an earlier cluster level, and are treated as unset.
 func (a deduplicationArgument) resolve(o origin) (s sourced) {
 	if v := a.parse(o.args[a.name]); v != nil {
 		s = sourced{v, Argument}
@@ -107,7 +107,7 @@ func (a deduplicationArgument) resolve(o origin) (s sourced) {
 	}
 }
 
-// DeduplicationSwitch returns the effective value of x-message-deduplication and its source, which is "" if it is not set.
+// DeduplicationSwitch returns the effective value of x-message-deduplication and its source. The source is "" if the value is unset.
 func DeduplicationSwitch(args map[string]any, user, operator *Policy) (on bool, source Source) {
 	s := enabledArgument.resolve(origin{args, user, operator})
 	return s.value == true, s.source
@@ -137,7 +137,7 @@ func DeduplicationArguments() (names []string) {
 	return names
 }
 
-// CheckDeduplication returns the first deduplication argument with an invalid value and the reason, or "" if there is none.
+// CheckDeduplication returns the name of the first invalid deduplication argument and an explanation. It returns "" if all are valid.
 func CheckDeduplication(args map[string]any) (name, reason string) {
 	for _, a := range deduplicationArguments {
 		if v, ok := args[a.name]; ok && a.parse(v) == nil {
@@ -168,7 +168,7 @@ func DeduplicationDifference(current, declared map[string]any) string {
 	return ""
 }
 
-// explainDeduplication lists the deduplication settings that an argument or a policy sets.
+// explainDeduplication lists the deduplication settings that come from arguments or policies.
 func explainDeduplication(o origin) (effects []Effect) {
 	for _, a := range [...]deduplicationArgument{enabledArgument, ttlArgument, sizeArgument} {
 		if s := a.resolve(o); s.source != "" {

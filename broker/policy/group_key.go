@@ -5,7 +5,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// GroupKeyArgument turns message groups on. It is also a policy key, with and without "x-".
+// GroupKeyArgument enables message groups. It is also a policy key, with an optional "x-" prefix.
 const GroupKeyArgument = "x-group-key"
 
 const groupKey = "group-key"

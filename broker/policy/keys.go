@@ -9,9 +9,10 @@ import (
 type key struct {
 	operator bool   // also allowed in operator policies
 	level    uint64 // minimum cluster level for this key; 0 if every level supports it
-	// noClassic, noQuorum and noStream mark the queue types that do not support this key. As in RabbitMQ, a policy with the key does not
-	// apply to those queues. For example, a catch-all delivery-limit policy skips classic queues, where it would drop requeued messages. A
-	// queue argument can still set the value. Unlike in RabbitMQ, classic queues support target-group-size, because Warren replicates them.
+	// noClassic, noQuorum and noStream mark the queue types that do not support this key. As in RabbitMQ, a policy containing the key does
+	// not apply to those types, although a queue argument can still set the value. For example, a catch-all delivery-limit policy skips
+	// classic queues. Otherwise it would make them drop requeued messages. Unlike RabbitMQ, Warren replicates classic queues, so they
+	// support target-group-size.
 	noClassic, noQuorum, noStream bool
 	check                         func(any) string // returns RabbitMQ's error text, or "" if the value is valid
 }

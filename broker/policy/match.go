@@ -16,8 +16,7 @@ type compiled struct {
 	pattern *pattern.Pattern
 }
 
-// NewSet builds a Set from policies in any order. A policy with an invalid pattern, which Check rejects, matches
-// nothing.
+// NewSet builds a Set from policies in any order. An invalid pattern matches nothing. Use Check to reject invalid patterns.
 func NewSet(policies []*Policy) Set { return NewSetAt(level.Known, policies) }
 
 // NewSetAt is like NewSet, but uses the pattern rules of the given cluster level.
@@ -41,8 +40,7 @@ func compileAt(cluster uint64, expression string) (*pattern.Pattern, error) {
 	return pattern.Compile(expression)
 }
 
-// Match returns the effective policy for a queue or exchange, or nil. The highest priority wins, and ties go to the
-// first by name.
+// Match returns the effective policy for a queue or exchange, or nil. The highest priority wins. On a tie, the name that sorts first wins.
 func (s Set) Match(k Kind, name string) *Policy {
 	for _, c := range s.ranked {
 		if c.policy.appliesTo(k) && c.pattern.Match(name) {

@@ -2,5 +2,5 @@ package policy
 
 import "errors"
 
-// ErrPending means that a change of policies is stored, but the leaders of some queues have not confirmed it.
+// ErrPending means that a policy change is stored, but some queue leaders have not confirmed it yet.
 var ErrPending = errors.New("the change is stored but not in effect everywhere yet")

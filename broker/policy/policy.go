@@ -18,7 +18,7 @@ const (
 	QuorumQueues  ApplyTo = "quorum_queues"
 	Streams       ApplyTo = "streams"
 	Exchanges     ApplyTo = "exchanges"
-	All           ApplyTo = "all" // an empty ApplyTo means the same
+	All           ApplyTo = "all" // the default if ApplyTo is empty
 )
 
 // Policy is a policy or operator policy in one vhost. It is immutable.
@@ -27,7 +27,7 @@ type Policy struct {
 	Pattern  string // a regular expression that may match anywhere in the name
 	ApplyTo  ApplyTo
 	Priority int64
-	// Definition has JSON's values: string, int64, float64, bool, nil, []any, map[string]any.
+	// Definition holds JSON values of type string, int64, float64, bool, nil, []any or map[string]any.
 	Definition map[string]any
 }
 

@@ -27,7 +27,8 @@ type rule func(a, b sourced) sourced
 func first(a, _ sourced) sourced  { return a }
 func second(_, b sourced) sourced { return b }
 
-// lower and higher pick the smaller or larger number, and the first on a tie. A number wins over a non-number, which is invalid.
+// lower returns the smaller number, and higher returns the larger. On a tie, both return their first argument. A nonnumeric value is
+// invalid and always loses to a number.
 func lower(a, b sourced) sourced {
 	x, ok := whole(a.value)
 	y, also := whole(b.value)
@@ -56,8 +57,8 @@ func stricterLimit(a, b sourced) sourced {
 	return lower(a, b)
 }
 
-// merges holds the rules that combine a policy (a) with an operator policy (b). For other keys, the operator policy
-// wins (compatibility row K2).
+// merges holds the rules for combining a policy (a) with an operator policy (b). For unlisted keys, the operator policy wins (compatibility
+// row K2).
 var merges = map[string]rule{
 	"message-ttl":          lower,
 	"expires":              lower,
@@ -96,7 +97,7 @@ func (o origin) policy(key string) sourced {
 	return sourced{}
 }
 
-// value returns the effective value. If both the argument and a policy set it, resolve(argument, policy) decides.
+// value returns a setting's effective value. If both the argument and a policy provide a value, it returns resolve(argument, policy).
 func (o origin) value(key, argument string, resolve rule) sourced {
 	of := o.policy(key)
 	arg, ok := o.args[argument]
@@ -116,8 +117,7 @@ func definition(p *Policy) map[string]any {
 	return p.Definition
 }
 
-// Effective merges a policy and an operator policy, as listings show them
-// (effective_policy_definition); nil when there is neither.
+// Effective merges a policy and an operator policy into the effective_policy_definition shown in listings. It returns nil if both are nil.
 func Effective(user, operator *Policy) map[string]any {
 	if user == nil && operator == nil {
 		return nil

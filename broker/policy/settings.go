@@ -13,7 +13,7 @@ const (
 	quorumDefaultPriority = 4
 )
 
-// DefaultDeliveryLimit is the default for quorum queues. Other queue types have no default limit.
+// DefaultDeliveryLimit is the default delivery limit of quorum queues. Other queue types have no default limit.
 const DefaultDeliveryLimit = 20
 
 // resolves holds the rules that combine an argument (a) with a policy (b); see compatibility row K3. Keys that are not
@@ -63,8 +63,7 @@ var streamResolves = map[string]rule{
 	"queue-leader-locator":          first,
 }
 
-// Settings returns a queue's effective settings, from its arguments, policy and operator policy. base supplies the
-// vhost and name.
+// Settings computes a queue's effective settings from its arguments, policy and operator policy. The vhost and name come from base.
 func Settings(base queue.Settings, args map[string]any, user, operator *Policy) queue.Settings {
 	s, kind, o := base, KindOf(args), origin{args, user, operator}
 	value := func(key string) sourced { return o.value(key, "x-"+key, resolves[key]) }
@@ -84,7 +83,8 @@ func Settings(base queue.Settings, args map[string]any, user, operator *Policy) 
 	s.DeadLetterExchange, s.DeadLetters = value("dead-letter-exchange").value.(string)
 	if s.DeadLetters {
 		s.DeadLetterKey, s.HasDeadLetterKey = value("dead-letter-routing-key").value.(string)
-		// As in RabbitMQ, drop-head disables at-least-once: keeping dropped messages until confirmed would free no space.
+		// As in RabbitMQ, drop-head disables at-least-once dead lettering. Dropping a message would free no space if the queue had to keep
+		// it until the target confirms.
 		s.DeadLettersWait = value("dead-letter-strategy").value == "at-least-once" && s.Overflow != queue.DropHead
 	}
 	s.Retry, s.RetryMin, s.RetryMax = retry(value("delayed-retry-type"), value("delayed-retry-min"), value("delayed-retry-max"))
@@ -114,7 +114,7 @@ func streamSettings(s queue.Settings, o origin) queue.Settings {
 	return s
 }
 
-// limit converts v to a Limit, which is unset if v is negative or not a number.
+// limit converts v to a Limit. The result is unset if v is negative or not a number.
 func limit(v sourced) queue.Limit {
 	n, ok := whole(v.value)
 	if !ok || n < 0 {
@@ -123,7 +123,7 @@ func limit(v sourced) queue.Limit {
 	return queue.Limit{Set: true, N: n}
 }
 
-// deliveryLimit applies RabbitMQ's default limit to a quorum queue that has no valid value.
+// deliveryLimit substitutes RabbitMQ's default if a quorum queue has no valid delivery limit.
 func deliveryLimit(v sourced, k Kind) sourced {
 	if _, ok := whole(v.value); ok || k != QuorumQueue {
 		return v
@@ -135,7 +135,7 @@ func deliveryLimit(v sourced, k Kind) sourced {
 // emulate. There is no corresponding queue argument.
 const deliveryCountSemantics = "delivery-count-semantics"
 
-// counting parses a delivery-count-semantics value. It also accepts numbers, because JSON and YAML parse an unquoted 4.2 as one.
+// counting parses a delivery-count-semantics value. It also accepts numbers, because an unquoted 4.2 is a number in JSON and YAML.
 func counting(v any) queue.Counting {
 	switch v {
 	case "4.2", 4.2:
@@ -183,7 +183,7 @@ func Locator(args map[string]any, user, operator *Policy) string {
 	return v
 }
 
-// TargetSize returns the minimum number of replicas that the policies request, or 0 if it is unset.
+// TargetSize returns the minimum replica count set by the policies, or 0 if they do not set one.
 func TargetSize(user, operator *Policy) int {
 	n, _ := whole(origin{user: user, operator: operator}.policy(TargetGroupSize).value)
 	return int(max(n, 0))

@@ -2,11 +2,11 @@ package queue
 
 import "github.com/warrenmq/warren/broker/level"
 
-// LedgerObserver is notified that a counter of a queue has risen by n. It is called during Apply, so it must not
-// block or keep the settings.
+// A LedgerObserver is called when one of a queue's counters increases by n. It runs during Apply, so it must not block or retain the
+// settings.
 type LedgerObserver func(settings *Settings, c Counter, n uint64)
 
-// accounting is the part of a State that updates each queue's ledger: the counters of what happened to its messages.
+// accounting maintains the ledgers of a State's queues. A ledger counts a queue's messages by outcome.
 type accounting struct {
 	enabled bool // the state has reached level 4
 
@@ -15,12 +15,12 @@ type accounting struct {
 	term     uint64
 }
 
-// KeepsLedgers reports whether the group has reached the level at which its queues have ledgers.
+// KeepsLedgers reports whether the group's level is high enough to keep per-queue ledgers.
 func (s *State) KeepsLedgers() bool { return s.accounting.enabled }
 
-// ObserveLedgers sets the observer for all counters except CountStored and CountAcknowledged. The observer sees only entries
-// of the given term, so no message is counted twice if each node observes only the terms it leads. Below level 4,
-// dead-lettering outcomes are not recorded, so the observer is notified only of the other counters.
+// ObserveLedgers sets the observer for all counters except CountStored and CountAcknowledged. The observer sees only entries from the given
+// Raft term. To avoid double counting, a node should observe only terms in which it is the leader. Below level 4, dead-lettering outcomes
+// are neither recorded nor reported to the observer.
 func (s *State) ObserveLedgers(term uint64, observer LedgerObserver) {
 	s.accounting.term, s.accounting.observer = term, observer
 }

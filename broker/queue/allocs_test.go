@@ -2,7 +2,7 @@ package queue
 
 import "testing"
 
-// The allocations for a batch do not depend on how many messages it holds.
+// The number of allocations per batch is independent of the message count.
 func TestAllocationsOfABatch(t *testing.T) {
 	const messages = 1000
 	m := Message{Exchange: "amq.direct", RoutingKey: "orders", Body: make([]byte, 100), TTL: NoTTL}

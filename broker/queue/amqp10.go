@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// ExtensionAMQP10 marks a message that was published with AMQP 1.0, from level 3. Package format10 writes it:
+// ExtensionAMQP10 marks a message published over AMQP 1.0. It requires level 3. Package format10 encodes the value as:
 //
 //	form of the body u8, four lengths uv, annotations, properties, application properties, data prefix, footer
 //
-// The annotations are an encoded map, and the properties and application properties are encoded sections.
+// The annotations are an encoded map. The properties and application properties are encoded sections.
 const ExtensionAMQP10 ExtensionTag = 7
 
 // AMQP10 splits the value of ExtensionAMQP10 into its five parts. An empty part is nil.
@@ -34,7 +34,7 @@ func (e Extensions) AMQP10() (form uint8, parts [5][]byte, ok bool) {
 	return form, parts, !r.bad
 }
 
-// Without returns a new list that lacks the values with the given tag.
+// Without returns a copy of e with the given tag removed.
 func (e Extensions) Without(tag ExtensionTag) (others Extensions) {
 	for r := (reader{b: e}); len(r.b) > 0; {
 		if t, value := r.extension(); t != tag && !r.bad {
@@ -44,11 +44,10 @@ func (e Extensions) Without(tag ExtensionTag) (others Extensions) {
 	return slices.Clip(others)
 }
 
-// The rest of this file reads deduplication IDs from AMQP 1.0 messages. It does not use the AMQP codec, for the reason given in
-// message_id.go. An AMQP 1.0 ID matches an AMQP 0-9-1 ID if the two are equal after conversion.
+// The rest of this file reads deduplication IDs from AMQP 1.0 messages. The results must be identical in every version, so this code avoids
+// the AMQP codec (see message_id.go). An AMQP 1.0 ID matches an AMQP 0-9-1 ID if the two are equal after conversion.
 
-// readMessageID10 reads the ID from the annotation or application property with the given name, or else from
-// the message-id property.
+// readMessageID10 reads the deduplication ID from the named annotation or application property. It falls back to the message-id property.
 func readMessageID10(parts *[5][]byte, header string) (id messageID) {
 	if header == "" {
 		header = DeduplicationHeader
@@ -118,7 +117,7 @@ func elements10(encoded []byte) reader {
 	return r
 }
 
-// field converts a simple value to its AMQP 0-9-1 equivalent. For any other value it returns an empty field, which is not a valid ID.
+// field converts a scalar value to its AMQP 0-9-1 equivalent. Other values yield an empty field, which is not a valid ID.
 func (v value10) field() headerField {
 	switch v.code {
 	case 0x41:

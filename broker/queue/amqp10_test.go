@@ -17,7 +17,7 @@ func parts10(annotations, application wire10.Map, id any) (parts [5][]byte) {
 	return parts
 }
 
-// identify10 returns a value of ExtensionAMQP10 that has the ID in one of its three possible places.
+// identify10 builds an ExtensionAMQP10 value. It stores the ID in an annotation, an application property or the message-id.
 func (s *script) identify10(sent sentID) []byte {
 	var annotations, application wire10.Map
 	var id any

@@ -6,13 +6,13 @@ import (
 	"iter"
 )
 
-// ExtensionAnnotations holds the Annotations that consumers have added to a message, from level 3.
+// ExtensionAnnotations holds the Annotations added to a message by consumers. It requires level 3.
 const ExtensionAnnotations ExtensionTag = 8
 
 // MaxAnnotationBytes limits the encoded Annotations of one message.
 const MaxAnnotationBytes = 16 << 10
 
-// Annotations is a list of keys with values, which this package does not interpret. Each pair is encoded as
+// Annotations is a list of opaque key-value pairs. Each pair is encoded as
 //
 //	key length uv, key, value length uv, value
 type Annotations []byte
@@ -23,7 +23,7 @@ func (a Annotations) Append(key, value []byte) Annotations {
 	return append(binary.AppendUvarint(a, uint64(len(value))), value...)
 }
 
-// All yields the keys and values, which point into a. It stops at a malformed pair.
+// All yields the keys and values without copying them. It stops at a malformed pair.
 func (a Annotations) All() iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
 		for r := (reader{b: a}); len(r.b) > 0; {
@@ -54,7 +54,7 @@ func (a Annotations) Merge(newer Annotations) (merged Annotations) {
 	return merged
 }
 
-// Annotations returns the value of ExtensionAnnotations, which points into e, or nil.
+// Annotations returns the value of ExtensionAnnotations, or nil if it is absent. The result points into e.
 func (e Extensions) Annotations() Annotations {
 	value, _ := e.Get(ExtensionAnnotations)
 	return value

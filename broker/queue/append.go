@@ -2,11 +2,11 @@ package queue
 
 import "time"
 
-// moment is the context in which an entry is applied: its log position, time and level.
+// moment is the context for applying a log entry. It includes the entry's position and time, and the state's level.
 type moment struct {
 	index uint64
 	term  uint64
-	at    int64  // when it was appended, Unix nanoseconds
+	at    int64  // time at which the entry was appended, in Unix nanoseconds
 	apply uint64 // identifies this Apply call: the current value of State.applies
 
 	level  uint64  // the state's level before the entry
@@ -14,17 +14,17 @@ type moment struct {
 
 	accounting *accounting // nil if the entry's effects are not counted
 
-	admitted     bool // capacity is already reserved, so no limit refuses the messages
+	admitted     bool // whether capacity is already reserved; if so, limits do not apply
 	refusesMoved bool // see State.refusesMoved
 }
 
-// outcome lists the messages of a batch that its queues did not store.
+// outcome records which of a batch's messages were not stored.
 type outcome struct {
 	refused    []uint32 // ordinals (positions in the batch) of the refused messages
 	duplicates uint64   // number of messages that were confirmed but dropped as duplicates
 }
 
-// publish appends the messages of a section that the queue accepts, and adds the others to out.
+// publish appends a section's accepted messages to the queue. It records refused and duplicate messages in out.
 func (q *Queue) publish(m moment, l *load, out *outcome) {
 	s := l.section
 	q.expireDeduplication(m)
@@ -62,7 +62,7 @@ func (q *Queue) appendRun(m moment, l *load, i, j uint32, bytes uint64) {
 	q.extend(r, q.extra(l, i, j).withOwner(l.owners.get(i), r.first))
 }
 
-// extra returns the per-message attributes that the queue must keep for messages [i, j) of a section, or nil.
+// extra returns the per-message attributes to store for messages [i, j) of a section. It returns nil if the queue needs no attributes.
 func (q *Queue) extra(l *load, i, j uint32) *extra {
 	timed := l.section.Timed
 	ranked := l.section.Ranked && (q.settings.MaxPriority > 0 || q.unconfigured())
@@ -87,10 +87,10 @@ func (q *Queue) extra(l *load, i, j uint32) *extra {
 	return &extra{base: q.next - uint64(j-i), details: d}
 }
 
-// unconfigured reports whether a publish created the queue and its settings have not arrived yet.
+// unconfigured reports whether the queue has no settings yet. This happens if a publish creates the queue before its settings arrive.
 func (q *Queue) unconfigured() bool { return q.settings == Settings{} }
 
-// exceeded reports whether the total have - held + more is over the limit. The held argument is the unacknowledged amount.
+// exceeded reports whether (have - held + more) exceeds the limit. The arguments are the stored, unacknowledged and incoming amounts.
 func (l Limit) exceeded(have, held, more uint64) bool {
 	n, ok := l.get()
 	ready := have - min(held, have)
@@ -101,18 +101,18 @@ func (l Limit) exceeded(have, held, more uint64) bool {
 type waiting struct{ messages, bytes uint64 }
 
 const (
-	// deadLetterGrace is how long dead-lettered messages may be pending before they count toward their queue's limits. As in
-	// RabbitMQ, they must not take up space in the source queue as long as the target queues accept them.
+	// deadLetterGrace is the delay before pending dead letters count toward their source queue's limits. As in RabbitMQ, dead letters must
+	// not use the source queue's capacity while the target queues are accepting them.
 	deadLetterGrace = int64(time.Second)
-	// A drop-head queue normally accepts every publish. It rejects publishes only if its pending dead letters pile up, which happens when
-	// their targets are full. The threshold is the queue's length limit or the floor below, whichever is larger.
+	// A drop-head queue normally accepts every publish. However, its pending dead letters pile up if the target queues are full. It rejects
+	// publishes once that backlog reaches both the queue's length limit and the corresponding minimum below.
 	deadLettersFloor     = 10_000
 	deadLetterBytesFloor = 64 << 20
 )
 
-// allowForHops reduces the dead letter backlog w that counts against an arriving message. It subtracts one queue limit for each time the
-// message has been dead-lettered (hops). Because the allowance grows with each hop, full queues that dead-letter into each other cannot
-// deadlock. The hop count is capped, so the backlog in a long chain of queues is still bounded.
+// allowForHops discounts the dead letter backlog w for an arriving message. A hop is one earlier dead-lettering of that message. For each
+// hop, the backlog is reduced by the queue's length limit. This growing allowance prevents a deadlock between full queues that dead-letter
+// to each other. The hop count is capped, so the backlog stays bounded even in a long chain of queues.
 func (w waiting) allowForHops(s *Settings, hops uint8) waiting {
 	messages, _ := s.MaxLength.get()
 	bytes, _ := s.MaxLengthBytes.get()
@@ -121,7 +121,8 @@ func (w waiting) allowForHops(s *Settings, hops uint8) waiting {
 	return w
 }
 
-// waiting returns the queue's pending dead letters, or zero until the oldest has been pending for deadLetterGrace.
+// waiting returns the count and size of the queue's pending dead letters. It returns zero until the oldest dead letter has been pending for
+// deadLetterGrace.
 func (q *Queue) waiting(m moment) waiting {
 	if q.dead.messages == 0 || m.at-q.dead.chunks[0].extra(0).death.at < deadLetterGrace {
 		return waiting{}
@@ -129,7 +130,8 @@ func (q *Queue) waiting(m moment) waiting {
 	return waiting{q.dead.messages, q.deadBytes}
 }
 
-// fit reports whether the limits allow the given messages and bytes, in addition to those already accepted (taken).
+// fit reports whether the given messages and bytes fit within the queue's limits. The amounts already accepted, taken and takenBytes, also
+// count.
 func (q *Queue) fit(w waiting, taken, takenBytes, messages, bytes uint64) bool {
 	s := &q.settings
 	if q.restored.rejectsPublishes() {
@@ -163,11 +165,11 @@ func (q *Queue) fits(m moment, l *load, i uint32, taken, takenBytes uint64) bool
 	return m.admitted || q.fit(w, taken, takenBytes, 1, uint64(l.sizes.get(i)))
 }
 
-// publishEach decides for each message in order whether it is dropped as a duplicate, stored or refused. A small
-// message may fit where a larger one did not.
+// publishEach handles messages one at a time, in order. Each is stored, refused or dropped as a duplicate. A small message may still fit
+// after a larger message was refused.
 func (q *Queue) publishEach(m moment, l *load, out *outcome) {
 	l.read()
-	from, bytes := uint32(0), uint64(0) // start and total size of the messages that are accepted but not appended yet
+	from, bytes := uint32(0), uint64(0) // start index and total size of the accepted messages not yet appended
 	for i := range l.section.Count {
 		duplicate := q.isDuplicate(m, l, i)
 		if !duplicate && q.fits(m, l, i, uint64(i-from), bytes) {
@@ -191,9 +193,9 @@ func (q *Queue) publishEach(m moment, l *load, out *outcome) {
 	}
 }
 
-// refuse rejects a message. Under reject-publish-dlx it also dead-letters the message, unless pending dead letters already fill the queue.
-// The result says whether to confirm the message anyway. It is true if the message came from another queue and was dead-lettered here:
-// without a confirm, that queue would resend the message and create a second dead letter.
+// refuse rejects a message. Under reject-publish-dlx, it also dead-letters the message, unless pending dead letters already fill the queue.
+// It reports whether to confirm the message anyway. A confirm is needed if the message came from another queue and was dead-lettered here.
+// Otherwise that queue would resend the message and create a second dead letter.
 func (q *Queue) refuse(m moment, l *load, i uint32) (safe bool) {
 	s, w, size := &q.settings, q.waiting(m), l.sizes.get(i)
 	full := w.messages > 0 && (s.MaxLength.exceeded(w.messages, 0, 1) || s.MaxLengthBytes.exceeded(w.bytes, 0, uint64(size)))
@@ -211,14 +213,14 @@ type load struct {
 	section *Section
 	done    bool
 
-	ownersRead bool // readOwners has run; owners are decoded separately from the other attributes
+	ownersRead bool // whether readOwners has run; owners are decoded separately from the other attributes
 	owners     column[uint64]
 
 	ttls       column[uint64]
 	priorities column[uint16]
 	sizes      column[uint32]
 	dues       column[uint64] // dueTag values
-	passed     column[uint8]  // hop counts of messages that other queues forwarded
+	passed     column[uint8]  // hop counts of messages forwarded by other queues
 	stamps     []*Stamp       // nil unless the section is stamped
 	arrivals   []arrival      // nil until readArrivals
 }
@@ -251,7 +253,7 @@ func (l *load) read() *load {
 			break
 		}
 		m, err := p.message(l.section.First + i)
-		if err != nil { // skip an unreadable message; Verify normally keeps such batches out of the log
+		if err != nil { // skip an unreadable message; Verify normally keeps malformed batches out of the log
 			continue
 		}
 		ttls[i] = uint64(m.TTL + 1) // add 1 so that NoTTL (-1) is stored as 0
@@ -264,7 +266,7 @@ func (l *load) read() *load {
 			dues[i] = uint64(m.Extensions.dueTag())
 		}
 		if m.flags&hasPassed != 0 {
-			passed[i] = max(m.Hops, 1) // 0 would mean "not forwarded", so a delayed message (0 hops) counts as 1
+			passed[i] = max(m.Hops, 1) // store 1 for a delayed message (0 hops), because 0 means "not forwarded"
 		}
 	}
 	l.ttls, l.priorities, l.sizes = newColumn(ttls), newColumn(priorities), newColumn(sizes)

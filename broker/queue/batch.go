@@ -47,9 +47,9 @@ const (
 	hasExtensions = 128
 
 	inheritedFlags = hasTTL | hasPriority | hasMoves | hasExtensions // flags that a section inherits from any of its messages
-	hasStamps      = 4                                               // only in the flags of a section
-	hasDueTimes    = 8                                               // only in the flags of a section, from level 3
-	hasChecks      = 32                                              // only in the flags of a section, from level 3
+	hasStamps      = 4                                               // section flag only
+	hasDueTimes    = 8                                               // section flag only; requires level 3
+	hasChecks      = 32                                              // section flag only; requires level 3
 	sectionFlags   = inheritedFlags | hasStamps | hasDueTimes | hasChecks
 )
 
@@ -68,8 +68,8 @@ func sectionFlagsOf(messageFlags byte, stamped, checked bool, e Extensions) byte
 	return flags
 }
 
-// MaxBatchBytes is the largest batch that 32-bit offsets allow. Callers of Builder seal batches much earlier, and must
-// limit the size of a single message themselves.
+// MaxBatchBytes is the maximum batch size, imposed by the 32-bit offsets. In practice, batches are sealed at much smaller sizes. Users of
+// Builder must enforce their own message size limit.
 const MaxBatchBytes = 1 << 31
 
 var (
@@ -94,8 +94,8 @@ func kindOf(batch []byte) (byte, error) {
 	return batch[1], nil
 }
 
-// reader decodes values from the front of b. A truncated value sets bad, and all later reads return zero. Callers check
-// bad at the end, and before they allocate memory for a decoded count.
+// reader decodes values from the front of b. After a truncated value, r.bad is true and all reads return zero. Callers must check r.bad
+// when they finish, and before allocating memory based on a decoded count.
 type reader struct {
 	b     []byte
 	bad   bool
@@ -181,7 +181,7 @@ func (r *reader) uvarint32() uint32 {
 	return uint32(v)
 }
 
-// count32 reads a u32 element count and checks that the input has at least size bytes left per element.
+// count32 reads a u32 element count. It checks that the remaining input can hold that many elements of the given size.
 func (r *reader) count32(size int) int {
 	n := r.u32()
 	if uint64(n)*uint64(size) > uint64(len(r.b)) {

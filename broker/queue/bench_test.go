@@ -99,7 +99,7 @@ func BenchmarkPublishOf100Messages(b *testing.B) {
 	})
 }
 
-// BenchmarkSettle reports the time per message to settle a backlog of one million.
+// BenchmarkSettle settles a backlog of one million messages and reports the time per message.
 func BenchmarkSettle(b *testing.B) {
 	const n = 1_000_000
 	for _, c := range []struct {
@@ -225,7 +225,7 @@ func TestABacklogCostsLittleMemory(t *testing.T) {
 	}
 }
 
-// BenchmarkPublishOf100WithTraits applies batches with per-message attributes, such as a TTL, or to queues with limits.
+// BenchmarkPublishOf100WithTraits measures publishing with queue limits or per-message attributes such as a TTL.
 func BenchmarkPublishOf100WithTraits(b *testing.B) {
 	for _, c := range []struct {
 		name     string
@@ -265,7 +265,7 @@ func BenchmarkPublishOf100WithTraits(b *testing.B) {
 	}
 }
 
-// BenchmarkDeath reports the time per message to reject a backlog of one million and complete its dead-lettering.
+// BenchmarkDeath rejects and dead-letters a backlog of one million messages, and reports the time per message.
 func BenchmarkDeath(b *testing.B) {
 	const n = 1_000_000
 	for _, size := range []uint64{1, 100} {

@@ -6,22 +6,22 @@ import (
 	"slices"
 )
 
-// Builder collects the messages of one session into a publish batch. The zero value is ready to use.
+// Builder collects one session's messages into a publish batch. The zero value is ready to use.
 //
-// Messages are written once, in arrival order. Sections and ordinals are tracked separately and written by Seal. A
-// message joins an earlier section with the same queues only if no later section shares a queue with it. Ordinals are
-// assigned section by section, so it would otherwise overtake an earlier message.
+// Messages are written once, in arrival order. Each message belongs to a Section, whose messages all have the same target queues. Seal
+// writes the sections and assigns ordinals section by section. To preserve the order within each queue, a message joins an existing section
+// only if no later section targets any of the same queues.
 type Builder struct {
 	buf      []byte // head and messages
 	ids      []ID   // the queue IDs of all sections, concatenated
 	sections []draft
 	placed   []place       // in arrival order
 	latest   map[ID]uint32 // each queue's most recent section; empty until the batch has two sections
-	arrivals []uint32      // for the last sealed batch, maps each ordinal to the order in which Add saw it
+	arrivals []uint32      // arrival position of each message in the last sealed batch, by ordinal
 	expect   int           // initial capacity of the next buffer
 }
 
-// draft is a section under construction; its queues are ids[from:to], as the caller gave them.
+// draft is a section under construction. Its queues are Builder.ids[from:to], in the caller's order.
 type draft struct {
 	from, to int
 	count    uint32
@@ -35,13 +35,13 @@ type place struct{ offset, section uint32 }
 
 const (
 	firstBufferBytes = 4 << 10
-	keptBufferBytes  = 512 << 10 // a larger buffer is not kept for the next batch
-	keptQueues       = 4 << 10   // a larger queue index is not kept for the next batch
+	keptBufferBytes  = 512 << 10 // largest buffer kept for the next batch
+	keptQueues       = 4 << 10   // largest queue index kept for the next batch
 	messageOverhead  = 1 + 10 + 1 + 1 + 4*5
 )
 
-// Add copies m into the batch, addressed to the given queues: at least one, in any order, without duplicates. It
-// retains neither argument. It panics if the batch would exceed MaxBatchBytes or if m fails Validate.
+// Add copies m into the batch, addressed to the given queues. The queue list may be in any order, but must be nonempty and free of
+// duplicates. Add does not retain its arguments. It panics if the batch would exceed MaxBatchBytes or if m fails Validate.
 func (b *Builder) Add(to []ID, m *Message) {
 	if len(to) == 0 {
 		panic("queue: message for no queue") // continuing would confirm a message that is stored nowhere
@@ -76,7 +76,7 @@ func (b *Builder) Add(to []ID, m *Message) {
 	b.buf = appendMessage(b.buf, flags, m)
 }
 
-// begin opens a batch of at least size bytes; the head is filled in at Seal.
+// begin starts a batch with at least the given capacity. Seal fills in the batch header later.
 func (b *Builder) begin(size int) {
 	if cap(b.buf) == 0 {
 		b.buf = make([]byte, 0, max(size, b.expect, firstBufferBytes))
@@ -169,7 +169,7 @@ func (b *Builder) section(to []ID) uint32 {
 
 // joinable finds a section that has exactly the given queues and is the latest section for each of them.
 func (b *Builder) joinable(to []ID) (uint32, bool) {
-	if len(b.sections) == 1 { // b.latest is not built yet; a match is rare here, and a new section is always correct
+	if len(b.sections) == 1 { // skip the search, as b.latest is not built yet; a match is rare, and a new section is always safe
 		return 0, false
 	}
 	section, ok := b.latest[to[0]]
@@ -191,8 +191,8 @@ func (b *Builder) index(section uint32) {
 	}
 }
 
-// AddFrom copies the messages of a sealed batch for which keep returns true, preserving their order in each queue. They
-// keep their stamps and duplicate checks.
+// AddFrom copies messages from a sealed batch. It skips a message if keep returns false. The copies preserve the per-queue order, the
+// stamps and the duplicate checks.
 func (b *Builder) AddFrom(batch []byte, keep func(ordinal uint32, m *Message) bool) error {
 	p, err := openPublish(batch)
 	if err != nil {
@@ -217,7 +217,7 @@ func (b *Builder) AddFrom(batch []byte, keep func(ordinal uint32, m *Message) bo
 	return nil
 }
 
-// AddEncoded is like Add for a result of EncodedMessage. Like AddFrom, it keeps the stamp and the duplicate check.
+// AddEncoded is like Add, but takes the output of EncodedMessage. It preserves the stamp and the duplicate check.
 func (b *Builder) AddEncoded(to []ID, encoded []byte) error {
 	var raw rawMessage
 	if !raw.parse(encoded) || raw.end != len(encoded) {
@@ -228,7 +228,7 @@ func (b *Builder) AddEncoded(to []ID, encoded []byte) error {
 	return nil
 }
 
-// asPublished returns the message, including the fields that ReadMessage omits, such as the stamp and the duplicate check.
+// asPublished returns the complete message. Unlike ReadMessage, it includes fields such as the stamp and the duplicate check.
 func (raw *rawMessage) asPublished() Message {
 	m := raw.toMessage()
 	m.Moves, m.Passed = raw.flags&hasMoves != 0, raw.flags&hasPassed != 0
@@ -247,7 +247,8 @@ func (b *Builder) Bytes() int {
 	return max(len(b.buf), publishHead) + 4*len(b.placed) + sectionBytes*len(b.sections) + 8*len(b.ids) + 12
 }
 
-// Seal finishes the batch as number seq of session s, returns it and resets the Builder. The caller owns the result.
+// Seal finishes the batch and labels it with the given session and sequence number. It returns the batch and resets the Builder. The caller
+// owns the result.
 func (b *Builder) Seal(s Session, seq uint64) []byte {
 	if len(b.buf) == 0 {
 		b.begin(0)
@@ -315,8 +316,8 @@ func (b *Builder) appendSections(dst []byte) []byte {
 	return dst
 }
 
-// detach returns the finished batch and resets the Builder. A batch that nearly fills the buffer takes ownership of
-// it. A small one is copied, so that it does not keep a large buffer alive in the log's cache.
+// detach returns the finished batch and resets the Builder. If the batch nearly fills the buffer, detach returns the buffer itself.
+// Otherwise it returns a copy, so that a small batch does not pin a large buffer in the log's cache.
 func (b *Builder) detach(buf []byte) []byte {
 	out := buf
 	if len(buf) < cap(buf)/4*3 {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A builder allocates the memory of a body once, in the batch that goes to the log.
+// A Builder allocates memory for each body only once, as part of the final batch.
 func TestBuilderAllocatesEachBodyOnce(t *testing.T) {
 	for _, c := range []struct{ size, perBatch int }{{1 << 10, 256}, {64 << 10, 1}, {64 << 10, 4}, {600 << 10, 1}, {2 << 20, 1}} {
 		m := Message{RoutingKey: "orders", Body: make([]byte, c.size), TTL: NoTTL}

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// Capture is an immutable copy of a queue's index of messages, for a backup. It shares packed runs and schedule pages
-// with the queue, so a long backlog costs little time and memory. It may be read while entries are applied.
+// Capture is an immutable copy of a queue's message index, taken for a backup. It shares packed runs and schedule pages with the queue, so
+// capturing even a long backlog is cheap. A Capture may be read concurrently with Apply.
 type Capture struct {
 	NextSeq uint64
 	Mark    uint64 // the highest sequence number that may already have been delivered
@@ -32,7 +32,8 @@ type encodedChunk struct {
 	count int
 }
 
-// Capture copies the queue's index. It adds the given dead letters, which left the queue while the backup was starting.
+// Capture copies the queue's message index. The copy also includes the given dead letters, which left the queue while the backup was
+// starting.
 func (q *Queue) Capture(completed []DeadLetter) *Capture {
 	c := &Capture{
 		NextSeq: q.next, Mark: max(q.mark, q.RestoreProgress().delivered), Bytes: q.bytes + q.deadBytes + q.ScheduledBytes(),
@@ -67,8 +68,8 @@ func (l *list) encodeChunks(dead bool) []encodedChunk {
 	return chunks
 }
 
-// eachEncoded calls visit for each unsettled message until visit returns false. It passes the sequence number and a chunk
-// that holds only that message's run.
+// eachEncoded calls visit for each unsettled message until visit returns false. The arguments are a chunk holding only the message's run,
+// and the message's sequence number.
 func eachEncoded(chunks []encodedChunk, dead bool, visit func(c *chunk, number uint64) bool) {
 	c := chunk{runs: make([]run, 1), extras: make([]*extra, 1)}
 	for _, encoded := range chunks {
@@ -117,7 +118,7 @@ func (c *Capture) Scheduled() iter.Seq[ScheduledItem] {
 	}
 }
 
-// DeadLetters yields the completed dead letters, and then the pending ones.
+// DeadLetters yields the dead letters passed to Queue.Capture, followed by the pending dead letters.
 func (c *Capture) DeadLetters() iter.Seq[DeadLetter] {
 	return func(yield func(DeadLetter) bool) {
 		for _, letter := range c.completed {

@@ -21,7 +21,7 @@ type StoredStamp struct {
 	Number   uint64
 }
 
-// capturedDeduplication is a queue's deduplication state at the same instant as its captured messages.
+// capturedDeduplication is a queue's deduplication state at the time of a Capture.
 type capturedDeduplication struct {
 	windows []WindowPart
 	stamps  []StoredStamp
@@ -59,8 +59,8 @@ func (w *window) newestFirst() iter.Seq[WindowPart] {
 	}
 }
 
-// Windows returns the parts of all deduplication windows. The newest part of a window comes first.
+// Windows returns all deduplication windows, split into parts. Each window's parts are ordered newest first.
 func (c *Capture) Windows() []WindowPart { return c.deduplication.windows }
 
-// Stamps returns the stamps of the stored messages that their producers may send again.
+// Stamps returns the deduplication stamps of stored messages that may still be resent.
 func (c *Capture) Stamps() []StoredStamp { return c.deduplication.stamps }

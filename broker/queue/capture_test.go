@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// captured pairs a Capture with the queue's contents at the time it was taken.
+// captured pairs a Capture with the queue's contents at capture time.
 type captured struct {
 	*Capture
 	queued    []Item

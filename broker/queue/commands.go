@@ -15,22 +15,21 @@ type Entry struct {
 	Commands   []Command
 }
 
-// Command is one of Publish, Settle, Requeue, DeadLettered, Configure, Held, Seal,
-// Unseal, Forget, Purge, Mark, Level and Renew.
+// Command is an operation on the state machine, such as Publish, Settle or Configure.
 type Command interface{ command() }
 
 // Publish appends the messages of a publish batch to their queues.
 type Publish struct {
 	Session  Session
-	Seq      uint64 // the batch's number in its session, from 1
+	Seq      uint64 // the batch's sequence number in its session, starting at 1
 	Sections []Section
-	Refuse   bool // reject all messages as a full queue would; set only when an in-memory log has no space
+	Refuse   bool // reject all messages as if the queues were full; set only when an in-memory log is out of space
 
 	batch []byte // the encoded batch, from which per-message attributes are read on demand
 }
 
-// Section is a part of a publish batch whose messages all go to the same queues. It covers ordinals First to
-// First+Count-1, in arrival order.
+// Section is a part of a publish batch. All messages in a section go to the same queues. They have the ordinals First to First+Count-1, in
+// arrival order.
 type Section struct {
 	Queues []ID // ascending
 	First  uint32
@@ -60,8 +59,8 @@ func (c Publish) Level() uint64 {
 	return needed
 }
 
-// Settle removes messages from a queue, skipping any that are already settled. Unless they were acknowledged, they
-// become pending dead letters if the queue is configured for dead-lettering.
+// Settle removes messages from a queue, skipping any that are already settled. If the queue uses dead-lettering, any outcome other than an
+// acknowledgement turns the messages into pending dead letters.
 type Settle struct {
 	Queue  ID
 	Kind   SettleKind
@@ -69,19 +68,19 @@ type Settle struct {
 	Bytes  uint64 // total body size, supplied by the leader because the state only tracks sizes per run
 }
 
-// UnknownBytes in Settle.Bytes makes the state estimate the size. The result is exact in a queue with a byte limit, and
-// when a whole publish batch is settled at once.
+// UnknownBytes is a value for Settle.Bytes that makes the state machine estimate the size. The estimate is exact if the queue has a byte
+// limit or a whole publish batch is settled at once.
 const UnknownBytes = math.MaxUint64
 
 // Requeue increments the requeue count of each unsettled message in Ranges. A message that exceeds the queue's delivery
 // limit is dead-lettered or dropped. Answer.Count is the number of messages requeued.
 type Requeue struct {
 	Queue  ID
-	Failed bool // the deliveries failed, so they count toward the delivery limit in every queue type
+	Failed bool // whether the deliveries failed; failures count toward the delivery limit in every queue type
 	Ranges []Range
 }
 
-// DeadLettered removes pending dead letters, by number, once their target queues have stored them.
+// DeadLettered removes pending dead letters after the target queues have stored them. It identifies them by DeadLetter.Number.
 type DeadLettered struct {
 	Queue  ID
 	Ranges []Range
@@ -96,19 +95,19 @@ type Configure struct {
 // Level returns the lowest level that supports the settings.
 func (c Configure) Level() uint64 { return c.Settings.level() }
 
-// Held records how many messages are unacknowledged, because length limits count only ready messages. For queues that
-// reject publishes, the leader proposes it ahead of later publish batches.
+// Held records the number of unacknowledged messages, so that length limits can exclude them. If a queue rejects publishes on overflow, the
+// leader proposes Held before any further publish batches.
 type Held struct {
 	Queue           ID
 	Messages, Bytes uint64
 }
 
-// Seal stops a queue from accepting messages, as the first step of its deletion. Later publishes list the queue in
-// Answer.Sealed, and are confirmed once the deletion completes.
+// Seal makes a queue stop accepting messages. It is the first step in deleting the queue. For later publishes, Answer.Sealed lists the
+// queue, and the confirm waits until the deletion completes.
 //
-// Answer.Count is the number of messages in the queue, excluding the unacknowledged ones in Held. With IfEmpty, the
-// queue is sealed only if Count is 0; the check is atomic, so no message is lost. Count then also includes the messages
-// of prepared transactions and, from level 4, the pending dead letters.
+// Answer.Count is the queue's message count, excluding the unacknowledged messages listed in Held. With IfEmpty, Count also includes
+// messages in prepared transactions and, from level 4, pending dead letters. The queue is then sealed only if Count is 0. This check is
+// atomic, so no message is lost.
 type Seal struct {
 	Queue   ID
 	IfEmpty bool
@@ -128,9 +127,9 @@ type Purge struct {
 	Keep    []Range
 }
 
-// Mark records that messages up to Seq may have been delivered. A leader raises the mark ahead of its deliveries. If Term is set, Mark
-// instead lowers the mark, because that term's leader has stopped and delivered nothing after Seq. Such a command is ignored if its log
-// entry has a different term, because another leader may have delivered in between.
+// Mark sets a queue's delivery mark: messages up to Seq may have been delivered. A leader raises the mark before delivering past it. If
+// Term is set, the command lowers the mark instead. It then asserts that the leader of that term stopped without delivering anything after
+// Seq. The lowering is ignored if the log entry has a different term, because another leader may have delivered messages in between.
 type Mark struct {
 	Queue ID
 	Seq   uint64
@@ -141,9 +140,9 @@ type Mark struct {
 // level.
 type Level struct{ Level uint64 }
 
-// Renew starts a new recovery epoch (Life) for a current or former queue of the group. It is appended after a forced
-// recovery, at the point where the rest of the log was lost. New messages are numbered above all lost messages, so an
-// acknowledgement for a lost message cannot settle a new one.
+// Renew starts a new recovery epoch for a current or former queue of the group. The Life field holds the epoch. After a forced recovery,
+// Renew is appended to the end of the surviving log. New messages are numbered above all lost messages, so an acknowledgement for a lost
+// message cannot settle a new message.
 type Renew struct {
 	Queue ID
 	Life  uint64

@@ -2,10 +2,9 @@ package queue
 
 import "encoding/binary"
 
-// Thin compacts a batch to the messages whose ordinals are in keep, which must be ascending. ReadMessage reads
-// them under the same ordinals, and returns ErrMalformed for the others. The result only stores message bodies in
-// the log: it cannot be applied, and never needs to be. Thin returns batch itself if the result would not be
-// shorter or if batch holds no messages.
+// Thin compacts a batch, keeping only the messages with the given ordinals. The ordinals must be ascending. Kept messages retain their
+// ordinals, and ReadMessage returns ErrMalformed for removed messages. The result serves only as message storage and cannot be applied.
+// Thin returns the batch unchanged if it has no messages or compaction would not shrink it.
 func Thin(batch []byte, keep []uint32) []byte {
 	p, err := openPublish(batch)
 	if err != nil {
@@ -35,11 +34,11 @@ func Thin(batch []byte, keep []uint32) []byte {
 	trailer := uint32(len(compacted))
 	compacted = binary.LittleEndian.AppendUint32(compacted, uint32(count))
 	compacted = append(compacted, offsets...)
-	compacted = binary.LittleEndian.AppendUint32(compacted, 0) // section count: a compacted batch has none
+	compacted = binary.LittleEndian.AppendUint32(compacted, 0) // the section count is always 0 in a compacted batch
 	return binary.LittleEndian.AppendUint32(compacted, trailer)
 }
 
-// Thinned returns the subset of ordinals whose messages Thin has removed from batch.
+// Thinned checks the given ordinals against a batch, and returns the ordinals removed by Thin.
 func Thinned(batch []byte, ordinals []uint32) (out []uint32, err error) {
 	p, err := openPublish(batch)
 	if err != nil {

@@ -65,7 +65,7 @@ const (
 	asFailed = 1 // flag of Requeue
 )
 
-// EncodeCommands encodes a control batch. It must not contain a Publish; use Builder for those.
+// EncodeCommands encodes the commands as a control batch. Publish commands are not allowed. Use a Builder to encode them.
 func EncodeCommands(cs ...Command) []byte {
 	dst := make([]byte, 0, 6+48*len(cs))
 	dst = append(dst, batchVersion, kindControl)
@@ -192,9 +192,9 @@ func (r *reader) ranges() []Range {
 	return rs
 }
 
-// Decode decodes a batch. A publish batch yields one Publish, which retains batch and reads it when applied. Commands that
-// use the messages of a mixed batch also retain it. No other result aliases batch. Decode returns level.ErrUnknown if the
-// batch enables a level that this version does not support.
+// Decode decodes a batch into commands. A publish batch yields one Publish, which retains the input and reads it during Apply. In a mixed
+// batch, commands that refer to messages also retain the input. Other commands do not. Decode returns level.ErrUnknown if the batch enables
+// an unsupported level.
 func Decode(batch []byte) ([]Command, error) {
 	kind, err := kindOf(batch)
 	switch {

@@ -10,10 +10,10 @@ type Reason uint8
 
 // Dead-lettering reasons.
 const (
-	Rejected        Reason = iota + 1 // a consumer rejected it without requeueing
+	Rejected        Reason = iota + 1 // a consumer rejected the message without requeuing it
 	Expired                           // its TTL expired
 	MaxLen                            // the queue was full
-	DeliveryLimited                   // it exceeded the delivery limit
+	DeliveryLimited                   // the message exceeded the delivery limit
 )
 
 // String returns the reason as it appears in the x-death header.
@@ -32,16 +32,16 @@ func (r Reason) String() string {
 	}
 }
 
-// DeadLetter is a dead-lettered message that its targets have not confirmed yet. Its body stays readable until
-// DeadLettered removes it. Item.Priority and Item.Deadline are not kept. Seq is 0 if the queue rejected the publish.
+// DeadLetter is a dead-lettered message not yet confirmed by its target queues. The body stays readable until a DeadLettered command
+// removes the message. Item.Priority and Item.Deadline are not preserved. Seq is 0 if the queue rejected the message on publish.
 type DeadLetter struct {
-	Number uint64 // dead letters are numbered separately from messages, starting at 1
+	Number uint64 // position in the queue's separate sequence of dead letters, starting at 1
 	Item
 	Reason Reason
-	Died   time.Time // append time of the entry that dead-lettered it
+	Died   time.Time // append time of the log entry that dead-lettered the message
 }
 
-// DeadLetters returns up to limit pending dead letters with Number > after, in ascending order.
+// DeadLetters returns the pending dead letters with Number > after, in ascending order. The limit caps the number of results.
 func (q *Queue) DeadLetters(after uint64, limit int) []DeadLetter {
 	letters := make([]DeadLetter, 0, max(0, min(limit, int(q.dead.messages))))
 	for len(letters) < limit && after < q.died && q.dead.seek(after+1, &q.dead.read) {
@@ -80,8 +80,7 @@ func (q *Queue) deadLetterAt(c *chunk, i int, number uint64) DeadLetter {
 	return letter
 }
 
-// kill settles the messages of one range for the given reason. They become pending dead-lettered messages if the
-// queue dead-letters for that reason.
+// kill removes the messages in r for the given reason. If dead-lettering applies to that reason, they become pending dead letters.
 func (q *Queue) kill(m moment, r Range, why Reason, total *removed) {
 	as := why.discarded()
 	if q.settings.deadLetters(why) {
@@ -91,7 +90,7 @@ func (q *Queue) kill(m moment, r Range, why Reason, total *removed) {
 	q.remove(m, r, as, total)
 }
 
-// deadLetterRange dead-letters the unsettled messages in [first, last], which lies within run i.
+// deadLetterRange dead-letters the unsettled messages in [first, last]. The range must lie within run i.
 func (q *Queue) deadLetterRange(m moment, c *chunk, i int, first, last uint64, why Reason) {
 	from := &c.runs[i]
 	x := c.extra(i)
@@ -138,8 +137,7 @@ func (q *Queue) deadLetterRefused(m moment, ordinal, size uint32, owner uint64) 
 	q.account(m, DeadLetteredMaxLen, 1)
 }
 
-// appendDeadLetters appends a run of dead-lettered messages. seq is the sequence number that the first one had in
-// the queue.
+// appendDeadLetters appends a run of dead letters. The seq argument is the first message's original sequence number.
 func (q *Queue) appendDeadLetters(m moment, r run, x *extra, seq uint64) {
 	if q.deadLetterApply != m.apply {
 		q.deadLetterApply, q.fresh = m.apply, q.died+1

@@ -120,7 +120,7 @@ func TestDeadLetterReasons(t *testing.T) {
 	}
 }
 
-// A dead letter's body is kept until its targets confirm it, even if the rest of its entry is settled.
+// A dead letter's body is kept until the target queues confirm it, even if all other messages in its log entry are settled.
 func TestPendingDeadLettersRetainTheirLogEntries(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, withDead})
@@ -246,7 +246,7 @@ func TestFullQueueRejectsPublishes(t *testing.T) {
 	}
 }
 
-// In a reject-publish queue, dead letters that wait for a full target count toward the limit like ready messages.
+// In a reject-publish queue, dead letters blocked by a full target queue count toward the length limit.
 func TestPendingDeadLettersCountTowardLimits(t *testing.T) {
 	for name, s := range map[string]Settings{
 		"by messages": {Overflow: RejectPublish, DeadLetters: true, MaxLength: Limit{true, 3}},
@@ -278,7 +278,7 @@ func TestPendingDeadLettersCountTowardLimits(t *testing.T) {
 	}
 }
 
-// A drop-head queue accepts publishes until its pending dead letters reach both its limit and deadLettersFloor.
+// A drop-head queue accepts publishes until the number of pending dead letters reaches both the length limit and deadLettersFloor.
 func TestPendingDeadLettersAreBoundedWithDropHead(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -336,8 +336,8 @@ func TestDeadLetterChainsAreBounded(t *testing.T) {
 	}
 }
 
-// Dead letters from reject-publish-dlx are bounded too. A dead-lettered or delayed message that another queue forwards
-// is dead-lettered only once.
+// The dead letter backlog from reject-publish-dlx is also bounded. If another queue forwards a dead-lettered or delayed message, rejecting
+// it creates only one dead letter.
 func TestRejectPublishDLXBacklogIsBounded(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, Settings{Overflow: RejectPublishDLX, DeadLetters: true, MaxLength: Limit{true, 2}}})
@@ -356,7 +356,7 @@ func TestRejectPublishDLXBacklogIsBounded(t *testing.T) {
 	}
 }
 
-// If two queues reject different messages of a batch, the response lists all of them.
+// If two queues reject different messages of a batch, the response lists all rejected messages.
 func TestAMessageIsRefusedWhenOneQueueRefusesIt(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, Settings{Name: "few", Overflow: RejectPublish, MaxLength: Limit{true, 2}}},
@@ -430,8 +430,8 @@ func TestPrioritiesAreCapped(t *testing.T) {
 	}
 }
 
-// An explicit priority 0 differs from no priority when the queue has a default priority. Some clients always send 0,
-// and that alone must not enable priority ordering.
+// If the queue has a default priority, an explicit priority of 0 differs from an absent priority. Some clients always send 0, so a priority
+// of 0 alone must not enable priority ordering.
 func TestDefaultMessagePriority(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, Settings{Name: "q", MaxPriority: 31, DefaultPriority: 4}})
@@ -498,7 +498,7 @@ func TestIndividualDeadLettersUseLittleMemory(t *testing.T) {
 	runtime.KeepAlive(s)
 }
 
-// Measures a backlog with per-message TTLs, before and after it is dead-lettered.
+// This test measures the memory used by a backlog with per-message TTLs, before and after dead-lettering.
 func TestDeadLetterBacklogUsesLittleMemory(t *testing.T) {
 	const n = 200_000
 	for _, c := range []struct {

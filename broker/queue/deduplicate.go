@@ -2,16 +2,16 @@ package queue
 
 import "github.com/warrenmq/warren/broker/level"
 
-// These methods are the publish path's only interface to deduplication. A message is a duplicate if the queue has seen its
-// stamp (producers.go), or if its ID is in a deduplication window (windows.go).
+// These methods are the publish path's only interface to deduplication. A duplicate is detected either by its stamp (producers.go) or by
+// finding its ID in a deduplication window (windows.go).
 
-// deduplicates reports whether a section may hold duplicates. Only then are its messages examined one by one.
+// deduplicates reports whether a section may contain duplicates. If not, the per-message duplicate checks are skipped.
 func (q *Queue) deduplicates(m moment, s *Section) bool {
 	return s.Stamped || s.Checked || q.ownWindow(m).Enabled()
 }
 
-// ownWindow returns the settings of the queue's own window. A queue that was created by a publish and is not yet configured
-// drops nothing, but records IDs in case Configure enables deduplication.
+// ownWindow returns the settings of the queue's own deduplication window. A publish can create a queue before Configure arrives. Such a
+// queue drops no duplicates, but records IDs in case Configure enables deduplication.
 func (q *Queue) ownWindow(m moment) Deduplication {
 	if q.settings.Name == "" && m.level >= level.Third && q.unconfigured() {
 		return Deduplication{TTL: DefaultDeduplicationTTL, Size: DefaultDeduplicationSize}
@@ -40,7 +40,7 @@ func (q *Queue) expireDeduplication(m moment) {
 	}
 }
 
-// isDuplicate reports whether message i of a section is a duplicate, to be confirmed but not stored. It is called once for
+// isDuplicate reports whether message i of a section is a duplicate. A duplicate is confirmed but not stored. Call isDuplicate once for
 // each message, in order.
 func (q *Queue) isDuplicate(m moment, l *load, i uint32) bool {
 	if l.stamps != nil && l.stamps[i] != nil {
@@ -66,7 +66,7 @@ func (q *Queue) isDuplicate(m moment, l *load, i uint32) bool {
 	return duplicate
 }
 
-// recordStored is called after isDuplicate if the queue accepts the message. A refused message is not recorded.
+// recordStored records an accepted message for future duplicate checks. Call it after isDuplicate. Refused messages are not recorded.
 func (q *Queue) recordStored(m moment, l *load, i uint32) {
 	if l.stamps != nil && l.stamps[i] != nil {
 		q.producers.record(l.stamps[i])
@@ -79,7 +79,8 @@ func (q *Queue) recordStored(m moment, l *load, i uint32) {
 	})
 }
 
-// eachWindow calls f for each window that applies to message i of a section and for which the message has an ID.
+// eachWindow calls f for each deduplication window that applies to message i of a section. It skips a window if the message has no ID for
+// it.
 func (q *Queue) eachWindow(m moment, l *load, i uint32, f func(exchange uint64, settings Deduplication, id messageID)) {
 	own := q.ownWindow(m)
 	if !own.Enabled() && !l.section.Checked {
@@ -96,7 +97,7 @@ func (q *Queue) eachWindow(m moment, l *load, i uint32, f func(exchange uint64, 
 	}
 }
 
-// arrival caches what deduplication reads from one message, because several queues and windows may need it.
+// arrival caches a message's deduplication fields for use by several queues and windows.
 type arrival struct {
 	properties []byte // nil if the message is exempt from deduplication
 	extensions Extensions
@@ -119,8 +120,8 @@ func (a *arrival) identify(header string) bool {
 	return a.id.found
 }
 
-// readArrivals reads the section's messages on first use. Dead-lettered and moved messages are exempt from deduplication:
-// their IDs may have been seen before, but each is the only remaining copy.
+// readArrivals decodes the section's messages on first use. Dead-lettered and moved messages are exempt from deduplication. Such a message
+// is the only remaining copy, even if its ID has been seen before.
 func (l *load) readArrivals() []arrival {
 	if l.read().arrivals != nil {
 		return l.arrivals

@@ -11,8 +11,8 @@ const (
 	MaxDue = 1<<(64-digestBits) - 1
 )
 
-// dueTag is the value of ExtensionSchedule: the due time in Unix milliseconds (high bits) and a digest of the message ID (low
-// bits). With the digest, a search by ID reads only about one in a million non-matching messages.
+// dueTag is the value of ExtensionSchedule. The high bits hold the due time in Unix milliseconds, and the low bits hold a digest of the
+// message ID. A search by ID uses the digest as a filter, with a false positive rate of about one in a million.
 type dueTag uint64
 
 func (t dueTag) due() int64     { return int64(t >> digestBits) }
@@ -30,8 +30,8 @@ func digestOf(messageID string) uint32 {
 	return dueTag(sum ^ sum>>digestBits).digest()
 }
 
-// WithDue appends a due time in Unix milliseconds, from 0 to MaxDue. A queue keeps the message among its scheduled
-// messages until then. The message needs level 3.
+// WithDue appends a due time in Unix milliseconds, between 0 and MaxDue. Queues do not deliver the message before that time. Due times
+// require level 3.
 func (e Extensions) WithDue(due int64, messageID string) Extensions {
 	var value [8]byte
 	binary.LittleEndian.PutUint64(value[:], uint64(dueTag(digestOf(messageID)).withDue(due)))
@@ -51,7 +51,7 @@ func (e Extensions) WithoutDue() (rest Extensions) {
 	return rest
 }
 
-// dueTag returns 0, which is always due, if the list has no due time.
+// dueTag returns the value of ExtensionSchedule. If the extension is absent, it returns 0, which means due immediately.
 func (e Extensions) dueTag() dueTag {
 	if value, _ := e.Get(ExtensionSchedule); len(value) == 8 {
 		return dueTag(binary.LittleEndian.Uint64(value))

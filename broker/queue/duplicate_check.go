@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// ExchangeWindow tells each queue to check a message against its deduplication window for an exchange. The exchange keeps no
-// state itself, so an ID is always recorded by the same log entry that stores the message.
+// ExchangeWindow requests a duplicate check on behalf of an exchange. Each target queue keeps its own deduplication window for the
+// exchange, and the exchange itself has no state. One log entry therefore both stores a message and records its ID.
 type ExchangeWindow struct {
-	Exchange uint64 // the exchange's serial number, which is never reused; not 0
+	Exchange uint64 // the exchange's serial number; nonzero and never reused
 	Settings Deduplication
-	Queues   []ID // the queues that it applies to, ascending; nil: all queues of the message
+	Queues   []ID // queues that must run the check, in ascending order; nil means all target queues
 }
 
 func (w *ExchangeWindow) appliesTo(id ID) bool {
@@ -18,16 +18,16 @@ func (w *ExchangeWindow) appliesTo(id ID) bool {
 	return listed || w.Queues == nil
 }
 
-// DuplicateCheck lists the windows of the deduplicating exchanges on a message's route, for its queues to check. A message that has one is
+// DuplicateCheck holds one ExchangeWindow for each deduplicating exchange on a message's route. A message with a DuplicateCheck is
 // deduplicated like a new publish, even if another queue forwarded it. A DuplicateCheck is immutable.
 type DuplicateCheck struct {
 	windows []ExchangeWindow
 	encoded []byte
 }
 
-// NewDuplicateCheck takes ownership of the windows, whose settings must be enabled. The encoding is, for each window:
+// NewDuplicateCheck builds a check and takes ownership of the windows. Each window must have deduplication enabled, and is encoded as:
 //
-//	exchange uv, settings, queues uv, each uv as the step from the previous one
+//	exchange uv, settings, queue count uv, then each queue ID as a uv delta from the previous ID
 func NewDuplicateCheck(windows ...ExchangeWindow) *DuplicateCheck {
 	c := &DuplicateCheck{windows: windows}
 	for _, w := range windows {
@@ -44,8 +44,9 @@ func NewDuplicateCheck(windows ...ExchangeWindow) *DuplicateCheck {
 
 var neverDuplicate = new(DuplicateCheck)
 
-// NeverDuplicate returns the check for a message moved from another queue, which deduplication must neither drop nor record. It is encoded
-// as an explicit hop count, even if 0. Every release exempts such messages, so no cluster level is required.
+// NeverDuplicate returns a special check for messages moved from another queue. Deduplication neither drops nor records these messages. The
+// check is encoded as an explicit hop count, even if the count is 0. Every release exempts messages with a hop count, so the check works at
+// any cluster level.
 func NeverDuplicate() *DuplicateCheck { return neverDuplicate }
 
 // isExtension reports whether a batch stores the check as extensionCheck. The receiver may be nil.
@@ -59,7 +60,7 @@ func (c *DuplicateCheck) Windows() []ExchangeWindow {
 	return c.windows
 }
 
-// size returns the most bytes that the check takes in a batch. The receiver may be nil.
+// size returns an upper bound on the check's encoded size. The receiver may be nil.
 func (c *DuplicateCheck) size() int {
 	if c == nil {
 		return 0

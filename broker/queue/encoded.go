@@ -1,7 +1,7 @@
 package queue
 
-// EncodedMessage returns the bytes of one message of a publish batch, for storing the message
-// without its batch. The result points into batch.
+// EncodedMessage extracts one encoded message from a publish batch, so that the message can be stored separately. The result points into
+// batch.
 func EncodedMessage(batch []byte, ordinal uint32) ([]byte, error) {
 	p, err := openPublish(batch)
 	if err != nil {

@@ -6,18 +6,18 @@ import (
 )
 
 const (
-	// epochShift is the bit offset of the recovery epoch in a sequence number. No epoch lasts long enough to exhaust the
-	// lower bits, and the leader's sort key has room for epochs up to maxEpoch.
+	// epochShift is the bit offset of the recovery epoch in a sequence number. The lower bits are wide enough that they never overflow
+	// within one epoch. The leader's sort key can represent epochs up to maxEpoch.
 	epochShift = 44
 	maxEpoch   = 1<<12 - 1
 )
 
-// enterEpoch moves a queue's sequence numbers into a new recovery epoch. If the queue was lost, it is re-created,
-// and its settings follow in a later command.
+// enterEpoch advances a queue's sequence numbers to a new recovery epoch. It re-creates the queue if the recovery lost it. A later command
+// then supplies the settings.
 func (s *State) enterEpoch(c Renew) Answer {
 	q, _ := s.getOrCreate(c.Queue)
 	epoch := c.Life
-	if q.RestoreProgress().Numbered { // sequence numbers restored from another cluster may be in a later epoch than the group
+	if q.RestoreProgress().Numbered { // after a restore from another cluster, the queue's epoch may be higher than the group's
 		epoch = max(epoch, min(q.next>>epochShift+1, maxEpoch))
 	}
 	q.next = max(q.next, epoch<<epochShift|withoutEpoch(q.next))
@@ -31,8 +31,8 @@ func withoutEpoch(seq uint64) uint64 { return seq & (1<<epochShift - 1) }
 // Published returns the number of messages ever appended to the queue, according to the group's state.
 func (q *Queue) Published() uint64 { return withoutEpoch(q.next) - 1 }
 
-// Settling returns the commands that remove all references to lost messages. lost maps an entry index to the lost
-// ordinals, in ascending order; nil means the whole entry.
+// Settling returns the commands that remove all references to lost messages. The argument maps each entry index to its lost ordinals, in
+// ascending order. A nil slice means that the whole entry is lost.
 func (s *State) Settling(lost map[uint64][]uint32) (cs []Command) {
 	return s.removing(lost, lostInRecovery, DeadLetterInRecovery, txAbortInRecovery)
 }

@@ -2,15 +2,14 @@ package queue
 
 import "encoding/binary"
 
-// Extensions is a list of tagged values that is stored with a message and returned with it. Each value is encoded as
+// Extensions is a list of tagged values stored with a message. Each value is encoded as
 //
 //	tag u8, length uv, bytes
 //
-// Values with unknown tags are preserved, so a new tag needs a new level only if Apply reads it. Messages may have
-// extensions from level 2.
+// Extensions require level 2. Values with unknown tags are preserved, so a new tag needs a new level only if Apply reads it.
 type Extensions []byte
 
-// ExtensionTag identifies a value in Extensions. Tags are stored, so they are never reused.
+// ExtensionTag identifies a value in Extensions. Tags are persisted, so a tag number must never be reused.
 type ExtensionTag uint8
 
 const (
@@ -18,9 +17,9 @@ const (
 	extensionStamp ExtensionTag = 1
 	// ExtensionMQTT is the original form of a message that was published with MQTT. This package does not interpret it.
 	ExtensionMQTT ExtensionTag = 2
-	// ExtensionSchedule is the time before which a queue does not deliver the message (due.go), from level 3.
+	// ExtensionSchedule holds a message's earliest delivery time (due.go). It requires level 3.
 	ExtensionSchedule ExtensionTag = 3
-	// extensionCheck holds Message.DuplicateCheck in a batch, from level 3. It follows the stamp, and is never part of
+	// extensionCheck holds Message.DuplicateCheck in a batch and requires level 3. It follows the stamp and never appears in
 	// Message.Extensions.
 	extensionCheck ExtensionTag = 4
 )
@@ -55,8 +54,7 @@ func (r *reader) extension() (ExtensionTag, []byte) {
 	return ExtensionTag(r.u8()), r.take(r.uvarint())
 }
 
-// appendExtensions appends the extensible field of a message in a batch: its length, the stamp, the duplicate
-// check and the other values.
+// appendExtensions encodes a message's extensions field: the total length, the stamp, the duplicate check and the other values.
 func appendExtensions(dst []byte, m *Message) []byte {
 	var buf [maxStampBytes + 1 + binary.MaxVarintLen32]byte
 	var head Extensions
@@ -72,8 +70,7 @@ func appendExtensions(dst []byte, m *Message) []byte {
 	return append(append(append(dst, head...), check...), m.Extensions...)
 }
 
-// extensions reads what appendExtensions wrote. It returns the encoded stamp and duplicate check separately from
-// the other values.
+// extensions decodes the output of appendExtensions. It returns the encoded stamp and duplicate check separately from the other values.
 func (r *reader) extensions() (stamp, check []byte, others Extensions) {
 	field := reader{b: r.take(r.uvarint())}
 	if len(field.b) == 0 {

@@ -95,7 +95,8 @@ func TestVerifyChecksTheExtensionFlagsOfASection(t *testing.T) {
 	}
 }
 
-// A transient log, or a group whose Level entry was lost, is still at level 1 when the first extensions arrive.
+// The state can still be at level 1 when the first extensions arrive. This happens with a transient log, or if a group lost its Level
+// entry.
 func TestExtensionsRaiseTheStateToLevel2(t *testing.T) {
 	var b Builder
 	s := NewState()

@@ -1,23 +1,23 @@
 package queue
 
-// extra holds the data that few runs need: out-of-order settlements, requeue counts and per-message attributes. Bit or
-// element i belongs to sequence number base+i. Shortening the run does not change base.
+// extra holds a run's rarely needed data: out-of-order settlements, requeue counts and per-message attributes. In each bitmap and column,
+// index i corresponds to sequence number base+i. Shortening the run does not change base.
 //
-// Adjacent runs with equal, uniform attributes share one extra. A message published alone with a TTL therefore takes no
-// more memory than one without.
+// Adjacent runs share one extra if all their messages have the same attributes. A common TTL therefore costs no additional memory, even if
+// each message has its own run.
 type extra struct {
 	base     uint64
 	settled  bitmap         // nil if the run has no settled messages
 	returned column[uint32] // requeue counts
-	details  *details       // nil when there are none
+	details  *details       // nil if the run needs no details
 	death    *death         // set only for dead letters; immutable once the run is in the list
-	shared   bool           // shared between runs, and therefore immutable
+	shared   bool           // whether several runs share this extra; a shared extra is immutable
 }
 
 // details holds the rarely used fields of extra.
 type details struct {
-	failed     column[uint32] // failed or interrupted deliveries; see Queue.failures
-	ttls       column[uint64] // nanoseconds + 1; 0: none
+	failed     column[uint32] // counts of failed or interrupted deliveries; see Queue.failures
+	ttls       column[uint64] // TTL in nanoseconds, plus 1; 0 means no TTL
 	priorities column[uint16] // encoded by Message.encodedPriority
 	sizes      column[uint32] // body sizes, kept when the run's total is not precise enough
 	owner      uint64         // the Owner of all messages in the run
@@ -28,7 +28,7 @@ type death struct {
 	reason  Reason
 	refused bool   // rejected on publish, so never enqueued
 	at      int64  // Unix nanoseconds
-	shift   uint64 // add this to a dead letter number to get the message's original sequence number
+	shift   uint64 // offset from a dead letter's number to its original sequence number
 }
 
 func (d *death) like(e *death) bool { return d == e || (d != nil && e != nil && *d == *e) }
@@ -43,7 +43,7 @@ func (x *extra) detail() *details {
 	return x.details
 }
 
-// explicitZeroPriority encodes an explicit priority 0 in a column, because 0 means no priority.
+// explicitZeroPriority represents an explicit priority of 0 in a column. The column value 0 means that the priority is absent.
 const explicitZeroPriority = 256
 
 // encodedPriority returns the message's priority, encoded for details.priorities.
@@ -56,10 +56,10 @@ func (m *Message) encodedPriority() uint16 {
 
 // kinds counts runs by the attributes of their messages.
 type kinds struct {
-	timed  int // runs with a per-message TTL
+	timed  int // number of runs with a per-message TTL
 	plain  int // runs without priorities
-	zero   int // runs with an explicit priority 0 on every message, which some clients always send
-	ranked int // runs with any other priorities
+	zero   int // number of runs whose messages all have explicit priority 0; some clients always send 0
+	ranked int // number of runs with any other priorities
 }
 
 func (k *kinds) count(x *extra, n int) {
@@ -77,7 +77,7 @@ func (k *kinds) count(x *extra, n int) {
 	}
 }
 
-// like reports whether runs with the extras x and y may be merged or share y.
+// like reports whether x and y are interchangeable. If so, their runs may be merged or may share y.
 func (x *extra) like(y *extra) bool {
 	switch {
 	case x == y:
@@ -94,7 +94,7 @@ func (x *extra) like(y *extra) bool {
 func (x *extra) own(base uint64) *extra {
 	o := &extra{base: base, death: x.death, returned: append(column[uint32](nil), x.returned...)}
 	if x.details != nil {
-		d := *x.details // a shallow copy is enough, except for d.failed, the only column that changes
+		d := *x.details // only d.failed needs a deep copy, because the other columns never change
 		d.failed = append(column[uint32](nil), d.failed...)
 		o.details = &d
 	}

@@ -36,7 +36,7 @@ func seedBatches() [][]byte {
 	}
 }
 
-// extendedBatch has every combination of extensions and stamps, and a duplicate.
+// extendedBatch returns a batch with every combination of extensions and stamps, plus one duplicate message.
 func extendedBatch() []byte {
 	extensions := Extensions(nil).Append(ExtensionMQTT, []byte("a/b")).Append(200, nil)
 	var b Builder

@@ -2,8 +2,8 @@ package queue
 
 import "strings"
 
-// GroupKey selects the message field that identifies the message group. It is the value of x-group-key, or "" for a queue
-// without groups. Only the leader reads it.
+// GroupKey is the value of x-group-key. It selects the field that holds a message's group ID. It is "" if the queue does not use message
+// groups. Only the leader reads it.
 type GroupKey string
 
 // The message fields that can identify a message group.

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// allocated returns the bytes that f allocates, as the minimum of a few runs.
+// allocated runs f several times and returns the smallest number of bytes allocated.
 func allocated(f func()) uint64 {
 	least := uint64(math.MaxUint64)
 	for range 3 {
@@ -90,7 +90,7 @@ func hostileBatches(t testing.TB) map[string][]byte {
 	}
 }
 
-// Decoding any batch allocates at most 64 KiB plus 4 times its length, or 20 times for a batch of settings.
+// Decoding a batch allocates at most 64 KiB plus 4 times the batch's length. For a batch of settings, the factor is 20.
 func TestMalformedBatchAllocationsAreBounded(t *testing.T) {
 	check := func(name string, batch []byte) {
 		t.Helper()

@@ -6,10 +6,11 @@ import (
 	"time"
 )
 
-// ID identifies a queue. The meta group assigns it when the queue is declared and never reuses it. 0 is not a valid ID.
+// ID identifies a queue. The meta group assigns an ID when a queue is declared. IDs are nonzero and never reused.
 type ID uint64
 
-// Ref locates a message body by the index of an entry in the group's log and the ordinal within that entry's batch.
+// Ref locates a message in the group's log. It consists of an entry index and an ordinal, which is the message's position in the entry's
+// batch.
 type Ref struct {
 	Index   uint64
 	Ordinal uint32
@@ -18,42 +19,42 @@ type Ref struct {
 // Range is an inclusive range of sequence numbers. It is empty if Last is less than First.
 type Range struct{ First, Last uint64 }
 
-// Session identifies an edge node that publishes to a group, by its incarnation and boot count. A newer epoch of an
-// incarnation replaces the older one.
+// Session identifies an edge node that publishes to a group. Incarnation identifies the node's data directory, and Epoch counts the node's
+// starts. For a given Incarnation, a higher Epoch supersedes all lower epochs.
 type Session struct{ Incarnation, Epoch uint64 }
 
-// Message is one published message. Its strings and slices are borrowed; each function that passes a Message documents
-// how long they stay valid.
+// Message is one published message. It does not own its strings and slices. Each function that passes a Message documents their lifetime.
 type Message struct {
 	Exchange, RoutingKey string
 	Properties           []byte // AMQP property flags and list, as on the wire
 	Body                 []byte
 	Extensions           Extensions // requires cluster level 2
-	// Stamp, if set, lets each queue detect duplicates (from level 2). Reading a message never returns its stamp, so a
-	// dead-lettered, moved or replayed copy is not dropped as a duplicate.
+	// Stamp, if set, lets each queue detect duplicates. It requires level 2. A message read from the log never has a stamp. This prevents
+	// dead-lettered, moved or replayed copies from being dropped as duplicates.
 	Stamp *Stamp
-	// DuplicateCheck is set by routing (from level 3). Like Stamp, it is never returned when a message is read.
+	// DuplicateCheck is set during routing and requires level 3. Like Stamp, it is omitted when a message is read from the log.
 	DuplicateCheck *DuplicateCheck
 	// TTL is the per-message TTL. With zero, the message expires immediately unless a consumer is waiting. A negative value
 	// (NoTTL) means no TTL.
 	TTL   time.Duration
-	Blind []string // the routing keys from the BCC header, which is removed from the message
+	Blind []string // BCC routing keys; the BCC header itself is removed from the message
 
 	// The one-byte fields are adjacent to avoid padding, because every delivery copies the struct several times.
 	Priority    uint8
 	HasPriority bool // distinguishes an explicit priority 0 from the queue's default priority
 	// Broker-internal state, which is not visible to clients.
-	Died  bool  // the broker wrote the x-death header, so further dead-lettering extends it
-	Hops  uint8 // number of times it was dead-lettered, up to MaxHops
-	Moves bool  // a dead letter between in-memory queues of one node; ReadMessage omits this flag
-	// Passed marks a dead-lettered or delayed message that its source queue resends until confirmed. ReadMessage omits this flag.
+	Died  bool  // whether the broker wrote the x-death header; if so, dead-lettering extends the header
+	Hops  uint8 // number of times the message was dead-lettered, capped at MaxHops
+	Moves bool  // set for a dead letter moving between one node's in-memory queues; omitted by ReadMessage
+	// Passed marks a dead-lettered or delayed message forwarded by another queue. That queue resends the message until it is confirmed.
+	// ReadMessage omits this flag.
 	Passed bool
 }
 
 // PayloadSize returns the bytes that count toward credit and memory limits: body, properties and extensions.
 func (m *Message) PayloadSize() int { return len(m.Body) + len(m.Properties) + len(m.Extensions) }
 
-// Validate returns an error if the message cannot be stored because of its stamp or its extensions.
+// Validate checks that the message's stamp and extensions can be stored.
 func (m *Message) Validate() error {
 	if s := m.Stamp; s != nil && s.Floor > s.Number {
 		return fmt.Errorf("invalid message stamp: floor %d exceeds number %d", s.Floor, s.Number)
@@ -67,7 +68,7 @@ func (m *Message) Validate() error {
 // MaxHops is the maximum value of Message.Hops.
 const MaxHops = 4
 
-// NoTTL is the TTL of a message that does not expire by itself.
+// NoTTL means that a message has no per-message TTL.
 const NoTTL time.Duration = -1
 
 // SettleKind is the reason why a message is settled.
@@ -75,16 +76,16 @@ type SettleKind uint8
 
 // Settlement reasons.
 const (
-	Ack    SettleKind = iota + 1 // a consumer acknowledged it, or took it without acknowledgement
-	Reject                       // a consumer rejected it without requeueing
+	Ack    SettleKind = iota + 1 // acknowledged by a consumer, or delivered in no-ack mode
+	Reject                       // rejected by a consumer without a requeue
 	Expire                       // its TTL expired
 	Drop                         // dropped from the head to enforce the length limit
 
 	// These kinds need level 4. They remove a message like Ack, but the ledger counts them separately.
-	Skip           // a front end discarded it instead of delivering it
+	Skip           // discarded by a front end without being delivered
 	Delete         // an operator deleted it
 	Move           // an operator moved it
-	Corrupt        // no replica has an intact copy of it
+	Corrupt        // no replica has an intact copy
 	lostInRecovery // its log entry was lost in a forced recovery; see State.Settling
 )
 
@@ -111,9 +112,9 @@ type Status uint8
 // The outcomes of a command.
 const (
 	Applied  Status = iota + 1 // the command took effect
-	Repeated                   // a publish batch that was applied before: confirmed again, not appended again
-	Gap                        // a publish batch out of sequence: rejected, and the edge resends from Answer.Seq + 1
-	Stale                      // a publish batch from a superseded session epoch: rejected permanently
+	Repeated                   // the publish batch is a duplicate; it is confirmed but not appended again
+	Gap                        // the publish batch is out of sequence; the edge must resend from Answer.Seq + 1
+	Stale                      // the publish batch is from an old session epoch; it is rejected permanently
 	NoQueue                    // the command's queue is not in this group
 )
 
@@ -141,10 +142,10 @@ type Answer struct {
 	Seq uint64
 	// Refused, for a Publish, lists the ordinals of the messages that a full queue rejected.
 	Refused []uint32
-	// Sealed, for a Publish, lists in ascending order the queues that stored nothing because they are being deleted.
+	// Sealed, for a Publish, lists the target queues that are being deleted, in ascending order. These queues stored nothing.
 	Sealed []ID
-	// Count is the number of messages or dead letters that the command affected; see also Requeue and Seal. For an
-	// applied publish, it counts the duplicates that were dropped, once for each queue.
+	// Count is the number of messages or dead letters affected by the command (see also Requeue and Seal). For an applied Publish, it is
+	// the number of dropped duplicates, summed over all queues.
 	Count uint64
 	// Tx is the state of the transaction after a Tx command.
 	Tx TxResult
@@ -154,12 +155,12 @@ type Answer struct {
 type Item struct {
 	Seq       uint64
 	Ref       Ref
-	Returned  uint32    // how often it was requeued
-	Failed    uint32    // failed deliveries; in a non-quorum queue, every Requeue counts
-	At        time.Time // when its entry was appended, by the appending leader's clock
+	Returned  uint32    // number of requeues
+	Failed    uint32    // number of failed deliveries; in a non-quorum queue, every Requeue counts as a failure
+	At        time.Time // append time of the log entry, from the leader's clock
 	Priority  uint8     // capped at the queue's MaxPriority; DefaultPriority if the message has none
-	Delivered bool      // restored from a backup, and may have been delivered before the backup
-	Deadline  time.Time // when the message TTL or the queue's message TTL expires; zero means never
+	Delivered bool      // set for a restored message that may have been delivered before the backup
+	Deadline  time.Time // expiry time from the per-message or per-queue TTL; zero means never
 
-	Modification *Modification // nil unless a consumer has modified it
+	Modification *Modification // nil unless a consumer has modified the message
 }

@@ -2,8 +2,8 @@ package queue
 
 import "github.com/warrenmq/warren/broker/level"
 
-// Interrupt requeues messages whose deliveries ended through no fault of the application. Unlike Requeue, it never counts as
-// a failed delivery and never removes a message. Answer.Count is the number of requeued messages.
+// Interrupt requeues messages when the application is not at fault. Unlike Requeue, it never counts as a failed delivery and never removes
+// a message. Answer.Count is the number of requeued messages.
 type Interrupt struct {
 	Queue  ID
 	Ranges []Range

@@ -2,8 +2,8 @@ package queue
 
 import "slices"
 
-// Counter is one count in a queue's Ledger. The values are stored in snapshots and log entries, so a new counter
-// takes the next value and needs a new level.
+// Counter identifies one count in a queue's Ledger. Counter values are stored in snapshots and log entries. A new counter must therefore
+// use the next free value, and requires a new level.
 type Counter uint8
 
 // The counters of a ledger.
@@ -23,7 +23,7 @@ const (
 	DiscardedByOperator
 	DiscardedSkipped
 	DiscardedCorrupt
-	DiscardedInRecovery // removed for an unknown reason, because the log entry was lost in a forced recovery
+	DiscardedInRecovery // removal reason unknown, because a forced recovery lost the log entry
 	DiscardedWithQueue
 
 	DeadLetteredRejected
@@ -48,8 +48,8 @@ type CounterClass uint8
 // The classes of counters.
 const (
 	ClassStored            CounterClass = iota + 1
-	ClassNotStored                      // confirmed, but never in the queue
-	ClassConsumed                       // removed, because a consumer or another queue has it
+	ClassNotStored                      // confirmed but never enqueued
+	ClassConsumed                       // removed after being passed to a consumer or another queue
 	ClassDiscarded                      // removed without being consumed or dead-lettered
 	ClassDeadLettered                   // removed, and now a pending dead letter
 	ClassDeadLetterOutcome              // a dead letter that is no longer pending
@@ -95,7 +95,7 @@ func (c Counter) Class() CounterClass {
 	return counters[c].class
 }
 
-// Reason returns the counter's name within its class, as metrics and the HTTP API show it.
+// Reason returns the counter's name within its class. Metrics and the HTTP API use this name.
 func (c Counter) Reason() string { return counters[c].reason }
 
 // Counters iterates over the counters of the class.
@@ -107,19 +107,19 @@ func (class CounterClass) Counters(yield func(Counter) bool) {
 	}
 }
 
-// discarded returns the counter of the messages that are removed for r and not dead-lettered.
+// discarded returns the counter for messages dropped for reason r without dead-lettering.
 func (r Reason) discarded() Counter { return DiscardedRejected + Counter(r-Rejected) }
 
-// deadLettered returns the counter of the messages that are dead-lettered for r.
+// deadLettered returns the counter for messages dead-lettered for reason r.
 func (r Reason) deadLettered() Counter { return DeadLetteredRejected + Counter(r-Rejected) }
 
-// Ledger accounts for every message that a queue has stored since it was created, or since its group reached
-// level 4. It is part of the replicated state, so these equations hold after every command on every replica:
+// Ledger accounts for every message stored by a queue. Counting starts when the queue is created or its group reaches level 4. The ledger
+// is part of the replicated state, so these equations hold after every command on every replica:
 //
 //	stored = held + removed
 //	dead-lettered = pending + outcomes of dead letters
 //
-// Held and Pending are read from the queue itself, so a removal that bypasses the counters breaks the balance.
+// Held and Pending are read from the queue itself, so any uncounted removal violates an equation.
 type Ledger struct {
 	Held    uint64 // ready, unacknowledged and scheduled messages
 	Pending uint64 // dead letters that have not reached their targets

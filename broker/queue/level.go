@@ -23,7 +23,7 @@ func LevelFor(commands []Command) uint64 {
 	return needed
 }
 
-// Level returns the cluster level that is enabled in the group's log.
+// Level returns the cluster level enabled by the group's log.
 func (s *State) Level() uint64 { return s.level }
 
 // raise enables a level. The level never decreases, and Decode has already rejected unsupported levels.

@@ -53,7 +53,7 @@ func TestUnsupportedLevelIsRejected(t *testing.T) {
 	}
 }
 
-// A copy-on-write snapshot keeps the level that was enabled when it was taken.
+// A copy-on-write snapshot is not affected by a later change of level.
 func TestCopyOnWriteSnapshotKeepsItsLevel(t *testing.T) {
 	s := seedState(t)
 	want := s.AppendSnapshot(nil)

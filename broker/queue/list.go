@@ -5,10 +5,10 @@ import (
 	"sort"
 )
 
-// list is an ordered list of runs. It holds either a queue's unsettled messages, by sequence number, or its pending
-// dead letters, by dead letter number.
+// list is an ordered list of runs. A queue uses one list for its unsettled messages, ordered by sequence number. It uses another for its
+// pending dead letters, ordered by dead letter number.
 type list struct {
-	chunks   []*chunk // no chunk is empty; call list.at to unpack a chunk before using its runs
+	chunks   []*chunk // nonempty chunks; call list.at to unpack a chunk before using its runs
 	opened   *opened  // nil until a chunk is unpacked
 	spare    *chunk   // an empty chunk, kept for reuse
 	messages uint64
@@ -22,8 +22,8 @@ type list struct {
 // position locates a run. Removals shift runs, so a saved position is only a hint.
 type position struct{ chunk, run int }
 
-// seek moves p to the first run that ends at or after seq, and reports whether there is one. It tries the current
-// position, the next run and the first run before it searches.
+// seek moves p to the first run that ends at or after seq. It returns false if no such run exists. Before searching, it tries the current
+// run, the next run and the first run.
 func (l *list) seek(seq uint64, p *position) bool {
 	if n := len(l.chunks); n == 0 || l.chunks[n-1].last() < seq {
 		return false
@@ -85,8 +85,9 @@ func (l *list) push(r run, x *extra) {
 	l.owned.add(x, r.bytes)
 }
 
-// extend appends a run, merging it into the last run if they are contiguous and have equal attributes. Runs from earlier entries are never
-// extended: a replica restored from a snapshot may represent them differently, so replicas would diverge.
+// extend appends a run. It merges the run into the last run if the two are contiguous and have equal attributes. It never merges with a run
+// from an earlier log entry. A replica restored from a snapshot may represent that run differently, so merging would make the replicas
+// diverge.
 func (l *list) extend(r run, x *extra) {
 	if n := len(l.chunks); n > 0 {
 		c := l.at(n - 1)
@@ -104,7 +105,7 @@ func (l *list) extend(r run, x *extra) {
 	l.push(r, x)
 }
 
-// lastRun is the last run of a list that is not empty.
+// lastRun returns the last run. The list must not be empty.
 func (l *list) lastRun() *run { return l.chunks[len(l.chunks)-1].end() }
 
 // settle removes the messages in r. Its cost is linear in the number of runs that overlap r.
@@ -138,8 +139,8 @@ func (l *list) settle(r Range, total *removed) {
 	l.messages -= total.messages - messages
 }
 
-// removeChunks drops empty chunks by shifting the shorter side of the slice. Otherwise one long-unacknowledged message
-// at the head would make every removal shift all chunks.
+// removeChunks drops empty chunks. It closes the gap by shifting the shorter side of the slice. Otherwise, if one message at the head
+// stayed unacknowledged, every removal would shift all later chunks.
 func (l *list) removeChunks(from, to int) {
 	if c := l.chunks[to-1]; cap(c.runs) <= spareRuns {
 		c.extras = nil
@@ -160,7 +161,7 @@ func (l *list) removeChunks(from, to int) {
 	}
 }
 
-// runsIn calls visit for each run that overlaps r, with the bounds of the overlap. visit must not add or remove runs.
+// runsIn calls visit for each run that overlaps r, passing the bounds of the overlap. The callback must not add or remove runs.
 func (l *list) runsIn(r Range, visit func(c *chunk, i int, first, last uint64)) {
 	if r.First > r.Last || !l.seek(r.First, &l.write) {
 		return

@@ -7,12 +7,11 @@ import (
 	"sort"
 )
 
-// LiveEntries calls yield, in index order, for each entry in [first, last] that holds an unsettled message, a scheduled
-// message or a pending dead letter. The ordinals are sorted and unique, and their slice is reused between calls.
-// Iteration stops when yield returns false.
+// LiveEntries calls yield for each live log entry in [first, last], in index order. An entry is live if it holds an unsettled message, a
+// scheduled message or a pending dead letter. The ordinals are sorted and unique, and the slice is reused between calls. Iteration stops
+// when yield returns false.
 //
-// It costs O(nonempty queues + dead letter runs + results). Callers that hold a lock should request few entries at a
-// time.
+// The cost is O(nonempty queues + dead letter runs + results). A caller holding a lock should request only a few entries at a time.
 func (s *State) LiveEntries(first, last uint64, yield func(index uint64, ordinals []uint32) bool) {
 	found := s.stretches(first, last)
 	byIndex.Init(&found)
@@ -28,7 +27,7 @@ func (s *State) LiveEntries(first, last uint64, yield func(index uint64, ordinal
 				byIndex.Pop(&found)
 			}
 		}
-		if !slices.IsSortedFunc(ordinals, compareStrictly) { // several queues in one entry can yield repeated or unordered ordinals
+		if !slices.IsSortedFunc(ordinals, compareStrictly) { // if several queues share the entry, the ordinals may be repeated or out of order
 			slices.Sort(ordinals)
 			ordinals = slices.Compact(ordinals)
 		}
@@ -38,7 +37,7 @@ func (s *State) LiveEntries(first, last uint64, yield func(index uint64, ordinal
 	}
 }
 
-// compareStrictly is a comparison under which only strictly increasing numbers count as sorted.
+// compareStrictly makes slices.IsSortedFunc require strictly increasing numbers.
 func compareStrictly(a, b uint32) int {
 	if a == b {
 		return -1
@@ -53,11 +52,11 @@ type stretch struct {
 	chunk *chunk
 	index uint64
 
-	schedule *schedule // set for scheduled messages; stretch.at then indexes its pages, and list and chunk are nil
+	schedule *schedule // if set, the "at" field indexes the schedule's pages, and list and chunk are nil
 }
 
-// stretches returns a cursor at each queue's first run in [first, last]. Each run of dead letters gets its own cursor,
-// because dead letters are not in log order.
+// stretches returns one cursor per queue, positioned at the queue's first run in [first, last]. Each run of dead letters gets its own
+// cursor, because dead letters are not in log order.
 func (s *State) stretches(first, last uint64) stretches {
 	found := s.txs.stretches(first, last)
 	for _, q := range s.holding {
@@ -78,7 +77,7 @@ func (s *State) stretches(first, last uint64) stretches {
 	return found
 }
 
-// from returns a cursor at the first run whose entry index is at least first. The list must be in log order.
+// from returns a cursor at the first run at or after the given entry index. The list must be in log order.
 func (l *list) from(first uint64) (stretch, bool) {
 	at := sort.Search(len(l.chunks), func(i int) bool { return l.chunks[i].end().index >= first })
 	if at == len(l.chunks) {
@@ -89,7 +88,7 @@ func (l *list) from(first uint64) (stretch, bool) {
 	return stretch{list: l, at: position{at, run}, chunk: c, index: c.runs[run].index}, true
 }
 
-// next advances to the queue's next run, if its entry index is at most last.
+// next advances to the queue's next run. It does not go beyond the given entry index.
 func (s *stretch) next(last uint64) bool {
 	if s.schedule != nil {
 		return s.nextScheduled(last)

@@ -6,8 +6,8 @@ import (
 	"math"
 )
 
-// This file finds the deduplication ID in a message's stored properties. The result is part of the replicated state, so
-// it must be the same in every version. That is why it does not use the AMQP codec, which is free to change.
+// This file extracts the deduplication ID from a message's stored properties. The result becomes part of the replicated state, so it must
+// be the same in every version. This code therefore avoids the AMQP codec, whose behavior may change.
 
 const (
 	// DeduplicationHeader holds a message's deduplication ID, unless Deduplication.Header names another header.
@@ -26,7 +26,7 @@ type messageID struct {
 	found  bool
 }
 
-// readMessageID reads the ID from the given header, or else from the message_id property.
+// readMessageID reads the deduplication ID from the given header. It falls back to the message_id property.
 func readMessageID(properties []byte, header string) (id messageID) {
 	if header == "" {
 		header = DeduplicationHeader
@@ -49,7 +49,7 @@ func readMessageID(properties []byte, header string) (id messageID) {
 
 // splitProperties returns the entries of the header table and the message_id property.
 func splitProperties(properties []byte) (headers, messageID []byte) {
-	// The properties up to message_id, in wire order: s is a short string, t a table and o an octet.
+	// Types of the properties up to message_id, in wire order: s = short string, t = table, o = octet.
 	const layout = "sstoossss"
 	r := reader{b: properties}
 	flags := r.bigEndian(2)
@@ -118,8 +118,8 @@ func (f headerField) integer() (n int64, ok bool) {
 	return 0, false
 }
 
-// digest hashes a value and its type. All integer widths hash alike, as do strings and byte arrays, because client libraries
-// differ in which type they use. A void or empty value is not an ID.
+// digest hashes a value and its type. Client libraries choose types differently, so the hash ignores integer width and treats byte arrays
+// as strings. A void or empty value is not a valid ID.
 func (f headerField) digest() (d digest, ok bool) {
 	if len(f.value) == 0 {
 		return d, false

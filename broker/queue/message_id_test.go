@@ -18,7 +18,7 @@ func properties(messageID string, headers ...string) []byte {
 	return []byte("\xb4\xa0" + short("text/plain") + text(strings.Join(headers, ""))[1:] + "\x02" + short("c") + short(messageID) + short("t"))
 }
 
-// Replicas of different versions must find the same ID, and snapshots hold these digests. Do not change this table.
+// Do not change this table. Snapshots store these digests, and replicas of different versions must compute the same IDs.
 func TestMessageIDsNeverChange(t *testing.T) {
 	const abc, minusOne = "e97816bf8f01cfea414140de5dae2223", "7ea3ae445661ce5dee78d0650d33362d"
 	id := func(field string) []byte {

@@ -2,15 +2,15 @@ package queue
 
 import "encoding/binary"
 
-// A mixed batch (kind 3, from level 3) holds commands together with messages that those commands append:
+// A mixed batch (kind 3) holds commands and the messages appended by those commands. It requires level 3. The encoding is:
 //
 //	version, kind, length of the control batch u32, the control batch, a publish batch
 //
-// The publish batch belongs to no session, and is not applied by itself. Its messages are read, compacted and
-// transferred like those of any other entry.
+// The embedded publish batch has no session and takes effect only through the commands. Its messages are read, compacted and transferred in
+// the usual way.
 const mixedHead = 2 + 4
 
-// Carried is the publish batch of a mixed batch. Its zero value has no messages.
+// Carried is the publish batch embedded in a mixed batch. The zero value has no messages.
 type Carried struct {
 	Sections []Section
 
@@ -97,8 +97,8 @@ func decodeMixed(batch []byte) ([]Command, error) {
 	return commands, nil
 }
 
-// CarriedMessages returns the number of messages in the mixed batch that the commands were decoded from, with a
-// message counted once for each of its queues. It is 0 for any other batch.
+// CarriedMessages returns the number of messages in a mixed batch, given the batch's decoded commands. Each message counts once per target
+// queue. The result is 0 for other kinds of batch.
 func CarriedMessages(commands []Command) (n uint64) {
 	for _, c := range commands {
 		if c, ok := c.(carrier); ok {
@@ -111,7 +111,7 @@ func CarriedMessages(commands []Command) (n uint64) {
 	return 0
 }
 
-// eachCarried calls f for each section of c and each of its queues that exists. f may change the queue.
+// eachCarried calls f for each target queue of each section in c, skipping missing queues. The callback may modify the queue.
 func (s *State) eachCarried(c Carried, f func(q *Queue, l *load)) {
 	for i := range c.Sections {
 		s.load.open(c.batch, &c.Sections[i])
@@ -126,9 +126,8 @@ func (s *State) eachCarried(c Carried, f func(q *Queue, l *load)) {
 	s.load.open(nil, nil) // drop the reference to the batch, so that its memory can be freed
 }
 
-// publishCarried publishes the messages of c without enforcing limits, because the caller has already checked them or
-// reserved capacity. It returns the number of dropped duplicates. Sealed queues also store the messages, because the deletion
-// may still be canceled.
+// publishCarried publishes the messages in c and returns the number of dropped duplicates. It does not enforce limits, because the caller
+// has already checked them or reserved capacity. Even a sealed queue stores the messages, because its deletion may still be canceled.
 func (s *State) publishCarried(m moment, c Carried) (duplicates uint64) {
 	var out outcome
 	m.admitted = true

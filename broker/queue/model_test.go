@@ -33,20 +33,20 @@ type modelQueue struct {
 	dead         map[uint64]DeadLetter
 	deadMessages map[uint64]modelMessage // the original messages, by dead letter number
 	died         uint64                  // dead letters so far
-	unaccounted  bool                    // Queue.Bytes is only an estimate until the queue is next empty
+	unaccounted  bool                    // if set, Queue.Bytes is an estimate until the queue becomes empty
 	producers    map[ProducerID]*modelProducer
 	scheduled    modelSchedule
 	windows      modelWindows
 }
 
-// modelProducer remembers the stamp number of every message that was stored for one producer.
+// modelProducer holds the stamp numbers of all stored messages from one producer.
 type modelProducer struct {
 	used   time.Time
 	floor  uint64
 	stored map[uint64]bool
 }
 
-// duplicate notes a message's stamp, and reports whether the queue drops the message.
+// duplicate records a message's stamp and reports whether the queue drops the message.
 func (q *modelQueue) duplicate(s *Stamp, at time.Time) bool {
 	maps.DeleteFunc(q.producers, func(_ ProducerID, p *modelProducer) bool { return at.Sub(p.used) >= ProducerIdleLimit })
 	if s == nil {
@@ -71,7 +71,7 @@ type modelEpoch struct{ first, next uint64 }
 type modelMessage struct {
 	ref      Ref
 	body     uint64
-	sized    bool // the queue remembers its size
+	sized    bool // whether the queue stores this message's exact size
 	passed   bool // forwarded by another queue
 	returned uint32
 	failed   uint32
@@ -160,7 +160,7 @@ func (q *modelQueue) bytes() (n uint64) {
 	return n
 }
 
-// waiting returns the dead letters that count toward the limits: all of them, once the oldest has been pending for 1 s.
+// waiting returns the count and size of the pending dead letters. It returns zero until the oldest has been pending for 1 s.
 func (q *modelQueue) waiting(at time.Time) (n, bytes int64) {
 	if len(q.dead) == 0 || at.Before(q.dead[slices.Min(slices.Collect(maps.Keys(q.dead)))].Died.Add(time.Second)) {
 		return 0, 0
@@ -180,7 +180,7 @@ func (q *modelQueue) overflows(sm sentMessage, letters, letterBytes int64) bool 
 	return (s.MaxLength.Set && int64(ready)+letters+1 > s.MaxLength.N) || (s.MaxLengthBytes.Set && bytes+int64(sm.size) > s.MaxLengthBytes.N)
 }
 
-// take offers a message to the queue and reports whether it is confirmed.
+// take offers a message to the queue and reports whether the message is confirmed.
 func (q *modelQueue) take(sm sentMessage, ref Ref, at time.Time) bool {
 	msg := modelMessage{ref: ref, body: uint64(sm.size), at: at, ttl: sm.ttl, sized: q.settings.MaxLengthBytes.Set, passed: sm.passed}
 	if q.settings.MaxPriority > 0 || q.settings == (Settings{}) {

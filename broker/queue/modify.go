@@ -10,14 +10,14 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// Modify records a consumer's changes to an unsettled message. It precedes that delivery's Requeue or Settle in the same
-// entry. Answer.Count is 1 on success, and 0 if the message is already settled. It is also 0 if the annotations would exceed
-// MaxQueueAnnotationBytes, in which case only the other fields are applied.
+// Modify records a consumer's changes to an unsettled message. The delivery's Requeue or Settle follows in the same log entry. Answer.Count
+// is 1 on success, and 0 if the message is already settled. If the annotations would exceed MaxQueueAnnotationBytes, only the other fields
+// are applied and Count is also 0.
 type Modify struct {
 	Queue       ID
 	Seq         uint64
 	Annotations Annotations // if not empty, these replace the message's existing annotations
-	NotBefore   int64       // the earliest time of the next delivery in Unix milliseconds, up to MaxNotBefore; 0: none
+	NotBefore   int64       // earliest redelivery time in Unix milliseconds, at most MaxNotBefore; 0 means no delay
 	Uncounted   bool        // do not count the requeue as a failed delivery, whatever the queue type
 }
 
@@ -27,7 +27,7 @@ const (
 	// MaxNotBefore is the latest Modify.NotBefore. It is in the year 2262.
 	MaxNotBefore = math.MaxInt64 / 1_000_000
 
-	hasModifications = 64 // snapshot flag for a queue that has modified messages
+	hasModifications = 64 // snapshot flag for a queue that contains modified messages
 )
 
 func (Modify) command() {}
@@ -61,7 +61,7 @@ func (d *Modification) failures(counted uint32) uint32 {
 
 // modifications holds the changes made to one queue's unsettled messages and pending dead letters.
 type modifications struct {
-	bySeq map[uint64]*Modification // nil if there are none
+	bySeq map[uint64]*Modification // nil when empty
 	bytes int                      // total annotation size
 }
 
@@ -84,7 +84,8 @@ func (ms *modifications) remove(seq uint64) {
 	}
 }
 
-// settle removes the modifications of the unsettled messages in r. If deadLettered is set, the dead letters keep them.
+// settle removes the modifications of the unsettled messages in r. If deadLettered is set, it keeps the modifications for the resulting
+// dead letters.
 func (ms *modifications) settle(r Range, deadLettered bool) {
 	if ms.bySeq == nil || r.First > r.Last {
 		return
@@ -113,7 +114,7 @@ func (ms *modifications) settle(r Range, deadLettered bool) {
 	}
 }
 
-// removeDeadModifications drops the modifications of the dead letters in r. Call it while they are still pending.
+// removeDeadModifications drops the modifications of the dead letters in r. Call it before removing the dead letters themselves.
 func (q *Queue) removeDeadModifications(r Range) {
 	if q.modified.bySeq == nil {
 		return
@@ -152,13 +153,13 @@ func (s *State) modify(c Modify) Answer {
 	})
 }
 
-// In a control batch, the queue of a Modify is followed by:
+// In a control batch, these fields follow the queue ID of a Modify:
 //
 //	seq u64, not before u64, uncounted u8, annotations: length uv, bytes
 //
-// In a snapshot, a queue with the flag hasModifications has this after its dead letters:
+// In a snapshot, these fields follow a queue's dead letters if hasModifications is set:
 //
-//	count uv, by seq: seq uv as the step from the one before, not before uv, uncounted uv, annotations: length uv, bytes
+//	count uv, then in seq order: seq delta uv, not before uv, uncounted uv, annotations: length uv, bytes
 
 func (c Modify) append(dst []byte) []byte {
 	dst = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(dst, c.Seq), uint64(c.NotBefore))

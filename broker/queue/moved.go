@@ -6,7 +6,8 @@ import "slices"
 // number of x-death entries added since the move. Apply does not read it.
 const extensionMoved ExtensionTag = 9
 
-// DeathsSinceMove returns how many entries at the front of x-death were written since an operator last moved the message.
+// DeathsSinceMove returns the number of x-death entries written since an operator last moved the message. These entries come first in
+// x-death.
 func (e Extensions) DeathsSinceMove() (n uint8, moved bool) {
 	if value, _ := e.Get(extensionMoved); len(value) == 1 {
 		return value[0], true

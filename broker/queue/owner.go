@@ -5,13 +5,13 @@ import (
 	"encoding/binary"
 )
 
-// Owner identifies the user who published a message, for that user's quota on stored bytes. 0 is no owner.
+// Owner identifies the user who published a message. It is used to enforce per-user storage quotas. Zero means no owner.
 //
-// All messages of a run have the same owner, so an owner's bytes are the sum of the bytes of its runs. That sum is not
-// stored: it is rebuilt from the runs, and it is zero when the owner's last message is gone.
+// All messages in a run have the same owner, so an owner's usage is the total size of that owner's runs. The total is not persisted, but
+// rebuilt from the runs. It drops to zero when the owner's last message is removed.
 type Owner uint64
 
-// extensionOwner holds an Owner as u64. Messages may have it from level 3.
+// extensionOwner holds an Owner as a u64. It requires level 3.
 const extensionOwner ExtensionTag = 5
 
 // OwnerOf returns the Owner for a user name.
@@ -33,7 +33,7 @@ func (e Extensions) Owner() Owner {
 	return 0
 }
 
-// readOwners returns the owners of the section's messages. It allocates nothing if they have none.
+// readOwners returns the owners of the section's messages. It does not allocate if no message has an owner.
 func (l *load) readOwners() column[uint64] {
 	if l.ownersRead || !l.section.Extended {
 		return l.owners
@@ -69,7 +69,7 @@ func (q *Queue) appendByOwner(m moment, l *load, i, j uint32) {
 	}
 }
 
-// withOwner records the owner of a run in its extra, which may be nil.
+// withOwner records a run's owner in x. The receiver may be nil.
 func (x *extra) withOwner(owner, base uint64) *extra {
 	if owner == 0 {
 		return x
@@ -84,7 +84,7 @@ func (x *extra) withOwner(owner, base uint64) *extra {
 	return x
 }
 
-// ownedBytes maps each owner to the total bytes of its runs in a list. It is nil if no run has an owner.
+// ownedBytes holds the total size of a list's runs, by owner. The map is nil if no run has an owner.
 type ownedBytes map[Owner]uint64
 
 func (o *ownedBytes) add(x *extra, bytes uint32) {
@@ -108,10 +108,10 @@ func (o *ownedBytes) remove(x *extra, bytes uint32) {
 	}
 }
 
-// hasScheduledOwners is the snapshot flag for a queue whose encoding ends with the runs of schedule.owners.
+// hasScheduledOwners is a per-queue snapshot flag. If it is set, the queue's encoding ends with the runs in schedule.owners.
 const hasScheduledOwners = 32
 
-// recordOwner notes the owner of the scheduled message that was pushed last.
+// recordOwner records the owner of the most recently added scheduled message.
 func (s *schedule) recordOwner(m moment, ordinal, size uint32, owner uint64) {
 	if owner == 0 {
 		return

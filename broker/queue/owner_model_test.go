@@ -9,7 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// ownedSize returns the fixed size that the model uses for each of an owner's messages, so run averages are exact.
+// ownedSize returns the message size for an owner. The model uses one size per owner, so that size estimates based on a run's average are
+// exact.
 func ownedSize(o Owner) int { return 7 * int(o) }
 
 // drawOwner assigns an owner to some messages, once the group's level supports owners.

@@ -1,15 +1,15 @@
 package queue
 
-// A backlog of messages published one at a time has one run per message. To save memory, idle chunks are packed to
-// about a quarter of their size. The newest chunks, the most recently used ones and those with extras stay unpacked.
-// Packing is transparent: list.at unpacks a chunk before returning it.
+// If messages are published one at a time, the backlog has one run per message. To save memory, idle chunks are packed to about a quarter
+// of their size. A chunk stays unpacked if it is new, was recently used, or has extras. Packing is transparent, because list.at unpacks a
+// chunk before returning it.
 
 var (
 	chunkRuns = 64 // maximum runs per chunk; tests lower it
 	newChunks = 16 // number of newest chunks left unpacked, so short queues are never packed
 )
 
-// openChunks is the number of older chunks kept unpacked. One is not enough, because reads and settlements use different chunks.
+// openChunks is the number of older chunks kept unpacked. It must exceed 1, because reads and settlements use different chunks.
 const openChunks = 4
 
 // opened is a ring of the most recently unpacked chunks.
@@ -24,12 +24,12 @@ type packed struct {
 	size     int
 	first    uint64 // sequence number of the first message
 	messages uint64
-	newest   int64 // the latest append time of any run; leaders' clocks differ, so it may not be tail.at
+	newest   int64 // latest append time of any run; may differ from tail.at due to clock skew between leaders
 	tail     run   // the last run
 }
 
-// at unpacks and returns chunk i. Doing so may pack another chunk. Before reusing the runs of a chunk from an earlier call, fetch that
-// chunk again with list.at.
+// at unpacks and returns chunk i. It may pack another chunk, which invalidates that chunk's runs. To reuse a previously returned chunk,
+// call list.at again.
 func (l *list) at(i int) *chunk {
 	if c := l.chunks[i]; c.packed == nil {
 		return c
@@ -100,7 +100,7 @@ func (r *reader) packedRun(before *run) run {
 	return v
 }
 
-// append appends the runs to a snapshot, without unpacking more than the first.
+// append appends the runs to a snapshot. It decodes only the first run.
 func (p *packed) append(dst []byte, before *run) []byte {
 	r := reader{b: p.runs}
 	first := r.packedRun(&run{})

@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// These limits bound the memory that a queue uses to recognize duplicates. They are part of the state machine, so
-// changing one needs a new level. Exceeding a limit can let a duplicate through, but never drops a new message.
+// These limits bound a queue's memory for duplicate detection. They are part of the state machine, so any change requires a new level.
+// Exceeding a limit can let a duplicate through, but never drops a new message.
 const (
-	// MaxStampsPerProducer limits the stamp numbers that a queue keeps per producer. The lowest is evicted first.
+	// MaxStampsPerProducer limits how many stamp numbers a queue keeps per producer. The lowest number is evicted first.
 	MaxStampsPerProducer = 1 << 16
-	// MaxStampsPerQueue limits a queue's total stamp numbers. The least recently used producer is evicted first.
+	// MaxStampsPerQueue limits how many stamp numbers a queue keeps in total. The least recently used producer is evicted first.
 	MaxStampsPerQueue = 1 << 22
-	// MaxProducersPerQueue limits the producers that a queue tracks. The least recently used is evicted first.
+	// MaxProducersPerQueue limits how many producers a queue tracks. The least recently used producer is evicted first.
 	MaxProducersPerQueue = 100_000
-	// ProducerIdleLimit is how long an idle producer is kept. Expired producers are removed on the next publish.
+	// ProducerIdleLimit is the idle time after which a producer expires. Expired producers are removed on the next publish.
 	ProducerIdleLimit = 7 * 24 * time.Hour
 )
 
@@ -27,17 +27,17 @@ type producers struct {
 	numbers int      // count of stamp numbers kept across all producers
 }
 
-// producer records which messages of one producer a queue has stored.
+// producer holds a queue's deduplication state for one producer.
 type producer struct {
 	id      ProducerID
-	used    int64    // time of its last stamp in Unix nanoseconds; never decreases along producers.order
+	used    int64    // time of the last stamp, in Unix nanoseconds; producers.order is sorted by this field
 	floor   uint64   // the highest Stamp.Floor so far
 	numbers []uint64 // stored numbers at or above floor, ascending
 }
 
 func newProducers() *producers { return &producers{byID: make(map[ProducerID]*lru.Element)} }
 
-// observe marks the stamp's producer as used, raises its floor, and reports whether the message is a duplicate.
+// observe reports whether a stamped message is a duplicate. It also updates the producer's floor and last-used time.
 func (t *producers) observe(s *Stamp, now int64) (duplicate bool) {
 	if newest := t.order.Back(); newest != nil {
 		now = max(now, newest.Value.(*producer).used) // a new leader's clock may be behind
@@ -59,7 +59,7 @@ func (t *producers) observe(s *Stamp, now int64) (duplicate bool) {
 	return stored || s.Number < p.floor
 }
 
-// record notes that the queue has stored the message whose stamp was observed last.
+// record marks a stamp as stored. The stamp must be the last one passed to observe.
 func (t *producers) record(s *Stamp) {
 	p := t.byID[s.Producer].Value.(*producer)
 	at, _ := slices.BinarySearch(p.numbers, s.Number)
@@ -72,7 +72,7 @@ func (t *producers) record(s *Stamp) {
 }
 
 func (t *producers) forgetLowest(p *producer, n int) {
-	const spare = 16 // this much unused slice capacity is not worth releasing
+	const spare = 16 // amount of unused slice capacity to tolerate
 	p.numbers = slices.Delete(p.numbers, 0, n)
 	t.numbers -= n
 	if cap(p.numbers) > sparseness*len(p.numbers)+spare {
@@ -115,10 +115,10 @@ func (t *producers) expire(now int64) *producers {
 	return nil
 }
 
-// append encodes the table for a snapshot:
+// append encodes the table for a snapshot. Each delta is relative to the previous value. The first stamp number is relative to the floor.
 //
-//	producers uv, least recently used first: id, last use zigzag uv as the step from the previous one, floor uv,
-//	    numbers uv, each uv as the step from the previous one or from the floor
+//	producer count uv, then for each producer, least recently used first:
+//	    id, last use delta zigzag uv, floor uv, stamp count uv, stamp number deltas uv
 func (t *producers) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(t.order.Len()))
 	used := int64(0)

@@ -16,7 +16,7 @@ type publishBatch struct {
 	sections reader // positioned at the section count
 }
 
-// openPublish opens a publish batch, or the one inside a mixed batch.
+// openPublish opens a publish batch, which may be embedded in a mixed batch.
 func openPublish(batch []byte) (publishBatch, error) {
 	kind, err := kindOf(batch)
 	if kind == kindMixed {
@@ -96,8 +96,8 @@ func (s *Section) setFlags(flags byte) {
 	s.Checked = flags&hasChecks != 0
 }
 
-// queueIDs appends the queue IDs of one section: at least one, nonzero and strictly ascending. The capacity of ids must
-// be the most IDs that the encoded sections could hold.
+// queueIDs appends one section's queue IDs to ids. A valid section has at least one ID, and its IDs are nonzero and strictly ascending. The
+// slice never grows, so the caller must allocate enough capacity for all sections.
 func (r *reader) queueIDs(ids []ID) ([]ID, error) {
 	n := r.count32(8)
 	if r.bad || n == 0 || n > cap(ids)-len(ids) {
@@ -132,14 +132,13 @@ func MessageCount(batch []byte) (int, error) {
 	return p.count(), err
 }
 
-// ReadMessage reads one message of a publish batch. Its slices point into batch;
-// its strings are copies.
+// ReadMessage reads one message from a publish batch. The message's slices point into batch, but its strings are copies.
 func ReadMessage(batch []byte, ordinal uint32) (Message, error) {
 	return new(MessageReader).Read(batch, ordinal)
 }
 
-// MessageReader reads messages like ReadMessage, but allocates no strings for a message that has the same exchange
-// and routing key as the previous one. Its zero value is ready, and it is safe for concurrent use.
+// MessageReader is like ReadMessage, but reuses the exchange and routing key strings when they match the previous message. The zero value
+// is ready to use. A MessageReader is safe for concurrent use.
 type MessageReader struct {
 	mu            sync.Mutex
 	exchange, key string
@@ -171,7 +170,7 @@ func (r *MessageReader) Read(batch []byte, ordinal uint32) (Message, error) {
 type rawMessage struct {
 	Message
 	exchange, key []byte
-	stamp         []byte // encoded; nil if there is none
+	stamp         []byte // encoded Stamp, or nil
 	check         []byte // the encoded DuplicateCheck; nil if there is none
 	flags         byte
 	end           int // offset of the next message in the batch
@@ -207,7 +206,8 @@ func (p *publishBatch) message(ordinal uint32) (m rawMessage, err error) {
 	return m, nil
 }
 
-// parse sets m, which must be zero, to the message at the start of b. It works in place because the struct is large.
+// parse decodes the message at the start of b into m. The receiver must be the zero value. Decoding in place avoids copying the large
+// struct.
 func (m *rawMessage) parse(b []byte) (ok bool) {
 	r := reader{b: b}
 	m.flags, m.TTL = r.u8(), NoTTL
@@ -256,8 +256,8 @@ func (r *reader) keys() []string {
 	return keys
 }
 
-// Verify fully validates a batch: every message must decode and match its section. A leader calls it before proposing a
-// batch received from elsewhere, because committed entries must always be readable.
+// Verify fully validates a batch: every message must be decodable and consistent with its section. Committed entries must always be
+// readable, so a leader verifies each received batch before proposing it.
 func Verify(batch []byte) error {
 	commands, err := Decode(batch)
 	if err != nil || batch[1] == kindControl {

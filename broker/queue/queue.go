@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// Queue is one queue of a State. It tracks the unsettled messages and their log positions. Like its State, it is not
-// safe for concurrent use. That includes reads, which update a cached position.
+// Queue is one queue in a State. It tracks the unsettled messages and their log positions. Like State, it is not safe for concurrent use.
+// Even concurrent reads are unsafe, because a read updates a cached position.
 type Queue struct {
 	id       ID
 	settings Settings
 	revision uint64 // settings revision; see Revise
 	sealed   bool
-	next     uint64 // the next message's sequence number, from 1
+	next     uint64 // sequence number of the next message, starting at 1
 	mark     uint64
 	bytes    uint64
 
@@ -21,14 +21,14 @@ type Queue struct {
 	list             // unsettled messages
 	dead      list   // pending dead letters
 	deadBytes uint64 // total body size of the dead letters; may be an estimate, see Bytes
-	died      uint64 // the number of the last dead letter, pending or not
+	died      uint64 // last dead letter number assigned
 
 	producers *producers // deduplication table for stamped messages; nil if empty
-	windows   *windows   // nil unless it has deduplicated by message ID
+	windows   *windows   // deduplication windows; nil unless the queue has deduplicated by message ID
 	tx        *txHold    // nil unless a prepared transaction concerns the queue
 	schedule  *schedule  // nil if no message was ever scheduled
 
-	restored *RestoreProgress // nil if it was never restored from a backup
+	restored *RestoreProgress // nil if the queue was never restored from a backup
 
 	modified modifications
 	counts   *counts // ledger counters; nil while all are zero
@@ -50,7 +50,7 @@ func (q *Queue) Settings() Settings { return q.settings }
 // Sealed reports whether the queue is sealed for deletion and accepts no messages.
 func (q *Queue) Sealed() bool { return q.sealed }
 
-// NextSeq is the sequence number that the next message gets; the first is 1.
+// NextSeq returns the sequence number for the next message. Sequence numbers start at 1.
 func (q *Queue) NextSeq() uint64 { return q.next }
 
 // markTo applies a Mark command.
@@ -69,22 +69,24 @@ func (q *Queue) Mark() uint64 { return q.mark }
 // Messages returns the number of unsettled messages.
 func (q *Queue) Messages() uint64 { return q.messages }
 
-// Bytes returns the total body size of the unsettled messages. It is exact in a queue with a byte limit. In other
-// queues, a partial purge or a removal by the delivery limit makes it an estimate until the queue is next empty.
+// Bytes returns the total body size of the unsettled messages. The result is always exact if the queue has a byte limit. Otherwise it
+// becomes an estimate after a partial purge or after a message exceeds the delivery limit. It is exact again once the queue has been
+// emptied.
 func (q *Queue) Bytes() uint64 { return q.bytes }
 
 // Timed reports whether any message in the queue has its own TTL. It may stay true for a while after the last such
 // message is removed.
 func (q *Queue) Timed() bool { return q.kinds.timed > 0 && !q.settings.Stream && !q.settings.Ageless }
 
-// Ranked reports whether the queue's messages may differ in priority. Like Timed, it may stay true for a while.
+// Ranked reports whether the queue's messages may differ in priority. It may stay true for a while after the differing messages are
+// removed.
 func (q *Queue) Ranked() bool {
 	mixed := q.settings.DefaultPriority > 0 && q.kinds.zero > 0 && q.kinds.plain > 0
 	return q.settings.MaxPriority > 0 && (q.kinds.ranked > 0 || mixed)
 }
 
-// After returns the first unsettled message with a number above seq. Calls in sequence
-// cost O(1), others O(log runs).
+// After returns the first unsettled message with a sequence number above seq. Sequential access costs O(1), and random access costs O(log
+// runs).
 func (q *Queue) After(seq uint64) (it Item, ok bool) {
 	if seq == math.MaxUint64 || !q.seek(seq+1, &q.read) {
 		return it, false
@@ -94,7 +96,7 @@ func (q *Queue) After(seq uint64) (it Item, ok bool) {
 	return it, true
 }
 
-// Lookup returns the message with the number seq unless it is settled.
+// Lookup returns the unsettled message with the given sequence number.
 func (q *Queue) Lookup(seq uint64) (it Item, ok bool) {
 	if !q.seek(seq, &q.read) {
 		return it, false
@@ -131,8 +133,9 @@ func (q *Queue) item(it *Item, c *chunk, i int, seq uint64) {
 	}
 }
 
-// failures returns a message's failed-delivery count. In a quorum queue, details.failed holds that count. In other queues, requeues are
-// failures by default, so details.failed counts the exceptions (interrupted deliveries), which are subtracted.
+// failures returns a message's failed-delivery count. In a quorum queue, details.failed holds that count. In other queues, every requeue is
+// a failure unless the delivery was interrupted. For those queues, details.failed instead counts the interruptions, and the result is
+// requeues minus interruptions.
 func (q *Queue) failures(x *extra, o uint32) uint32 {
 	if q.settings.Quorum {
 		return x.detail().failed.get(o)
@@ -141,8 +144,8 @@ func (q *Queue) failures(x *extra, o uint32) uint32 {
 	return returned - min(returned, x.detail().failed.get(o))
 }
 
-// deadline returns the expiry time of a message, given its publish time and its TTL as encoded in details.ttls. It
-// returns zero if the message never expires or the time would overflow.
+// deadline computes a message's expiry time from its publish time and TTL. The TTL uses the encoding of details.ttls. The result is zero if
+// the message never expires or the time would overflow.
 func (q *Queue) deadline(at int64, ttl uint64) time.Time {
 	least := uint64(math.MaxUint64)
 	if ttl > 0 {

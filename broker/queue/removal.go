@@ -2,11 +2,10 @@ package queue
 
 import "github.com/warrenmq/warren/broker/level"
 
-// A queue keeps messages in three places: its list, its schedule and its pending dead letters. Messages are removed only by
-// the functions in this file, which all take the removal reason as an argument. The exceptions are Release and Redelay, which
-// replace a message with a copy.
+// A queue keeps messages in three places: its list, its schedule and its pending dead letters. Every removal goes through a function in
+// this file and specifies a reason. The only exceptions are Release and Redelay, which replace a message with a copy.
 
-// remove takes the messages of r out of the list, and adds them to total.
+// remove deletes the messages in r from the list, and adds their count and size to total.
 func (q *Queue) remove(m moment, r Range, as Counter, total *removed) {
 	before := total.messages
 	q.modified.settle(r, as.Class() == ClassDeadLettered)
@@ -14,7 +13,7 @@ func (q *Queue) remove(m moment, r Range, as Counter, total *removed) {
 	q.account(m, as, total.messages-before)
 }
 
-// removeScheduled takes messages out of the schedule, and returns how many it found.
+// removeScheduled removes messages from the schedule and returns the number removed.
 func (q *Queue) removeScheduled(m moment, ranges []Range, as Counter) (n uint64) {
 	for _, r := range ranges {
 		n += q.schedule.remove(r)
@@ -23,7 +22,7 @@ func (q *Queue) removeScheduled(m moment, ranges []Range, as Counter) (n uint64)
 	return n
 }
 
-// removeDeadLetters removes pending dead letters, and returns how many it found.
+// removeDeadLetters removes pending dead letters and returns the number removed.
 func (q *Queue) removeDeadLetters(m moment, ranges []Range, as Counter) uint64 {
 	var total removed
 	for _, r := range ranges {
@@ -38,7 +37,7 @@ func (q *Queue) removeDeadLetters(m moment, ranges []Range, as Counter) uint64 {
 	return total.messages
 }
 
-// forget removes a queue and its contents. The ledger is deleted too, so only the observer sees these removals.
+// forget removes a queue and its contents. The queue's ledger is deleted too, so only the LedgerObserver sees these removals.
 func (s *State) forget(m moment, q *Queue) uint64 {
 	s.touch(q)
 	delete(s.queues, q.id)
@@ -80,7 +79,7 @@ func (c Settle) Level() uint64 {
 	return level.First
 }
 
-// WithoutReason returns the equivalent of c for a group that has no ledgers yet. It affects the same messages.
+// WithoutReason converts c for use in a group without ledgers. The result affects the same messages as c.
 func WithoutReason(c Command) Command {
 	switch c := c.(type) {
 	case Settle:

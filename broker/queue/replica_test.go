@@ -57,8 +57,8 @@ func drawLimit(t *rapid.T, name string, most int64) Limit {
 	return Limit{}
 }
 
-// settings draws random settings, keeping each queue's immutable ones: queue 2 is a quorum queue, queue 3 rejects
-// publishes by size, and queue 4 has priorities and delays.
+// settings generates random settings. Some properties are fixed: queue 2 is a quorum queue, queue 3 rejects publishes above a byte limit,
+// and queue 4 has priorities and delays.
 func (s *script) settings(id ID) Settings {
 	t := s.t
 	c := Settings{
@@ -137,7 +137,7 @@ func (s *script) command() Command {
 	}
 }
 
-// stamp generates stamp numbers from a range that advances with the log, so that numbers repeat and floors rise.
+// stamp generates a random stamp. The number comes from a sliding range, so some numbers repeat and the floors rise over time.
 func (s *script) stamp() *Stamp {
 	floor := rapid.Uint64Range(s.index/2, s.index/2+2).Draw(s.t, "floor")
 	return &Stamp{
@@ -146,7 +146,7 @@ func (s *script) stamp() *Stamp {
 	}
 }
 
-// publish draws a batch and returns it both encoded and as input for the model.
+// publish generates a random batch. It returns the encoded batch and the corresponding input for the model.
 func (s *script) publish() (batch []byte, session Session, seq uint64, sent []sentMessage, ordinals []uint32) {
 	session = Session{Incarnation: rapid.Uint64Range(1, 2).Draw(s.t, "incarnation"), Epoch: rapid.Uint64Range(1, 2).Draw(s.t, "epoch")}
 	if p := s.model.sessions[session.Incarnation]; p.epoch == session.Epoch {

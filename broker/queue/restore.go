@@ -2,45 +2,43 @@ package queue
 
 import "github.com/warrenmq/warren/broker/level"
 
-// Restore loads a part of a backup into a queue. It comes in a mixed batch with one section, or in a control batch if
-// it has no messages. The messages bypass deduplication and length limits, and keep their times and counts.
+// Restore loads part of a backup into a queue. It is encoded in a mixed batch with one section, or in a control batch if it has no
+// messages. The messages bypass deduplication and length limits. They keep their timestamps and delivery counts.
 //
-// The queue counts the messages that it has loaded, so a command can be repeated by any node at any time. The
-// answer's Status is:
+// The queue tracks the number of loaded messages, so any node can safely repeat a command at any time. Answer.Status is:
 //
 //   - Applied or Repeated if the queue now has the command's messages;
-//   - Gap if the command does not start where the previous one ended;
-//   - Stale if the queue cannot take this backup: see Queue.acceptsRestore;
+//   - Gap if the command does not start where the previous command ended;
+//   - Stale if the queue cannot accept this backup (see Queue.acceptsRestore);
 //   - NoQueue if the queue does not exist, has no settings yet, or is being deleted.
 type Restore struct {
 	Queue  ID
 	Backup uint64 // identifies the backup; not 0
-	From   uint64 // how many of the queue's messages precede this command in the backup
-	// Next, if nonzero, is the first sequence number after the backup's messages, whose numbers are then preserved. The queue
-	// rejects publishes until the restore completes, so that new messages cannot take those numbers.
+	From   uint64 // zero-based position of this command's first message in the queue's backup
+	// Next is the first sequence number after the backup's messages. If it is nonzero, the messages keep their original numbers. To reserve
+	// those numbers, the queue rejects publishes until the restore completes.
 	Next  uint64
-	Last  bool          // the restore is complete with this command
-	Spans []RestoreSpan // together they describe every message of the batch, in order
+	Last  bool          // whether this command completes the restore
+	Spans []RestoreSpan // consecutive spans covering all messages in the batch
 
 	messages Carried
 }
 
-// RestoreSpan describes consecutive messages that have the same history. A span has at most one of Due and Reason.
+// RestoreSpan describes consecutive messages with the same history. Due and Reason must not both be set.
 type RestoreSpan struct {
 	Count    uint32
 	Returned uint32
 	Failed   uint32
 	Reason   Reason // nonzero for pending dead letters
-	// Delivered means that the messages may have been delivered although they were never requeued. Such messages are at
-	// the head of their queue.
+	// Delivered marks messages that may have been delivered but were never requeued. Such messages are at the head of their queue.
 	Delivered bool
 	Seq       uint64 // first sequence number, if Restore.Next is set; unused for scheduled messages and dead letters
-	At        int64  // when they were enqueued, in Unix nanoseconds
+	At        int64  // enqueue time, in Unix nanoseconds
 	Died      int64  // dead-lettering time, in Unix nanoseconds
 	Due       int64  // due time of scheduled messages, in Unix milliseconds; otherwise 0
 }
 
-// MaxRestoredSeq is the highest sequence number that a Restore may name.
+// MaxRestoredSeq is the highest sequence number allowed in a Restore.
 const MaxRestoredSeq = (maxEpoch+1)<<epochShift - 1<<32
 
 func (Restore) command() {}
@@ -51,10 +49,10 @@ func (Restore) Level() uint64 { return level.Third }
 func (c Restore) carry(m Carried) Command { c.messages = m; return c }
 func (c Restore) carried() Carried        { return c.messages }
 
-// RestoreProgress is how much of a backup a queue has loaded. It is zero for a queue that was never restored.
+// RestoreProgress tracks the loading of a backup into a queue. It is zero if the queue was never restored.
 type RestoreProgress struct {
 	Backup   uint64
-	Messages uint64 // each RestoreDeduplication counts as one message
+	Messages uint64 // number of messages loaded; each RestoreDeduplication counts as one message
 	Complete bool
 	Numbered bool // sequence numbers are preserved: see Restore.Next
 
@@ -69,18 +67,18 @@ func (q *Queue) RestoreProgress() RestoreProgress {
 	return *q.restored
 }
 
-// rejectsPublishes reports whether a restore that preserves sequence numbers is in progress. The receiver may be nil.
+// rejectsPublishes reports whether an unfinished restore is reserving sequence numbers (see Restore.Next). The receiver may be nil.
 func (p *RestoreProgress) rejectsPublishes() bool { return p != nil && p.Numbered && !p.Complete }
 
-// acceptsRestore reports whether c may start a new restore. No other restore may be in progress, and sequence numbers can be
-// preserved only in a queue that has never held a message.
+// acceptsRestore reports whether c may start a new restore. It returns false while another restore is in progress. If c preserves sequence
+// numbers, the queue must also never have held a message.
 func (q *Queue) acceptsRestore(c *Restore) bool {
 	reserved, _ := q.tx.reserved()
 	unused := q.next == 1 && q.Scheduled() == 0 && reserved == 0
 	return (q.restored == nil || q.restored.Complete) && (c.Next == 0 || unused)
 }
 
-// count returns the number of the command's messages. ok is false if the spans do not match the batch.
+// count returns the number of messages in the command. It returns false if the spans do not match the batch.
 func (c *Restore) count() (n uint64, ok bool) {
 	for i := range c.Spans {
 		n += uint64(c.Spans[i].Count)
@@ -136,7 +134,7 @@ func (q *Queue) loadSpans(m moment, c *Restore, l *load) {
 			q.loadDeadLetters(m, span, l, i, j)
 			q.account(m, span.Reason.deadLettered(), uint64(span.Count))
 		case span.Due != 0:
-			q.next = max(q.next, c.Next) // if released mid-restore, these messages must not take the backup's numbers
+			q.next = max(q.next, c.Next) // skip the backup's numbers, in case these messages become due during the restore
 			for k := i; k < j; k++ {
 				q.addScheduled(m, l, k, dueTag(l.dues.get(k)).withDue(span.Due))
 			}
@@ -179,7 +177,7 @@ func (c column[T]) fill(n, i, j uint32, v T) column[T] {
 	return c
 }
 
-// loadDeadLetters restores pending dead letters. Like rejected publishes, they have no sequence number.
+// loadDeadLetters restores pending dead letters. Their sequence number is 0, as for a message rejected on publish.
 func (q *Queue) loadDeadLetters(m moment, span *RestoreSpan, l *load, i, j uint32) {
 	for ; i < j; i++ {
 		size := l.sizes.get(i)

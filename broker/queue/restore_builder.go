@@ -2,7 +2,7 @@ package queue
 
 import "fmt"
 
-// RestoreBuilder turns the messages of one queue in a backup into batches with Restore commands.
+// RestoreBuilder encodes one queue's backed-up messages as batches of Restore commands.
 type RestoreBuilder struct {
 	command  Restore
 	to       []ID
@@ -18,8 +18,7 @@ func NewRestoreBuilder(first Restore) (*RestoreBuilder, error) {
 	return &RestoreBuilder{command: first, to: []ID{first.Queue}}, nil
 }
 
-// Add copies m into the batch. history.Count is ignored, and so is history.Seq unless
-// sequence numbers are preserved.
+// Add copies m into the batch. It ignores history.Count. It uses history.Seq only if sequence numbers are preserved.
 func (b *RestoreBuilder) Add(m *Message, history RestoreSpan) error {
 	if err := m.Validate(); err != nil {
 		return err
@@ -40,7 +39,7 @@ func (b *RestoreBuilder) Add(m *Message, history RestoreSpan) error {
 	return nil
 }
 
-// continuesWith reports whether a span of one message can become part of s.
+// continuesWith reports whether the given single-message span can be merged into s.
 func (s RestoreSpan) continuesWith(next RestoreSpan) bool {
 	if s.Seq != 0 {
 		s.Seq += uint64(s.Count)

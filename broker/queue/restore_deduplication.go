@@ -7,13 +7,13 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// RestoreDeduplication loads part of a queue's deduplication state from a backup. It continues a Restore, counts as one
-// message in RestoreProgress, and returns the same statuses. It is applied after the messages, so that an interrupted restore
-// cannot make the queue drop a retry of a message that was never restored.
+// RestoreDeduplication loads part of a queue's deduplication state from a backup. It continues a Restore, returns the same statuses, and
+// counts as one message in RestoreProgress. It is applied after all messages. Otherwise an interrupted restore could leave IDs without
+// their messages, and the queue would drop retries of those messages as duplicates.
 type RestoreDeduplication struct {
 	Queue        ID
 	Backup, From uint64
-	Window       WindowPart // may be empty; its IDs are inserted at the oldest end of the queue's window
+	Window       WindowPart // IDs to insert at the oldest end of the queue's window; may be empty
 	Stamps       []StoredStamp
 }
 
@@ -52,8 +52,8 @@ func (s *State) restoreDeduplication(m moment, c RestoreDeduplication) Answer {
 	})
 }
 
-// loadWindow adds as many of the part's IDs as fit in the window, preferring the newest. They never displace the IDs of messages that were
-// published during the restore.
+// loadWindow adds restored IDs to the deduplication window. If they do not all fit, it keeps the newest. Restored IDs never displace the
+// IDs of messages published during the restore.
 func (q *Queue) loadWindow(m moment, part *WindowPart) {
 	if len(part.Entries) == 0 {
 		return
@@ -61,7 +61,7 @@ func (q *Queue) loadWindow(m moment, part *WindowPart) {
 	w := q.windows.find(part.Exchange)
 	if w == nil {
 		w = &window{exchange: part.Exchange, settings: part.Settings}
-	} else if w.settings.Header != part.Settings.Header { // a policy changed the header, which clears the window
+	} else if w.settings.Header != part.Settings.Header { // a policy selected a different header, so the restored IDs no longer apply
 		return
 	}
 	have := int(w.len())
@@ -80,7 +80,7 @@ func (q *Queue) loadWindow(m moment, part *WindowPart) {
 	q.windows.ids += uint64(n)
 }
 
-// prepend inserts entries at the oldest end. It copies the first block instead of modifying it, because a snapshot may share it.
+// prepend inserts entries at the oldest end of the window. A snapshot may share the first block, so prepend modifies a copy of that block.
 func (w *window) prepend(entries []byte) {
 	var oldest []byte
 	var later [][]byte
@@ -121,7 +121,7 @@ func (q *Queue) loadStamps(m moment, stamps []StoredStamp) {
 	}
 }
 
-// append encodes what follows the queue in a control batch:
+// append encodes the fields that follow the queue ID in a control batch:
 //
 //	backup u64, from u64, entries u32, [exchange u64, settings, the entries], stamps u32, each: producer, number u64
 func (c RestoreDeduplication) append(dst []byte) []byte {

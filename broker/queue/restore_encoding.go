@@ -2,12 +2,12 @@ package queue
 
 import "encoding/binary"
 
-// In a control batch, the queue of a Restore is followed by:
+// In a control batch, these fields follow the queue ID of a Restore:
 //
 //	backup u64, from u64, next u64, last u8, spans u32
 //	span: count u32, returned u32, failed u32, reason u8, delivered u8, seq u64, at u64, died u64, due u64
 //
-// In a snapshot, a queue with the flag hasRestore has this after its producers:
+// In a snapshot, these fields follow a queue's producers if hasRestore is set:
 //
 //	backup u64, messages uv, complete u8, numbered u8, delivered uv
 const (

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// restoreBatch makes a batch with one message for each history. The bodies count up from c.From.
+// restoreBatch builds a batch with one message per span. The bodies are consecutive numbers starting at c.From.
 func restoreBatch(c Restore, histories ...RestoreSpan) []byte {
 	b, err := NewRestoreBuilder(c)
 	for i, h := range histories {

@@ -2,8 +2,8 @@ package queue
 
 import "github.com/warrenmq/warren/broker/level"
 
-// Revise is like Configure, but also carries the revision of the definitions that the settings came from. If the queue
-// already has a later revision, Revise does nothing and returns Stale. Configure counts as revision 0.
+// Revise is like Configure, but tags the settings with the revision of the cluster's definitions. If the queue already has a later
+// revision, Revise does nothing and returns Stale. Configure counts as revision 0.
 type Revise struct {
 	Queue    ID
 	Revision uint64
@@ -15,7 +15,7 @@ func (Revise) command() {}
 // Level returns the lowest level that supports the command.
 func (Revise) Level() uint64 { return level.Fourth }
 
-// Command returns c, or the equivalent Configure if c has no revision, which is the case below level 4.
+// Command returns c if it has a revision, and the equivalent Configure otherwise. There are no revisions below level 4.
 func (c Revise) Command() Command {
 	if c.Revision == 0 {
 		return Configure{Queue: c.Queue, Settings: c.Settings}

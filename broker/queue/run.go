@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// run is a range of consecutive messages of one queue within one entry. Its first and last messages are always
-// unsettled: settling at either end shortens the run, so in-order settlement needs no bitmap. It holds no pointers, so
-// the garbage collector does not scan it.
+// A run is a range of consecutive messages from one queue and one log entry. Its first and last messages are always unsettled. Settling a
+// message at either end shortens the run, so in-order settlement needs no bitmap. A run contains no pointers, so the garbage collector does
+// not scan it.
 type run struct {
 	index   uint64 // log entry index
 	at      int64  // when the entry was appended, Unix nanoseconds
@@ -15,7 +15,7 @@ type run struct {
 	ordinal uint32 // the first message's ordinal in its batch
 	count   uint32 // number of messages, including settled ones
 	live    uint32 // number of unsettled messages
-	bytes   uint32 // body size of the unsettled messages; estimated pro rata once the run is partly settled
+	bytes   uint32 // total body size of the unsettled messages; a proportional estimate after a partial settlement
 }
 
 func (r *run) last() uint64 { return r.first + uint64(r.count) - 1 }
@@ -54,7 +54,7 @@ func (b bitmap) missing(from, to uint32) (n uint32) {
 	return n
 }
 
-// nextMissing returns the first clear bit at or after i, which must exist.
+// nextMissing returns the first clear bit at or after i. Such a bit must exist.
 func (b bitmap) nextMissing(i uint32) uint32 {
 	w := i / 64
 	free := ^b[w] & (^uint64(0) << (i % 64))
@@ -65,7 +65,7 @@ func (b bitmap) nextMissing(i uint32) uint32 {
 	return w*64 + uint32(bits.TrailingZeros64(free))
 }
 
-// next returns the first set bit in [i, end), or end.
+// next returns the first set bit in [i, end). It returns end if no bit is set.
 func (b bitmap) next(i, end uint32) uint32 {
 	for w := i / 64; w < uint32(len(b)) && w*64 < end; w++ {
 		if in := b[w] & mask(w, i, end); in != 0 {
@@ -75,7 +75,7 @@ func (b bitmap) next(i, end uint32) uint32 {
 	return end
 }
 
-// previousMissing returns the last clear bit at or before i, which must exist.
+// previousMissing returns the last clear bit at or before i. Such a bit must exist.
 func (b bitmap) previousMissing(i uint32) uint32 {
 	w := i / 64
 	free := ^b[w] & (^uint64(0) >> (63 - i%64))
@@ -90,13 +90,13 @@ func (b bitmap) previousMissing(i uint32) uint32 {
 // queue.
 type chunk struct {
 	runs   []run
-	extras []*extra // nil, or one for each run
-	packed *packed  // replaces runs while the chunk is packed; see list.at
+	extras []*extra // either nil or parallel to the runs slice
+	packed *packed  // encoded form of the runs while the chunk is packed; see list.at
 }
 
 const (
 	spareRuns  = 8 // maximum capacity of an empty chunk that is kept for reuse
-	sparseness = 4 // a chunk shrinks when its capacity is this many times its length
+	sparseness = 4 // ratio of capacity to length at which a chunk is shrunk
 )
 
 func (c *chunk) last() uint64 { return c.end().last() }
@@ -145,8 +145,8 @@ type removed struct {
 	bytes    uint64 // based on run.bytes, so possibly an estimate
 }
 
-// settle settles [first, last] in the runs starting at i. It removes runs that become empty and updates the list's
-// counts. It returns false if it reached a run after last.
+// settle settles the messages in [first, last], starting at run i. It removes emptied runs and updates the list's counts. It returns false
+// if it reaches a run beyond the range.
 func (c *chunk) settle(i int, first, last uint64, total *removed, of *list) (more bool) {
 	kept := i // runs[kept:i] is the gap left by removed runs
 	more = true
@@ -190,7 +190,8 @@ func (c *chunk) settle(i int, first, last uint64, total *removed, of *list) (mor
 	return more
 }
 
-// bytesIn returns the size of the unsettled messages in [first, last] of run i, if the run tracks per-message sizes.
+// bytesIn returns the total size of run i's unsettled messages in [first, last]. It returns false if the run does not track per-message
+// sizes.
 func (c *chunk) bytesIn(i int, first, last uint64) (sized bool, bytes uint32) {
 	x := c.extra(i)
 	if x == nil || x.details == nil || x.details.sizes == nil {
@@ -304,7 +305,7 @@ func (c *chunk) requeue(i int, first, last uint64, failed bool) (n uint64) {
 	return n
 }
 
-// nextIn returns the first unsettled message at or after seq, which must be within run i.
+// nextIn returns the first unsettled message at or after seq. Run i must contain seq.
 func (c *chunk) nextIn(i int, seq uint64) uint64 {
 	if x := c.extra(i); x != nil && x.settled != nil {
 		return x.base + uint64(x.settled.nextMissing(uint32(seq-x.base)))

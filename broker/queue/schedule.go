@@ -6,23 +6,22 @@ import (
 	"sort"
 )
 
-// schedule holds a queue's messages that are not due yet. They are kept outside the queue's list, and are numbered
-// separately, in log order.
+// schedule holds a queue's messages until they are due. Scheduled messages are not in the queue's list. They have their own numbers,
+// assigned in log order.
 //
-// There is no index by due time, because it would take 50% more memory. Instead, each page tracks its earliest message, so a
-// search skips most pages.
+// An index by due time would take 50% more memory. Instead, each page tracks its earliest due message, so a search can skip most pages.
 type schedule struct {
 	pages    []schedulePage // no page is empty
 	last     uint64         // the last number assigned; kept even while the schedule is empty, to prevent reuse
 	messages uint64
 	bytes    uint64 // total body size
-	owners   *list  // the messages that have an Owner, by number; nil if there are none
+	owners   *list  // scheduled messages with an Owner, ordered by number; nil when empty
 
-	earliest      int64 // the earliest due time, if earliestKnown
+	earliest      int64 // earliest due time; valid only if earliestKnown is set
 	earliestKnown bool
 }
 
-// scheduledRecord is one scheduled message in 32 bytes. It holds no pointer, so the collector does not scan it.
+// scheduledRecord describes one scheduled message in 32 bytes. It contains no pointers, so the garbage collector does not scan it.
 type scheduledRecord struct {
 	number  uint64
 	index   uint64 // log entry index
@@ -37,7 +36,7 @@ func (r *scheduledRecord) key() ScheduleKey { return ScheduleKey{r.tag.due(), r.
 type schedulePage struct {
 	records  []scheduledRecord
 	earliest ScheduleKey
-	shared   bool // a snapshot may be reading the records, so they are copied before they change
+	shared   bool // whether a snapshot shares the records; if so, copy them before modifying them
 }
 
 var schedulePageRecords = 256 // maximum records per page; a variable so that tests can lower it
@@ -62,13 +61,13 @@ func (k ScheduleKey) before(o ScheduleKey) bool {
 
 func (p *schedulePage) last() *scheduledRecord { return &p.records[len(p.records)-1] }
 
-// push appends a record whose number is above all others.
+// push appends a record. Its number must be higher than every existing number.
 func (s *schedule) push(r scheduledRecord) {
 	if n := len(s.pages); n == 0 || len(s.pages[n-1].records) >= schedulePageRecords {
 		s.pages = append(s.pages, schedulePage{earliest: r.key()})
 	}
 	p := &s.pages[len(s.pages)-1]
-	p.records = append(p.records, r) // safe on a shared page: a snapshot reads only the records it started with
+	p.records = append(p.records, r) // appending to a shared page is safe, because a snapshot never reads past its own length
 	if r.key().before(p.earliest) {
 		p.earliest = r.key()
 	}
@@ -77,8 +76,7 @@ func (s *schedule) push(r scheduledRecord) {
 	s.bytes += uint64(r.size)
 }
 
-// seek returns the position of the first record whose number is at least the given one. page is len(s.pages) if
-// there is none.
+// seek returns the position of the first record at or after the given number. If no such record exists, the page index is len(s.pages).
 func (s *schedule) seek(number uint64) (page, i int) {
 	page = sort.Search(len(s.pages), func(p int) bool { return s.pages[p].last().number >= number })
 	if page < len(s.pages) {
@@ -99,8 +97,8 @@ func (s *schedule) find(number uint64) *scheduledRecord {
 	return nil
 }
 
-// edit calls change for each page that has records in r, and returns the number of such records. The callback may modify or
-// remove p.records[i:j], the page's records in r. The receiver may be nil.
+// edit calls the callback for each page with records in r. It returns the total number of matching records. The page's matching records are
+// p.records[i:j], and the callback may modify or remove them. The receiver may be nil.
 func (s *schedule) edit(r Range, change func(p *schedulePage, i, j int)) (n uint64) {
 	if s == nil {
 		return 0
@@ -152,7 +150,7 @@ func (s *schedule) repack(from, to int) {
 	s.earliestKnown = false
 }
 
-// remove drops the messages in r, and returns how many there were.
+// remove drops the messages in r and returns the number removed.
 func (s *schedule) remove(r Range) uint64 {
 	s.forgetOwners(r)
 	return s.edit(r, func(p *schedulePage, i, j int) {
@@ -164,7 +162,7 @@ func (s *schedule) remove(r Range) uint64 {
 	})
 }
 
-// setDue gives the messages in r another due time, and returns how many there were.
+// setDue changes the due time of the messages in r and returns the number changed.
 func (s *schedule) setDue(r Range, due int64) uint64 {
 	return s.edit(r, func(p *schedulePage, i, j int) {
 		for ; i < j; i++ {
@@ -173,8 +171,7 @@ func (s *schedule) setDue(r Range, due int64) uint64 {
 	})
 }
 
-// scheduleOrAppend stores the messages of a section with due times. A message that is already due goes straight to the
-// tail.
+// scheduleOrAppend adds a section's messages to the schedule. Messages that are already due are appended to the queue instead.
 func (q *Queue) scheduleOrAppend(m moment, l *load, i, j uint32) {
 	l.read()
 	q.appendUnless(m, l, i, j, func(k uint32) bool {
@@ -198,8 +195,8 @@ func (q *Queue) addScheduled(m moment, l *load, k uint32, tag dueTag) {
 	s.recordOwner(m, l.section.First+k, l.sizes.get(k), l.readOwners().get(k))
 }
 
-// appendUnless appends messages [i, j) of a decoded section, except those for which skip returns true. skip is called
-// once for each message, in order.
+// appendUnless appends messages [i, j) of a decoded section. It calls skip once for each message, in order, and omits the message if the
+// result is true.
 func (q *Queue) appendUnless(m moment, l *load, i, j uint32, skip func(place uint32) bool) {
 	bytes := uint64(0)
 	for k := i; k <= j; k++ {
@@ -214,6 +211,6 @@ func (q *Queue) appendUnless(m moment, l *load, i, j uint32, skip func(place uin
 	}
 }
 
-// defersDueTimes reports whether the queue belongs to a delayed message exchange. Such a queue ignores due times and lets the
-// destination queues apply them, so a message waits for both its delay and its due time.
+// defersDueTimes reports whether the queue belongs to a delayed message exchange. Such a queue leaves due times to the destination queues.
+// A message therefore waits for both its x-delay and its due time.
 func (q *Queue) defersDueTimes() bool { return q.settings.Delays != "" }

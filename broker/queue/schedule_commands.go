@@ -6,19 +6,19 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// Release moves scheduled messages to their queue's tail. A queue's messages must be in log order, so each message is written to the log
-// again, in the same mixed batch as this command. A message is skipped if it is no longer scheduled, or is not due at the entry's
-// timestamp. Answer.Count is the number of messages appended.
+// Release moves scheduled messages to the tail of their queue. A queue's messages must be in log order, so the command's mixed batch
+// contains a new copy of each message. Release skips any message that is no longer scheduled or is not yet due at the entry's timestamp.
+// Answer.Count is the number of messages appended.
 type Release struct{ Copies }
 
-// Redelay replaces messages in the queue of a delayed message exchange with copies that have another TTL. Numbers are
-// sequence numbers, and a message that is already settled is skipped. The answer's Count is how many were replaced.
+// Redelay changes the delay of messages in a delayed message exchange's queue. It replaces each message with a copy that has a different
+// TTL. The Numbers field holds sequence numbers. Settled messages are skipped. Answer.Count is the number of messages replaced.
 type Redelay struct{ Copies }
 
 // Copies pairs messages of a queue with their copies in a mixed batch.
 type Copies struct {
 	Queue   ID
-	Section uint32   // the section with the copies, which must be for Queue alone
+	Section uint32   // index of the section holding the copies; Queue must be that section's only target
 	Numbers []uint64 // numbers of the original messages, in section order
 
 	messages Carried
@@ -55,8 +55,8 @@ func (c Release) carry(m Carried) Command { c.messages = m; return c }
 func (c Redelay) carry(m Carried) Command { c.messages = m; return c }
 func (c Copies) carried() Carried         { return c.messages }
 
-// scheduleCommand is a command that changes the scheduled or delayed messages of one queue. All of them share a tag
-// in a control batch. The queue is followed by a kind u8 and by:
+// scheduleCommand is a command that changes one queue's scheduled or delayed messages. These commands share one tag in a control batch. The
+// queue ID is followed by a kind u8 and that kind's fields:
 //
 //	release    1, section u32, count u32, numbers u64
 //	redelay    2, same fields as release
@@ -171,7 +171,8 @@ func (c Redelay) applyTo(q *Queue, m moment, l *load) uint64 {
 	})
 }
 
-// replace appends the copy of each message for which remove returns true. It does nothing if the batch section does not match c.
+// replace calls remove for each original message, and appends the message's copy if the call returns true. It does nothing if the batch
+// section does not match c.
 func (c Copies) replace(q *Queue, m moment, l *load, remove func(number uint64, size uint32) bool) (n uint64) {
 	if uint64(c.Section) >= uint64(len(c.messages.Sections)) {
 		return 0

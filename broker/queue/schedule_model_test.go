@@ -41,7 +41,7 @@ func (q *modelQueue) schedules(sm sentMessage, ref Ref, at time.Time) bool {
 // due returns a random due time close to the timestamps of the upcoming entries.
 func (s *script) due() int64 { return s.now.UnixMilli() + rapid.Int64Range(-3, 3).Draw(s.t, "due")*500 }
 
-// scheduleEntry draws an entry with one command for scheduled messages, and applies it to the model.
+// scheduleEntry generates an entry with one random scheduleCommand and applies it to the model.
 func (s *script) scheduleEntry(at time.Time) (batch []byte, want Answer) {
 	id := s.queue()
 	s.model.level = max(s.model.level, level.Third)

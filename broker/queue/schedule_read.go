@@ -33,7 +33,7 @@ func (q *Queue) ScheduledBytes() uint64 {
 	return q.schedule.bytes
 }
 
-// LastScheduled returns the number of the message that was scheduled last, or 0.
+// LastScheduled returns the number assigned to the most recently scheduled message, or 0.
 func (q *Queue) LastScheduled() uint64 {
 	if q.schedule == nil {
 		return 0
@@ -41,7 +41,7 @@ func (q *Queue) LastScheduled() uint64 {
 	return q.schedule.last
 }
 
-// NextDue returns the earliest due time in Unix milliseconds. ok is false if no message is scheduled.
+// NextDue returns the earliest due time in Unix milliseconds. It returns false if no message is scheduled.
 func (q *Queue) NextDue() (due int64, ok bool) {
 	if q.Scheduled() == 0 {
 		return 0, false
@@ -64,8 +64,8 @@ func (q *Queue) LookupScheduled(number uint64) (it ScheduledItem, ok bool) {
 	return it, false
 }
 
-// EarliestScheduled lists, in order, up to limit messages that sort after the given key and are due by the given time.
-// It reads about limit pages, plus any page with a message at or before that key.
+// EarliestScheduled returns the earliest scheduled messages after the given key, in order. The limit caps the number of results, and dueBy
+// caps their due time. The number of pages read is roughly the limit, plus any pages holding messages at or before the key.
 func (q *Queue) EarliestScheduled(after ScheduleKey, dueBy int64, limit int) []ScheduledItem {
 	if q.schedule == nil || limit <= 0 {
 		return nil
@@ -91,14 +91,15 @@ func (q *Queue) EarliestScheduled(after ScheduleKey, dueBy int64, limit int) []S
 	return found.List()
 }
 
-// Earliest selects the N earliest of any number of scheduled messages, using O(N) memory.
+// Earliest selects the N earliest scheduled messages from an input of any size, using O(N) memory.
 type Earliest struct {
-	after, bound ScheduleKey // only keys strictly between these two are selected
+	after, bound ScheduleKey // exclusive lower and upper bounds for the selected keys
 	limit        int
 	items        []ScheduledItem
 }
 
-// NewEarliest selects up to limit messages that sort after the given key and are due by dueBy. limit must be positive.
+// NewEarliest returns a selector for messages that sort after the given key and are due no later than dueBy. The limit is the maximum
+// number of results and must be positive.
 func NewEarliest(after ScheduleKey, dueBy int64, limit int) *Earliest {
 	return &Earliest{after: after, bound: ScheduleKey{dueBy, math.MaxUint64}, limit: limit}
 }
@@ -123,9 +124,9 @@ func (e *Earliest) List() []ScheduledItem {
 	return e.items
 }
 
-// FindScheduled lists the messages in r that may match messageID. It compares only a digest of the ID, so the caller must
-// verify each result. scan roughly limits the messages examined, and limit caps the results. rest is the part of r that was
-// not searched.
+// FindScheduled lists the messages in r that may match messageID. It compares only a digest of the ID, so the caller must verify each
+// result. The scan argument roughly caps the number of messages examined, and the limit argument caps the number returned. The second
+// result is the unsearched part of r.
 func (q *Queue) FindScheduled(messageID string, r Range, scan, limit int) (found []ScheduledItem, rest Range) {
 	done := Range{First: 1}
 	if q.schedule == nil {
@@ -149,7 +150,7 @@ func (q *Queue) FindScheduled(messageID string, r Range, scan, limit int) (found
 	return found, done
 }
 
-// stretchFrom finds the first record whose entry index is at least first, for LiveEntries. The receiver may be nil.
+// stretchFrom returns a LiveEntries cursor at the first record at or after the given entry index. The receiver may be nil.
 func (s *schedule) stretchFrom(first uint64) (stretch, bool) {
 	if s == nil {
 		return stretch{}, false

@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// In a snapshot, the schedule of a queue that has the flag hasSchedule follows everything else of that queue:
+// If hasSchedule is set, a snapshot encodes the queue's schedule after its runs:
 //
 //	last number uv, messages uv
-//	message: number uv and index uv as steps from the message before, due time and digest u64, ordinal uv, size uv
+//	message: number uv and index uv as deltas from the previous message, due time and digest u64, ordinal uv, size uv
 const (
 	hasSchedule = 8
 
@@ -45,7 +45,7 @@ func (s *schedule) parts(yield func([]byte) bool) {
 	}
 }
 
-// freeze returns a copy that never changes, in O(pages). A snapshot encodes the copy without holding up Apply.
+// freeze returns an immutable copy in O(pages) time. A snapshot can then encode the copy without blocking Apply.
 func (s *schedule) freeze() *schedule {
 	for i := range s.pages {
 		s.pages[i].shared = true

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// scheduledState returns a state whose queue 1 has n scheduled messages, one per log entry. Message i has ID i, number i+1,
-// and a random due time.
+// scheduledState returns a state with n scheduled messages in queue 1, one per log entry. Message i has ID i, number i+1, and a random due
+// time.
 func scheduledState(t testing.TB, n int) *State {
 	s, random := NewState(), rand.New(rand.NewPCG(1, 2))
 	var b Builder

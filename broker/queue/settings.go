@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// Settings are a queue's effective settings, derived from its arguments and matching policies. They are stored in the
-// group's log because Apply reads nothing else.
+// Settings are a queue's effective settings, derived from its arguments and matching policies. They are stored in the group's log, because
+// the log is the only input to Apply.
 type Settings struct {
 	VHost, Name string // for inspection
 
@@ -23,15 +23,15 @@ type Settings struct {
 	Counting Counting
 
 	MessageTTL     Limit // milliseconds
-	Expires        Limit // milliseconds unused, after which the queue is deleted
+	Expires        Limit // idle time in milliseconds before the queue is deleted
 	MaxLength      Limit // ready messages
 	MaxLengthBytes Limit // total body size of ready messages
 	Overflow       Overflow
 
-	// DeadLetters is set when there is a dead-letter exchange; its name may be "".
+	// DeadLetters is set if the queue has a dead-letter exchange. The flag is needed because "" is a valid exchange name.
 	DeadLetters        bool
 	DeadLetterExchange string
-	// HasDeadLetterKey is set when DeadLetterKey, which may be "", replaces the original routing key.
+	// HasDeadLetterKey is set if DeadLetterKey replaces the original routing key. The replacement may be "".
 	HasDeadLetterKey bool
 	DeadLetterKey    string
 	// DeadLettersWait makes an unroutable dead letter wait for a matching binding instead of being dropped.
@@ -39,28 +39,28 @@ type Settings struct {
 
 	MaxPriority     uint8 // 0 disables priorities
 	DefaultPriority uint8 // for messages without a priority
-	DeliveryLimit   Limit // failed deliveries that a message survives
+	DeliveryLimit   Limit // maximum number of failed deliveries allowed per message
 	Retry           Retry // which requeued messages are delayed
-	RetryMin        Limit // milliseconds; the delay is RetryMin times the number of failed deliveries (at least 1)
+	RetryMin        Limit // base delay in milliseconds; multiplied by max(1, failed deliveries)
 	RetryMax        Limit // the maximum delay in milliseconds
 	SingleActive    bool
 	ConsumerTimeout Limit // milliseconds
 
-	// Delays names the x-delayed-message exchange whose messages this internal queue holds. A message is routed when it
-	// expires here. It is "" for queues that clients declare.
+	// Delays is the name of the x-delayed-message exchange that owns this internal queue, or "" for an ordinary queue. The exchange routes
+	// each message when it expires from this queue.
 	Delays string
 
 	// Ageless makes the queue ignore message TTLs. It is set for the internal queue of an x-recent-history exchange.
 	Ageless bool
 
-	// Stream is set for a stream. Reading does not remove its messages, and TTLs, priorities and dead-lettering do not
-	// apply. Messages are removed only from the head, by Purge. Of the limits above, only MaxLengthBytes applies, and
-	// it removes whole segments; see Queue.Head.
+	// Stream is set for a stream queue. Reading a stream does not remove messages. Only Purge removes them, starting at the head. TTLs,
+	// priorities and dead-lettering do not apply. Of the limits above, only MaxLengthBytes applies. It is enforced by removing whole
+	// segments (see Queue.Head).
 	Stream       bool
 	MaxAge       Limit // milliseconds
 	SegmentBytes Limit // total body size of a segment, the unit of retention
 
-	// Paused stops deliveries from the queue. Only the leader reads it.
+	// Paused stops deliveries from the queue. Only the leader reads this setting.
 	Paused bool
 
 	GroupKey      GroupKey      // requires cluster level 3
@@ -161,10 +161,10 @@ func (s *Settings) deadLetters(why Reason) bool {
 	return s.DeadLetters || (why == Expired && s.Delays != "")
 }
 
-// Settings are encoded as vhost and name (each length u32 and bytes), the total size of the fields (u32), and the
-// fields in ascending tag order. A field is tag u8, length u32 and a value: empty for a flag, set u8 and N i64 for a
-// limit, raw bytes for a string. Zero values are omitted, so equal settings have equal encodings. Fields with unknown,
-// higher tags come from newer versions and are preserved, so that every replica's snapshot includes them.
+// Encoded settings start with the vhost and the name, each with a u32 length prefix. The total size of the fields follows as a u32, and
+// then the fields in ascending tag order. Each field has a tag u8, a length u32 and a value. A flag has an empty value, a Limit is (Set u8,
+// N i64), and a string is raw bytes. Zero values are omitted, so equal settings have equal encodings. Newer versions may add fields with
+// higher tags. These unknown fields are preserved, so that every replica's snapshot includes them.
 const (
 	fieldQuorum = iota + 1
 	fieldMessageTTL

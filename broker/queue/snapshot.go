@@ -55,7 +55,7 @@ const (
 	leastQueue   = 1 + 12 + 1 + 9
 	leastRun     = 1 + 6
 
-	// highest is the maximum sequence number in a snapshot, so that later numbers cannot overflow.
+	// highest is the maximum sequence number allowed in a snapshot. The limit prevents later numbers from overflowing.
 	highest = math.MaxInt64
 )
 
@@ -244,14 +244,14 @@ func (d *death) append(dst []byte, r *run) []byte {
 	return binary.AppendUvarint(dst, r.first+d.shift)
 }
 
-// appendColumn encodes the column's values for unsettled messages only. Values of settled messages are left out to keep snapshots equal
-// across replicas: a replica that restarted from a snapshot no longer has them.
+// appendColumn encodes a column, omitting the values of settled messages. A replica restored from a snapshot no longer has those values, so
+// including them would make snapshots differ between replicas.
 func appendColumn[T number](dst []byte, flags *byte, flag byte, c column[T], r *run, x *extra) []byte {
 	if len(c) == 0 {
 		return dst
 	}
 	base := uint32(r.first - x.base)
-	first := c.get(base) // a run's first message is unsettled
+	first := c.get(base) // a run's first message is always unsettled
 	uniform := true
 	for i := uint32(0); uniform && len(c) > 1 && i < r.count; i++ {
 		uniform = x.settledAt(base+i) || c[base+i] == first
@@ -413,7 +413,7 @@ func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 	return nil
 }
 
-// restore decodes the list and returns the number after its last message.
+// restore decodes the list and returns its last message number plus 1.
 func (l *list) restore(r *reader, dead bool) (end uint64, err error) {
 	var before run
 	for range r.countUvarint(leastRun) {
@@ -492,7 +492,7 @@ func (r *reader) death(v *run) *death {
 	return d
 }
 
-// bitmap reads a run's settled bitmap. At least one bit must be set, but neither the first nor the last.
+// bitmap reads a run's bitmap of settled messages. At least one bit must be set, and the first and last bits must be clear.
 func (r *reader) bitmap(v *run, x *extra) bool {
 	words := r.take((uint64(v.count) + 63) / 64 * 8)
 	if r.bad {
@@ -543,7 +543,7 @@ func readColumn[T number](r *reader, flag byte, v *run, x *extra) column[T] {
 	return c
 }
 
-// countUvarint reads an element count and checks that the input has at least size bytes left per element.
+// countUvarint reads an element count. It checks that the remaining input can hold that many elements of the given size.
 func (r *reader) countUvarint(size uint64) uint64 {
 	n := r.uvarint()
 	if n > uint64(len(r.b))/size {

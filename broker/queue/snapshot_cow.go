@@ -5,14 +5,14 @@ import (
 	"slices"
 )
 
-// Frozen is a copy-on-write snapshot of a State, which is encoded while entries continue to be applied. A queue
-// that is not encoded yet is encoded just before it changes. No method may run concurrently with Apply.
+// Frozen is a copy-on-write snapshot of a State. The snapshot is encoded incrementally, between calls to Apply. Before modifying a queue,
+// Apply encodes that queue if necessary. The methods of Frozen must not run concurrently with Apply.
 type Frozen struct {
 	state *State
 	head  []byte
 	ids   []ID
 	parts [][]byte // the encoded queues, parallel to ids; nil until encoded
-	next  int      // all queues before this index are encoded
+	next  int      // index of the next queue to encode
 
 	schedules map[ID]*schedule // immutable copies, taken when each queue is encoded; Parts encodes them later
 	windows   map[ID][][]byte  // encoded deduplication windows; the bytes are immutable and shared with the state
@@ -54,7 +54,7 @@ func (f *Frozen) encode(i int, q *Queue) {
 	}
 }
 
-// Encode encodes queues until it has produced the given number of bytes, and reports whether any remain.
+// Encode encodes queues until it has produced the given number of bytes. It reports whether any queues remain.
 func (f *Frozen) Encode(bytes int) (more bool) {
 	for ; f.next < len(f.ids) && bytes > 0; f.next++ {
 		if f.parts[f.next] == nil {
@@ -81,8 +81,8 @@ func (f *Frozen) Size() int {
 	return size
 }
 
-// Parts yields the snapshot in pieces, which together equal the output of AppendSnapshot at the time of Freeze.
-// Encoding must be complete.
+// Parts yields the snapshot in pieces. Their concatenation equals the output of AppendSnapshot at the time of Freeze. Call Parts only after
+// Encode has finished.
 func (f *Frozen) Parts(yield func([]byte) bool) {
 	if !yield(f.head) {
 		return

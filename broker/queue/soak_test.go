@@ -23,10 +23,10 @@ func newRand(t testing.TB) *rand.Rand {
 	return rand.New(rand.NewPCG(n, n))
 }
 
-// history is a model of one queue that is cheap enough for many thousands of messages.
+// history is a lightweight model of one queue. It can handle many thousands of messages.
 type history struct {
 	settings Settings
-	refs     []Ref // by sequence number - 1
+	refs     []Ref // indexed by sequence number minus 1
 	ttls     []time.Duration
 	settled  []bool
 	returned []uint32
@@ -186,8 +186,8 @@ func (h *history) add(rng *rand.Rand, b *Builder, index uint64, n int) {
 	h.failed = append(h.failed, make([]uint32, n)...)
 }
 
-// TestLongHistoryMatchesTheModel runs batches large and small through one queue, with many
-// chunks of runs, and a replica that restarts in the middle.
+// TestLongHistoryMatchesTheModel publishes large and small batches to one queue, creating many chunks. One replica restarts partway
+// through.
 func TestLongHistoryMatchesTheModel(t *testing.T) {
 	for name, settings := range map[string]Settings{
 		"plain": {Name: "q", Quorum: true},

@@ -5,9 +5,9 @@ import "encoding/binary"
 // ProducerID identifies a producer that numbers its messages. A producer that restarts its numbering needs a new ID.
 type ProducerID [16]byte
 
-// Stamp makes a publish idempotent: each queue stores a given Producer and Number at most once, and confirms
-// duplicates as a success. A queue that rejects the message does not record it, so a retry reaches exactly the queues
-// that lack it. Numbers may have gaps and arrive in any order.
+// A Stamp makes a publish idempotent. Each queue stores at most one message per Producer and Number, and confirms duplicates as successful.
+// A queue does not record the stamp of a rejected message, so a retry is stored by exactly the queues that still lack the message. Numbers
+// may have gaps and arrive in any order.
 type Stamp struct {
 	Producer ProducerID
 	Number   uint64

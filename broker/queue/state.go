@@ -10,11 +10,10 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// State is the state machine of one group: its queues and its publishing sessions. It is
-// not safe for concurrent use.
+// State is the state machine of one queue group. It holds the group's queues and publishing sessions, and is not safe for concurrent use.
 //
-// It keeps one session for each incarnation that ever published to the group, so their
-// number is bounded by the nodes that ever belonged to the cluster.
+// It keeps one session for each node incarnation that has ever published to the group. The session count is therefore bounded by the number
+// of past and present cluster nodes.
 type State struct {
 	queues   map[ID]*Queue
 	sessions map[uint64]progress // by incarnation
@@ -28,7 +27,7 @@ type State struct {
 
 	snapshot *Frozen // the snapshot that is being encoded, or nil
 
-	applies uint64 // number of Apply calls; lets each call list a touched queue only once; not replicated
+	applies uint64 // number of Apply calls, used to list each touched queue only once per call; not replicated
 	touched []ID
 	load    load // attributes of the section being applied
 }
@@ -47,8 +46,7 @@ type refusal struct {
 	sealed   []ID
 }
 
-// refusalsKept is the number of recent batches whose rejections are kept. It exceeds the number of batches that an edge
-// can have in flight.
+// refusalsKept is the number of recent batches whose rejections are kept. It is larger than an edge's limit on in-flight batches.
 const refusalsKept = 64
 
 // refusedOf returns the rejections recorded for an earlier batch.
@@ -82,11 +80,12 @@ func NewState() *State {
 	return &State{queues: make(map[ID]*Queue), sessions: make(map[uint64]progress), level: level.First}
 }
 
-// Apply applies one log entry. It is a pure function of the state and the entry: it uses only the entry's timestamp,
-// and no randomness, map order or I/O.
+// Apply applies one log entry. It is a pure function of the state and the entry. Its only clock is the entry's timestamp, and it does not
+// depend on randomness, map order or I/O.
 //
-// It returns one Answer per command. touched lists, once each, the queues that gained new, requeued or dead-lettered
-// messages, or were configured, sealed, unsealed, purged or forgotten. The next call reuses that slice.
+// Apply returns one Answer per command, and the touched queues without duplicates. A queue is touched if it gains new, requeued or
+// dead-lettered messages. Configuring, sealing, unsealing, purging or forgetting a queue also touches it. The next call reuses the slice of
+// touched queues.
 func (s *State) Apply(e Entry) (answers []Answer, touched []ID) {
 	s.applies++
 	s.touched = s.touched[:0]
@@ -175,11 +174,12 @@ func (s *State) touch(q *Queue) {
 	}
 }
 
-// publish appends a batch unless it was already applied.
+// publish appends a batch unless the batch was already applied.
 //
-// Missing queues are created, because publishers can see a queue's definition before its Configure is applied, and
-// their messages must not be lost. If the queue was in fact deleted, the leader's reconciler removes it again. A sealed
-// queue stores nothing and is listed in the response, so that no confirmed message is lost if the deletion fails.
+// Publishers can see a queue's definition before this group applies the queue's Configure command. To avoid losing their messages, publish
+// creates any missing queue. If the queue had actually been deleted, the leader's reconciler removes it again.
+//
+// A sealed queue stores nothing. The response lists that queue so that the confirm can wait, because the deletion may still fail.
 func (s *State) publish(m moment, c Publish) Answer {
 	p := s.sessions[c.Session.Incarnation]
 	switch {
@@ -195,7 +195,7 @@ func (s *State) publish(m moment, c Publish) Answer {
 		refused, sealed := p.refusedOf(c.Seq)
 		return Answer{Status: Repeated, Seq: p.seq, Refused: refused, Sealed: sealed}
 	}
-	s.level = max(s.level, c.Level()) // raise the level, so that snapshots record the level this batch needs
+	s.level = max(s.level, c.Level()) // raise the level, so that later snapshots record the level required by this batch
 	var out outcome
 	var sealed []ID
 	if c.Refuse {
@@ -219,7 +219,7 @@ func (s *State) publish(m moment, c Publish) Answer {
 				s.touch(q)
 			}
 		}
-		if s.load.owners != nil { // owners need level 3, but c.Level misses them because they have no section flag
+		if s.load.owners != nil { // owners require level 3, but have no section flag for c.Level to check
 			s.level = max(s.level, level.Third)
 		}
 		if len(out.refused) > before && len(c.Sections[i].Queues) > 1 { // several queues may have refused the same message; list it once
@@ -251,7 +251,7 @@ func (s *State) getOrCreate(id ID) (q *Queue, isNew bool) {
 	return q, true
 }
 
-// reason returns the dead-lettering reason for this kind of settlement, or 0 if it never dead-letters.
+// reason returns the dead-lettering reason for k, or 0 if this kind of settlement never dead-letters.
 func (k SettleKind) reason() Reason {
 	switch k {
 	case Reject:
@@ -269,7 +269,7 @@ func (s *State) settle(m moment, q *Queue, c Settle) uint64 {
 	var total removed
 	why := c.Kind.reason()
 	died := q.died
-	if why != 0 { // skip messages locked by a transaction; acks do not, so Settling can remove lost ones
+	if why != 0 { // skip transaction-locked messages; acks ignore locks so that Settling can remove lost messages
 		c.Ranges = q.tx.unlocked(c.Ranges)
 	}
 	for _, r := range c.Ranges {
@@ -309,7 +309,7 @@ func (s *State) requeue(m moment, q *Queue, c Requeue) (n uint64) {
 	return n - total.messages
 }
 
-// seal counts the messages outside c.Held and seals the queue, unless c.IfEmpty is set and the count is nonzero.
+// seal seals the queue and returns its message count, excluding c.Held. If c.IfEmpty is set, the queue is sealed only if the count is 0.
 func (s *State) seal(q *Queue, c Seal) (n uint64) {
 	n = q.Scheduled()
 	for r := range between(c.Held, q.next-1) {
@@ -352,7 +352,7 @@ func (s *State) purge(m moment, q *Queue, c Purge) uint64 {
 	return total.messages
 }
 
-// between yields the parts of [0, through] that rs does not cover. rs may be unsorted.
+// between yields the subranges of [0, through] not covered by rs. The input may be unsorted.
 func between(rs []Range, through uint64) iter.Seq[Range] {
 	return func(yield func(Range) bool) {
 		from := uint64(0)
@@ -377,7 +377,7 @@ func between(rs []Range, through uint64) iter.Seq[Range] {
 
 func byFirst(a, b Range) int { return cmp.Compare(a.First, b.First) }
 
-// LastSeq is the session's last applied batch, 0 when there is none.
+// LastSeq returns the number of the session's last applied batch, or 0 if no batch has been applied.
 func (s *State) LastSeq(session Session) uint64 {
 	if p := s.sessions[session.Incarnation]; p.epoch == session.Epoch {
 		return p.seq
@@ -400,8 +400,8 @@ func (s *State) Queues() iter.Seq[ID] { return slices.Values(s.ids()) }
 
 func (s *State) ids() []ID { return slices.Sorted(maps.Keys(s.queues)) }
 
-// OldestLive returns the lowest entry index that still holds an unsettled message or a pending dead letter. It costs
-// O(queues + dead letter runs), because all other runs are in log order.
+// OldestLive returns the lowest entry index that still holds an unsettled message or a pending dead letter. The cost is O(queues + dead
+// letter runs). Only dead letters need a full scan, because they are not in log order.
 func (s *State) OldestLive() (index uint64, ok bool) {
 	index, ok = s.txs.oldest()
 	for _, q := range s.queues {

@@ -38,7 +38,7 @@ func TestResentBatchGetsTheSameResponse(t *testing.T) {
 	}
 }
 
-// A batch rejected for lack of log space advances the session and stores nothing, even when it is resent.
+// A batch rejected for lack of log space still uses up its sequence number. It stores nothing, even if it is resent.
 func TestABatchMayBeRefusedAsAWhole(t *testing.T) {
 	var b Builder
 	for i := range 4 {
@@ -60,7 +60,7 @@ func TestABatchMayBeRefusedAsAWhole(t *testing.T) {
 	}
 }
 
-// Only the leader that made a reservation can release it, and only in the same term.
+// Only the leader that raised the delivery mark can lower it, and only in the same term.
 func TestMarkIsLoweredOnlyInItsOwnTerm(t *testing.T) {
 	s := NewState()
 	s.Apply(Entry{Index: 1, Commands: []Command{Configure{Queue: 1}}})

@@ -6,15 +6,15 @@ import "time"
 type Head struct {
 	Last   uint64    // sequence number of the segment's last message
 	Bytes  uint64    // total body size
-	Newest time.Time // when the last of its entries was appended
+	Newest time.Time // latest append time among the segment's log entries
 }
 
 // headRuns is the maximum number of entries in a Head. It equals RabbitMQ's limit on chunks per segment.
 const headRuns = 256_000
 
-// Head returns the shortest prefix of whole log entries that reaches the given body size or headRuns entries. It
-// returns false unless more messages follow, because the last segment is never complete. It costs O(entries in the
-// head), or O(1) if the queue is clearly too short.
+// Head returns the stream's oldest segment. A segment consists of whole log entries, and ends when it reaches the given body size or
+// headRuns entries. The last segment is never complete, so Head returns false if no messages follow the segment. The cost is O(entries in
+// the segment), or O(1) if the queue is clearly too short.
 func (q *Queue) Head(bytes uint64) (h Head, ok bool) {
 	if q.bytes <= bytes && len(q.chunks)*chunkRuns <= headRuns {
 		return h, false
@@ -45,8 +45,8 @@ func (q *Queue) First() uint64 {
 	return q.at(0).runs[0].first
 }
 
-// Since returns the sequence number of the first message appended at or after t, or NextSeq if there is none. It scans
-// linearly, because the clocks of successive leaders differ.
+// Since returns the sequence number of the first message appended at or after t, or NextSeq if there is no such message. It scans linearly,
+// because clock skew between leaders can put timestamps out of order.
 func (q *Queue) Since(t time.Time) uint64 {
 	for n, c := range q.chunks {
 		if c.packed != nil && time.Unix(0, c.packed.newest).Before(t) {

@@ -115,7 +115,7 @@ func TestSince(t *testing.T) {
 	}
 }
 
-// A replica restored from a snapshot equals one that applied every entry.
+// A replica restored from a snapshot has the same state as a replica that applied every entry.
 func TestStreamReplicasAgree(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 8))
 	for range 200 {

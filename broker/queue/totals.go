@@ -36,7 +36,7 @@ func (t *Totals) remove(q *Queue) {
 	}
 }
 
-// count adds a queue to the totals. The queue must be new, or have been subtracted before it was modified.
+// count adds a queue to the totals. An existing queue must have been subtracted from the totals before it was modified.
 func (s *State) count(q *Queue) {
 	s.totals.add(q)
 	if q.messages+q.dead.messages+q.Scheduled() > 0 {
@@ -46,7 +46,8 @@ func (s *State) count(q *Queue) {
 	}
 }
 
-// holding is the unordered set of queues that have messages or dead letters. In a large group, most queues are empty.
+// holding is the unordered set of queues with messages or dead letters. It lets scans skip empty queues, which are the majority in a large
+// group.
 type holding []*Queue
 
 func (h *holding) add(q *Queue) {
@@ -74,5 +75,5 @@ func (s *State) QueueCount() int { return len(s.queues) }
 // Totals returns the sums over the group's queues.
 func (s *State) Totals() Totals { return s.totals }
 
-// Applies returns the number of entries that this State has applied. The state changes only when this number does.
+// Applies returns the number of entries applied by this State. If the number is unchanged, the state is also unchanged.
 func (s *State) Applies() uint64 { return s.applies }

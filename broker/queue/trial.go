@@ -2,7 +2,7 @@
 
 package queue
 
-// trial is the state added by the trial level for upgrade tests. It is empty in normal builds.
+// trial holds the state of the trial level, a cluster level used only in upgrade tests. It is empty in normal builds.
 type trial struct{}
 
 func (trial) published() {}
@@ -11,5 +11,5 @@ func (trial) append(dst []byte) []byte { return dst }
 
 func (trial) restore(*reader) {}
 
-// Batches returns the trial level's batch count. This build does not support that level.
+// Batches always returns 0, because this build does not support the trial level.
 func (s *State) Batches() uint64 { return 0 }

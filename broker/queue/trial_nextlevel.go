@@ -4,8 +4,8 @@ package queue
 
 import "encoding/binary"
 
-// trial is the state added by the trial level for upgrade tests. It counts the batches published since the level was
-// enabled. In a snapshot it follows the level:
+// trial holds the state of the trial level, a cluster level used only in upgrade tests. It counts the batches published since the level was
+// enabled. In a snapshot, the count follows the level number:
 //
 //	batches uv
 type trial struct{ batches uint64 }

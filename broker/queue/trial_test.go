@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// Until the trial level is enabled, a build that supports it stores the same data as the lower levels.
+// Support for the trial level does not change the stored data until that level is enabled.
 func TestTrialLevelHasNoEffectUntilEnabled(t *testing.T) {
 	var b Builder
 	s, seq := NewState(), uint64(0)

@@ -7,10 +7,10 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// A transaction has one part for each log that it touches. A part consists of messages to publish and deliveries to settle. A
-// single-part transaction is just one TxCommit. Otherwise one log is the primary, and the coordinator first sends TxPrepare
-// to the others. TxCommit on the primary then decides the outcome, and TxFinish or TxAbort resolves each prepared part. Any
-// step may be repeated or arrive late.
+// A transaction has one part for each affected log. A part consists of messages to publish and deliveries to settle. A single-part
+// transaction needs only a TxCommit. With several parts, one log is the primary. The coordinator first sends TxPrepare to the other logs. A
+// TxCommit on the primary then decides the outcome. Finally, TxFinish or TxAbort resolves each prepared part. Any step may be repeated or
+// arrive late.
 
 // TxID identifies a transaction. A coordinator process numbers its transactions from 1.
 type TxID struct {
@@ -23,11 +23,11 @@ func (a TxID) compare(b TxID) int {
 		cmp.Compare(a.Coordinator.Epoch, b.Coordinator.Epoch), cmp.Compare(a.Number, b.Number))
 }
 
-// TxTarget is the log that holds a part: a queue group, or the transient queues of a process.
+// TxTarget identifies the log for one part of a transaction. The log belongs to either a queue group or one process's transient queues.
 type TxTarget struct {
 	Group uint64 // the queue group, or 0 for transient queues
 	Home  string // ServerID of the node with the transient queues
-	Epoch uint64 // process epoch of that node
+	Epoch uint64 // process epoch of the node identified by Home
 }
 
 // TxStep is a step of the commit protocol.
@@ -36,15 +36,15 @@ type TxStep uint8
 const (
 	// TxCommit validates and applies a part. If other logs participate, it also records the commit decision.
 	TxCommit TxStep = iota + 1
-	// TxPrepare validates a part, reserves queue capacity for its messages and locks its deliveries.
+	// TxPrepare validates a part, reserves queue capacity for the part's messages, and locks the deliveries to be settled.
 	TxPrepare
 	// TxFinish applies a prepared part. It must carry the part's messages again.
 	TxFinish
-	// TxAbort drops a prepared part, and refuses later steps. It has no effect on a committed transaction.
+	// TxAbort drops a prepared part and makes the log refuse the transaction's later steps. It has no effect on a committed transaction.
 	TxAbort
 	// TxForget only applies Tx.Floor and Tx.Finished.
 	TxForget
-	// These steps act like TxAbort for a part whose messages are lost, and count the messages in the ledger.
+	// These variants of TxAbort are used when a part's messages are lost. They also record the loss in the ledger.
 	txAbortCorrupt
 	txAbortInRecovery
 )
@@ -54,10 +54,10 @@ const (
 type Tx struct {
 	Step TxStep
 	ID   TxID
-	// Floor tells the log to drop the results of this coordinator's transactions numbered below Floor, and never to start
-	// such a transaction. Prepared parts and decisions are not affected.
+	// Floor retires this coordinator's transactions with lower numbers. The log drops their results and refuses to start them. Prepared
+	// parts and commit decisions are not affected.
 	Floor uint64
-	// Finished lists transactions of the coordinator whose parts are all applied, so their decisions can be dropped.
+	// Finished lists the coordinator's fully applied transactions. The log can drop their commit decisions.
 	Finished []uint64
 	// Peers lists the participants in a TxCommit. In a TxPrepare, it lists only the primary.
 	Peers       []TxTarget
@@ -94,7 +94,7 @@ const (
 type TxSettlement struct {
 	Queue    ID
 	Outcome  TxOutcome
-	Returned uint32 // the requeue count that the messages were delivered with
+	Returned uint32 // the messages' requeue count at delivery time
 	Bytes    uint64 // total body size, as in Settle.Bytes
 	Ranges   []Range
 }
@@ -119,8 +119,8 @@ const (
 	TxPrepared TxStatus = iota + 1
 	TxCommitted
 	TxAborted
-	// TxForgotten means that the log has no prepared part or pending decision for the transaction, and will refuse to start
-	// it. The transaction may have been committed earlier.
+	// TxForgotten means that the log has no prepared part or pending decision for the transaction. The log will refuse to start the
+	// transaction, but may have committed it earlier.
 	TxForgotten
 )
 
@@ -131,9 +131,9 @@ type TxReason uint8
 const (
 	TxTimedOut      TxReason = iota + 1 // the coordinator or a participant stopped waiting
 	TxQueueFull                         // a queue has no room for the messages
-	TxQueueDeleting                     // a queue that would get messages is sealed, or unknown to its group
+	TxQueueDeleting                     // a target queue is sealed or is unknown to its group
 	TxQueueDeleted                      // the queue of a settled or published message no longer exists
-	TxRedelivered                       // a settled message was requeued or removed since its delivery
+	TxRedelivered                       // a message to be settled was requeued or removed after its delivery
 	TxLocked                            // another transaction is settling the same message
 	TxTooLarge                          // a part does not fit into a log entry
 
@@ -149,7 +149,7 @@ func (r TxReason) String() string {
 	return [...]string{"timeout", "queue_full", "queue_deleting", "queue_deleted", "redelivered", "locked", "too_large"}[r-1]
 }
 
-// TxRefusal is the reason for an abort, with the queue that caused it, if any.
+// TxRefusal holds the reason for an abort and, if applicable, the queue responsible.
 type TxRefusal struct {
 	Reason TxReason
 	Queue  ID
@@ -161,7 +161,7 @@ type TxResult struct {
 	Refusal TxRefusal // if the status is TxAborted
 }
 
-// Routed is a message with the queues that it goes to.
+// Routed pairs a message with its target queues.
 type Routed struct {
 	Queues  []ID
 	Message Message

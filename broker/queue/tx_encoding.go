@@ -111,7 +111,7 @@ func (id TxID) append(dst []byte) []byte {
 	return appendU64s(dst, id.Coordinator.Incarnation, id.Coordinator.Epoch, id.Number)
 }
 
-// txID reads an ID that must be above the previous one.
+// txID reads a transaction ID and checks that it is greater than the previous ID.
 func (r *reader) txID(previous TxID) TxID {
 	id := TxID{Session{r.u64(), r.u64()}, r.u64()}
 	if id.Number == 0 || id.compare(previous) <= 0 {
@@ -153,8 +153,8 @@ func (p *PreparedPart) append(dst []byte) []byte {
 	return dst
 }
 
-// restoreTransactions decodes the output of transactions.append. Each queue is linked to its txHold when it is restored
-// later.
+// restoreTransactions decodes the output of transactions.append. The queues are restored later, and are linked to their txHolds at that
+// point.
 func (s *State) restoreTransactions(r *reader) {
 	t := &s.txs
 	previous := uint64(0)
@@ -228,7 +228,7 @@ func (r *reader) preparedPart(id TxID) *PreparedPart {
 	return p
 }
 
-// DecodeTx decodes a control batch with one Tx command, and verifies the messages that will be proposed with it.
+// DecodeTx decodes a control batch containing one Tx command. It also verifies the accompanying message batch.
 func DecodeTx(command, messages []byte) (Tx, error) {
 	commands, err := Decode(command)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// txModel adds transactions to the model. It keeps every result, but hides the results that the state has dropped.
+// txModel adds transactions to the model. It keeps every result, but hides any result that the real State would have dropped.
 type txModel struct {
 	*model
 	epochs    map[uint64]uint64
@@ -39,7 +39,7 @@ func (m *txModel) locked(id ID, seq uint64) bool {
 	return false
 }
 
-// free lists the unsettled messages of each range that are not locked.
+// free returns the unsettled, unlocked messages in the given ranges.
 func (m *txModel) free(id ID, ranges []Range) (free []Range) {
 	for _, r := range ranges {
 		for _, seq := range m.queues[id].in([]Range{r}) {
@@ -97,7 +97,7 @@ func (m *txModel) reserved(id ID) (messages, bytes int64) {
 	return messages, bytes
 }
 
-// refusal returns why a part cannot be applied. The messages are in the order of their ordinals.
+// refusal returns the reason for refusing a part, if any. The part's messages must be sorted by ordinal.
 func (m *txModel) refusal(p *modelPart, sections []Section, at time.Time) TxRefusal {
 	for _, t := range p.settlements {
 		q := m.queues[t.Queue]
@@ -155,7 +155,7 @@ func (m *txModel) commit(p *modelPart, index uint64, at time.Time) {
 		for _, id := range sm.to {
 			if q := m.queues[id]; q != nil {
 				overflow := q.settings.Overflow
-				q.settings.Overflow = DropHead // switch temporarily, so that the length limit does not refuse the message
+				q.settings.Overflow = DropHead // use drop-head temporarily, so that the length limit does not refuse the message
 				q.take(sm, Ref{index, uint32(ordinal)}, at)
 				q.settings.Overflow = overflow
 			}
@@ -207,7 +207,7 @@ func (m *txModel) step(c Tx, p *modelPart, at time.Time) TxResult {
 	return result
 }
 
-// seal encodes the messages of a part, and puts them in the order of their ordinals.
+// seal encodes a part's messages and sorts them by ordinal.
 func (p *modelPart) seal() []byte {
 	if len(p.sent) == 0 {
 		return nil

@@ -15,8 +15,8 @@ type transactions struct {
 	// coordinators has one entry for each node incarnation that ever sent a transaction, like State.sessions.
 	coordinators map[uint64]*coordinator
 	prepared     map[TxID]*PreparedPart
-	// decisions lists the participants of committed transactions, until all of them have applied their parts. A
-	// participant that finds no decision aborts its part.
+	// decisions maps each committed transaction to its participants. The entry is kept until every participant has applied its part. A
+	// participant that finds no entry aborts its part.
 	decisions map[TxID][]TxTarget
 	holds     map[ID]*txHold // reservations of the prepared parts, by queue; kept even if the queue is deleted
 }
@@ -24,7 +24,7 @@ type transactions struct {
 // coordinator remembers the results of one process's recent transactions, so that a repeated step has no effect.
 type coordinator struct {
 	epoch   uint64
-	floor   uint64     // results of transactions numbered below this have been dropped
+	floor   uint64     // lowest transaction number whose result may still be stored
 	records []txRecord // ascending, none below floor
 }
 
@@ -83,7 +83,7 @@ func (t *transactions) advance(c Tx) {
 	}
 }
 
-// put sets an entry of a map that may be nil.
+// put sets a map entry, allocating the map if it is nil.
 func put[K comparable, V any](m *map[K]V, key K, value V) {
 	if *m == nil {
 		*m = make(map[K]V)
@@ -174,8 +174,8 @@ func (s *State) applyPart(m moment, id TxID, settlements []TxSettlement, message
 	return s.txs.record(id, TxResult{Status: TxCommitted})
 }
 
-// checkSettlements requires that each message is named once, is unsettled, was not requeued since its delivery and
-// is not locked. That keeps two transactions from committing the same message.
+// checkSettlements prevents two transactions from settling the same message. Each message must be listed only once, and must be unsettled
+// and unlocked. It also must not have been requeued since its delivery.
 func (s *State) checkSettlements(settlements []TxSettlement) TxRefusal {
 	type named struct {
 		queue ID
@@ -210,8 +210,8 @@ func (s *State) checkSettlements(settlements []TxSettlement) TxRefusal {
 	return TxRefusal{}
 }
 
-// delivered reports whether all messages in r are unsettled and were requeued at most the given number of times. The stored
-// count can be lower than the count at delivery only after a forced recovery.
+// delivered reports whether every message in r is unsettled and has at most the given requeue count. A lower count is accepted because a
+// forced recovery can lose requeues.
 func (q *Queue) delivered(r Range, returned uint32) bool {
 	for seq := r.First; seq <= r.Last; seq++ {
 		if it, ok := q.Lookup(seq); !ok || it.Returned > returned {
@@ -221,9 +221,9 @@ func (q *Queue) delivered(r Range, returned uint32) bool {
 	return true
 }
 
-// checkRoom checks that each queue has capacity for all messages addressed to it. Below level 4, it creates missing queues,
-// as a publish does. From level 4, it refuses unconfigured queues, which may have just been deleted. The coordinator then
-// retries until the queue is configured or disappears from the definitions.
+// checkRoom checks that each target queue has capacity for all its messages. Below level 4, it creates missing queues, like an ordinary
+// publish. From level 4, it refuses the transaction if a queue is unconfigured, because that queue may have just been deleted. The
+// coordinator then retries until the queue is configured or disappears from the definitions.
 func (s *State) checkRoom(m moment, sections []Section) TxRefusal {
 	sums := make(map[ID]waiting)
 	for _, section := range sections {
@@ -244,13 +244,13 @@ func (s *State) checkRoom(m moment, sections []Section) TxRefusal {
 	return TxRefusal{}
 }
 
-// PreparedPart is a part of a transaction that waits for the primary's decision. It must not be changed.
+// PreparedPart is a transaction part awaiting the primary's decision. It must not be modified.
 type PreparedPart struct {
 	ID          TxID
 	Primary     TxTarget
-	Index       uint64    // the log entry that holds its messages
-	Sections    []Section // that entry's sections, without their flags
-	Owner       Owner     // the user who published all of its messages
+	Index       uint64    // index of the log entry holding the part's messages
+	Sections    []Section // sections of the part's message batch, without their flags
+	Owner       Owner     // the user who published the part's messages
 	Settlements []TxSettlement
 }
 
@@ -278,7 +278,7 @@ type txLock struct {
 	part *PreparedPart
 }
 
-// reserved returns the number and the body bytes of the prepared messages.
+// reserved returns the count and total body size of the prepared messages.
 func (h *txHold) reserved() (messages, bytes uint64) {
 	if h == nil {
 		return 0, 0
@@ -286,7 +286,7 @@ func (h *txHold) reserved() (messages, bytes uint64) {
 	return h.messages, h.bytes
 }
 
-// ReservedBytes is the body size of the messages that prepared transactions may still append to the queue.
+// ReservedBytes returns the total body size reserved in the queue by prepared transactions.
 func (q *Queue) ReservedBytes() uint64 {
 	_, bytes := q.tx.reserved()
 	return bytes
@@ -343,7 +343,7 @@ func (s *State) holdOf(id ID) *txHold {
 	return s.txs.holds[id]
 }
 
-// lockedQueues returns the queues in which a part locks messages, each once.
+// lockedQueues returns the distinct queues that contain messages locked by p.
 func (p *PreparedPart) lockedQueues() []ID {
 	ids := make([]ID, len(p.Settlements))
 	for i := range ids {
@@ -405,7 +405,7 @@ func (s *State) dropEmptyHold(id ID) {
 	}
 }
 
-// stretches lists the messages of the prepared parts in the entries first to last.
+// stretches returns cursors for the prepared messages in log entries [first, last].
 func (t *transactions) stretches(first, last uint64) (found stretches) {
 	for _, p := range t.prepared {
 		if n := messagesIn(p.Sections); n > 0 && first <= p.Index && p.Index <= last {
@@ -425,7 +425,7 @@ func (t *transactions) oldest() (index uint64, ok bool) {
 	return index, ok
 }
 
-// abortLost returns commands that drop the prepared parts with messages in lost entries; see State.Settling.
+// abortLost returns commands to abort each prepared part that has lost messages. See State.Settling.
 func (t *transactions) abortLost(lost map[uint64][]uint32, step TxStep) (cs []Command) {
 	for _, id := range slices.SortedFunc(maps.Keys(t.prepared), TxID.compare) {
 		if _, found := lost[t.prepared[id].Index]; found {
@@ -444,11 +444,10 @@ func (s *State) PreparedParts() iter.Seq[*PreparedPart] { return maps.Values(s.t
 // PreparedCount returns the number of prepared parts.
 func (s *State) PreparedCount() int { return len(s.txs.prepared) }
 
-// TxDecisions yields each committed transaction that may still have unapplied parts, along with its participants. The order
-// is unspecified.
+// TxDecisions yields committed transactions and their participants, in unspecified order. It omits transactions known to be fully applied.
 func (s *State) TxDecisions() iter.Seq2[TxID, []TxTarget] { return maps.All(s.txs.decisions) }
 
-// TxRecords yields, for each coordinator, the range of transaction numbers with stored results, in unspecified order.
+// TxRecords yields each coordinator and the range of transaction numbers covered by its stored results. The order is unspecified.
 func (s *State) TxRecords() iter.Seq2[Session, Range] {
 	return func(yield func(Session, Range) bool) {
 		for incarnation, c := range s.txs.coordinators {

@@ -13,7 +13,7 @@ var (
 	txAckOne  = []TxSettlement{{Queue: 1, Outcome: TxAck, Ranges: []Range{{1, 1}}, Bytes: 1}}
 )
 
-// preparedState has a queue limited to 3 messages, with one locked message and two more prepared in entry 3.
+// preparedState returns a state whose queue has a length limit of 3. A transaction in entry 3 has locked one message and prepared two more.
 func preparedState(t testing.TB) *State {
 	s := NewState()
 	for i, batch := range [][]byte{
@@ -120,7 +120,8 @@ func TestPreparedMessagesCountTowardTheirOwner(t *testing.T) {
 	}
 }
 
-// The transaction may already have committed on its primary, so deleting the queue as empty would lose the prepared messages.
+// A delete with if-empty must count prepared messages. Their transaction may already have committed on the primary, so deleting the queue
+// would lose them.
 func TestAQueueWithPreparedMessagesIsNotEmpty(t *testing.T) {
 	s := preparedState(t)
 	seal := Seal{Queue: 1, IfEmpty: true, Held: []Range{{1, 1}}}

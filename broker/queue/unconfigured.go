@@ -6,12 +6,12 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// A group cannot tell a deleted queue from one that is not configured yet, so it stores ordinary publishes for both. That is unsafe for a
-// moved or dead-lettered message, whose only copy would be lost if the queue was deleted. From level 4, the group therefore refuses such a
-// message, and the source queue routes it again.
+// A group cannot distinguish a deleted queue from a new queue without settings, so it stores ordinary publishes in both cases. This is
+// unsafe for a moved or dead-lettered message: if the queue was deleted, the only copy would be lost. From level 4, the group therefore
+// refuses such a message, and the source queue routes it again.
 
-// refusesMoved reports whether q refuses the moved messages of a section. It accepts them if they also go to a queue that is known to
-// exist, because a refusal makes the source resend them, and that queue would store them twice.
+// refusesMoved reports whether q refuses a section's moved messages. It returns false if another target queue of the section is known to
+// exist. A refusal would make the source resend the messages, and that other queue would store them twice.
 func (s *State) refusesMoved(q *Queue, section *Section) bool {
 	if q.settings.Name != "" || s.level < level.Fourth {
 		return false

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// These limits are part of the state machine, so changing one needs a new level.
+// These limits are part of the state machine, so any change requires a new level.
 const (
 	// DefaultDeduplicationTTL and MaxDeduplicationTTL are one hour and 30 days, in milliseconds.
 	DefaultDeduplicationTTL = 60 * 60 * 1000
@@ -17,12 +17,12 @@ const (
 	DefaultDeduplicationSize = 250_000
 	MaxDeduplicationSize     = 5_000_000
 
-	// MaxDeduplicationIDs limits the total IDs in a group's windows, to keep snapshots well below their size limit. Once the
-	// total is reached, windows with at least guaranteedIDs entries stop growing.
+	// MaxDeduplicationIDs limits the total number of IDs in a group's deduplication windows. It keeps snapshots well below their size
+	// limit. At the limit, a window can grow only up to guaranteedIDs entries.
 	MaxDeduplicationIDs = 20_000_000
 	guaranteedIDs       = 100
 
-	// TrimLimit is how many IDs one step removes from a window, so that Apply never takes long.
+	// TrimLimit is the maximum number of IDs removed from a window at a time. It bounds the duration of Apply.
 	TrimLimit = 4096
 )
 
@@ -36,7 +36,7 @@ type Deduplication struct {
 // Enabled reports whether duplicates are dropped.
 func (d Deduplication) Enabled() bool { return d.Size > 0 }
 
-// append encodes enabled settings: TTL uv, size uv, header uv length and bytes.
+// append encodes d as TTL uv, size uv, header length uv and header bytes. Deduplication must be enabled.
 func (d Deduplication) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(d.TTL)), uint64(d.Size))
 	return append(binary.AppendUvarint(dst, uint64(len(d.Header))), d.Header...)
@@ -51,7 +51,7 @@ func (r *reader) deduplication() Deduplication {
 }
 
 const (
-	// An entry of a window is: digest, time of the log entry in Unix nanoseconds i64, the message's own TTL u32.
+	// A window entry has three fields: the digest, the log entry's time (i64, Unix nanoseconds) and the message's own TTL (u32).
 	entryTime  = len(digest{})
 	entryTTL   = entryTime + 8
 	entryBytes = entryTTL + 4
@@ -60,16 +60,15 @@ const (
 	blockBytes   = blockEntries * entryBytes
 )
 
-// window holds the IDs of the messages that a queue has stored most recently, oldest first.
+// A window holds the deduplication IDs of a queue's most recently stored messages, oldest first.
 //
-// Entries are kept in their snapshot encoding and never modified, so a snapshot shares them instead of copying them. Each
-// entry has a position, which may wrap around and is not part of the replicated state. Expired entries are ignored by
-// window.contains until window.trim removes them.
+// Entries are immutable and kept in their snapshot encoding, so a snapshot can share them without copying. Each entry has a position.
+// Positions may wrap around and are not replicated. Expired entries stay until window.trim removes them, but window.contains ignores them.
 type window struct {
-	exchange uint64 // the serial number of the exchange that it belongs to, or 0 for the queue's own window
+	exchange uint64 // serial number of the window's exchange, or 0 for the queue's own window
 	settings Deduplication
 
-	blocks [][]byte          // all but the last are full
+	blocks [][]byte          // encoded entries; every block except the last is full
 	base   uint32            // position of the first entry in blocks
 	first  uint32            // position of the oldest entry
 	end    uint32            // position of the next entry
@@ -84,7 +83,7 @@ func (w *window) entry(position uint32) []byte {
 	return w.blocks[i/blockEntries][i%blockEntries*entryBytes:][:entryBytes]
 }
 
-// expired reports whether an entry is outside the window, because of its age or the number of newer entries.
+// expired reports whether an entry is too old or has been displaced by newer entries.
 func (w *window) expired(position uint32, now int64) bool {
 	e := w.entry(position)
 	ttl := binary.LittleEndian.Uint32(e[entryTTL:])
@@ -135,13 +134,13 @@ func (w *window) removeOldest() {
 	}
 }
 
-// trim removes up to TrimLimit expired entries from the front, and returns their number.
+// trim removes up to TrimLimit expired entries from the front and returns the number removed.
 func (w *window) trim(now int64) (removed uint64) {
 	w.peak = max(w.peak, int(w.len()))
 	for ; removed < TrimLimit && w.len() > 0 && w.expired(w.first, now); removed++ {
 		w.removeOldest()
 	}
-	// A Go map never shrinks, so copy it to free memory. Wait until few entries remain, which keeps the copy quick.
+	// A Go map never shrinks, so copy it to free memory. To keep the copy fast, wait until only a few entries remain.
 	if n := len(w.newest); w.peak > blockEntries && n <= min(w.peak/8, 16*TrimLimit) {
 		smaller := make(map[digest]uint32, n)
 		maps.Copy(smaller, w.newest)
@@ -155,7 +154,7 @@ func (w *window) worthTrimming(now int64) bool {
 	return w.expired(w.first, now) && w.expired(w.first+min(w.len(), blockEntries)-1, now)
 }
 
-// appendParts appends the window's encoding in pieces that later changes do not affect:
+// appendParts appends the window's encoding as a list of immutable byte slices:
 //
 //	exchange uv, settings, entries uv (not 0), the entries
 func (w *window) appendParts(parts [][]byte) [][]byte {

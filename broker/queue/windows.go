@@ -12,7 +12,7 @@ import (
 
 // windows is a queue's state for deduplication by message ID. It exists once the queue has recorded an ID.
 type windows struct {
-	list    []*window // ascending by exchange; none is empty
+	list    []*window // nonempty windows, sorted by exchange
 	ids     uint64    // entries of all windows
 	dropped uint64    // number of duplicates dropped since the queue was created
 }
@@ -32,8 +32,8 @@ func (ws *windows) find(exchange uint64) *window {
 	return nil
 }
 
-// configure applies settings to a window, if it exists, and returns the window. It removes the window if deduplication is
-// disabled or the header has changed, since IDs from different headers are unrelated.
+// configure applies settings to an existing window and returns that window. It removes the window if deduplication is disabled. A change of
+// header also removes the window, because IDs from different headers are unrelated.
 func (ws *windows) configure(exchange uint64, settings Deduplication) *window {
 	w := ws.find(exchange)
 	if w == nil {
@@ -53,7 +53,7 @@ func (ws *windows) remove(w *window) {
 	ws.ids -= uint64(w.len())
 }
 
-// add records an ID. others is the number of IDs that the group's other queues have.
+// add records an ID. The "others" argument is the total ID count of the group's other queues.
 func (ws *windows) add(exchange uint64, settings Deduplication, id messageID, now int64, others uint64) {
 	i, ok := ws.search(exchange)
 	if !ok {
@@ -83,7 +83,7 @@ func (ws *windows) trim(now int64) (removed uint64) {
 	return removed
 }
 
-// DeduplicationIDs returns the number of IDs in the queue's windows, including expired ones that are not removed yet.
+// DeduplicationIDs returns the number of IDs in the queue's windows. Expired IDs count until they are removed.
 func (q *Queue) DeduplicationIDs() uint64 {
 	if q.windows == nil {
 		return 0
@@ -91,7 +91,7 @@ func (q *Queue) DeduplicationIDs() uint64 {
 	return q.windows.ids
 }
 
-// Duplicates returns how many messages the queue has dropped because their ID was in one of its windows.
+// Duplicates returns the number of messages dropped by the queue's deduplication windows.
 func (q *Queue) Duplicates() uint64 {
 	if q.windows == nil {
 		return 0
@@ -99,7 +99,7 @@ func (q *Queue) Duplicates() uint64 {
 	return q.windows.dropped
 }
 
-// ExchangeWindows lists the serial numbers of the exchanges that the queue keeps a window for.
+// ExchangeWindows yields the serial number of each exchange that has a deduplication window in this queue.
 func (q *Queue) ExchangeWindows() iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		if q.windows == nil {
@@ -118,9 +118,8 @@ func (q *Queue) NeedsTrim(now time.Time) bool {
 	return q.windows != nil && slices.ContainsFunc(q.windows.list, func(w *window) bool { return w.worthTrimming(now.UnixNano()) })
 }
 
-// TrimWindows frees deduplication state without waiting for a publish. If Exchange is 0, it removes up to about
-// TrimLimit expired IDs. Otherwise it removes the queue's window for that deleted exchange. The answer's Count is the
-// number of removed IDs.
+// TrimWindows frees deduplication state without waiting for a publish. If Exchange is 0, it removes expired IDs and stops after roughly
+// TrimLimit. Otherwise Exchange identifies a deleted exchange, whose window is removed. Answer.Count is the number of IDs removed.
 type TrimWindows struct {
 	Queue    ID
 	Exchange uint64
@@ -144,8 +143,7 @@ func (s *State) trimWindows(m moment, c TrimWindows) Answer {
 	})
 }
 
-// parts returns the encoding of the windows, which ends a queue's snapshot. Later changes do not affect it. The
-// receiver may be nil.
+// parts encodes the windows as immutable byte slices. They form the end of a queue's snapshot. The receiver may be nil.
 //
 //	dropped duplicates uv, windows uv, each as in window.appendParts
 func (ws *windows) parts() [][]byte {

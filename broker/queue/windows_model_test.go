@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// The deduplication part of TestReplicasAgree. Window sizes never change, and no TTL expires close to a generated timestamp,
-// so the model does not need to know when expired IDs are removed.
+// This file models deduplication for TestReplicasAgree. Window sizes are fixed, and no TTL expires close to a generated timestamp. The
+// model can therefore ignore exactly when expired IDs are removed.
 
 var modelWindow = Deduplication{TTL: DefaultDeduplicationTTL, Size: 8}
 
@@ -58,7 +58,7 @@ func (s *script) identify(m *Message, identified bool) (sent sentID) {
 	return sent
 }
 
-// windowsFor lists the windows that record a message in a queue.
+// windowsFor lists the deduplication windows that apply to a message in the given queue.
 func (m *model) windowsFor(id ID, sm sentMessage, levelBefore uint64) (exchanges []uint64) {
 	if sm.id == "" || (sm.passed && sm.exchange == 0) {
 		return nil

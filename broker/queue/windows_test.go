@@ -58,7 +58,7 @@ func (p *idPublisher) send(ms ...Message) Answer {
 	return answers[0]
 }
 
-// expect publishes a batch with the given IDs, checks which are stored, and then restarts from a snapshot.
+// expect publishes a batch with the given IDs and checks which messages are stored. It then restarts from a snapshot.
 func (p *idPublisher) expect(ids, want string) {
 	p.t.Helper()
 	var ms []Message
@@ -157,7 +157,7 @@ func TestMessagesFromOtherQueuesAreNotDeduplicated(t *testing.T) {
 
 func TestIDsThatArriveBeforeConfigureAreRemembered(t *testing.T) {
 	p := newIDPublisher(t, Level{level.Third})
-	p.expect("a a", "a a") // nothing is dropped before Configure says that the queue deduplicates
+	p.expect("a a", "a a") // nothing is dropped until Configure enables deduplication
 	p.apply(windowOf(time.Minute, 10))
 	p.expect("a b", "b")
 

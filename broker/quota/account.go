@@ -23,12 +23,12 @@ type account struct {
 	// waiters holds the rate-limited publishes in arrival order. Only the first waiter polls the token buckets. Each
 	// connection has at most one waiting publish, so connections take turns.
 	waiters     []chan struct{}
-	peakWaiters int // the most publishes that waited at once since measuredAt
+	peakWaiters int // peak number of waiting publishes since measuredAt
 	storage     storage
-	roomChanged chan struct{} // nil while no publish waits for storage
+	roomChanged chan struct{} // nil unless a publish is blocked by the storage quota
 }
 
-// setLimits changes the quotas, and lets the waiting publishes check again.
+// setLimits changes the quotas and wakes the waiting publishes.
 func (a *account) setLimits(l limits, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -50,7 +50,8 @@ func (a *account) setLimits(l limits, now time.Time) {
 	a.wakeStorageWaiters()
 }
 
-// takeRate takes the tokens for one message, or adds the publish to the wait queue. *turn is its entry there, or nil.
+// takeRate takes the tokens for one message, or adds the publish to a.waiters. While the publish is queued, *turn holds its entry in that
+// list. Otherwise *turn is nil.
 func (a *account) takeRate(bytes int, turn *chan struct{}) Wait {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -77,8 +78,7 @@ func (a *account) takeRate(bytes int, turn *chan struct{}) Wait {
 	return w
 }
 
-// checkRates returns the wait for the token bucket that is furthest in debt. A publish that is not first in the wait queue
-// always waits for its turn.
+// checkRates returns the longest wait required by any token bucket. If the publish is not first in a.waiters, it must always wait.
 func (a *account) checkRates(first bool) (w Wait) {
 	now, scarcest := time.Now(), kind(-1)
 	for k := range rates {
@@ -171,7 +171,7 @@ func (a *account) tick(now time.Time) Demand {
 	return Demand{a.buckets[messageRate].demand, a.buckets[byteRate].demand}
 }
 
-// update records the tenant's stored bytes in the cluster, and its demand on each of the other nodes.
+// update records the tenant's cluster-wide storage use and the demand reported by each other node.
 func (a *account) update(now time.Time, stored uint64, others []Demand) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

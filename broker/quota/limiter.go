@@ -20,8 +20,8 @@ type Limiter struct {
 	accounts map[Tenant]*account
 	own      Report
 	peers    map[string]peerReport
-	// groups has the latest report of each replicated group, from whichever node led it. The entry stays while the
-	// group has no leader, so a failover neither frees space nor counts a group twice.
+	// groups holds the latest storage report for each replicated group, regardless of which leader sent it. A report is kept while its
+	// group has no leader. A failover therefore neither undercounts nor double-counts the group's bytes.
 	groups map[uint64]map[Tenant]uint64
 }
 
@@ -65,17 +65,17 @@ func (l *Limiter) Set(t Tenant, configured map[string]int64) {
 	wait.Signal(l.changed)
 }
 
-// Changed returns a channel that is signaled when Set changes a quota. Only the goroutine that calls Tick may read it.
+// Changed returns a channel that is signaled when Set changes a quota. Only the goroutine that calls Tick may receive from the channel.
 func (l *Limiter) Changed() <-chan struct{} { return l.changed }
 
-// Tenants lists the tenants that have a quota, in no order.
+// Tenants lists the tenants with a quota, in no particular order.
 func (l *Limiter) Tenants() []Tenant {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return slices.Collect(maps.Keys(l.accounts))
 }
 
-// StorageTenants lists the tenants that have a quota on stored bytes, in no order.
+// StorageTenants lists the tenants with a storage quota, in no particular order.
 func (l *Limiter) StorageTenants() (tenants []Tenant) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -146,7 +146,7 @@ func (l *Limiter) stored(t Tenant) uint64 {
 	return bytes
 }
 
-// Usage is a tenant's use of one quota in the whole cluster, in the unit of the quota.
+// Usage is a tenant's cluster-wide usage of one quota, measured in the quota's unit.
 type Usage struct {
 	Quota       string
 	Limit, Used int64

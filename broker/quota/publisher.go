@@ -2,10 +2,10 @@ package quota
 
 import "time"
 
-// Publisher admits one connection's publishes. It is not safe for concurrent use. The zero value has no quotas.
+// Publisher checks one connection's publishes against the quotas. It is not safe for concurrent use. The zero value has no quotas.
 type Publisher struct {
 	limiter *Limiter
-	tenants [2]Tenant // user, then vhost, so that a throttled user does not hold up the vhost's wait queue
+	tenants [2]Tenant // user and vhost; the user is first so that a throttled user cannot block the vhost's waiters
 
 	version  uint64
 	accounts [2]*account // nil for a tenant without quotas
@@ -43,7 +43,7 @@ func (p *Publisher) UserStorageLimited() bool {
 	return p.accounts[0] != nil && p.accounts[0].limitsStorage.Load()
 }
 
-// Wait says why a publish is not admitted yet, and when to try again. Cause is nil if it is admitted.
+// Wait describes a delayed publish: the cause and the time to retry. A nil Cause means that the publish was admitted.
 type Wait struct {
 	Cause *Cause
 	Ready <-chan struct{}

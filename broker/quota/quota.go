@@ -1,14 +1,14 @@
-// Package quota enforces the quotas of virtual hosts and users on one node, so that they hold for the whole cluster.
+// Package quota enforces cluster-wide quotas for virtual hosts and users. Each node enforces its own share.
 //
-// Once per Interval, each node measures its publishers and the queues that it leads (Limiter.Tick), and sends the
-// Report to the other nodes (Limiter.Receive). Nothing is replicated, and no publish waits for another node's response.
+// Once per Interval, each node measures its publishers and the queues that it leads (Limiter.Tick). It sends the resulting Report to the
+// other nodes (Limiter.Receive). Nothing is replicated, and no publish waits for another node's response.
 //
-//   - A rate is a token bucket on each node. The bucket fills at the node's share of the rate, which follows from
-//     the demand that the other nodes report (rate.go).
-//   - Stored bytes are the sum of what the leaders report. Between reports, each node may use an equal part of the
-//     remaining space (storage.go).
+//   - A rate quota uses a token bucket on each node. The bucket fills at the node's share of the rate. The share depends on
+//     the demand reported by the other nodes (rate.go).
+//   - A storage quota limits the total bytes reported by the queue leaders. Between reports, each node may use an equal share
+//     of the remaining space (storage.go).
 //
-// Limiter.mu is taken before account.mu. No two accounts are locked at once.
+// Limiter.mu is acquired before account.mu. At most one account is locked at a time.
 package quota
 
 import (
@@ -22,7 +22,7 @@ import (
 const (
 	// Interval is the time between two reports of a node.
 	Interval = 200 * time.Millisecond
-	// reportTTL is how long a node keeps its share of each rate quota after its last report.
+	// reportTTL is the lifetime of a report. When a node's last report expires, the node loses its share of each rate quota.
 	reportTTL = time.Second
 )
 
@@ -69,13 +69,13 @@ func limitsOf(configured map[string]int64) limits {
 	return l
 }
 
-// Cause says which quota delays a publish. It is immutable.
+// Cause identifies the quota that is delaying a publish. A Cause is immutable.
 type Cause struct {
-	// Reason is a text for clients and operators. It fits an AMQP short string.
+	// Reason is an explanation for clients and operators. It fits in an AMQP short string.
 	Reason string
 	// Storage is true for a storage quota and false for a rate quota.
 	Storage bool
-	// Full says that the wait lasts until messages are removed or the quota changes.
+	// Full means that the quota is exhausted. The publish must wait until messages are removed or the quota changes.
 	Full bool
 }
 
@@ -99,22 +99,22 @@ func newCause(t Tenant, k kind, limit int64, full bool) *Cause {
 type Report struct {
 	// Demand has the tenants with recent publishes under a rate quota.
 	Demand map[Tenant]Demand
-	// Stored maps each queue group that this node leads to the bytes stored by each tenant with a storage quota. The node's
-	// non-durable queues appear under LocalGroup.
+	// Stored holds the stored bytes by queue group and tenant. It covers only groups led by this node and tenants with a storage quota. The
+	// node's non-durable queues appear under LocalGroup.
 	Stored map[uint64]map[Tenant]uint64
 }
 
 // LocalGroup stands for a node's non-durable queues in Report.Stored.
 const LocalGroup = 0
 
-// Demand is a tenant's use of its rates on one node.
+// Demand is a tenant's usage of its rate quotas on one node.
 type Demand struct{ Messages, Bytes RateDemand }
 
 // RateDemand is a node's usage of one rate quota.
 type RateDemand struct {
 	PerSecond float64
-	// Waiting is 0 if the node's share of the rate quota was enough. Otherwise it is the number of connections that compete for that share,
-	// and at least 1.
+	// Waiting is the number of connections competing for the node's share of the rate quota. It is 0 if the share was sufficient, and at
+	// least 1 otherwise.
 	Waiting uint32
 }
 

@@ -22,7 +22,7 @@ type testCluster struct {
 	running sync.WaitGroup
 	nodes   [3]*Limiter
 	cut     [3]atomic.Bool
-	leader  atomic.Int32 // the group's leader; -1: none
+	leader  atomic.Int32 // index of the group's leader, or -1 if there is no leader
 	stored  atomic.Uint64
 }
 
@@ -63,7 +63,7 @@ func (c *testCluster) set(t Tenant, name string, limit int64) {
 	}
 }
 
-// client is a connection of the virtual host shop that publishes until it is stopped.
+// client simulates a connection to the virtual host "shop". It publishes until stopped.
 type client struct {
 	sent  atomic.Int64
 	cause atomic.Pointer[Cause] // cause of its last wait
@@ -97,12 +97,12 @@ func (c *testCluster) publish(node int, user string, bytes int, pause time.Durat
 	return k
 }
 
-// flood publishes as fast as a client can, which takes a little time for each message.
+// flood starts a client that publishes as fast as possible. Each message takes a small amount of virtual time.
 func (c *testCluster) flood(node int, user string, bytes int) *client {
 	return c.publish(node, user, bytes, 10*time.Microsecond)
 }
 
-// expectRates lets the shares settle, and checks each client's messages per second within 10%.
+// expectRates waits for the shares to converge. It then checks each client's message rate, with a tolerance of 10%.
 func (c *testCluster) expectRates(want map[*client]float64) {
 	c.t.Helper()
 	time.Sleep(2 * time.Second)

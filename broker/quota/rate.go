@@ -7,27 +7,28 @@ import (
 )
 
 const (
-	// burst is a token bucket's capacity, expressed as the time that it takes to fill.
+	// burst is the time needed to fill an empty token bucket. It determines the bucket's capacity.
 	burst = 100 * time.Millisecond
-	// minWait is the shortest wait for tokens. Several messages are then admitted together, and share one log entry and fsync.
+	// minWait is the minimum wait for tokens. It lets tokens accumulate for several messages, which then share one log entry and one fsync.
 	minWait = 10 * time.Millisecond
 	// maxWait caps the wait for tokens, so that a very large deficit cannot overflow a time.Duration.
 	maxWait = time.Minute
-	// A node that uses at least this fraction of its share of a rate quota is assumed to need a larger share.
+	// saturation is a fraction of a node's share of a rate quota. A node that uses at least this fraction is assumed to need a larger
+	// share.
 	saturation = 0.9
 	// negligible is the threshold below which a rate is reported as 0.
 	negligible = 0.01
 )
 
-// bucket is a token bucket whose balance may go negative (debt). A message of any size is admitted when there is no debt, and
-// the next message waits until the resulting debt is repaid.
+// bucket is a token bucket whose balance may go negative. A negative balance is called debt. Without debt, the bucket admits a message of
+// any size. If that creates debt, the next message waits until the debt is repaid.
 type bucket struct {
 	share    float64 // tokens per second
 	tokens   float64
 	filledAt time.Time
 
-	// Demand is measured by how many refill tokens fit into the bucket. Repaying a debt therefore counts as demand.
-	offered, absorbed float64 // refill tokens generated, and those that fit, since the last measurement
+	// Demand is measured as the number of refill tokens that did not overflow the bucket. Repaying debt therefore counts as demand.
+	offered, absorbed float64 // refill tokens generated, and tokens actually added, since the last measurement
 	demand            RateDemand
 }
 
@@ -42,7 +43,7 @@ func (b *bucket) fill(now time.Time) {
 	b.tokens, b.filledAt = tokens, now
 }
 
-// wait returns how long it takes to pay the debt, or 0 if there is none.
+// wait returns the time needed to repay the debt, or 0 if there is no debt.
 func (b *bucket) wait() time.Duration {
 	if b.tokens >= 0 && b.share > 0 {
 		return 0
@@ -53,7 +54,7 @@ func (b *bucket) wait() time.Duration {
 	return max(time.Duration(-b.tokens/b.share*float64(time.Second)), minWait)
 }
 
-// measure ends an interval. waiting is the highest number of connections that waited at once.
+// measure updates b.demand at the end of an interval. The last argument is the peak number of waiting connections.
 func (b *bucket) measure(interval time.Duration, waiting int) {
 	d := RateDemand{PerSecond: (b.demand.PerSecond + b.absorbed/interval.Seconds()) / 2}
 	if d.PerSecond < negligible {
@@ -65,9 +66,9 @@ func (b *bucket) measure(interval time.Duration, waiting int) {
 	b.demand, b.offered, b.absorbed = d, 0, 0
 }
 
-// fairShare returns the most that this node may use of limit, by weighted max-min fairness. Nodes with low demand keep what
-// they use, and the rest is split in proportion to each node's waiting connections. An idle node thus reserves nothing, but
-// can start publishing at once. fairShare reorders the others slice.
+// fairShare returns this node's share of the limit, using weighted max-min fairness. A node with low demand keeps its current rate. The
+// remainder is split in proportion to each node's waiting connections. An idle node thus reserves nothing, but can start publishing
+// immediately. fairShare reorders its slice argument.
 func fairShare(limit float64, own RateDemand, others []RateDemand) float64 {
 	weight := float64(max(own.Waiting, 1))
 	total := weight

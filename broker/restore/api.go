@@ -1,8 +1,8 @@
-// Package restore loads the queues and the MQTT state of a backup into a cluster. It is a node's part of a restore,
-// behind the routes under /api/warren/restore. Package cmd/restore decides what to restore, and calls these routes.
+// Package restore loads a backup's queues and MQTT state into a cluster. It implements the server side of the /api/warren/restore routes.
+// The client side, package cmd/restore, decides what to restore.
 //
-// A node keeps no state between requests. Each queue records which backup it is loading and how many messages it has,
-// so every operation can be repeated through any node.
+// A node keeps no state between requests. Each queue records the backup's ID and the number of messages loaded, so any operation can be
+// retried on any node.
 package restore
 
 import (
@@ -13,14 +13,14 @@ import (
 	"github.com/warrenmq/warren/broker/backup"
 )
 
-// IDOf returns the number under which queues record a backup. It is never 0.
+// IDOf returns the numeric ID that queues use for a backup. The ID is never 0.
 func IDOf(h *backup.Header) uint64 { return max(binary.BigEndian.Uint64(h.ID[:]), 1) }
 
 // Name identifies a queue or an exchange.
 type Name struct {
 	VHost    string `json:"vhost"`
 	Name     string `json:"name"`
-	Exchange bool   `json:"exchange,omitempty"` // the name refers to an exchange that stores messages in a hidden queue
+	Exchange bool   `json:"exchange,omitempty"` // set if the name refers to an exchange with a hidden queue
 }
 
 // NameOf returns the name of a backup's queue.
@@ -69,14 +69,14 @@ type Request struct {
 	Queues []Queue `json:"queues"`
 }
 
-// State describes how a queue in the cluster relates to its counterpart in the backup.
+// State is the result of comparing a queue in the cluster with the same queue in the backup.
 type State string
 
 // The states of a queue.
 const (
 	Missing  State = "missing"
 	Empty    State = "empty"
-	Occupied State = "occupied" // the queue has other messages, used offsets, another type or another unfinished restore
+	Occupied State = "occupied" // conflict: unrelated messages, offsets already used, a different type or another unfinished restore
 	Partial  State = "partial"  // the restore has begun
 	Complete State = "complete"
 	Failed   State = "failed"
@@ -86,8 +86,8 @@ const (
 type Status struct {
 	Name
 	State  State  `json:"state"`
-	Loaded uint64 `json:"loaded"` // messages loaded from the backup so far, including by earlier attempts
-	// Reason explains the state Occupied or Failed. With Complete, it is a warning.
+	Loaded uint64 `json:"loaded"` // number of messages loaded from the backup, across all attempts
+	// Reason explains why State is Occupied or Failed. If State is Complete, Reason is a warning.
 	Reason string `json:"reason,omitempty"`
 }
 
@@ -98,15 +98,15 @@ type Report struct {
 	// The default user and virtual host of a new cluster. Set only by Check.
 	DefaultUser  string `json:"default_user,omitempty"`
 	DefaultVHost string `json:"default_vhost,omitempty"`
-	// MaxImportBytes, in the response to a check, is the largest definitions file that the caller may import.
+	// MaxImportBytes is the size limit for the caller's definitions import. It is set only in the response to a check.
 	MaxImportBytes int64 `json:"max_import_bytes,omitempty"`
-	// Limits, in the response to a check, has the cluster-wide limits that this node is configured with. The keys
-	// are "vhosts", "exchanges" and "queues".
+	// Limits holds the cluster-wide limits configured on this node, under the keys "vhosts", "exchanges" and "queues". It is set only in
+	// the response to a check.
 	Limits map[string]Limit `json:"limits,omitempty"`
-	// Format, in the response to a check, is the newest backup format that the node reads. 0 means 1.
+	// Format is the newest backup format supported by the node. Zero means format 1. It is set only in the response to a check.
 	Format uint32 `json:"format,omitempty"`
 
-	// Counts of MQTT retained messages, MQTT sessions and link checkpoints. Set only by Load.
+	// Counts of MQTT retained messages, MQTT sessions, and shovel and federation checkpoints. Set only by Load.
 	Retained    Counts `json:"retained,omitzero"`
 	Sessions    Counts `json:"sessions,omitzero"`
 	Checkpoints Counts `json:"checkpoints,omitzero"`
@@ -121,7 +121,7 @@ type Limit struct {
 // Counts are the outcomes for one type of record.
 type Counts struct {
 	Restored uint64 `json:"restored"`
-	Kept     uint64 `json:"kept"` // the cluster already has a different record, which was kept
+	Kept     uint64 `json:"kept"` // number of records skipped because the cluster already has a different record
 	Failed   uint64 `json:"failed"`
 	Reason   string `json:"reason,omitempty"` // describes the first failure
 }

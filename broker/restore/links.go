@@ -32,7 +32,7 @@ type Workers interface {
 	Apply(ctx context.Context, batch []workerstate.Command) ([]bool, error)
 }
 
-// Links moves the checkpoints of shovels and federation links into and out of backups.
+// Links backs up and restores the checkpoints of shovels and federation links.
 type Links struct {
 	Definitions core.Definitions
 	Workers     Workers
@@ -49,8 +49,9 @@ func shovelsOf(t *topology.Topology) map[workerstate.Key]topology.Parameter {
 	return shovels
 }
 
-// Checkpoints returns the checkpoints of one virtual host, or of all if vhost is empty. Call it before capturing the queues. A later
-// checkpoint could cover messages that the destination's backup lacks, and the restored shovel would skip them.
+// Checkpoints returns the checkpoints of one virtual host. An empty name selects all virtual hosts. Call Checkpoints before capturing the
+// queues. Otherwise a checkpoint could cover messages missing from the destination queue's backup, and the restored shovel would skip those
+// messages.
 func (l *Links) Checkpoints(vhost string) (list []*backup.Checkpoint) {
 	l.Workers.Read(func(s *workerstate.State) {
 		for r := range s.Records() {
@@ -85,7 +86,7 @@ func exportShovel(t *topology.Topology, cluster string, p topology.Parameter, c 
 		}
 		return identity
 	})
-	if err == nil { // a malformed shovel must not prevent a backup; its restore reports the error
+	if err == nil { // a malformed shovel must not prevent a backup, so the error is reported at restore time
 		c.Data = data
 	}
 }
@@ -133,8 +134,8 @@ func (l *checkpointLoader) add(ctx context.Context, c *backup.Checkpoint) error 
 	return l.flush(ctx)
 }
 
-// importShovel adapts a checkpoint to this cluster. A stream offset is kept only if the stream is restored from the same
-// backup. The shovel reads any other stream from the beginning.
+// importShovel adapts a shovel's checkpoint to this cluster. It keeps a stream offset only if the stream is restored from the same backup.
+// Otherwise the shovel reads the stream from the beginning.
 func (l *checkpointLoader) importShovel(ctx context.Context, c *backup.Checkpoint) error {
 	p, defined := l.shovels[c.Key]
 	if !defined {
@@ -153,7 +154,7 @@ func (l *checkpointLoader) importShovel(ctx context.Context, c *backup.Checkpoin
 	return err
 }
 
-// flush stores the pending checkpoints. It waits until the meta group's leader has assigned their links.
+// flush stores the pending checkpoints. A checkpoint must wait until the meta leader has assigned its shovel or federation link to a node.
 func (l *checkpointLoader) flush(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -176,7 +177,7 @@ func (l *checkpointLoader) flush(ctx context.Context) error {
 	return nil
 }
 
-// plan returns the commands for the pending checkpoints, and counts those that need none.
+// plan returns the commands that store the pending checkpoints. Checkpoints that need no command are only counted.
 func (l *checkpointLoader) plan(s *workerstate.State) (batch []workerstate.Command) {
 	l.pending = slices.DeleteFunc(l.pending, func(c *backup.Checkpoint) (done bool) {
 		r, known := s.Record(c.Key)

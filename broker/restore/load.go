@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	// batchBytes is the size at which a batch is sealed, as for publishes.
+	// batchBytes is the size at which a batch is sealed. Publish batches use the same size.
 	batchBytes = 256 << 10
-	// patience is how long a restore waits for a resource alarm to clear, or for a queue to have a leader.
+	// patience limits the wait for a resource alarm to clear or for a queue to get a leader.
 	patience = time.Minute
 )
 
-// Load loads the queues, MQTT state and checkpoints of a backup. The queues must already exist. Messages already loaded from
-// this backup are skipped. If overwrite is set, Load replaces existing MQTT state and shovel progress.
+// Load restores a backup's queue contents, MQTT state and checkpoints. The queues must already exist. Messages already loaded from this
+// backup are skipped. If overwrite is set, Load replaces existing MQTT state and shovel progress.
 //
-// The report is valid even on error, in which case its last queue is the one that was being loaded.
+// The report is valid even if Load fails. Its last entry then describes the queue that was being loaded.
 func (s *Service) Load(ctx context.Context, file io.Reader, overwrite bool) (report Report, err error) {
 	report.Queues = []Status{}
 	r, err := backup.NewReader(file)
@@ -57,7 +57,7 @@ func (s *Service) Load(ctx context.Context, file io.Reader, overwrite bool) (rep
 			err = mqtt.addSession(ctx, record)
 		case *backup.Checkpoint:
 			err = links.add(ctx, record)
-		} // other records are skipped: their queue is already complete or has failed
+		} // skip any other record; it belongs to a completed or failed queue
 		switch {
 		case err == io.EOF:
 			return report, links.flush(ctx)
@@ -135,7 +135,7 @@ func (s *Service) awaitAlarms(ctx context.Context, id queue.ID) error {
 	}
 }
 
-// limitWarning describes what a length limit does with restored messages that exceed it.
+// limitWarning returns a warning if the restored messages exceed the queue's length limit.
 func limitWarning(s queue.Settings, messages, bytes uint64) string {
 	var excess string
 	switch {
@@ -159,12 +159,12 @@ func limitWarning(s queue.Settings, messages, bytes uint64) string {
 type batcher struct {
 	reader    *backup.Reader
 	builder   *queue.RestoreBuilder
-	skip      uint64 // records that the queue already has
+	skip      uint64 // number of records to skip because the queue already has them
 	left      uint64 // unread messages
 	records   uint64 // unread deduplication records
 	done      bool
 	windows   windowMapper
-	session   queue.ID  // the queue, if it belongs to an MQTT session
+	session   queue.ID  // queue ID; set only for an MQTT session's queue
 	converter Converter // set only for an MQTT session's queue
 
 	queuedBytes uint64 // total body size of the backup.Queued messages read so far
@@ -177,13 +177,13 @@ func (b *batcher) next() ([]byte, error) {
 	for ; b.left > 0 && b.builder.Bytes() < batchBytes; b.left-- {
 		record, err := b.reader.Next()
 		m, ok := record.(*backup.Message)
-		if !ok { // err is not nil or io.EOF here, because the Reader verifies the message count
+		if !ok { // err is neither nil nor io.EOF here, because the Reader verifies the message count
 			return nil, fmt.Errorf("read the queue's messages: %w", err)
 		}
 		if m.State == backup.Queued {
 			b.queuedBytes += uint64(len(m.Body))
 		}
-		if b.converter != nil && !m.Died { // do not readdress dead letters, which were meant for another session
+		if b.converter != nil && !m.Died { // do not readdress a dead-lettered message, because it was meant for another session
 			m.Extensions = b.converter.Readdress(m.Extensions, b.session)
 		}
 		if b.skip > 0 {
@@ -196,7 +196,8 @@ func (b *batcher) next() ([]byte, error) {
 	return b.builder.Seal(b.done), nil
 }
 
-// nextDeduplication returns a batch for the next deduplication record, or the one that completes the restore.
+// nextDeduplication returns a batch for the next deduplication record. After the last record, it returns the batch that completes the
+// restore.
 func (b *batcher) nextDeduplication() ([]byte, error) {
 	for b.records > 0 {
 		b.records--

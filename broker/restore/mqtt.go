@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 )
 
-// Limits on in-flight MQTT records, which leave room in the store's queue for client commands.
+// These limits on in-flight MQTT records keep a restore from crowding client commands out of the store's queue.
 const (
 	mqttRecords = 1024
 	mqttBytes   = 4 << 20
@@ -17,13 +17,13 @@ const (
 	exchangeBytes = 24 // bytes counted for each unfinished QoS 2 handshake
 )
 
-// mqttLoader submits MQTT records in groups, so that they share commits.
+// mqttLoader submits several MQTT records at a time, so that they share commits.
 type mqttLoader struct {
 	service   *Service
 	backup    uint64
 	overwrite bool
 
-	records, bytes int // submitted but not finished yet
+	records, bytes int // count and total size of the records in flight
 	pending        sync.WaitGroup
 
 	mu                 sync.Mutex
@@ -52,8 +52,8 @@ func (l *mqttLoader) addSession(ctx context.Context, s *backup.Session) error {
 	return nil
 }
 
-// attachOutbound links a session's in-flight MQTT deliveries to its queue. If the queue's sequence numbers differ from the backup's, the
-// in-flight state would refer to the wrong messages, so it is dropped and the messages are resent.
+// attachOutbound links a session's in-flight MQTT deliveries to the session's queue. If the queue was renumbered, the in-flight state would
+// refer to the wrong messages. In that case, the state is dropped and the messages are resent.
 func (l *mqttLoader) attachOutbound(ctx context.Context, s *backup.Session) error {
 	x := s.Exchanges
 	if len(x.Released)+len(x.Pinned) == 0 {

@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// rawNames carries the queue names that are not valid UTF-8, which JSON strings would corrupt. The key is the queue's position in a Request
-// or Report, and the value is the virtual host and the name.
+// rawNames carries names that are not valid UTF-8, because JSON strings would corrupt them. Each key is a queue's position in a Request or
+// Report. Each value holds the virtual host and the queue name.
 type rawNames map[int][2][]byte
 
 func (raw rawNames) add(at int, n Name) {

@@ -10,9 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Sequence numbers are visible to clients in two places: as stream offsets, and as packet IDs for an MQTT session's queue. A
-// session queue that has already held messages keeps its own numbering instead of the backup's, because the client has seen
-// those numbers.
+// Clients see sequence numbers as stream offsets and as MQTT packet IDs. If an MQTT session's queue has already held messages, the client
+// has seen that queue's numbers. The queue therefore keeps its own numbering and ignores the numbers in the backup.
 
 const renumberedWarning = "it has had other messages, so the restored ones have new MQTT packet IDs, and those that were in flight are delivered again; " +
 	"to keep the IDs, delete the queue and restore it with --overwrite"
@@ -22,7 +21,7 @@ func isSessionQueue(name string) bool {
 	return strings.HasPrefix(name, "mqtt-subscription-") && strings.HasSuffix(name, "qos1")
 }
 
-// nextSeq returns queue.Restore.Next for a queue that is to be loaded.
+// nextSeq returns the value of queue.Restore.Next to use when loading a queue.
 func (s *Service) nextSeq(want Queue, have leader.RestoreStatus, backup uint64) uint64 {
 	if want.SessionNextSeq == 0 {
 		return want.NextSeq
@@ -35,7 +34,7 @@ func (s *Service) nextSeq(want Queue, have leader.RestoreStatus, backup uint64) 
 	return 0
 }
 
-// numberedQueue returns the queue's ID if it kept the backup's sequence numbers, and 0 otherwise. It needs level 4.
+// numberedQueue returns the queue's ID if the queue kept the backup's sequence numbers, and 0 otherwise. The check requires level 4.
 func (s *Service) numberedQueue(ctx context.Context, name Name, backup uint64) (queue.ID, error) {
 	q, ok := s.find(name)
 	if !ok || q.Group == 0 {
@@ -48,7 +47,7 @@ func (s *Service) numberedQueue(ctx context.Context, name Name, backup uint64) (
 	return q.ID, nil
 }
 
-// progress returns a queue's restore status, or the zero value if its group has not created the queue yet.
+// progress returns a queue's restore status. It returns the zero value if the queue does not exist in its group yet.
 func (s *Service) progress(ctx context.Context, id queue.ID) (leader.RestoreStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

@@ -18,22 +18,22 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// concurrency limits the queues that one request works on at a time.
+// concurrency limits the number of queues processed in parallel per request.
 const concurrency = 64
 
-// ErrInvalid means that a request cannot be carried out as it is.
+// ErrInvalid means that a restore request is invalid.
 var ErrInvalid = errors.New("invalid restore request")
 
 // Groups sends requests to queue leaders.
 type Groups interface {
 	RestoreStatus(ctx context.Context, id queue.ID) (leader.RestoreStatus, error)
-	// Restore applies the batches of a queue.RestoreBuilder once each and in order, until next returns io.EOF.
+	// Restore applies the batches from a queue.RestoreBuilder in order, each exactly once. It stops when the callback returns io.EOF.
 	Restore(ctx context.Context, id queue.ID, next func() ([]byte, error)) error
 }
 
 // Converter knows the stored form of MQTT messages.
 type Converter interface {
-	// Readdress returns the extensions of a message for a session's queue that has a new ID.
+	// Readdress returns a message's extensions, updated with the new ID of the session's queue.
 	Readdress(e queue.Extensions, to queue.ID) queue.Extensions
 }
 
@@ -55,7 +55,7 @@ type Service struct {
 func (s *Service) Check(ctx context.Context, r Request) (Report, error) {
 	report, err := s.each(ctx, r, func(want Queue) (Status, error) {
 		switch q, err := s.findReplicated(want); {
-		case errors.Is(err, errOtherType): // report it here: the definitions do not reveal a conflicting exclusive queue
+		case errors.Is(err, errOtherType): // report the conflict here, because exported definitions omit exclusive queues
 			return Status{State: Occupied, Reason: otherType}, nil
 		case err != nil:
 			return Status{State: Missing}, nil
@@ -82,8 +82,8 @@ func (s *Service) limits() map[string]Limit {
 	return limits
 }
 
-// Delete deletes queues and exchanges with their messages, so that they can be restored. The deleted callback runs, possibly
-// concurrently, for each object that existed.
+// Delete deletes queues and exchanges, including their messages, to prepare for a restore. The callback runs for each deleted object,
+// possibly concurrently.
 func (s *Service) Delete(ctx context.Context, r Request, deleted func(Name)) (Report, error) {
 	return s.each(ctx, r, func(want Queue) (Status, error) {
 		var err error
@@ -110,7 +110,7 @@ func (s *Service) Begin(ctx context.Context, r Request) (Report, error) {
 		if err != nil {
 			return Status{}, err
 		}
-		if want.Paused && !want.Exchange { // pause before the restore can complete, because a retry skips completed queues
+		if want.Paused && !want.Exchange { // pause the queue before completing its restore, because a retry skips completed queues
 			if _, err := s.Definitions.Apply(ctx, topology.PauseQueue{VHost: q.VHost, Name: q.Name, Paused: true}); err != nil {
 				return Status{}, err
 			}
@@ -166,7 +166,7 @@ func (s *Service) each(ctx context.Context, r Request, do func(Queue) (Status, e
 	return report, cmp.Or(errs...)
 }
 
-// outcome completes the status of a queue. It returns the errors that must stop the restore of all queues.
+// outcome fills in a queue's final status. It returns an error only if the whole restore must stop.
 func outcome(name Name, status Status, err error) (Status, error) {
 	status.Name = name
 	if err == nil {
@@ -211,7 +211,7 @@ const otherType = "is not replicated, or has a different type than in the backup
 
 var errOtherType = errors.New("the queue " + otherType)
 
-// findReplicated finds a queue that can take the messages of want.
+// findReplicated looks up the destination queue for a backed-up queue, and checks that it can store the messages.
 func (s *Service) findReplicated(want Queue) (topology.Queue, error) {
 	q, ok := s.find(want.Name)
 	switch {

@@ -33,7 +33,7 @@ func benchRoute(b *testing.B, f *fixture, exchange, key string, headers topology
 	})
 }
 
-// manyQueues binds n queues to amq.direct and leaves them reachable by name.
+// manyQueues binds n queues to amq.direct. The queues are also reachable through the default exchange.
 func manyQueues(b *testing.B, n int) *fixture {
 	f := newFixture(b)
 	for i := range n {

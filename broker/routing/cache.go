@@ -14,8 +14,7 @@ const (
 	maxCachedQueues = 16 << 10 // total queue IDs across all cached routes
 )
 
-// admitEvery makes the cache store only every Nth miss. Frequent routes are still cached soon, and one-off keys cost
-// little.
+// admitEvery is the number of cache misses per insertion. Frequent routes are still cached quickly, and one-off keys cost little.
 const admitEvery = 4
 
 // Cache caches the routes of one channel, so that a repeated route costs one lookup and no lock. A result stays valid
@@ -31,8 +30,7 @@ type Cache struct {
 
 type routeKey struct{ exchange, key string }
 
-// route is a cached result, valid while x has the same generation. Results with Delayed or Silent queues are not
-// cached.
+// route is a cached result. It is valid until the generation of exchange x changes. Results with Delayed or Silent queues are not cached.
 type route struct {
 	x          *exchange
 	definition *topology.Exchange
@@ -77,8 +75,8 @@ func (c *Cache) Route(exchange, key string, also []string, m Message) Result {
 	return out
 }
 
-// find routes through the table into c.fresh. It also returns the exchange's generation and whether to cache the
-// result.
+// find handles a cache miss. It queries the table and stores the queues in c.fresh. It also returns the exchange's generation and whether
+// to cache the result.
 func (c *Cache) find(name string, r *request) (out Result, x *exchange, generation uint64, keep bool) {
 	out.Queues = c.fresh[:0]
 	c.table.mu.RLock()

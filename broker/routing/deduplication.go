@@ -7,11 +7,11 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// A deduplicating exchange drops nothing itself. Instead, each downstream queue checks the message against its own window for
-// that exchange. Routing visits deduplicating exchanges last, so a queue that is also reachable by an ordinary path is not
-// checked. If several deduplicating paths reach a queue, only the first path's exchanges apply.
+// A deduplicating exchange does not drop messages itself. Instead, each downstream queue keeps a deduplication window for that exchange and
+// checks messages against the window. Routing visits deduplicating exchanges last, so a queue skips the check if an ordinary path also
+// reaches it. If several deduplicating paths reach a queue, only the first path's exchanges apply.
 
-// checkFor returns the check for a message that reaches all its queues through x, or nil if x does not deduplicate.
+// checkFor returns the duplicate check to use when all of a message's routes pass through x. It returns nil if x does not deduplicate.
 func checkFor(x *topology.Exchange) *queue.DuplicateCheck {
 	if !x.Deduplication().Enabled() {
 		return nil
@@ -19,7 +19,7 @@ func checkFor(x *topology.Exchange) *queue.DuplicateCheck {
 	return queue.NewDuplicateCheck(queue.ExchangeWindow{Exchange: x.Serial, Settings: x.Deduplication()})
 }
 
-// deferredExchange is a deduplicating exchange that a walk has reached.
+// deferredExchange is a deduplicating exchange whose traversal is postponed to the end of a walk.
 type deferredExchange struct {
 	x      *exchange
 	parent int      // 1-based index of the deferred exchange that led here; 0: none
@@ -31,7 +31,7 @@ type progress struct{ queues, delayed, histories int }
 
 func (w *walk) progress() progress { return progress{len(w.queues), len(w.delayed), len(w.histories)} }
 
-// found lists the queues that the walk found between two points.
+// found returns the queues added to the walk between two progress marks.
 func (w *walk) found(from, to progress) []queue.ID {
 	return slices.Concat(w.queues[from.queues:to.queues], w.delayed[from.delayed:to.delayed], w.histories[from.histories:to.histories])
 }
@@ -46,7 +46,7 @@ func (w *walk) enterDeferred(v *vhost) {
 	}
 }
 
-// duplicateCheck says which windows apply to which of the queues that the walk has found. It returns nil if none do.
+// duplicateCheck returns a check that lists the affected queues for each deduplicating exchange. It returns nil if no queue is affected.
 func (w *walk) duplicateCheck() *queue.DuplicateCheck {
 	start := progress{queues: w.from}
 	switch {

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// windows describes a result's duplicate check as exchange:queues, with * for all queues.
+// windows formats a result's duplicate check as "exchange:queues". An asterisk means all queues.
 func (f *fixture) windows(r Result) string {
 	var list []string
 	for _, w := range r.DuplicateCheck.Windows() {

@@ -2,13 +2,13 @@ package routing
 
 import "github.com/warrenmq/warren/broker/topology"
 
-// federationUpstream routes like a fanout exchange, but drops messages that have reached the hop limit or already passed
-// through the downstream cluster and virtual host.
+// federationUpstream routes like a fanout exchange, but prevents loops. It drops a message that has reached the hop limit or has already
+// passed through the downstream cluster's virtual host.
 type federationUpstream struct {
 	fanout
 	maxHops        int64
 	cluster, vhost string
-	named          bool // the link named its downstream, which RabbitMQ before 3.8.9 does not do
+	named          bool // whether the federation link named its downstream; RabbitMQ before 3.8.9 omits the name
 }
 
 func newFederationUpstream(def *topology.Exchange) *federationUpstream {

@@ -15,7 +15,7 @@ func TestAFederationUpstreamExchangeStopsAtTheHopLimitAndAtCycles(t *testing.T) 
 	f.bind("link", "q", "", nil)
 	hop := func(cluster, vhost any) any { return map[string]any{"cluster-name": cluster, "vhost": vhost} }
 	cache := NewCache(f.table, "/")
-	for range admitEvery { // repeat often enough that a wrongly cached result would show
+	for range admitEvery { // repeat enough times to expose a wrongly cached result
 		for _, c := range []struct {
 			received any
 			want     string

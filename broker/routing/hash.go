@@ -9,10 +9,11 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// ring implements x-consistent-hash. Each destination owns a range of buckets, sized by the key of its first binding,
-// and a jump hash picks a message's bucket. Adding or removing a binding remaps as few keys as it can.
+// ring implements x-consistent-hash. Each destination owns a range of buckets. The key of the destination's first binding gives the number
+// of buckets. A jump hash picks each message's bucket. Adding a destination moves keys only to that destination. Removing a destination
+// shifts all later ranges.
 //
-// Destinations are ordered by binding serial, which is the same on every node.
+// Destinations are sorted by the serial numbers of their bindings, so every node uses the same order.
 type ring struct {
 	header, property string // which header or property to hash; if both are empty, the routing key is hashed
 	bindings         []ringBinding
@@ -108,7 +109,7 @@ func hashValue(v any) uint64 {
 	return hashString(b.Identity())
 }
 
-// canonical converts equal values of different types to one type.
+// canonical normalizes the type of v, so that equal values hash identically.
 func canonical(v any) any {
 	if n, ok := topology.Integer(v); ok {
 		return n
@@ -130,8 +131,8 @@ func hashString(s string) uint64 {
 	return h ^ h>>33
 }
 
-// jump is Lamping and Veach's consistent hash: when buckets are added at the end, a
-// key stays where it is or moves to one of them.
+// jump implements Lamping and Veach's jump consistent hash. When buckets are appended, each key either stays in its bucket or moves to a
+// new bucket.
 func jump(key uint64, buckets int) int {
 	b, j := int64(-1), int64(0)
 	for j < int64(buckets) {

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// headers routes by the message's headers, which it tests with a filter for each binding.
+// headers routes by message headers. Each binding has a filter that tests the headers.
 type headers struct {
 	compile  func(*topology.Binding) filter
 	bindings []headersBinding
@@ -66,8 +66,8 @@ type condition struct {
 	value  any
 }
 
-// argumentFilter is the filter of a binding to a headers exchange. Without conditions, x-match=all matches every
-// message and x-match=any matches none.
+// argumentFilter builds the filter for a headers exchange binding. If the binding has no conditions, x-match=all always matches and
+// x-match=any never matches.
 func argumentFilter(b *topology.Binding) filter {
 	var matchAny, withX bool
 	switch b.Arguments[topology.HeadersMatch] {

@@ -14,7 +14,7 @@ const (
 	noStoreHeader = "x-recent-history-no-store"
 )
 
-// waits routes a delayed message to the hidden queue of an x-delayed-message exchange, and reports whether it did.
+// waits reports whether an x-delayed-message exchange must delay the message. If so, it routes the message to the exchange's hidden queue.
 func (w *walk) waits(x *exchange) bool {
 	id := x.definition.DelayQueue
 	if id == 0 || w.waited || w.delay() <= 0 {
@@ -25,7 +25,7 @@ func (w *walk) waits(x *exchange) bool {
 	return true
 }
 
-// delay returns the requested delay. A delay above the maximum of RabbitMQ's plugin counts as 0.
+// delay returns the requested delay. It returns 0 if the delay exceeds the maximum supported by RabbitMQ's plugin.
 func (w *walk) delay() time.Duration {
 	ms, ok := Delay(w.readHeaders())
 	if !ok || ms <= 0 || ms > math.MaxUint32 {
@@ -34,7 +34,7 @@ func (w *walk) delay() time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// Delay reads the header x-delay, in milliseconds: a number of any kind, or a string of digits.
+// Delay returns the x-delay header in milliseconds. The header may be any numeric type or a string of digits.
 func Delay(headers topology.Arguments) (ms int64, ok bool) {
 	if ms, ok := topology.Integer(headers[delayHeader]); ok {
 		return ms, true
@@ -58,7 +58,7 @@ func truncate(f float64) (int64, bool) {
 	return int64(f), true
 }
 
-// remember routes the message to the history of an x-recent-history exchange, for future bindings.
+// remember routes the message to the hidden queue of an x-recent-history exchange. That history is replayed to future bindings.
 func (w *walk) remember(x *exchange) {
 	if id := x.definition.HistoryQueue; id != 0 && w.readHeaders()[noStoreHeader] != true {
 		w.histories = append(w.histories, id)

@@ -27,7 +27,7 @@ func (t *targets) at(i int) target {
 	return target{exchange: t.exchanges[i-len(t.queues)]}
 }
 
-// local implements x-local-random, which picks one bound queue whose leader is on this node.
+// local implements x-local-random. It picks at random among the bound queues led by this node.
 type local struct{ targets }
 
 func (l *local) add(_ *topology.Binding, to target)    { l.targets.add(to) }

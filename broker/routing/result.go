@@ -13,11 +13,10 @@ type Result struct {
 	Exchange *topology.Exchange
 	// Queues are the destination queues, without duplicates. The slice is borrowed.
 	Queues []queue.ID
-	// Silent is the number of x-recent-history queues at the end of Queues. A message that goes only to those queues,
-	// and is not delayed, is unroutable.
+	// Silent is the number of hidden x-recent-history queues at the end of Queues. These queues do not make a message count as routed.
 	Silent int
-	// Delayed lists the hidden queues of x-delayed-message exchanges in which the message must wait. It is published to
-	// them with Delay as its TTL, regardless of its own expiration. The slice is borrowed.
+	// Delayed lists the hidden x-delayed-message queues that must hold the message. In these queues, Delay replaces the message's own TTL.
+	// The slice is borrowed.
 	Delayed []queue.ID
 	Delay   time.Duration
 	// DuplicateCheck must be attached to the message. It is nil unless the route includes a deduplicating exchange.

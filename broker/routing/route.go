@@ -8,13 +8,13 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Route finds the destination queues of a message. The "also" slice holds additional routing keys (CC and BCC). m is called
-// only if an exchange needs headers or properties, and must not call the table.
+// Route finds a message's destination queues. The "also" slice holds additional routing keys (CC and BCC). Route calls the methods of m
+// only if an exchange needs headers or properties. Those methods must not call the Table.
 func (t *Table) Route(vhost, exchange, key string, also []string, m Message) Result {
 	return t.find(vhost, exchange, &request{key: key, also: also, message: m})
 }
 
-// RouteDelayed continues routing a message whose delay at an x-delayed-message exchange has elapsed.
+// RouteDelayed resumes routing at an x-delayed-message exchange after the message's delay has elapsed.
 func (t *Table) RouteDelayed(vhost, exchange, key string, also []string, m Message) Result {
 	return t.find(vhost, exchange, &request{key: key, also: also, message: m, waited: true})
 }
@@ -32,7 +32,7 @@ func (t *Table) find(vhost, exchange string, r *request) (out Result) {
 	return out
 }
 
-// Exchange finds an exchange's definition, nil when there is none.
+// Exchange returns an exchange's definition, or nil if the exchange does not exist.
 func (t *Table) Exchange(vhost, name string) *topology.Exchange {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -42,8 +42,8 @@ func (t *Table) Exchange(vhost, name string) *topology.Exchange {
 	return nil
 }
 
-// route routes a message from exchange x and appends its queues to out.Queues. It returns the inputs that affected the result but that a
-// Cache cannot track, such as headers or randomness.
+// route routes a message from exchange x and appends the destinations to out.Queues. It returns the uncacheable inputs that affected the
+// result, such as headers or randomness.
 func (t *Table) route(v *vhost, x *exchange, r *request, out *Result) dependence {
 	out.Exchange = x.definition
 	if x.matcher == nil && len(r.also) == 0 { // fast path for the default exchange
@@ -67,7 +67,7 @@ type request struct {
 	key     string
 	also    []string
 	message Message
-	waited  bool // its x-delayed-message delay has elapsed
+	waited  bool // whether the message's x-delay has already elapsed
 }
 
 // dependence is a set of routing inputs that a Cache cannot track.
@@ -76,7 +76,7 @@ type dependence uint8
 const (
 	onHeaders dependence = 1 << iota
 	onProperties
-	onQueueNames // the set of queues, which the default exchange uses but its generation does not track
+	onQueueNames // the set of queue names; the default exchange's generation does not track changes to it
 	onChance     // randomness or leader placement
 )
 
@@ -100,7 +100,7 @@ type walk struct {
 	topic topicScratch
 }
 
-// walks pools walk values to reuse their buffers. Those buffers must not be referenced after the walk ends.
+// walks is a pool for reusing walk values and their buffers. A walk's buffers must not be referenced after the walk ends.
 var walks = sync.Pool{New: func() any { return new(walk) }}
 
 func (w *walk) run(v *vhost, x *exchange) {
@@ -109,7 +109,7 @@ func (w *walk) run(v *vhost, x *exchange) {
 	w.enterDeferred(v)
 }
 
-// follow routes through the exchanges in w.path[from:], deferring the deduplicating ones.
+// follow visits the exchanges in w.path[from:]. It defers any deduplicating exchange.
 func (w *walk) follow(v *vhost, from, parent int) {
 	for i := from; i < len(w.path); i++ { // the loop appends to path
 		if x := w.path[i]; x.check == nil {
@@ -150,7 +150,7 @@ func (w *walk) matchDefault(v *vhost) {
 	}
 }
 
-// keyAt returns the routing key if i is -1, and otherwise additional key i.
+// keyAt returns the primary routing key if i is -1, and w.also[i] otherwise.
 func (w *walk) keyAt(i int) string {
 	if i < 0 {
 		return w.key
@@ -201,7 +201,7 @@ func (w *walk) readProperty(name string) (string, bool) {
 	return w.message.Property(name)
 }
 
-// reach adds x to the path unless it was already visited, which breaks cycles.
+// reach adds x to the path. To break cycles, it skips an already visited exchange.
 func (w *walk) reach(x *exchange) {
 	const few = 16 // up to this size, a linear search is faster than a map
 	if len(w.path) < few {
@@ -223,7 +223,7 @@ func (w *walk) reach(x *exchange) {
 	w.path = append(w.path, x)
 }
 
-// result stores the deduplicated queues in out, followed by the history queues.
+// result stores the distinct destination queues in out, followed by the history queues.
 func (w *walk) result(out *Result) {
 	out.DuplicateCheck = w.duplicateCheck()
 	if w.lists > 1 {

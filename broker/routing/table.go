@@ -35,7 +35,8 @@ type Config struct {
 type Message interface {
 	// Headers returns the headers table. It is called at most once.
 	Headers() topology.Arguments
-	// Property returns message_id, correlation_id or timestamp (in decimal), and whether it is present.
+	// Property returns the named property and reports whether it is present. The name is message_id, correlation_id or timestamp. A
+	// timestamp is formatted in decimal.
 	Property(name string) (string, bool)
 }
 
@@ -48,11 +49,11 @@ type Table struct {
 	vhosts map[string]*vhost
 }
 
-// vhost holds a vhost's exchanges and, for the default exchange, its queues by name.
+// vhost holds a virtual host's exchanges. It also indexes the queues by name for the default exchange.
 type vhost struct {
 	exchanges map[string]*exchange
 	queues    map[string]queue.ID
-	// alternates maps the name of an alternate exchange, which need not exist, to the exchanges that use it.
+	// alternates groups exchanges by the name of their alternate exchange. The alternate exchange need not exist.
 	alternates map[string][]*exchange
 }
 
@@ -63,9 +64,9 @@ type exchange struct {
 	hasAlt     bool
 	check      *queue.DuplicateCheck // nil unless it deduplicates
 	matcher    matcher               // nil for the default exchange
-	sources    []*exchange           // the exchanges that have bindings to this one, one for each binding
+	sources    []*exchange           // source exchange of each binding to this exchange; may contain duplicates
 
-	// generation increases whenever this exchange or a downstream one changes, which invalidates cached routes.
+	// generation increases whenever this exchange or any downstream exchange changes. An increase invalidates cached routes.
 	generation atomic.Uint64
 }
 
@@ -195,8 +196,8 @@ func (v *vhost) setAlternate(x *exchange, name string, has bool) {
 			delete(v.alternates, x.alternate)
 		}
 	}
-	// The default exchange cannot be an alternate exchange, because it has no explicit bindings. As in RabbitMQ, it
-	// cannot have one either, even through a policy.
+	// The default exchange has no explicit bindings, so it cannot serve as an alternate exchange. As in RabbitMQ, it also cannot have an
+	// alternate exchange of its own, even through a policy.
 	has = has && name != "" && x.definition.Name != ""
 	x.alternate, x.hasAlt = name, has
 	if has {

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// target is the destination of a binding: exchange if it is not nil, and otherwise queue.
+// target is the destination of a binding. It is a queue if the exchange field is nil.
 type target struct {
 	exchange *exchange
 	queue    queue.ID
@@ -14,7 +14,7 @@ type target struct {
 
 // targets is a set of destinations, reference-counted by their bindings.
 type targets struct {
-	queues    []queue.ID // sorted; new queues have the highest ids, so that adding is cheap
+	queues    []queue.ID // sorted by ID; adding a new queue is cheap because it has the highest ID
 	exchanges []*exchange
 	more      map[target]int // for a destination with several bindings, the number of bindings minus 1
 }

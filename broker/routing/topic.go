@@ -20,14 +20,14 @@ type topic struct {
 type node struct {
 	words map[string]*node
 	star  *node
-	hash  *node // the child for #; normalization ensures that it has no wildcard children
+	hash  *node // the child for #; after normalization, that child has no wildcard children
 	leaf  targets
 	slot  int // for a # node, its index in topicScratch.marks
 }
 
 func newTopic() *topic { return &topic{} }
 
-// normalize splits a pattern into words and normalizes each run of wildcards to stars followed by at most one #. For
+// normalize splits a pattern into words. It rewrites consecutive wildcards so that the stars come first, followed by at most one #. For
 // example, #.*.# becomes *.#.
 func normalize(pattern string) []string {
 	if pattern == "" {
@@ -136,10 +136,10 @@ func (t *topic) prune(n *node, word string) {
 
 // topicScratch holds reusable buffers for a topic match.
 type topicScratch struct {
-	current, next []*node // nodes other than #, reached before and after the current word
-	hashes        []*node // reached # nodes that have children; they stay active for all later words
+	current, next []*node // reachable nodes before and after the current word, excluding # nodes
+	hashes        []*node // reachable # nodes with children; a # node stays reachable for all later words
 	marks         []uint32
-	stamp         uint32 // the value in marks for # nodes reached in this match
+	stamp         uint32 // ID of the current match; stored in marks when a # node is reached
 }
 
 func (t *topic) match(w *walk) {
@@ -179,8 +179,8 @@ func (t *topic) matchKey(w *walk, key string) {
 	}
 }
 
-// enter adds n and its # child to the set of reachable nodes. n has only one parent, so it needs no duplicate check. The # matches all
-// remaining words, so its bindings match immediately.
+// enter adds n and its # child to the set of reachable nodes. A duplicate check for n is unnecessary, because n has only one parent. A #
+// matches all remaining words, so the bindings of the # child match immediately.
 func (s *topicScratch) enter(n *node, w *walk) {
 	s.next = append(s.next, n)
 	h := n.hash
@@ -200,7 +200,7 @@ func (s *topicScratch) begin(slots int) {
 		s.stamp = 0
 	}
 	s.stamp++
-	if s.stamp == 0 { // the stamp wrapped around, so old marks could match
+	if s.stamp == 0 { // the stamp wrapped around, so old marks could equal new stamps
 		clear(s.marks)
 		s.stamp = 1
 	}

@@ -24,7 +24,7 @@ func compareSQL(s scope, op Comparison, l, r value) value {
 	return boolean((l == r && l.kind != kindOpaque) == (op == Equal))
 }
 
-// SQLIn tests whether a value equals one of several expressions, in the sense of SQLCompare.
+// SQLIn tests whether a value equals one of several expressions. It uses the rules of SQLCompare.
 type SQLIn struct {
 	Operand Expr
 	List    []Expr
@@ -53,7 +53,7 @@ func (e SQLDivide) eval(s scope) value {
 	return null
 }
 
-// Remainder is the remainder of an integer division. It is null for other types, and for a division by zero.
+// Remainder is the remainder of an integer division. It is null if an operand is not an integer or the divisor is zero.
 type Remainder struct{ Left, Right Expr }
 
 func (e Remainder) eval(s scope) value {
@@ -64,7 +64,7 @@ func (e Remainder) eval(s scope) value {
 	return integer(l.integer % r.integer)
 }
 
-// Affix tests whether a string has a prefix and a suffix. It is false for other types.
+// Affix tests whether a string has the given prefix and suffix. It is false if the operand is not a string.
 type Affix struct {
 	Operand        Expr
 	Prefix, Suffix string

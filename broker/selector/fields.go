@@ -1,7 +1,7 @@
 package selector
 
-// Field is the value at an index of Fields. A parser numbers the identifiers of an expression, so that a caller can
-// supply only those values and needs no map.
+// Field refers to a value in Fields by index. The parser assigns an index to each identifier in an expression. The caller then supplies
+// values only for those identifiers, and needs no map.
 type Field struct{ Index int }
 
 func (e Field) eval(s scope) value { return s.fields.values[e.Index] }
@@ -27,11 +27,11 @@ func (f *Fields) SetFloat(i int, x float64) { f.values[i] = float(x) }
 // SetString sets field i to a string.
 func (f *Fields) SetString(i int, s string) { f.values[i] = value{kind: kindString, text: s} }
 
-// SetOpaque sets field i to a non-null value for which no comparison is true.
+// SetOpaque sets field i to an opaque value. The value is not null, but comparisons with it are never true.
 func (f *Fields) SetOpaque(i int) { f.values[i] = value{kind: kindOpaque} }
 
-// Matches reports whether e is true, and resets all fields to null. The work result is an upper bound on the steps spent on
-// string operations. All other costs are bounded by the size of e.
+// Matches reports whether e is true, and resets all fields to null. It also returns work, an upper bound on the number of steps in string
+// operations. All other costs are bounded by the size of e.
 func (f *Fields) Matches(e Expr) (ok bool, work int) {
 	f.work = 0
 	ok = e.eval(scope{fields: f}) == isTrue

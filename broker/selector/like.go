@@ -11,14 +11,14 @@ import (
 // Pattern decides whether a whole string matches.
 type Pattern interface{ Match(s string) bool }
 
-// The elements of a LIKE pattern that are not literal.
+// The wildcard elements of a LIKE pattern.
 const (
 	anyOne  rune = -1 // the _ wildcard
 	anyMany rune = -2 // the % wildcard
 )
 
-// CompileLike compiles a LIKE pattern, in which _ matches one byte and % any number of bytes. As in RabbitMQ, neither
-// matches a line feed. The escape, which is empty or one byte, makes the byte after it literal.
+// CompileLike compiles a LIKE pattern, in which _ matches one byte and % matches any number of bytes. As in RabbitMQ, neither wildcard
+// matches a line feed. The escape argument is empty or one byte. A byte after the escape is matched literally.
 func CompileLike(text, escape string) (Pattern, error) {
 	if len(escape) > 1 {
 		return nil, fmt.Errorf("the LIKE escape %.20q must be one ASCII character", escape)
@@ -38,8 +38,8 @@ func CompileLike(text, escape string) (Pattern, error) {
 // NoEscape means that a pattern has no escape character.
 const NoEscape rune = -1
 
-// CompileCharacterLike compiles a LIKE pattern as JMS defines it: _ matches one UTF-8 character and % any number of
-// characters, including line feeds. The escape makes the character after it literal.
+// CompileCharacterLike compiles a LIKE pattern by the JMS rules: _ matches one UTF-8 character and % matches any number of characters. Both
+// wildcards match line feeds. A character after the escape is matched literally.
 func CompileCharacterLike(text string, escape rune) (Pattern, error) {
 	var elements []rune
 	escaped := false
@@ -69,15 +69,14 @@ func wildcard(c rune) rune {
 	return c
 }
 
-// wildcards is a LIKE pattern as a bit-parallel automaton (the shift-and algorithm). Bit n of a state says that the
-// input so far can match the first n elements other than %. Matching never backtracks: each input byte costs one
-// step per 64 elements.
+// wildcards is a LIKE pattern compiled to a bit-parallel automaton (the shift-and algorithm). State bit n is set if the input so far can
+// match the first n pattern elements, not counting %. Matching never backtracks: each input byte costs one step per 64 elements.
 type wildcards struct {
 	characters bool     // the input is UTF-8, and wildcards match line feeds
-	last       int      // index of the state bit that means the whole pattern has matched
-	loops      []uint64 // bits of the elements that are followed by %
-	// rows holds one bit set of len(loops) words per distinct literal, marking the pattern elements that match the literal.
-	// Row 0 is for any other input.
+	last       int      // index of the state bit for a complete match
+	loops      []uint64 // bit set of the elements followed by %
+	// rows has one row per distinct literal. A row is a bit set of len(loops) words, and marks the pattern elements that match the literal.
+	// Row 0 is for all other input characters.
 	rows  []uint64
 	ascii [utf8.RuneSelf]uint16 // maps each ASCII character to its row in rows
 	other map[rune]uint16
@@ -162,8 +161,8 @@ func (p *wildcards) Match(s string) bool {
 	return state[p.last/64]>>(p.last%64)&1 != 0
 }
 
-// CompileRegexp compiles a PCRE expression. As in RabbitMQ, its first match must be the whole string, so "a|ab" does
-// not match "ab". Matching fails after pattern.MaxSteps.
+// CompileRegexp compiles a PCRE expression. As in RabbitMQ, the first match must cover the whole string, so "a|ab" does not match "ab".
+// Matching fails if it exceeds pattern.MaxSteps.
 func CompileRegexp(text string) (Pattern, error) {
 	if pattern.TooLarge(text) {
 		return nil, fmt.Errorf("the regular expression %.40q is too large; use fewer repetitions", text)

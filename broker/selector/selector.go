@@ -1,17 +1,15 @@
-// Package selector holds the expression tree of JMS message selectors and evaluates it over a message's headers.
-// It has no syntax of its own: package jms parses selector text, and package erlang parses the form that
-// rabbitmq-jms-client sends.
+// Package selector defines the expression tree of a JMS message selector and evaluates the tree against a message's headers. It has no
+// parser: package jms parses selector text, and package erlang parses the form sent by rabbitmq-jms-client.
 //
-// Evaluation uses SQL's three-valued logic. A missing header is null, an operation on null is null, and a selector
-// matches only if it is true. The nodes in this file compare values of different types as RabbitMQ does, and those
-// in strict.go follow the JMS specification. Where RabbitMQ fails the publisher's channel, as for arithmetic on a
-// string, the result is null.
+// Evaluation uses SQL's three-valued logic. A missing header is null, an operation on null is null, and a selector matches only if it is
+// true. The nodes in this file compare values of different types as RabbitMQ does. The nodes in strict.go follow the JMS specification.
+// Some operations, such as arithmetic on a string, make RabbitMQ close the publisher's channel. In Warren they evaluate to null.
 package selector
 
 import "slices"
 
-// Headers are the values that identifiers refer to. Booleans, integers, floats and strings are supported.
-// A value of any other type is null.
+// Headers maps identifiers to their values. Booleans, integers, floats and strings are supported. A value of any other type is treated as
+// null.
 type Headers = map[string]any
 
 // Expr is a node of an expression tree. A tree is immutable and safe for concurrent use. Evaluation is recursive, so a
@@ -27,7 +25,7 @@ type scope struct {
 // Matches reports whether e is true for the headers.
 func Matches(e Expr, h Headers) bool { return e.eval(scope{headers: h}) == isTrue }
 
-// Literal is a constant of a type that Headers supports.
+// Literal is a constant. See Headers for the supported types.
 type Literal struct{ Value any }
 
 func (e Literal) eval(scope) value { return valueOf(e.Value) }
@@ -60,7 +58,7 @@ type Or struct{ Left, Right Expr }
 
 func (e Or) eval(s scope) value { return logical(e.Left, e.Right, s, isTrue, isFalse) }
 
-// logical implements AND (decisive is false, neutral is true) and OR (the reverse), with three-valued logic.
+// logical implements three-valued AND and OR. AND passes decisive=false and neutral=true. OR passes the opposite values.
 func logical(left, right Expr, s scope, decisive, neutral value) value {
 	l := left.eval(s)
 	if l == decisive {
@@ -77,7 +75,7 @@ type IsNull struct{ Operand Expr }
 
 func (e IsNull) eval(s scope) value { return boolean(e.Operand.eval(s) == null) }
 
-// Comparison is a comparison operator, represented as the set of orderings (less, equal, greater) for which it is true.
+// Comparison is a comparison operator. It is stored as a set of accepted outcomes (less, equal, greater).
 type Comparison uint8
 
 // The comparison operators.
@@ -91,7 +89,7 @@ const (
 	GreaterOrEqual = Greater | Equal
 )
 
-// Compare compares two values. Numbers are less than booleans, which are less than strings.
+// Compare compares two values. Different types are ordered as follows: numbers < booleans < strings.
 type Compare struct {
 	Op          Comparison
 	Left, Right Expr
@@ -116,7 +114,7 @@ func (e Between) eval(s scope) value {
 	return boolean(compare(low, v) <= 0 && compare(v, high) <= 0)
 }
 
-// In tests whether a value is in a list. Unlike in Compare, an integer never equals a float.
+// In tests whether a value is in a list. Unlike Compare, it never treats an integer as equal to a float.
 type In struct {
 	Operand Expr
 	List    []Literal
@@ -130,7 +128,7 @@ func (e In) eval(s scope) value {
 	return boolean(slices.ContainsFunc(e.List, func(l Literal) bool { return valueOf(l.Value) == v }))
 }
 
-// Like tests whether a string matches a pattern. It is null for other types.
+// Like tests whether a string matches a pattern. It is null if the operand is not a string.
 type Like struct {
 	Operand Expr
 	Pattern Pattern

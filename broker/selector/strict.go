@@ -13,7 +13,7 @@ func (e StrictCompare) eval(s scope) value {
 	return compareStrictly(s, e.Op, e.Left.eval(s), e.Right.eval(s))
 }
 
-// bytesPerStep is how many bytes of a string comparison count as one unit of work; see Fields.Matches.
+// bytesPerStep is the number of bytes per unit of work in a string comparison. See Fields.Matches.
 const bytesPerStep = 16
 
 func compareStrictly(s scope, op Comparison, l, r value) value {
@@ -29,7 +29,7 @@ func compareStrictly(s scope, op Comparison, l, r value) value {
 	return boolean((l.text == r.text) == (op == Equal))
 }
 
-// StrictIn tests whether a value equals an element of a list, in the sense of StrictCompare.
+// StrictIn tests whether a value equals an element of a list. It uses the rules of StrictCompare.
 type StrictIn struct {
 	Operand Expr
 	List    []Literal

@@ -5,8 +5,7 @@ import (
 	"math"
 )
 
-// kind is the type of a value. Values of different kinds compare in this order, except that integers and floats
-// compare by value.
+// kind is the type of a value. Values of different kinds sort in the order below, but integers and floats compare by value.
 type kind uint8
 
 const (
@@ -15,10 +14,10 @@ const (
 	kindFloat
 	kindSymbol
 	kindString
-	kindOpaque // a table or an array in Fields, which is not null but cannot be compared
+	kindOpaque // a table or array stored in Fields; neither null nor comparable
 )
 
-// value is the result of an expression. Only the field of its kind is set.
+// value is the result of an expression. Its kind determines which field is set.
 type value struct {
 	kind    kind
 	integer int64
@@ -90,7 +89,7 @@ func (v value) asFloat() float64 {
 	return v.float
 }
 
-// compare returns -1, 0 or 1 for two values that are not null.
+// compare returns -1, 0 or 1. Neither value may be null.
 func compare(a, b value) int {
 	switch {
 	case a.kind == kindInteger && b.kind == kindFloat:
@@ -139,7 +138,7 @@ func calculate(op Operator, a, b value) value {
 	return notANumber
 }
 
-// calculateInteger returns false for a division, and for a result that does not fit 64 bits.
+// calculateInteger applies op to two integers. It returns false if op is a division or the result overflows int64.
 func calculateInteger(op Operator, a, b int64) (n int64, ok bool) {
 	switch op {
 	case Add:

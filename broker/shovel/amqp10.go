@@ -28,7 +28,7 @@ func parseEnd10(f *fields, prefix string) end {
 	return e
 }
 
-// warnOfIgnoredKeys10 accepts, with a warning, the AMQP 1.0 keys that RabbitMQ has ignored since 4.2.
+// warnOfIgnoredKeys10 accepts obsolete AMQP 1.0 keys with a warning. RabbitMQ has ignored these keys since version 4.2.
 func warnOfIgnoredKeys10(f *fields) {
 	for _, key := range []string{"dest-properties", "dest-application-properties", "dest-message-annotations"} {
 		if len(f.object(key)) > 0 {
@@ -43,8 +43,8 @@ func (a *attempt) connectSender(ctx context.Context) (*amqpclient.Sender, error)
 	})
 }
 
-// rewrite10 prepares a message of either protocol for an AMQP 1.0 destination. The bare message and the footer of an
-// AMQP 1.0 message are preserved byte for byte. Fields that describe only the delivery from the source are removed.
+// rewrite10 prepares an AMQP 0-9-1 or 1.0 message for an AMQP 1.0 destination. For AMQP 1.0 input, it preserves the bare message and the
+// footer byte for byte. It removes fields specific to the delivery from the source.
 func (a *attempt) rewrite10(m *forward.Message) error {
 	payload := m.Body
 	if !m.AMQP10 {
@@ -84,8 +84,8 @@ func (a *attempt) annotations() (added wire10.Map) {
 	return added
 }
 
-// appendAnnotations appends a message annotations section without the source queue's delivery counts. The added
-// entries replace those with the same keys.
+// appendAnnotations appends a message-annotations section to dst, omitting the source queue's delivery counts. An entry in "added" replaces
+// an existing entry with the same key.
 func appendAnnotations(dst, section []byte, added wire10.Map) []byte {
 	var merged wire10.Map
 	for entries := wire10.SectionValue(section).Map(); entries.Len() > 0; {
@@ -102,8 +102,8 @@ func appendAnnotations(dst, section []byte, added wire10.Map) []byte {
 	return wire10.AppendValue(wire10.AppendDescriptor(dst, wire10.CodeMessageAnnotations), merged)
 }
 
-// convertTo091 converts an AMQP 1.0 message. Its exchange and routing key come from the annotations that RabbitMQ
-// and Warren add. Without them, the subject is the routing key.
+// convertTo091 converts an AMQP 1.0 message to AMQP 0-9-1. The exchange and routing key come from annotations added by RabbitMQ or Warren.
+// If the annotations are missing, the subject becomes the routing key.
 func (a *attempt) convertTo091(m *forward.Message) error {
 	s, err := wire10.ScanMessage(m.Body)
 	if err != nil {

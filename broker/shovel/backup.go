@@ -6,9 +6,9 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// MoveCheckpoint converts a shovel's checkpoint for another cluster or a backup. The arguments from and to are the parameter's old and new
-// revisions; a backup has revision 0. If the checkpoint identifies a source stream, the stream callback returns the new identity. The
-// result is nil if nothing in the checkpoint applies to the parameter.
+// MoveCheckpoint converts a shovel's checkpoint for use in another cluster or a backup. The arguments "from" and "to" are the old and new
+// revisions of p. A backup has revision 0. The stream callback maps the source stream's old identity, if any, to its new identity.
+// MoveCheckpoint returns nil if nothing in the checkpoint applies to p.
 func MoveCheckpoint(p topology.Parameter, stored []byte, from, to uint64, stream func(identity string) string) ([]byte, error) {
 	d, err := Parse(p.Name, p.Value)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// checkpointPrefix identifies a JSON checkpoint, which survives changes to the parameter. The older format is just the
-// remaining message count in decimal.
+// checkpointPrefix identifies a JSON checkpoint. A JSON checkpoint survives changes to the shovel's runtime parameter. The older checkpoint
+// format is just the remaining message count in decimal.
 const checkpointPrefix = "{"
 
 // checkpoint is the replicated progress of a shovel.
@@ -23,13 +23,13 @@ type checkpoint struct {
 	Position    position `json:"position,omitzero"`
 }
 
-// usesJSON reports whether the checkpoint can be saved as JSON, which releases before level 4 cannot parse. They read checkpoints only for
-// shovels with src-delete-after, so JSON is always safe for other shovels.
+// usesJSON reports whether the checkpoint can be saved as JSON. Releases before level 4 cannot parse JSON checkpoints. Those releases read
+// a checkpoint only if the shovel has src-delete-after, so JSON is always safe for other shovels.
 func (d *Definition) usesJSON(clusterLevel uint64) bool {
 	return d.deleteAfter == never || clusterLevel >= level.Fourth
 }
 
-// loadCheckpoint returns the parts of a stored checkpoint that still apply to the definition.
+// loadCheckpoint decodes a stored checkpoint and drops any parts that no longer apply to d.
 func (d *Definition) loadCheckpoint(stored []byte) (c checkpoint, err error) {
 	if bytes.HasPrefix(stored, []byte(checkpointPrefix)) {
 		err = json.Unmarshal(stored, &c)
@@ -46,7 +46,8 @@ func (d *Definition) loadCheckpoint(stored []byte) (c checkpoint, err error) {
 	if c.Position.Source != d.sourceFingerprint() {
 		c.Position = position{}
 	}
-	// Keep the remaining count for a stream. Reading does not shorten it, so measuring again would recount forwarded messages.
+	// Keep the remaining count if the source is a stream. Reading does not shorten a stream, so a new measurement of its length would
+	// include messages already forwarded.
 	continuesStream := c.QueueLength && d.deleteAfter == queueLength && c.Position.State == atOffset
 	if c.Revision != d.revision && !continuesStream {
 		c.Remaining = nil

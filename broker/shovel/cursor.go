@@ -24,8 +24,8 @@ var errStreamReplaced = errors.New("the stream is not the one that the shovel re
 type subscription struct {
 	forward.Source
 	origin   origin.Origin
-	reported bool // the origin field is valid, so it is known whether the source is a stream
-	isStream bool // known to be a stream; an offset header alone does not prove that
+	reported bool // whether the source broker reported origin, which shows if the source is a stream
+	isStream bool // whether the source is known to be a stream; an offset header alone is no proof
 }
 
 // subscribe opens the source. A non-nil start overrides the configured x-stream-offset.
@@ -34,7 +34,7 @@ type subscribe func(ctx context.Context, start any, prefetch int, noAck bool) (s
 // cursor tracks an attempt's position in a stream, because streams do not record acknowledgements. The cursor wraps the
 // source and never advances past an unacknowledged message.
 type cursor struct {
-	now func() time.Time // cluster time, not local time, because another node may resume from a saved timestamp
+	now func() time.Time // returns cluster time, because another node may resume from a saved timestamp
 
 	subscribe  subscribe
 	configured any // the configured x-stream-offset, for resuming in state atTime; nil in the first attempt
@@ -43,14 +43,14 @@ type cursor struct {
 	// Set by open.
 	subscription
 	noAck   bool
-	checked bool // receiveFirst has been called; used only by Receive
+	checked bool // whether receiveFirst has been called; only Receive uses this field
 
 	mu      sync.Mutex
 	head    mark             // position after the last delivery
 	unacked []markedDelivery // oldest first; bounded by the prefetch count
 }
 
-// mark is a stream position plus the number of deliveries that the attempt received before that position.
+// mark pairs a stream position with the number of earlier deliveries in this attempt.
 type mark struct {
 	position
 	passed int64
@@ -61,7 +61,7 @@ type markedDelivery struct {
 	before mark
 }
 
-// newCursor returns a cursor at the saved position, or at the configured start if saved is the zero value.
+// newCursor returns a cursor at the saved position. If that position is zero, the cursor begins at the configured start.
 func newCursor(d *Definition, saved position, now func() time.Time, logger *slog.Logger) *cursor {
 	c := &cursor{head: mark{position: saved}, now: now, logger: logger}
 	if saved.Source != "" {
@@ -82,7 +82,7 @@ func (c *cursor) safe() mark {
 	return c.head
 }
 
-// tracks reports whether the cursor must track its position because the source may be a stream.
+// tracks reports whether the source may be a stream. If so, the cursor must track its position.
 func (c *cursor) tracks() bool { return c.safe().Source != "" && (c.isStream || !c.reported) }
 
 // open is a forward.OpenSource. No other method may run concurrently.
@@ -101,7 +101,7 @@ func (c *cursor) open(ctx context.Context, prefetch int, noAck bool) (_ forward.
 		*at = position{Source: at.Source, State: inQueue}
 		return c.Source, nil
 	case !c.reported && at.Stream != "":
-		at.Stream = "" // an older source node reports no identity; use the last message's digest instead
+		at.Stream = "" // a source on an older release reports no stream identity; rely on the last message's digest
 	case c.reported && (at.State == inQueue || (at.Stream != "" && at.Stream != c.origin.Stream)):
 		c.logger.Warn("shovel's source was replaced by a new stream; reading it from its beginning")
 		*at = at.rewound()
@@ -161,7 +161,7 @@ func (c *cursor) receiveFirst(ctx context.Context) ([]forward.Message, error) {
 			"saved_offset", at.Next, "offset", offset)
 	case offset != at.Next-1 || digest != at.Digest:
 		return nil, c.rewind()
-	case c.isStream: // skip the reread message; in an ordinary queue it could be a new, identical one
+	case c.isStream: // skip the duplicate only in a stream; a queue could hold a new, identical message
 		if err == nil && !c.noAck {
 			err = c.Source.Ack([]uint64{messages[0].Tag})
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/worker"
 )
 
-// letterStream has one message for each letter. Like RabbitMQ, it reports no origin.
+// letterStream is a fake stream of one-letter messages. Like RabbitMQ, it reports no origin.
 type letterStream struct {
 	forward.Source
 	letters string

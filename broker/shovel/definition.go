@@ -29,7 +29,7 @@ const (
 
 // Definition is a validated shovel parameter.
 type Definition struct {
-	// Warnings describe keys that have no effect in this definition, and a shovel that publishes to its own source queue.
+	// Warnings has an entry for each key without effect, and another entry if the shovel publishes to its own source queue.
 	Warnings []string
 
 	revision uint64 // the parameter's revision
@@ -53,14 +53,14 @@ type end struct {
 	prefix               string // key prefix in the definition
 	protocol             string
 	uris                 []amqpclient.URI
-	address              *string // set for an AMQP 1.0 end, which has none of the fields below
+	address              *string // AMQP 1.0 address; if set, the fields below are unused
 	queue, exchange, key *string
 	queueArguments       wire.Table
 	predeclared          *bool
 }
 
-// Parse validates the value of a shovel parameter. The error lists one problem per line, in RabbitMQ's words where
-// RabbitMQ has the same check, and never quotes a URI.
+// Parse validates the value of a shovel parameter. The error lists one problem per line and never quotes a URI. Checks that also exist in
+// RabbitMQ use RabbitMQ's wording.
 func Parse(name string, value any) (*Definition, error) {
 	f := newFields(name, value)
 	if f.err() != nil {
@@ -78,7 +78,7 @@ func Parse(name string, value any) (*Definition, error) {
 	d.messageRate, _ = f.number("max-message-rate", math.MaxInt64)
 	d.byteRate, _ = f.number("max-byte-rate", math.MaxInt64)
 	f.boolean("internal")      // prevents deletion through the shovel API
-	f.object("internal_owner") // only names the owner of a protected shovel
+	f.object("internal_owner") // informational: the owner of a protected shovel
 
 	if d.ackMode == forward.NoAck && d.deleteAfter >= 0 {
 		f.fail("Cannot specify 'no-ack' and numerical 'delete-after'")
@@ -97,7 +97,7 @@ func Parse(name string, value any) (*Definition, error) {
 	return d, nil
 }
 
-// loops reports whether the shovel publishes directly to its own source queue in this cluster, and never finishes.
+// loops reports whether the shovel would run forever, publishing directly to its own source queue in this cluster.
 func (d *Definition) loops() bool {
 	from, to := d.source.queue, d.destination.queue
 	if x := d.destination.exchange; x != nil && *x == "" {
@@ -155,7 +155,7 @@ func (d *Definition) parseSource(f *fields) {
 	if n, ok := f.integer(f.either("src-", "prefetch-count"), math.MaxUint16); ok {
 		d.prefetch = int(n)
 		if n == 0 {
-			d.prefetch = math.MaxUint16 // RabbitMQ's 0 means no limit
+			d.prefetch = math.MaxUint16 // in RabbitMQ, 0 means no limit
 		}
 	}
 
@@ -199,7 +199,7 @@ func (d *Definition) parseDestination(f *fields) {
 	}
 }
 
-// sticky reports whether the shovel could miss messages while moving to another node, and so should stay where it is.
+// sticky reports whether the shovel should stay on its node because it could miss messages during a move.
 func (d *Definition) sticky() bool {
 	return d.hasTemporaryQueue() || d.ackMode != forward.OnConfirm
 }
@@ -210,7 +210,7 @@ func (d *Definition) hasTemporaryQueue() bool {
 
 func isTrue(b *bool) bool { return b != nil && *b }
 
-// LocalVHosts returns the virtual hosts of this cluster that the shovel connects to through URIs without a host.
+// LocalVHosts returns the virtual hosts named in the shovel's local URIs. A local URI has no host and refers to this cluster.
 func (d *Definition) LocalVHosts() (vhosts []string) {
 	for _, u := range slices.Concat(d.source.uris, d.destination.uris) {
 		if u.Local() {

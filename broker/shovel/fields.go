@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// fields reads the keys of a JSON object and collects their problems. It never changes the object.
+// fields reads the keys of a JSON object and collects validation errors. It never changes the object.
 type fields struct {
 	name               string
 	values             map[string]any
@@ -75,7 +75,7 @@ func (f *fields) take(key string) (any, bool) {
 	return value, ok
 }
 
-// either returns the key to read for a setting that has both a prefixed name and a legacy unprefixed name.
+// either chooses between a setting's prefixed key and its legacy unprefixed key.
 func (f *fields) either(prefix, old string) string {
 	if !f.has(prefix + old) {
 		return old

@@ -17,23 +17,23 @@ import (
 
 const (
 	streamOffset = "x-stream-offset"
-	// sinceMargin makes a time-based stream offset start earlier, to allow for the time that the request takes to reach the source.
+	// sinceMargin moves a time-based stream offset earlier, to compensate for the latency of the request to the source.
 	sinceMargin = 5 * time.Second
 )
 
 // The values of position.State. They are persisted in checkpoints.
 const (
-	atTime   = "time"   // not yet known whether the source is a stream
+	atTime   = "time"   // the source's queue type is not yet known
 	atOffset = "offset" // the source is a stream, or at least its messages carry stream offsets
 	inQueue  = "queue"  // the source is not a stream
 )
 
-// position is where a shovel continues if its source is a stream. It is zero for a source with a temporary queue.
+// position is a shovel's resume point in a source stream. It is zero if the shovel consumes from a temporary queue.
 type position struct {
 	Source string `json:"source"` // see sourceFingerprint
 	State  string `json:"state"`
-	Since  int64  `json:"since,omitempty"`  // in state atTime, when the shovel first started, in Unix seconds
-	Next   int64  `json:"next,omitempty"`   // in state atOffset, the offset of the first message not yet forwarded
+	Since  int64  `json:"since,omitempty"`  // Unix time of the shovel's first start, in seconds; for state atTime
+	Next   int64  `json:"next,omitempty"`   // offset of the next message to forward; for state atOffset
 	Stream string `json:"stream,omitempty"` // the stream's identity, if the source reports it
 	Digest uint64 `json:"digest,omitempty"` // digest of the message before Next; 0: unknown
 }
@@ -44,7 +44,7 @@ func (p position) rewound() position { return position{Source: p.Source, State: 
 // rereads reports whether the last forwarded message must be read again, to verify that the source is still the same stream.
 func (p position) rereads() bool { return p.Stream == "" && p.Digest != 0 }
 
-// start returns the value for x-stream-offset, or nil if the configured one applies.
+// start returns the value for x-stream-offset, or nil to keep the configured value.
 func (p position) start(configured any, now time.Time) any {
 	switch {
 	case p.rereads():
@@ -63,7 +63,7 @@ func (p position) start(configured any, now time.Time) any {
 	return fmt.Sprintf("%ds", max(now.Unix()-p.Since, 0)+int64(age/time.Second+sinceMargin/time.Second))
 }
 
-// configuredStart returns where the parameter says to begin in a stream.
+// configuredStart returns the initial stream offset from the shovel's definition.
 func (d *Definition) configuredStart() any {
 	if start, ok := d.consumerArguments[streamOffset]; ok {
 		return start
@@ -71,8 +71,8 @@ func (d *Definition) configuredStart() any {
 	return "next"
 }
 
-// sourceFingerprint summarizes the settings that invalidate the saved position if they change. Host names are left out, because any node of
-// a cluster serves the same stream. A switch to a different stream is detected by its identity.
+// sourceFingerprint summarizes the source settings. A changed fingerprint invalidates the saved position. Host names are left out, because
+// every node of a cluster serves the same stream. The saved stream identity reveals a switch to a different stream.
 func (d *Definition) sourceFingerprint() string {
 	e := &d.source
 	if d.hasTemporaryQueue() {

@@ -16,32 +16,32 @@ import (
 
 const (
 	countSaveInterval = time.Second
-	// ackDurableAfter is how long a source may take to make an acknowledgement durable.
+	// ackDurableAfter is the time allowed for a source to make an acknowledgement durable.
 	ackDurableAfter = 5 * time.Second
 	saveTimeout     = 5 * time.Second
-	// staleConsumerTimeout is how long a source may keep the consumer, and the deliveries, of a failed attempt.
+	// staleConsumerTimeout is the time allowed for a source to remove a failed attempt's consumer and requeue its deliveries.
 	staleConsumerTimeout = 3 * time.Minute
 )
 
 // progress saves a shovel's checkpoints and implements src-delete-after.
 //
-// The checkpoint lags behind the acknowledgements, so a failure makes a shovel move too many messages rather than too few. A
-// queue-length shovel must not leave messages behind, so it counts only acknowledgements that are durable at the source. It
-// also finishes when the queue is empty, because it might otherwise never reach its count.
+// The checkpoint lags behind the acknowledgements, so a failure makes a shovel move too many messages rather than too few. With
+// src-delete-after=queue-length, a shovel must not leave messages behind. It therefore counts an acknowledgement only after the source has
+// made it durable. The count might never reach its target, so this kind of shovel also finishes when the queue is empty.
 type progress struct {
 	*attempt
 	cursor *cursor
 	conn   *amqpclient.Conn
 	queue  string
 
-	remaining int64 // messages left when the attempt began, or one of the constants never and queueLength
+	remaining int64 // messages left at the start of the attempt, or a special constant (never, queueLength)
 
-	emptySince time.Time // zero unless the queue was empty at the last check
+	emptySince time.Time // time at which the queue was first seen empty; zero if not empty at the last check
 	emptyAcked int64     // ack count at emptySince
 }
 
-// loadProgress reads the checkpoint. On a shovel's first start it saves the current time, so that the shovel does not miss
-// stream messages published while the source or destination is unreachable.
+// loadProgress reads the checkpoint. On a shovel's first start, it saves the current time. Without that time, the shovel would miss stream
+// messages published while the source or destination is unreachable.
 func loadProgress(ctx context.Context, a *attempt) (*progress, error) {
 	saved, err := a.loadCheckpoint(a.handle.Checkpoint())
 	if err != nil {
@@ -52,7 +52,7 @@ func loadProgress(ctx context.Context, a *attempt) (*progress, error) {
 	return p, p.save(ctx, 0)
 }
 
-// measure records the length of an AMQP 0-9-1 source queue, unless an earlier attempt already did.
+// measure records the length of an AMQP 0-9-1 source queue, unless an earlier attempt has recorded it.
 func (p *progress) measure(conn *amqpclient.Conn, queue *wire.QueueDeclareOk) {
 	p.conn, p.queue = conn, queue.Queue
 	if p.remaining == queueLength {
@@ -74,7 +74,7 @@ func (p *progress) run(ctx context.Context, from subscribe, to forward.OpenDesti
 	saving, stopSaving := context.WithCancel(ctx)
 	defer stopSaving()
 	stats, err := forward.Run(ctx, func(ctx context.Context, prefetch int, noAck bool) (forward.Source, error) {
-		// Save the queue length now that the destination is reachable, before the first delivery changes the length.
+		// The destination is now reachable. Save the queue length before the first delivery changes it.
 		if err := p.save(saving, 0); err != nil {
 			return nil, err
 		}
@@ -82,7 +82,7 @@ func (p *progress) run(ctx context.Context, from subscribe, to forward.OpenDesti
 		if err != nil {
 			return nil, err
 		}
-		// A failed save is retried instead of ending the attempt, which would requeue the source's deliveries.
+		// A failed save is retried later. Ending the attempt instead would requeue the source's deliveries.
 		p.warnIfUnsaved(saving, p.save(saving, 0))
 		opened = true
 		if p.deleteAfter != never || p.cursor.tracks() {
@@ -121,7 +121,7 @@ func (p *progress) save(ctx context.Context, acked int64) error {
 
 func (p *progress) savePeriodically(ctx context.Context, prefetch int64) {
 	for ctx.Err() == nil {
-		// The last prefetch acks may still be in transit. Earlier acks have arrived, or the source would have stopped delivering.
+		// One prefetch window of acks may still be in transit. Earlier acks have arrived, or the source would have stopped delivering.
 		acked, wait := max(0, p.acked()-prefetch), ackDurableAfter
 		if p.deleteAfter != queueLength {
 			wait = countSaveInterval

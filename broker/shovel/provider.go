@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/worker"
 )
 
-// disconnectTimeout limits the wait for the source connection to close. It is short, because no acks are at risk by then.
+// disconnectTimeout limits the wait for the source connection to close. It is short, because no acks can be lost at that stage.
 const disconnectTimeout = 200 * time.Millisecond
 
 // Provider runs shovels for the worker supervisor.
@@ -25,9 +25,9 @@ type Provider struct {
 	Client      amqpclient.Config
 	ClusterName func() string
 	Predeclared bool          // the default of src-predeclared and dest-predeclared
-	Level       func() uint64 // returns the cluster level; nil means the highest
+	Level       func() uint64 // returns the cluster level; if nil, the highest level is assumed
 
-	Clock func() time.Time // the cluster time; nil: the system clock
+	Clock func() time.Time // returns the cluster time; if nil, the system clock is used
 }
 
 func (p *Provider) now() time.Time {
@@ -62,7 +62,7 @@ func (p *Provider) Specs(t *topology.Topology) (specs []worker.Spec) {
 	return specs
 }
 
-// attempt is one run of a shovel, which lasts as long as its source connection.
+// attempt is one execution of a shovel. An attempt lasts as long as its source connection.
 type attempt struct {
 	*Definition
 	provider *Provider
@@ -73,7 +73,7 @@ type attempt struct {
 	progress        *progress
 	warnedOfHeaders bool
 
-	// Only the forwarding goroutine writes these, so it reads them without the lock.
+	// Only the forwarding goroutine writes the fields below, so that goroutine may read them without the lock.
 	mu                        sync.Mutex
 	sourceURI, destinationURI string
 	stats                     forward.Stats
@@ -120,7 +120,7 @@ func (a *attempt) forward(ctx context.Context, from subscribe) error {
 	return a.progress.run(ctx, from, to, cfg)
 }
 
-// dial tries the end's URIs in random order, and records the one that it connects to.
+// dial tries the URIs of e in random order and records the successful URI.
 func dial[C any](ctx context.Context, a *attempt, e *end, connected *string,
 	connect func(context.Context, amqpclient.URI, amqpclient.Config) (*C, error)) (*C, error) {
 	cfg := a.provider.Client
@@ -159,7 +159,8 @@ func (a *attempt) sourceQueue(ctx context.Context, conn *amqpclient.Conn) (*wire
 	return queue, err
 }
 
-// connectDestination connects and checks the target queue or exchange, to avoid consuming unpublishable messages.
+// connectDestination connects to the destination and checks the target queue or exchange. The check keeps the shovel from consuming
+// messages that it cannot publish.
 func (a *attempt) connectDestination(ctx context.Context) (*amqpclient.Conn, error) {
 	e := &a.destination
 	conn, err := dial(ctx, a, e, &a.destinationURI, amqpclient.Dial)

@@ -103,7 +103,7 @@ func (a *attempt) withHeaders(properties []byte) ([]byte, error) {
 func (a *attempt) addHeaders(p *wire.PropertyPieces) error {
 	long := func(n int64) []byte { return binary.BigEndian.AppendUint64([]byte{'l'}, uint64(n)) }
 	if a.destination.protocol == local {
-		// RabbitMQ's local shovels set annotations, which an AMQP 0-9-1 consumer sees as these headers.
+		// RabbitMQ's local shovels set annotations. An AMQP 0-9-1 consumer receives those annotations as the headers below.
 		if a.forwardHeaders {
 			for _, e := range a.hop()[:3] {
 				p.SetHeader("x-opt-"+e.Key, e.Value)

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// newSubscription parses the report in which a Warren source says whether it is a stream, and which one. A broker without streams needs no
-// report, because its source must be an ordinary queue.
+// newSubscription builds a subscription from the source broker's report. A Warren broker reports whether the queue is a stream, and gives
+// the stream's identity. A broker without stream support needs no report, because it has only ordinary queues.
 func newSubscription(source forward.Source, report string, hasStreams bool) subscription {
 	o, reported := origin.Parse(report)
 	return subscription{Source: source, origin: o, reported: reported || !hasStreams, isStream: o.Stream != ""}

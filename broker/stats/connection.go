@@ -2,7 +2,7 @@ package stats
 
 import "sync/atomic"
 
-// Connection counts the traffic on a client's socket. Reads and writes are reported as RabbitMQ's packet counts.
+// Connection counts the traffic on a client's socket. The numbers of reads and writes stand in for RabbitMQ's packet counts.
 type Connection struct {
 	ReceivedBytes, Reads atomic.Uint64
 	SentBytes, Writes    atomic.Uint64

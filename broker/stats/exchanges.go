@@ -5,7 +5,7 @@ import "sync/atomic"
 // Exchange counts an exchange's messages on this node.
 type Exchange struct {
 	In  atomic.Uint64 // published to the exchange
-	Out atomic.Uint64 // routed to queues, counted once per queue
+	Out atomic.Uint64 // routed messages, counted once per destination queue
 
 	History History // uses ExchangeSchema
 }
@@ -19,7 +19,7 @@ func (x *Exchange) Row() []uint64 { return []uint64{x.In.Load(), x.Out.Load()} }
 // ExchangeName identifies an exchange.
 type ExchangeName struct{ VHost, Name string }
 
-// Exchanges are the counters of the exchanges that were published to.
+// Exchanges holds counters for each exchange that has received a publish.
 type Exchanges struct {
 	registry[ExchangeName, Exchange]
 }

@@ -2,7 +2,7 @@ package stats
 
 import "slices"
 
-// Range selects Count samples, Step seconds apart and ending at second Last. The zero value selects none.
+// Range selects Count samples at intervals of Step seconds. Last is the time of the newest sample. The zero Range is empty.
 type Range struct {
 	Last, Step int64
 	Count      int
@@ -14,16 +14,15 @@ type Ranges [Families]Range
 // Any reports whether any samples are requested.
 func (r *Ranges) Any() bool { return *r != Ranges{} }
 
-// Figures holds an object's statistics, in the order of its Schema. Figures for one object from several nodes can be
-// added.
+// Figures holds an object's statistics in Schema order. The Figures of one object can be summed across nodes.
 type Figures struct {
 	Now     []uint64
 	From    []uint64   // values at the start of the rate window
 	To      []uint64   // values at the last sample; From and To are nil if nothing changed
-	Samples [][]uint64 // by column, newest first; nil unless requested
+	Samples [][]uint64 // samples of each column, newest first; nil unless requested
 }
 
-// Figures returns the statistics, given the current values and the second of the last sample.
+// Figures returns the object's statistics. "now" holds the current values, and "second" is the time of the last sample.
 func (h *History) Figures(s Schema, now []uint64, second int64, r *Ranges) Figures {
 	f := Figures{Now: now}
 	h.mu.Lock()
@@ -63,7 +62,7 @@ func (f *Figures) Add(g *Figures) {
 	}
 }
 
-// sum adds b to a, element by element. nil counts as zeros.
+// sum adds b to a, element by element. A nil slice is treated as all zeros.
 func sum(a, b []uint64) []uint64 {
 	if a == nil {
 		return b
@@ -76,7 +75,7 @@ func sum(a, b []uint64) []uint64 {
 
 // Rate returns a column's change per second. A counter reset does not produce a negative rate.
 func (f *Figures) Rate(s Schema, column int) float64 {
-	if column >= len(f.To) { // nothing changed, or the node's version lacks this column
+	if column >= len(f.To) { // nothing changed, or the reporting node runs a release without this column
 		return 0
 	}
 	return s[column].rate(f.From[column], f.To[column])
@@ -95,10 +94,10 @@ func (h *History) Rate(s Schema, column int, second int64) float64 {
 // Averages summarizes a Range of samples.
 type Averages struct {
 	Value float64
-	Rate  float64 // per second, from the oldest sample to the newest
+	Rate  float64 // average change per second between the oldest and newest samples
 }
 
-// Averages averages the samples that Figures would return for a column. Its cost depends on the stored rows in the
+// Averages computes a column's averages over the same samples that Figures returns. The cost depends on the number of stored rows in the
 // range, not on r.Count. Neither h nor r may be empty.
 func (h *History) Averages(column int, r Range) Averages {
 	h.mu.Lock()
@@ -106,7 +105,7 @@ func (h *History) Averages(column int, r Range) Averages {
 	span := int64(r.Count-1) * r.Step
 	oldest := h.at(r.Last-span, column)
 	var a Averages
-	sum, counted := 0.0, 0 // sum and number of the samples so far, going from newest to oldest
+	sum, counted := 0.0, 0 // running sum and count of the samples, visited newest first
 	if i := slices.Index(h.changed, column); i >= 0 {
 		for row := len(h.times) - 1; row >= 0 && h.times[row] > r.Last-span; row-- {
 			v := h.values[row*len(h.changed)+i]

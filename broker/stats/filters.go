@@ -2,8 +2,8 @@ package stats
 
 import "sync/atomic"
 
-// Filters counts the work of consumer filters in the queues and streams that this node leads.
+// Filters holds the consumer filter counters for the queues and streams led by this node.
 type Filters struct{ Queues, Streams Filtered }
 
-// Filtered counts how often a filter was evaluated for a message, and how often it did not select the message.
+// Filtered counts filter evaluations. Skipped counts the evaluations that rejected the message.
 type Filtered struct{ Evaluated, Skipped atomic.Uint64 }

@@ -6,10 +6,10 @@ import (
 	"sync"
 )
 
-// Span keeps one sample per Step seconds for samples up to Age seconds old.
+// Span is one retention rule: for the last Age seconds, keep one sample every Step seconds.
 type Span struct{ Age, Step int64 }
 
-// Retention is a History's retention policy, as spans in ascending order of Age.
+// Retention is a History's retention policy. Its spans are sorted by ascending Age.
 type Retention []Span
 
 // RateWindow is the period over which rates are computed, in seconds.
@@ -18,17 +18,17 @@ const RateWindow = 5
 // Shortest keeps only the samples needed for rates.
 var Shortest = Retention{{RateWindow + 1, 1}}
 
-// History stores the samples of one object, with a row for each second in which a value changed. Idle periods take no
-// space, and a constant column is stored once. The zero value is empty, and it is safe for concurrent use.
+// History stores the samples of one object. It has a row for each second in which a value changed. Idle periods take no space, and a
+// constant column is stored once. The zero value is an empty History. A History is safe for concurrent use.
 type History struct {
 	mu      sync.Mutex
 	first   []uint64 // the first row
 	changed []int    // columns that have changed since the first row
 	times   []int64  // time of each row, ascending
-	values  []uint64 // the changed columns, row by row
+	values  []uint64 // values of the changed columns, in row-major order
 }
 
-// Begin sets the baseline of an empty History. Without it, the first added row also applies to all earlier times.
+// Begin sets the baseline of an empty History: the values for all times before the first row. By default, the first Add sets it.
 func (h *History) Begin(row []uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -37,8 +37,8 @@ func (h *History) Begin(row []uint64) {
 	}
 }
 
-// Add records a row and reports whether anything changed. second must not precede the previous row's. Old rows are
-// dropped according to keep.
+// Add records a row and reports whether anything changed. The timestamp "second" must not decrease between calls. Add drops old rows
+// according to the retention policy.
 func (h *History) Add(second int64, row []uint64, keep Retention) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -62,8 +62,8 @@ func (h *History) Add(second int64, row []uint64, keep Retention) bool {
 	return true
 }
 
-// Shift adds an offset to every recorded row, to account for counts that moved to or from another node. A negative offset may
-// make samples underflow, but their sum across nodes stays correct.
+// Shift adds an offset to every recorded row. It is used when counter values move between nodes. A negative offset may make samples
+// underflow, but their sum across nodes stays correct.
 func (h *History) Shift(by []uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -77,9 +77,9 @@ func (h *History) Shift(by []uint64) {
 	}
 }
 
-const minRows = 16 // shorter histories are not downsampled
+const minRows = 16 // a history with fewer rows is not downsampled
 
-// WithRates extends keep to include the per-second samples that rates need.
+// WithRates extends the retention policy with the per-second samples needed to compute rates.
 func (keep Retention) WithRates() Retention {
 	if len(keep) > 0 && keep[0].Age > RateWindow && keep[0].Step == 1 {
 		return keep
@@ -97,7 +97,7 @@ func (keep Retention) Rows() (n int) {
 	return n
 }
 
-// differs compares row with the last row, and allocates columns that change for the first time.
+// differs reports whether row differs from the last row. It allocates storage for a column on the column's first change.
 func (h *History) differs(row []uint64) (differs bool) {
 	last := h.values[max(0, len(h.values)-len(h.changed)):]
 	var fresh []int
@@ -148,7 +148,7 @@ func (h *History) downsample(now int64, keep Retention) {
 	}
 }
 
-// step returns the sample interval at the given age, or 0 if such samples have expired.
+// step returns the interval between samples of the given age, or 0 if that age is beyond the retention period.
 func (keep Retention) step(age int64) int64 {
 	for _, s := range keep {
 		if age <= s.Age {
@@ -158,7 +158,7 @@ func (keep Retention) step(age int64) int64 {
 	return 0
 }
 
-// at is a column's value at the end of a second. The caller holds the mutex.
+// at returns a column's value at the end of the given second. The caller must hold the mutex.
 func (h *History) at(second int64, column int) uint64 {
 	i := slices.Index(h.changed, column)
 	row := sort.Search(len(h.times), func(i int) bool { return h.times[i] > second }) - 1
@@ -173,7 +173,7 @@ func (h *History) quiet(since int64) bool {
 	return len(h.times) == 0 || h.times[len(h.times)-1] <= since
 }
 
-// Without returns the fraction of time for which a column was 0, over the RateWindow that ends at the given second.
+// Without returns the fraction of a RateWindow during which a column was 0. The window ends at the given second.
 func (h *History) Without(column int, second int64) float64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()

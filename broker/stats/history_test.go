@@ -7,7 +7,7 @@ import (
 
 var keepAll = Retention{{1 << 40, 1}}
 
-// A History returns the recorded values, whichever columns change and when.
+// A History returns the recorded values for any sequence of column changes.
 func TestHistoryReturnsRecordedValues(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	var h History
@@ -34,7 +34,7 @@ func TestHistoryReturnsRecordedValues(t *testing.T) {
 	}
 }
 
-// Old samples are downsampled but stay exact at the end of each step, and the row count is bounded.
+// Downsampling bounds the row count and preserves the exact value at the end of each step.
 func TestHistoryDownsamplesOldRows(t *testing.T) {
 	keep := Retention{{60, 1}, {600, 10}}
 	var h History

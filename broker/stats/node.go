@@ -2,7 +2,7 @@ package stats
 
 import "sync/atomic"
 
-// Churn is a kind of lifecycle event. Its String is RabbitMQ's name in churn_rates.
+// Churn is a kind of lifecycle event. Its String method returns the field name in RabbitMQ's churn_rates.
 type Churn uint8
 
 // Churn events.
@@ -23,7 +23,7 @@ var churnNames = [churns]string{
 
 func (c Churn) String() string { return churnNames[c] }
 
-// Node holds the counters of one node. The zero value is ready, and all fields are safe for concurrent use.
+// Node holds the counters of one node. The zero value is ready to use, and all fields are safe for concurrent use.
 type Node struct {
 	Protocol // AMQP 0-9-1 only; see ForProtocol and the Total methods
 
@@ -64,7 +64,7 @@ type Strategy uint8
 const (
 	Disabled    Strategy = iota // no dead-letter exchange, so the message is dropped
 	AtMostOnce                  // not used by Warren; defined for its metric label
-	AtLeastOnce                 // kept until the target queues confirm it
+	AtLeastOnce                 // the message is kept until the target queues confirm it
 	strategies
 )
 
@@ -72,7 +72,7 @@ func (s Strategy) String() string {
 	return [strategies]string{"disabled", "at_most_once", "at_least_once"}[s]
 }
 
-// Death is a dead-lettering event: the reason why a message was dead-lettered, or Arrived.
+// Death is a dead-lettering event. Every value except Arrived is a reason for dead-lettering a message.
 type Death uint8
 
 // Dead-lettering events. Arrived means that the target queues confirmed the message.

@@ -11,7 +11,7 @@ type Protocol struct {
 
 	Sizes       Sizes        // sizes of published messages
 	Connections atomic.Int64 // open connections
-	Publishers  atomic.Int64 // open channels that have published; connections, if the protocol has no channels
+	Publishers  atomic.Int64 // open channels (or connections, in a protocol without channels) that have published
 	Consumers   atomic.Int64 // queue consumers
 	Subscribers atomic.Int64 // MQTT connections that have at least one subscription
 }
@@ -28,7 +28,7 @@ func (n *Node) ForProtocol(label string) *Protocol {
 	return n.protocols.Of(label)
 }
 
-// EachProtocol calls f for AMQP 0-9-1, and then for the other protocols in no order. f must not call ForProtocol.
+// EachProtocol calls f for AMQP 0-9-1, then for the other protocols in arbitrary order. f must not call ForProtocol.
 func (n *Node) EachProtocol(f func(label string, p *Protocol)) {
 	f(AMQP091, &n.Protocol)
 	n.protocols.All(f)

@@ -2,8 +2,8 @@ package stats
 
 import "sync"
 
-// registry holds per-object counters by name, created on first use. Its size is bounded because Forget removes the counters
-// of deleted objects.
+// registry maps object names to counters, and creates the counters on first use. The registry's size is bounded because Forget removes the
+// counters of deleted objects.
 type registry[K comparable, V any] struct {
 	mu sync.RWMutex
 	of map[K]*V
@@ -29,7 +29,7 @@ func (r *registry[K, V]) Of(name K) *V {
 	return v
 }
 
-// Forget drops the counters of an object that is gone.
+// Forget drops the counters of a deleted object.
 func (r *registry[K, V]) Forget(name K) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

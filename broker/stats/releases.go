@@ -2,15 +2,14 @@ package stats
 
 import "sync/atomic"
 
-// Releases counts the scheduled messages that became due in the queues that this node leads.
+// Releases counts scheduled messages as they become due. It covers the queues led by this node.
 type Releases struct {
 	Released atomic.Uint64
-	Late     atomic.Uint64 // released more than a second after their due time
+	Late     atomic.Uint64 // messages released over a second after their due time
 	Lateness atomic.Uint64 // total delay from due time to release, in milliseconds
 }
 
-// Count records that messages with the given due times were released. All times are in Unix milliseconds. The
-// receiver may be nil.
+// Count records the release of messages with the given due times. All times are in Unix milliseconds. r may be nil.
 func (r *Releases) Count(dues []int64, now int64) {
 	if r == nil {
 		return

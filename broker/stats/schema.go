@@ -5,7 +5,7 @@ import "slices"
 // Family is a group of metrics whose samples are requested together.
 type Family uint8
 
-// The families, as the HTTP API names them: lengths_age, msg_rates_age, data_rates_age, node_stats_age.
+// The families correspond to the HTTP API parameters lengths_age, msg_rates_age, data_rates_age and node_stats_age.
 const (
 	Lengths Family = iota
 	Rates
@@ -14,14 +14,14 @@ const (
 	Families
 )
 
-// Schema lists the metrics of one kind of object, in their order within a row.
+// Schema lists the metrics of one kind of object, in column order.
 type Schema []Column
 
 // Column describes one metric, using RabbitMQ's name for it.
 type Column struct {
 	Name   string
 	Family Family
-	Falls  bool // the value can decrease: it is a gauge, not a counter
+	Falls  bool // whether the value is a gauge and can therefore decrease
 }
 
 // MessageSchema lists the fields of message_stats; see Tally.Row.
@@ -50,8 +50,7 @@ func (m *Messages) Row() []uint64 {
 // LengthSchema lists the queue length metrics.
 var LengthSchema = Schema{{"messages", Lengths, true}, {"messages_ready", Lengths, true}, {"messages_unacknowledged", Lengths, true}}
 
-// QueueSchema lists the sampled metrics of a queue: lengths, message events (except those specific to publishers) and
-// pending dead letters.
+// QueueSchema lists the sampled metrics of a queue: lengths, message events and pending dead letters. It omits publisher-specific events.
 var QueueSchema = slices.Concat(LengthSchema, MessageSchema[:1], MessageSchema[publisherColumns:],
 	Schema{{Name: "disk_reads", Family: Rates}, {"messages_dlx", Lengths, true}})
 
@@ -74,7 +73,7 @@ func AppendQueueRow(row []uint64, ready, unacked, deadLetters uint64, t *Tally) 
 // ChurnSchema lists the fields of churn_rates, indexed by Churn.
 var ChurnSchema = func() (s Schema) {
 	for _, name := range churnNames {
-		s = append(s, Column{Name: name, Family: Lengths}) // RabbitMQ also selects churn samples with lengths_age
+		s = append(s, Column{Name: name, Family: Lengths}) // as in RabbitMQ, the lengths_age parameter selects churn samples too
 	}
 	return s
 }()

@@ -31,7 +31,7 @@ func (t *SizeTally) Add(other *SizeTally) {
 	t.Bytes += other.Bytes
 }
 
-// Sizes is a histogram of message sizes that is safe for concurrent use.
+// Sizes is a histogram of message sizes. It is safe for concurrent use.
 type Sizes struct {
 	classes [sizeClasses]atomic.Uint64
 	bytes   atomic.Uint64

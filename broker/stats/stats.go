@@ -1,8 +1,7 @@
 // Package stats counts a node's messages, connections, channels and queues.
 //
-// The goroutine that does the work adds to the counters in batches, without locks, and any goroutine
-// may read them at any time. Counters only increase until their owner is deleted. The package reads
-// no clock, starts no goroutines and does not format its statistics.
+// Each goroutine counts its own work, in batches and without locks. Any goroutine may read the counters at any time. A counter never
+// decreases during the lifetime of its object. The package reads no clock, starts no goroutines and does not format its statistics.
 package stats
 
 import "sync/atomic"
@@ -38,15 +37,15 @@ func TypeOf(name string) QueueType {
 	return Classic
 }
 
-// Event is a kind of message event. Its String is RabbitMQ's name in message_stats.
+// Event is a kind of message event. Its String method returns the field name in RabbitMQ's message_stats.
 type Event uint8
 
-// Message events. Publish events are counted under NoQueue, and delivery events under the queue's type.
+// Message events. Publish events are counted under NoQueue. Delivery events are counted under the queue's type.
 const (
 	Publish        Event = iota // received from a client
 	PublishConfirm              // received on a channel in confirm mode
 	Routed                      // routed to at least one queue
-	Return                      // unroutable and mandatory, so returned
+	Return                      // returned to the publisher (mandatory but unroutable)
 	Drop                        // unroutable and dropped
 	Confirm                     // confirmed to the publisher
 
@@ -81,7 +80,7 @@ func (t *Tally) Add(u *Tally) {
 // DeliverGet returns RabbitMQ's deliver_get: all deliveries plus all successful gets.
 func (t *Tally) DeliverGet() uint64 { return t[Deliver] + t[DeliverNoAck] + t[Get] + t[GetNoAck] }
 
-// Messages counts events of one owner: a channel, or all queues of a type.
+// Messages counts the message events of one channel or one queue type.
 type Messages struct{ n [events]atomic.Uint64 }
 
 // Add adds n to the counter for e.

@@ -2,7 +2,7 @@ package stats
 
 import "sync/atomic"
 
-// UnsentReason is the reason why a front end dropped an outgoing message that is not stored in a queue.
+// UnsentReason is a front end's reason for dropping an outgoing message. It applies only to messages not stored in a queue.
 type UnsentReason uint8
 
 // Values of UnsentReason.

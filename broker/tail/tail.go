@@ -27,12 +27,11 @@ func (l *Lines) Forget() {
 	}
 }
 
-// Len returns the number of lines, and Bytes their total size.
+// Len returns the number of lines. Bytes returns their total size.
 func (l *Lines) Len() int   { return l.n }
 func (l *Lines) Bytes() int { return len(l.text) - l.first }
 
-// Newest returns up to the given number of most recent lines, oldest first. They are valid until the next Add or
-// Forget.
+// Newest returns the most recent lines, oldest first, up to the given limit. The lines are valid until the next Add or Forget.
 func (l *Lines) Newest(most int) [][]byte {
 	lines := make([][]byte, min(l.n, most))
 	end := len(l.text)

@@ -9,7 +9,7 @@ import (
 // Client holds the TLS settings for outgoing connections: trusted CAs and a client certificate.
 type Client struct {
 	CA         string // PEM file of trusted CAs; "" uses the system roots
-	Unverified bool   // any server is trusted: RabbitMQ's verify_none
+	Unverified bool   // whether to trust any server, like RabbitMQ's verify_none
 	Cert, Key  string // PEM files; "" means no client certificate
 	Password   string // for an encrypted key
 }

@@ -1,8 +1,7 @@
-// Package tlsfiles builds a TLS server configuration from PEM files and RabbitMQ's ssl_options settings. The AMQP,
-// management and metrics listeners all use it.
+// Package tlsfiles builds a TLS server configuration from PEM files and RabbitMQ's ssl_options settings. The AMQP, management and metrics
+// listeners all use this package.
 //
-// Changed files take effect for the next client, without a restart. Invalid files never replace a working
-// configuration.
+// A change to the files takes effect on the next connection, without a restart. Invalid files never replace a working configuration.
 package tlsfiles
 
 import (
@@ -19,7 +18,7 @@ type ClientCerts uint8
 
 const (
 	NoClientCerts      ClientCerts = iota // not requested
-	VerifyClientCerts                     // verified if presented: RabbitMQ's verify_peer
+	VerifyClientCerts                     // verify a certificate if the client presents one, like RabbitMQ's verify_peer
 	RequireClientCerts                    // required: verify_peer with fail_if_no_peer_cert
 )
 
@@ -52,7 +51,7 @@ func (f Files) Validate() error {
 	return nil
 }
 
-// Versions is the range of enabled TLS versions. Zero values mean TLS 1.2 and the newest version.
+// Versions is the range of enabled TLS versions. Oldest defaults to TLS 1.2, and Newest defaults to the latest version.
 type Versions struct{ Oldest, Newest uint16 }
 
 // versionNames maps RabbitMQ's names to TLS versions.
@@ -73,7 +72,7 @@ func ParseVersions(names []string) (v Versions, err error) {
 	return v, nil
 }
 
-// ParseCiphers parses OpenSSL or IANA cipher suite names. TLS 1.3 suites are accepted, but are always enabled.
+// ParseCiphers parses OpenSSL or IANA cipher suite names. TLS 1.3 names are valid but have no effect: those suites are always on.
 func ParseCiphers(names []string) (ids []uint16, err error) {
 	known := slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites())
 	for _, name := range names {
@@ -90,14 +89,14 @@ func ParseCiphers(names []string) (ids []uint16, err error) {
 	return ids, nil
 }
 
-// OpenSSLName converts an IANA suite name to the form used by OpenSSL and rabbitmq.conf, such as
-// ECDHE-RSA-AES128-GCM-SHA256 for TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256. TLS 1.3 names are unchanged.
+// OpenSSLName converts an IANA suite name to the form used by OpenSSL and rabbitmq.conf. For example, TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256
+// becomes ECDHE-RSA-AES128-GCM-SHA256. TLS 1.3 names are unchanged.
 func OpenSSLName(name string) string {
 	if !strings.Contains(name, "_WITH_") {
 		return name
 	}
 	name = strings.TrimPrefix(name, "TLS_")
-	name = strings.TrimPrefix(strings.Replace(name, "_WITH_", "_", 1), "RSA_") // OpenSSL omits the RSA key exchange
+	name = strings.TrimPrefix(strings.Replace(name, "_WITH_", "_", 1), "RSA_") // OpenSSL names have no prefix for RSA key exchange
 	name = strings.NewReplacer("AES_", "AES", "_CBC_", "_", "POLY1305_SHA256", "POLY1305", "3DES_EDE_CBC", "DES-CBC3").Replace(name)
 	return strings.ReplaceAll(name, "_", "-")
 }

@@ -91,7 +91,7 @@ func TestVersionsAndCiphers(t *testing.T) {
 	}
 }
 
-// Every TLS 1.2 suite in Go can be selected by the name that the installed OpenSSL uses.
+// Each of Go's TLS 1.2 suites can be selected by its OpenSSL name. The names come from the installed OpenSSL.
 func TestCipherNamesMatchOpenSSL(t *testing.T) {
 	out, err := exec.Command("openssl", "ciphers", "-stdname", "ALL").Output()
 	if errors.Is(err, exec.ErrNotFound) {

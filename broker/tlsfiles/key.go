@@ -99,7 +99,7 @@ var (
 		"": sha1.New, "1.2.840.113549.2.7": sha1.New, "1.2.840.113549.2.9": sha256.New,
 		"1.2.840.113549.2.10": sha512.New384, "1.2.840.113549.2.11": sha512.New,
 	}
-	// ciphers lists the ciphers that OpenSSL uses to encrypt keys, by object identifier.
+	// ciphers maps object identifiers to OpenSSL's key encryption ciphers.
 	ciphers = map[string]struct {
 		keyBytes int
 		block    func(key []byte) (cipher.Block, error)
@@ -147,7 +147,7 @@ func decryptPKCS8(der []byte, password string) ([]byte, error) {
 	return decryptCBC(block, iv, key.Data)
 }
 
-// parameters checks that a names the supported algorithm, and decodes its parameters into the last argument.
+// parameters checks that a.Algorithm is the supported algorithm, and decodes a.Parameters into the last argument.
 func parameters(a pkix.AlgorithmIdentifier, supported asn1.ObjectIdentifier, to any) error {
 	if !a.Algorithm.Equal(supported) {
 		return fmt.Errorf("the private key is encrypted with algorithm %v; only %v is supported", a.Algorithm, supported)

@@ -8,9 +8,9 @@ import (
 	"unicode/utf16"
 )
 
-// DecodeText returns a certificate, key, password or other text file as UTF-8 without byte order marks.
-// Windows editors add the mark, and redirection in Windows PowerShell writes UTF-16 with one.
-// Concatenated files, such as a certificate chain, also have marks at the start of later lines.
+// DecodeText converts a text file, such as a certificate, key or password, to UTF-8 and removes byte order marks (BOMs). Windows editors
+// add a BOM, and output redirection in Windows PowerShell writes UTF-16 with a BOM. A concatenated file, such as a certificate chain, can
+// also have BOMs at the start of later lines.
 func DecodeText(file []byte) []byte {
 	const mark = '\ufeff'
 	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
@@ -32,7 +32,7 @@ func ReadText(path string) ([]byte, error) {
 	return DecodeText(file), err
 }
 
-// LoadKeyPair is tls.LoadX509KeyPair for files in any encoding that DecodeText accepts.
+// LoadKeyPair is like tls.LoadX509KeyPair, but accepts any encoding supported by DecodeText.
 func LoadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	return (&Files{Cert: certFile, Key: keyFile}).pair()
 }

@@ -83,7 +83,7 @@ func (t *Filters[V]) Match(topic string, visit func(V)) {
 func (n *filterNode[V]) match(topic string, wildcards bool, visit func(V)) {
 	level, rest, more := strings.Cut(topic, "/")
 	var next [2]*filterNode[V]
-	if level != "+" && level != "#" { // topics from other protocols may contain + or #, which are not wildcards there
+	if level != "+" && level != "#" { // a topic from another protocol may contain a literal + or #
 		next[0] = n.children[level]
 	}
 	if wildcards {

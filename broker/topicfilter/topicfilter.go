@@ -1,7 +1,7 @@
 // Package topicfilter validates and matches MQTT topic names and topic filters (MQTT 5.0, sections 4.7 and 4.8).
 //
-// Match is the reference. Filters and Topics are indexes that give the same results without a full scan.
-// The package is pure: it has no clock, locks or I/O.
+// The Match function is the reference implementation. Filters and Topics are indexes that give the same results without a full scan. The
+// package is pure: it has no clock, locks or I/O.
 package topicfilter
 
 import (
@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// MaxLength is the longest topic or filter in bytes. It is the limit of an AMQP routing key.
+// MaxLength is the maximum length of a topic or filter in bytes. AMQP routing keys have the same limit.
 const MaxLength = 255
 
 const sharePrefix = "$share/"
@@ -64,8 +64,8 @@ func validateText(s string) error {
 	return nil
 }
 
-// Parse validates the filter of a subscription. share is empty unless s has the form $share/name/filter.
-// The name and the filter may each have MaxLength bytes.
+// Parse validates the filter of a subscription. If s has the form $share/name/filter, the share result is the name. Otherwise share is
+// empty. MaxLength applies separately to the name and the filter.
 func Parse(s string) (share, filter string, err error) {
 	filter, shared := strings.CutPrefix(s, sharePrefix)
 	if shared {
@@ -86,8 +86,8 @@ func Parse(s string) (share, filter string, err error) {
 // HasWildcard reports whether filter contains + or #.
 func HasWildcard(filter string) bool { return strings.ContainsAny(filter, "+#") }
 
-// Match reports whether a valid filter matches a topic. "a/#" matches "a", and a filter that begins with a
-// wildcard does not match a topic that begins with $.
+// Match reports whether a valid filter matches a topic. The filter "a/#" matches the topic "a". A leading wildcard never matches a topic
+// that begins with $.
 func Match(filter, topic string) bool {
 	if isSystem(topic) && startsWithWildcard(filter) {
 		return false

@@ -68,7 +68,7 @@ func TestValidation(t *testing.T) {
 	}
 }
 
-// checkTrees compares both trees with Match. Each word is added, or removed if it is already present.
+// checkTrees checks Filters and Topics against the Match function. It adds each absent word and removes each present word.
 func checkTrees(t *testing.T, words []string) {
 	var filters Filters[string]
 	var topics Topics[string]

@@ -7,11 +7,11 @@ import (
 	"github.com/google/btree"
 )
 
-// Topics maps topic names to values and finds the topics that match a filter. The zero value is empty.
-// Concurrent reads are safe; a write needs exclusive access.
+// Topics maps topic names to values and finds the topics that match a filter. The zero value is empty. Concurrent reads are safe, but a
+// write needs exclusive access.
 //
-// It is a B-tree in byte order, and a search skips the ranges that cannot match. Unlike a tree with a node per
-// level, its memory does not grow with the depth of the topics, and a search can resume from any topic.
+// Topics is a B-tree sorted bytewise. A search skips the ranges that cannot match. This has two advantages over a trie: memory use does not
+// grow with the number of topic levels, and a search can resume from any topic.
 type Topics[V any] struct {
 	tree *btree.BTreeG[topicEntry[V]]
 }
@@ -56,7 +56,7 @@ func (t *Topics[V]) Delete(topic string) {
 	}
 }
 
-// From iterates over the topics in order, starting at the given topic or the first one after it.
+// From iterates in order over the topics greater than or equal to the given topic.
 func (t *Topics[V]) From(from string) iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
 		if t.tree != nil {
@@ -65,9 +65,9 @@ func (t *Topics[V]) From(from string) iter.Seq2[string, V] {
 	}
 }
 
-// Match calls visit, in order, for the topics that match a valid filter, starting at the given cursor. It examines at
-// most limit topics and returns the next cursor, or "" at the end. The first cursor is "". t may change between calls,
-// but not during one. The empty filter matches every topic, including those with $.
+// Match calls visit, in order, for each topic that matches a valid filter. It starts at the cursor "from", which is empty on the first
+// call. It examines at most limit topics and returns the next cursor, or "" at the end. The tree may change between calls, but not during a
+// call. The empty filter matches every topic, even a topic that begins with $.
 func (t *Topics[V]) Match(filter, from string, limit int, visit func(V)) (next string) {
 	for from != pastEnd {
 		start := from
@@ -88,7 +88,7 @@ func (t *Topics[V]) Match(filter, from string, limit int, visit func(V)) (next s
 	return ""
 }
 
-// skip is called with a topic that does not match filter. It returns a lower bound for the next matching topic.
+// skip returns a lower bound for the next topic that matches filter. The given topic must not match.
 func skip(filter, topic string) string {
 	if isSystem(topic) && startsWithWildcard(filter) {
 		return "%" // skip all topics that start with "$"; "%" is the next byte value

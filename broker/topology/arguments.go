@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 )
 
-// The values of x-queue-type. Warren implements classic and quorum queues the same way: they are replicated if durable,
-// and have the features of both types. Streams have their own arguments and support few queue arguments.
+// The values of x-queue-type. Classic and quorum queues share one implementation with the features of both types. A durable queue of either
+// type is replicated. Streams have their own arguments, and most other queue arguments do not apply to them.
 const (
 	classic = "classic"
 	quorum  = "quorum"
@@ -18,8 +18,7 @@ const (
 	queueType = "x-queue-type"
 )
 
-// argument describes a known queue argument: the queue types that allow it and its validator. Unknown arguments are
-// stored and ignored.
+// argument holds the validator and the allowed queue types for a known queue argument. Unknown arguments are stored and ignored.
 type argument struct {
 	name  string
 	of    kinds
@@ -35,7 +34,7 @@ const (
 	all = queues | streams
 )
 
-// arguments lists the queue arguments in RabbitMQ's validation order, because only the first error is reported.
+// arguments lists the queue arguments in RabbitMQ's validation order. Order matters because only the first error is reported.
 var arguments = [...]argument{
 	{"x-expires", queues, checkExpires},
 	{"x-message-ttl", queues, checkTTL},
@@ -123,7 +122,8 @@ func checkQueueArguments(q *Queue, at uint64) error {
 	return nil
 }
 
-// belongsToAType reports whether RabbitMQ 4.2 defines an argument for some queue type. It allows all others on any queue.
+// belongsToAType reports whether RabbitMQ 4.2 defines the named argument for at least one queue type. RabbitMQ accepts an undefined
+// argument on any queue.
 func belongsToAType(name string) bool {
 	return slices.Contains(typeArguments[classic], name) || slices.Contains(typeArguments[quorum], name) || slices.Contains(typeArguments[stream], name)
 }
@@ -154,7 +154,7 @@ func invalidArgument(name string, r resource, fault string) error {
 	return refuse(ErrPreconditionFailed, "invalid arg '%s' for %v: %s", name, r, fault)
 }
 
-// checkNameArgument validates an argument that names an exchange. RabbitMQ checks this before the other arguments.
+// checkNameArgument validates an argument that names an exchange. RabbitMQ checks this kind of argument first.
 func checkNameArgument(name string, args Arguments, r resource) error {
 	v, ok := args[name]
 	if _, isString := v.(string); ok && !isString {
@@ -163,7 +163,7 @@ func checkNameArgument(name string, args Arguments, r resource) error {
 	return nil
 }
 
-// The validators below return an error as an Erlang term, or "" if the value is valid.
+// Each validator below returns "" for a valid value. Otherwise it returns the error, formatted as an Erlang term.
 
 func checkInteger(v any) (int64, string) {
 	n, ok := Integer(v)

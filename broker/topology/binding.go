@@ -51,7 +51,7 @@ func (t *Topology) unbind(c Unbind) (Result, error) {
 	return Result{Changes: t.autoDelete(v, sources, changes)}, nil
 }
 
-// bindingEnds finds the vhost and the source of a binding and refuses the default exchange.
+// bindingEnds returns a binding's vhost and source exchange. It rejects a binding that involves the default exchange.
 func (t *Topology) bindingEnds(b *Binding) (*vhost, *Exchange, error) {
 	v, err := t.vhost(b.VHost)
 	if err != nil {
@@ -80,8 +80,7 @@ func (b *Binding) destination() resource {
 	return queueNamed(b.VHost, b.Destination)
 }
 
-// Identity returns a key that identifies the binding among those with the same source. Bindings are listed in the order
-// of this key.
+// Identity returns a key that is unique among the bindings of one source exchange. Listings are sorted by this key.
 func (b *Binding) Identity() string {
 	w := writer{}
 	w.bool(b.ToExchange)

@@ -138,7 +138,7 @@ func valid(v any, depth int) bool {
 	return FieldType(v) != ""
 }
 
-// reader decodes values from the front of buf. After the first error, it keeps err and returns zero values.
+// reader decodes values from the front of buf. It stores the first error in err, and all later reads return zero values.
 type reader struct {
 	buf []byte
 	err error

@@ -5,7 +5,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Command is one change of the definitions: one of the types below.
+// Command is a single change to the definitions. The types below implement it.
 type Command interface{ command() }
 
 // DeclareVHost creates a vhost with the predeclared exchanges. An existing vhost is left unchanged.
@@ -47,19 +47,19 @@ type SetParameter struct{ Parameter Parameter }
 // ClearParameter removes a parameter. It fails if the parameter does not exist.
 type ClearParameter struct{ VHost, Component, Name string }
 
-// DeclareExchange creates an exchange, unless an equivalent one exists. An exchange that stores messages
-// (Exchange.KeepsMessages) gets a hidden queue in Group.
+// DeclareExchange creates an exchange, unless an equivalent exchange exists. If the exchange stores messages (see Exchange.KeepsMessages),
+// the command also creates a hidden queue in Group.
 type DeclareExchange struct {
 	Exchange Exchange
 	Group    uint64
 	Max      uint64 // cluster-wide exchange limit; see Limits
-	Legacy   bool   // see Exchange.HasLegacyArguments; must not be proposed below level 4
+	Legacy   bool   // see Exchange.HasLegacyArguments; must be false below cluster level 4
 }
 
 // DeleteExchange removes an exchange, if it exists.
 type DeleteExchange struct {
 	VHost, Name string
-	IfUnused    bool // fail if it is the source of any binding
+	IfUnused    bool // fail if the exchange is the source of any binding
 }
 
 // DeclareQueue creates a queue, or returns an existing equivalent queue unchanged. ServerNamed means that the broker
@@ -68,21 +68,21 @@ type DeclareQueue struct {
 	Queue       Queue
 	ServerNamed bool
 	Max         uint64 // cluster-wide queue limit; see Limits
-	Legacy      bool   // see Queue.HasLegacyArguments; must not be proposed below level 4
+	Legacy      bool   // see Queue.HasLegacyArguments; must be false below cluster level 4
 }
 
 // ReviseQueue updates a queue's arguments from a new declaration; see Revise.
 type ReviseQueue struct{ Queue Queue }
 
-// DeleteQueue removes a queue. It does nothing if the queue is missing or now has a different ID. Connection is the
-// requesting connection, or "" for the broker, which may also delete exclusive queues.
+// DeleteQueue removes a queue. It does nothing if the queue is missing or now has a different ID. Connection is the requesting connection,
+// or "" for the broker itself. The broker may delete any exclusive queue.
 type DeleteQueue struct {
 	VHost, Name string
 	ID          queue.ID // 0 matches any ID
 	Connection  string
 }
 
-// DeleteOwned removes the exclusive queues of a connection that has ended.
+// DeleteOwned removes the exclusive queues of a closed connection.
 type DeleteOwned struct{ Owner string }
 
 // DropTransient removes the in-memory queues that a node lost when it restarted.
@@ -91,8 +91,8 @@ type DropTransient struct {
 	BeforeEpoch uint64
 }
 
-// DropVolatile removes non-durable exchanges with serial numbers <= Through, and their bindings. It is used after all node
-// processes that were running when those exchanges were declared have exited.
+// DropVolatile removes each non-durable exchange with a serial number <= Through, along with its bindings. The command is used once no node
+// has been running continuously since those exchanges were declared.
 type DropVolatile struct{ Through uint64 }
 
 // Bind adds a binding, unless it already exists.

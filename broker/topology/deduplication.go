@@ -8,9 +8,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Below level 3, deduplication arguments are stored but ignored, and an upgrade must not make an existing queue or exchange
-// start dropping messages. Each declaration therefore records whether the cluster had reached level 3. For older
-// declarations, only a policy can enable deduplication. Policies could not contain those keys below level 3.
+// Below cluster level 3, deduplication arguments are stored but ignored. An upgrade must not make an existing queue or exchange start
+// dropping messages. Each declaration therefore records whether the cluster had reached level 3. For an object declared below level 3, only
+// a policy can enable deduplication. This is safe because older policies could not contain deduplication keys.
 
 // Deduplication returns the effective settings of a queue's own deduplication window.
 func (t *Topology) Deduplication(q *Queue) queue.Deduplication {
@@ -22,8 +22,8 @@ func (t *Topology) Deduplication(q *Queue) queue.Deduplication {
 	return policy.DeduplicationWindow(q.Arguments, user, operator)
 }
 
-// AwaitsOptIn reports whether a queue's x-message-deduplication argument has no effect, because the queue was declared
-// below level 3 and no policy sets that key.
+// AwaitsOptIn reports whether a queue's x-message-deduplication argument is ignored. This happens if the queue was declared below level 3
+// and no policy sets the corresponding key.
 func (t *Topology) AwaitsOptIn(q *Queue) bool {
 	user, operator := t.QueuePolicies(q)
 	return !q.sinceLevel3 && onByArgument(q.Arguments, user, operator)
@@ -40,18 +40,18 @@ func onByArgument(args Arguments, user, operator *policy.Policy) bool {
 	return on && source == policy.Argument
 }
 
-// Deduplication returns the settings of the deduplication window that each destination queue keeps on behalf of the exchange.
-// The result is zero for most exchanges.
+// Deduplication returns the exchange's deduplication settings, which are zero for most exchanges. Each destination queue keeps a
+// deduplication window on behalf of the exchange.
 func (x *Exchange) Deduplication() queue.Deduplication { return x.deduplication }
 
-// asksForDeduplication reports whether x requests deduplication, by its type or, as in LavinMQ, by an argument.
+// asksForDeduplication reports whether x requests deduplication through its type or a LavinMQ-style argument.
 func (x *Exchange) asksForDeduplication() bool {
 	on, _ := policy.DeduplicationSwitch(x.Arguments, nil, nil)
 	return on || x.RoutingType() == Deduplicating
 }
 
-// exchangeDeduplication computes Exchange.Deduplication. A policy cannot make an ordinary exchange deduplicate, because a policy meant for
-// queues often has apply-to=all and would match exchanges by accident.
+// exchangeDeduplication computes Exchange.Deduplication. A policy cannot enable deduplication on an ordinary exchange. Queue policies often
+// have apply-to=all, so they would enable it by accident.
 func (v *vhost) exchangeDeduplication(x *Exchange) queue.Deduplication {
 	if !x.asksForDeduplication() {
 		return queue.Deduplication{}
@@ -80,8 +80,8 @@ func (t *Topology) DeduplicatingExchanges() map[uint64]bool {
 	return serials
 }
 
-// checkDeduplication validates the deduplication arguments of a new queue or exchange, but only if the declaration asks for deduplication.
-// Earlier levels accepted any value, and other declarations must keep working after an upgrade.
+// checkDeduplication validates the deduplication arguments of a new queue or exchange. It skips a declaration that does not request
+// deduplication. Earlier cluster levels accepted any value, and such a declaration must keep working after an upgrade.
 func checkDeduplication(args Arguments, byType bool, r resource, at uint64) error {
 	_, named := args[policy.MessageDeduplication]
 	on, source := policy.DeduplicationSwitch(args, nil, nil)
@@ -95,7 +95,7 @@ func checkDeduplication(args Arguments, byType bool, r resource, at uint64) erro
 	return nil
 }
 
-// checkDeduplicatingExchange checks the level and the arguments that a new exchange needs for deduplication.
+// checkDeduplicatingExchange checks the cluster level and the deduplication arguments for a new exchange.
 func (t *Topology) checkDeduplicatingExchange(x *Exchange, at uint64) error {
 	byType := x.RoutingType() == Deduplicating
 	if byType {
@@ -109,9 +109,9 @@ func (t *Topology) checkDeduplicatingExchange(x *Exchange, at uint64) error {
 	return checkDeduplication(x.Arguments, byType, exchangeNamed(x.VHost, x.Name), at)
 }
 
-// checkDeduplicationEquivalent rejects a redeclaration with different deduplication settings, because they would not take
-// effect. Omitting the arguments is allowed, as in RabbitMQ. Queues declared before level 3 are not checked, which preserves
-// the behavior of earlier levels.
+// checkDeduplicationEquivalent rejects a redeclaration with different deduplication settings, because the new settings would not take
+// effect. A redeclaration may omit the arguments, as in RabbitMQ. For backward compatibility, queues declared below level 3 are not
+// checked.
 func checkDeduplicationEquivalent(old, declared *Queue) error {
 	if !old.sinceLevel3 {
 		return nil

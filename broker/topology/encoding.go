@@ -272,7 +272,7 @@ func (w *writer) exchange(x *Exchange) {
 	w.string(x.Type)
 	w.bool(x.Durable)
 	w.bool(x.AutoDelete)
-	var flags byte // below level 3 this is 0 or 1, which older releases read as a boolean
+	var flags byte // always 0 or 1 below level 3, because older releases read this byte as a boolean
 	if x.Internal {
 		flags |= flagInternal
 	}
@@ -324,7 +324,7 @@ func (r *reader) queue(vhost string) Queue {
 	return q
 }
 
-// The flags of a queue share one byte. Below level 3 only flagAutoDelete is used, so older releases can read it as a boolean.
+// The flags of a queue share one byte. Older releases read that byte as a boolean, so only flagAutoDelete is used below level 3.
 const (
 	flagAutoDelete = 1 << iota
 	flagPaused

@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// typeArguments are the arguments that RabbitMQ 4.2 compares when a queue of each type is redeclared.
-// The order decides which difference is reported.
+// typeArguments maps each queue type to the arguments that RabbitMQ 4.2 compares on redeclaration. Order matters because only the first
+// difference is reported.
 var typeArguments = map[string][]string{
 	classic: {
 		"x-expires", "x-message-ttl", deadLetterExchange, "x-dead-letter-routing-key", "x-max-length", "x-max-length-bytes", "x-max-priority",
@@ -21,8 +21,8 @@ var typeArguments = map[string][]string{
 	stream: {"x-max-length-bytes", queueType, "x-max-age", segmentSize, "x-initial-cluster-size", "x-queue-leader-locator"},
 }
 
-// comparedArguments lists the arguments that must match when q is redeclared at the given cluster level. Unlike RabbitMQ, Warren allows
-// quorum queue arguments on a classic queue, and the reverse. Such arguments are compared only if q was created with them.
+// comparedArguments lists the arguments that must match when q is redeclared at the given cluster level. Unlike RabbitMQ, Warren lets
+// classic and quorum queues use each other's arguments. An argument of the other type is compared only if q was created with it.
 func comparedArguments(q *Queue, at uint64) []string {
 	lacks := func(name string) bool {
 		_, has := q.Arguments[name]
@@ -55,7 +55,8 @@ var knownArguments = [...]string{
 	"x-max-age", segmentSize, filterSize, "x-initial-cluster-size",
 }
 
-// optionalAtLevel1 are the arguments that a redeclaration at level 1 compares only if the queue was created with them.
+// optionalAtLevel1 lists optional arguments by queue type. At level 1, a redeclaration compares an optional argument only if the queue was
+// created with it.
 var optionalAtLevel1 = map[string][]string{
 	quorum: {"x-max-priority", "x-queue-mode", "x-queue-version", "x-queue-master-locator", "x-max-age", segmentSize, filterSize, "x-initial-cluster-size"},
 	classic: {
@@ -65,7 +66,7 @@ var optionalAtLevel1 = map[string][]string{
 	},
 }
 
-// checkArgumentEquivalent compares one argument of a queue or exchange with its redeclaration.
+// checkArgumentEquivalent compares the current and redeclared values of one queue or exchange argument.
 func checkArgumentEquivalent(name string, r resource, current, declared Arguments) error {
 	was, had := current[name]
 	is, has := declared[name]
@@ -90,7 +91,7 @@ func checkArgumentEquivalent(name string, r resource, current, declared Argument
 	}
 }
 
-// typed formats a value and its type, for the error about an argument that only one of two declarations has.
+// typed formats a value and its type for an error message. It is used when only one of two declarations has an argument.
 func typed(v any, present bool) string {
 	if !present {
 		return "none"

@@ -14,8 +14,7 @@ var (
 	ErrNotAllowed         = errors.New("not allowed")         // 530
 )
 
-// Error is a rejected operation. Kind is for errors.Is, and Text is RabbitMQ's exact message without the reply code's
-// name.
+// Error describes a rejected operation. Match Kind with errors.Is. Text is RabbitMQ's exact message, minus the reply code's name.
 type Error struct {
 	Kind error
 	Text string

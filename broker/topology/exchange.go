@@ -60,8 +60,8 @@ func (t *Topology) declareExchange(c DeclareExchange) (Result, error) {
 	return Result{Exchange: &x, Created: true, Changes: changes}, nil
 }
 
-// A declaration is validated in RabbitMQ's order, interleaved with permission checks: CheckDeclared, the configure
-// permission, equivalence or CheckNewExchange, the permissions for the alternate exchange, then everything else.
+// The checks on an exchange declaration run in RabbitMQ's order: (1) CheckDeclared, (2) the configure permission, (3) the equivalence check
+// or CheckNewExchange, (4) the permissions for the alternate exchange, (5) all remaining checks.
 
 // CheckDeclared rejects an unknown exchange type and the default exchange.
 func CheckDeclared(x *Exchange) error {
@@ -71,7 +71,7 @@ func CheckDeclared(x *Exchange) error {
 	return checkNotDefault(x.Name)
 }
 
-// CheckNewExchange rejects a reserved name, and an alternate-exchange argument that is not a string.
+// CheckNewExchange rejects a reserved name or a non-string alternate-exchange argument.
 func CheckNewExchange(x *Exchange) error {
 	if err := checkName("exchange", x.Name); err != nil {
 		return err
@@ -92,7 +92,7 @@ func CheckExchangeDeletion(vhost, name string) error {
 
 // addHidden creates the hidden queue of an exchange that stores messages.
 func (t *Topology) addHidden(v *vhost, x *Exchange, group uint64, changes []Change) []Change {
-	x.DelayQueue, x.HistoryQueue = 0, 0 // the IDs are assigned here, so ignore any that the command supplied
+	x.DelayQueue, x.HistoryQueue = 0, 0 // ignore any IDs in the command; this function assigns them
 	if !x.KeepsMessages() {
 		return changes
 	}
@@ -110,7 +110,7 @@ func (t *Topology) addHidden(v *vhost, x *Exchange, group uint64, changes []Chan
 
 // hiddenQueue returns the hidden queue of x, or nil if it has none.
 func (t *Topology) hiddenQueue(x *Exchange) *Queue {
-	return t.byID[x.DelayQueue|x.HistoryQueue] // at most one ID is set; if neither is, ID 0 finds no queue
+	return t.byID[x.DelayQueue|x.HistoryQueue] // at most one ID is nonzero, and no queue has ID 0
 }
 
 // CheckExchangeEquivalent compares an existing exchange with its redeclaration.
@@ -159,7 +159,7 @@ func (t *Topology) deleteExchange(c DeleteExchange) (Result, error) {
 	return Result{Exchange: x, Changes: t.autoDelete(v, sources, changes)}, nil
 }
 
-// removeExchange removes x with all bindings from and to it. It returns the exchanges that lost a binding.
+// removeExchange removes x and its incoming and outgoing bindings. It returns the exchanges that lost a binding.
 func (t *Topology) removeExchange(v *vhost, x *Exchange, changes []Change) ([]string, []Change) {
 	_, changes = v.removeBindings(v.from[x.Name], changes)
 	sources, changes := v.removeBindings(v.to[end{x.Name, true}], changes)
@@ -172,8 +172,8 @@ func (t *Topology) removeExchange(v *vhost, x *Exchange, changes []Change) ([]st
 	return sources, changes
 }
 
-// autoDelete removes the named auto-delete exchanges that have lost their last binding. The removal cascades to their
-// source exchanges.
+// autoDelete removes each named exchange that is auto-delete and has no outgoing bindings left. Removing an exchange also removes its
+// incoming bindings, so the deletion can cascade to the sources of those bindings.
 func (t *Topology) autoDelete(v *vhost, names []string, changes []Change) []Change {
 	for len(names) > 0 {
 		x := v.exchanges[names[0]]
@@ -188,8 +188,8 @@ func (t *Topology) autoDelete(v *vhost, names []string, changes []Change) []Chan
 	return changes
 }
 
-// dropVolatile applies DropVolatile. Durable auto-delete exchanges survive even if they lose their last binding, because a restart removed
-// the binding, not a client.
+// dropVolatile applies DropVolatile. A durable auto-delete exchange survives the loss of its last binding here, because the cause is a
+// restart rather than a client request.
 func (t *Topology) dropVolatile(c DropVolatile) (Result, error) {
 	var changes []Change
 	for _, name := range t.VHosts() {

@@ -44,7 +44,7 @@ const HeadersMatch = "x-match"
 // KeepsMessages reports whether the exchange's type has a hidden queue.
 func (x *Exchange) KeepsMessages() bool { return x.Type == Delayed || x.Type == RecentHistory }
 
-// RoutingType returns the exchange type used for routing. For x-delayed-message, that is x-delayed-type.
+// RoutingType returns the exchange type used for routing. An x-delayed-message exchange uses its x-delayed-type argument.
 func (x *Exchange) RoutingType() string {
 	if x.Type != Delayed {
 		return x.Type
@@ -61,7 +61,7 @@ func (x *Exchange) HistoryLength() int64 {
 	return defaultHistory
 }
 
-// invalidTypeNames are names that RabbitMQ reports as an invalid, rather than unknown, exchange type (compatibility row D2).
+// invalidTypeNames lists the exchange types that RabbitMQ rejects as "invalid" instead of "unknown" (compatibility row D2).
 var invalidTypeNames = []string{"queue", "exchange", "binding", "policy", "operator_policy", "classic", "quorum", "stream"}
 
 // checkExchangeType rejects unsupported exchange types.
@@ -134,7 +134,7 @@ func checkHistoryArguments(args Arguments) error {
 	return refuse(ErrPreconditionFailed, "Invalid argument %s, 'x-recent-history-length' must be a positive integer", term(v))
 }
 
-// checkBinding validates a binding for the type of its source exchange (compatibility row F4).
+// checkBinding validates a binding against the rules of the source exchange's type (compatibility row F4).
 func (v *vhost) checkBinding(x *Exchange, b *Binding) error {
 	if err := checkLength("routing key", b.RoutingKey); err != nil {
 		return err
@@ -190,8 +190,7 @@ func checkHeadersBinding(b *Binding) error {
 		"Invalid x-match field type %s (value %s); expected longstr", FieldType(match), term(match))
 }
 
-// checkWeight validates a binding key of a consistent-hash exchange. The key is the binding's weight: its number of buckets
-// on the ring.
+// checkWeight validates a binding key of a consistent-hash exchange. The key is a weight: the number of buckets on the hash ring.
 func checkWeight(key string) error {
 	n, err := strconv.ParseInt(key, 10, 64)
 	switch {
@@ -211,7 +210,7 @@ func (b *Binding) Weight() int {
 	return n
 }
 
-// checkLocalBinding validates an x-local-random binding. The destination must be a queue, of any type.
+// checkLocalBinding validates an x-local-random binding. The destination must be a queue. All queue types are allowed.
 func (v *vhost) checkLocalBinding(b *Binding) error {
 	switch {
 	case b.RoutingKey != "":

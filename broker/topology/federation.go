@@ -7,9 +7,9 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 )
 
-// FederationUpstream is the exchange type that a federation link declares on its upstream. It requires level 3. It routes
-// like fanout, but filters out messages that the downstream would discard. ExchangeTypes omits this type, because
-// applications do not need it.
+// FederationUpstream is the type of the exchange that a federation link declares on the upstream broker. The type requires cluster level 3.
+// It routes like fanout, but filters out messages that the downstream would discard. ExchangeTypes omits this type, because applications do
+// not need it.
 const FederationUpstream = "x-federation-upstream"
 
 // The arguments of a FederationUpstream exchange.
@@ -56,8 +56,8 @@ func checkFederationEquivalent(old, declared *Exchange) error {
 	return checkArgumentEquivalent(MaxHops, exchangeNamed(old.VHost, old.Name), old.Arguments, declared.Arguments)
 }
 
-// EachQueuePolicy yields the queues of a vhost that have a user policy, with that policy, in no particular order.
-// The definitions must not change during the iteration.
+// EachQueuePolicy yields a vhost's queues and their user policies, in no particular order. It skips queues without a user policy. The
+// definitions must not change during the iteration.
 func (t *Topology) EachQueuePolicy(vhost string) iter.Seq2[*Queue, *policy.Policy] {
 	return func(yield func(*Queue, *policy.Policy) bool) {
 		v := t.vhosts[vhost]

@@ -21,9 +21,8 @@ func checkGroupKey(q *Queue, at uint64) error {
 	return nil
 }
 
-// checkGroupKeyEquivalent rejects a redeclaration that adds or changes x-group-key, because the client would not get the
-// ordering it expects. Omitting the argument is allowed. Queues declared before level 3 are not checked, which preserves the
-// behavior of earlier levels.
+// checkGroupKeyEquivalent rejects a redeclaration that adds or changes x-group-key. If it were accepted, the client would not get the
+// expected message order. A redeclaration may omit the argument. For backward compatibility, queues declared below level 3 are not checked.
 func checkGroupKeyEquivalent(old, declared *Queue) error {
 	if _, named := declared.Arguments[policy.GroupKeyArgument]; !named || !old.sinceLevel3 {
 		return nil
@@ -31,8 +30,8 @@ func checkGroupKeyEquivalent(old, declared *Queue) error {
 	return checkArgumentEquivalent(policy.GroupKeyArgument, queueNamed(old.VHost, old.Name), old.Arguments, declared.Arguments)
 }
 
-// revisableGroupKey returns the name x-group-key if a redeclaration may change that argument. It returns nil if the new value is invalid,
-// so the stored value stays and the redeclaration fails the equivalence check.
+// revisableGroupKey returns ["x-group-key"] if a redeclaration may change that argument. It returns nil if the new value is invalid. The
+// queue then keeps its stored value, and the redeclaration fails the equivalence check.
 func revisableGroupKey(declared *Queue, at uint64) []string {
 	if v := declared.Arguments[policy.GroupKeyArgument]; at < level.Third || (v != nil && checkGroupKey(declared, at) != nil) {
 		return nil
@@ -40,7 +39,7 @@ func revisableGroupKey(declared *Queue, at uint64) []string {
 	return []string{policy.GroupKeyArgument}
 }
 
-// groupsTurnedOn returns a change for each queue whose stored x-group-key takes effect on reaching level 3.
+// groupsTurnedOn returns a Change for each queue whose stored x-group-key takes effect at cluster level 3.
 func (t *Topology) groupsTurnedOn() (changes []Change) {
 	for _, name := range t.VHosts() {
 		for _, q := range sortedQueues(t.vhosts[name].queues) {

@@ -5,8 +5,8 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 )
 
-// HasLegacyArguments reports whether the queue was declared below level 3 with an argument introduced in level 3. Re-creating
-// the queue without DeclareQueue.Legacy would enable deduplication or reject the argument.
+// HasLegacyArguments reports whether the queue has a level 3 argument but was declared at a lower cluster level. Re-creating such a queue
+// requires DeclareQueue.Legacy. Otherwise the declaration would enable deduplication or fail validation.
 func (q *Queue) HasLegacyArguments() bool {
 	_, deduplicates := q.Arguments[policy.MessageDeduplication]
 	_, groups := q.Arguments[policy.GroupKeyArgument]
@@ -19,7 +19,7 @@ func (x *Exchange) HasLegacyArguments() bool {
 	return !x.sinceLevel3 && deduplicates
 }
 
-// declarationLevel returns the level whose rules apply to the arguments of a new queue or exchange.
+// declarationLevel returns the cluster level used to interpret the arguments of a new queue or exchange.
 func (t *Topology) declarationLevel(legacy bool) uint64 {
 	if legacy && t.level >= level.Fourth {
 		return level.Second
@@ -27,7 +27,7 @@ func (t *Topology) declarationLevel(legacy bool) uint64 {
 	return t.level
 }
 
-// trailingFlag appends an optional flag to a command. False is omitted, so older nodes can still decode the command.
+// trailingFlag appends an optional flag to a command. An unset flag is omitted, so that older nodes can decode the command.
 func (w *writer) trailingFlag(set bool) {
 	if set {
 		w.bool(true)

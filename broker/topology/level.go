@@ -2,12 +2,11 @@ package topology
 
 import "github.com/warrenmq/warren/broker/level"
 
-// Level is the cluster's level (broker/level), which selects the rules that Apply follows.
-// New and RestoreTopology return a Topology at level.Known.
+// Level returns the cluster level (see broker/level). The level selects the rules for Apply. New and RestoreTopology set it to level.Known.
 func (t *Topology) Level() uint64 { return t.level }
 
-// SetLevel selects the rules for the commands that follow. The level is not part of the snapshot, so the caller must persist it, and all
-// replicas must set it at the same log entry. SetLevel returns the changes that the new rules make to existing definitions.
+// SetLevel sets the cluster level, which selects the rules for later commands. Snapshots omit the level, so the caller must persist it. All
+// replicas must call SetLevel at the same log entry. The new rules may change existing definitions, and SetLevel returns those changes.
 func (t *Topology) SetLevel(n uint64) (changes []Change) {
 	rematch := (t.level < level.Second) != (n < level.Second) // level 2 changes how policy patterns match
 	third := t.level < level.Third && n >= level.Third
@@ -24,7 +23,7 @@ func (t *Topology) SetLevel(n uint64) (changes []Change) {
 	return changes
 }
 
-// RequireLevel refuses a feature until the cluster has reached the level that introduces it.
+// RequireLevel returns an error if the cluster is below the level needed for a feature.
 func (t *Topology) RequireLevel(needed uint64, feature string) error {
 	if err := level.Require(feature, needed, t.level); err != nil {
 		return &Error{Kind: ErrPreconditionFailed, Text: err.Error()}

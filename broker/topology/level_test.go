@@ -49,7 +49,7 @@ func TestRedeclareComparesTheArgumentsOfTheQueueType(t *testing.T) {
 					if slices.Contains(never, name[2:]) {
 						t.Errorf("%v: %v", first, err)
 					}
-					return // this type cannot have the argument
+					return // the argument is invalid for this queue type
 				}
 				r, err := top.Apply(durable("q", again))
 				if (err != nil) != wantRefused || (err == nil && !sameJSON(r.Queue.Arguments, first)) {

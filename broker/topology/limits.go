@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Limits are cluster-wide limits (compatibility row K9); 0 means unlimited. As in RabbitMQ, they are configured per
-// node. A declaration carries the limit of the node that received it, so every replica reaches the same decision.
+// Limits holds the cluster-wide limits (compatibility row K9). Zero means unlimited. As in RabbitMQ, the limits are configured per node.
+// The receiving node attaches its limit to each declaration, so every replica reaches the same decision.
 type Limits struct {
 	VHosts    uint64 // vhost_max
 	Queues    uint64 // cluster_queue_limit
@@ -66,7 +66,7 @@ func (t *Topology) checkQueueLimits(v *vhost, c DeclareQueue) error {
 	return t.checkQueueCount(v, c.Queue.Name, c.Max, 0)
 }
 
-// CheckQueueReplacement returns an error if the limits would prevent re-creating q after deleting it.
+// CheckQueueReplacement checks that the limits allow q to be deleted and re-created.
 func (t *Topology) CheckQueueReplacement(q *Queue, limits Limits) error {
 	v, err := t.vhost(q.VHost)
 	if err != nil {
@@ -75,7 +75,7 @@ func (t *Topology) CheckQueueReplacement(q *Queue, limits Limits) error {
 	return t.checkQueueCount(v, q.Name, limits.Queues, 1)
 }
 
-// checkQueueCount checks that the limits allow one more queue in v, after subtracting the given number of deleted queues.
+// checkQueueCount checks that the limits allow one more queue in v. It first subtracts "deleted" from the queue counts.
 func (t *Topology) checkQueueCount(v *vhost, name string, clusterMax uint64, deleted int) error {
 	if IsReplyQueue(name) {
 		return nil

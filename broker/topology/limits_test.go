@@ -28,7 +28,7 @@ func TestClusterLimits(t *testing.T) {
 	top := New()
 	limits := Limits{VHosts: 2, Queues: 3, Exchanges: 15}
 	must(t, top, limits.Attach(DeclareVHost{VHost: VHost{Name: "v"}}), limits.Attach(durable("a", nil)),
-		limits.Attach(ofType("late", Delayed, Arguments{"x-delayed-type": Fanout})), // its hidden queue does not count toward the limit
+		limits.Attach(ofType("late", Delayed, Arguments{"x-delayed-type": Fanout})), // this exchange's hidden queue does not count toward the queue limit
 		limits.Attach(DeclareQueue{ServerNamed: true, Queue: Queue{VHost: "/", Name: "amq.rabbitmq.reply-to.1", Exclusive: true, Owner: "c"}}),
 		limits.Attach(DeclareQueue{Queue: Queue{VHost: "v", Name: "b", Durable: true}}), limits.Attach(durable("c", nil)))
 	tooMany := func(c Command, text string) {

@@ -12,7 +12,7 @@ const (
 	UpstreamComponent = "federation-upstream"
 )
 
-// IsLink reports whether the parameters of a component are shovels or federation upstreams.
+// IsLink reports whether a parameter of the given component defines a shovel or a federation upstream.
 func IsLink(component string) bool {
 	return component == ShovelComponent || component == UpstreamComponent
 }
@@ -25,31 +25,31 @@ const (
 	NotPaused        Pause = iota
 	PausedByOperator       // set by the PauseLink command
 	PausedByImport         // set by the SetPausedParameter command
-	PausedByUpgrade        // the parameter was created below level 3, where it was ignored
+	PausedByUpgrade        // the parameter was created below level 3 and had no effect before the upgrade
 )
 
-// Link is the state of a shovel or federation upstream, apart from the value of its parameter.
+// Link is the state of a shovel or federation upstream. The definition is stored separately, in a Parameter.
 type Link struct {
-	// Revision increases when the value changes, and when the parameter is deleted and created again.
+	// Revision increases when the parameter changes its value or is re-created.
 	Revision uint64
 	Pause    Pause
 }
 
-// PauseLink pauses or resumes a shovel or federation upstream. Repeating it changes nothing.
+// PauseLink pauses or resumes a shovel or federation upstream. The command is idempotent.
 type PauseLink struct {
 	VHost, Component, Name string
 	Paused                 bool
 }
 
-// SetPausedParameter is like SetParameter, but leaves the shovel or federation upstream paused. If the parameter already has this value,
-// nothing changes, so a repeated import does not pause a link that an operator has resumed.
+// SetPausedParameter is like SetParameter, but also pauses the shovel or federation upstream. It does nothing if the parameter already has
+// this value. A repeated import therefore does not pause a link that an operator has resumed.
 type SetPausedParameter struct{ Parameter Parameter }
 
 func (PauseLink) command()          {}
 func (SetPausedParameter) command() {}
 
-// RequireLinks returns an error if the cluster level is too low for PauseLink and SetPausedParameter. It must be called
-// before proposing either command, because older nodes cannot decode them.
+// RequireLinks returns an error if the cluster level is too low for PauseLink and SetPausedParameter. Older nodes cannot decode these
+// commands, so call RequireLinks before proposing them.
 func (t *Topology) RequireLinks() error {
 	return t.RequireLevel(level.Third, "pausing or resuming a shovel or federation upstream")
 }
@@ -63,7 +63,7 @@ func (t *Topology) Link(vhost, component, name string) (Link, bool) {
 	return t.link(key), true
 }
 
-// link returns the state of an existing parameter. One created before level 3 may be missing from t.links, and is then paused.
+// link returns the Link of an existing parameter. A parameter without an entry in t.links predates level 3 and counts as paused.
 func (t *Topology) link(key parameterKey) Link {
 	if l, ok := t.links[key]; ok {
 		return l
@@ -84,7 +84,7 @@ func (t *Topology) HasLinks() bool {
 	return false
 }
 
-// reviseLink records a new value of a parameter. It must be called before the value is stored.
+// reviseLink assigns a new revision to a parameter's Link. Call it before storing the parameter's new value.
 func (t *Topology) reviseLink(key parameterKey) {
 	if t.level < level.Third || !IsLink(key.component) {
 		return
@@ -141,8 +141,8 @@ func (t *Topology) linksTurnedOn() (changes []Change) {
 	return changes
 }
 
-// appendLinks ends a snapshot with the state of each link, in the order of the parameters. It writes nothing until
-// a link is set or resumed at level 3, so older versions can read the snapshots of the lower levels.
+// appendLinks writes the last section of a snapshot: the state of each link, in parameter order. The section is omitted until a link has
+// been set or resumed at level 3. Older releases can therefore read snapshots taken at lower levels.
 func (t *Topology) appendLinks(w *writer, parameters []Parameter) {
 	if t.linkRevision == 0 {
 		return

@@ -20,7 +20,7 @@ type linkStep struct {
 	want    Link
 }
 
-// runLinkSteps runs the steps, round-tripping each command through its encoding and the state through a snapshot.
+// runLinkSteps runs the steps. Each command is encoded and decoded, and the state is saved to a snapshot and restored.
 func runLinkSteps(t *testing.T, top *Topology, steps []linkStep) {
 	t.Helper()
 	for _, step := range steps {

@@ -34,7 +34,7 @@ func (t *Topology) Bound(b *Binding) bool {
 	return v != nil && v.from[b.Source][b.Identity()] != nil
 }
 
-// Serial returns the serial of the most recently created exchange or binding.
+// Serial returns the serial number of the most recently created exchange or binding.
 func (t *Topology) Serial() uint64 { return t.serial }
 
 // Exchange returns the named exchange, or nil if it does not exist.
@@ -59,7 +59,7 @@ func (t *Topology) QueueByID(id queue.ID) *Queue { return t.byID[id] }
 // QueuesAt lists the transient queues on a node, sorted by ID.
 func (t *Topology) QueuesAt(home string) []*Queue { return t.homes.sorted(home) }
 
-// QueuesIn lists the replicated queues of a group, by id.
+// QueuesIn lists the replicated queues of a group, sorted by ID.
 func (t *Topology) QueuesIn(group uint64) []*Queue { return t.groups.sorted(groupKey(group)) }
 
 // CountIn returns the number of replicated queues in a group.
@@ -74,11 +74,11 @@ func (t *Topology) QueueCount() int { return len(t.byID) }
 // LastID returns the highest queue ID assigned so far.
 func (t *Topology) LastID() queue.ID { return t.lastID }
 
-// Revisions counts the commands that may have changed the arguments or policies of existing queues. It is not stored in
-// snapshots, so only values from the same Topology are comparable.
+// Revisions returns the number of commands that may have changed the arguments or policies of existing queues. Snapshots omit this number,
+// so only values from the same Topology are comparable.
 func (t *Topology) Revisions() uint64 { return t.revisions }
 
-// QueuesOf lists the exclusive queues of a connection, by id.
+// QueuesOf lists the exclusive queues of a connection, sorted by ID.
 func (t *Topology) QueuesOf(owner string) []*Queue { return t.owned.sorted(owner) }
 
 // Exchanges lists the exchanges of a vhost by name.
@@ -132,8 +132,8 @@ func (t *Topology) BindingsFrom(vhost, exchange string) []*Binding {
 	return nil
 }
 
-// EachBindingFrom yields the bindings from an exchange in no particular order, without copying them.
-// The definitions must not change during the iteration.
+// EachBindingFrom yields an exchange's outgoing bindings in no particular order. It does not copy them. The definitions must not change
+// during the iteration.
 func (t *Topology) EachBindingFrom(vhost, exchange string) iter.Seq[*Binding] {
 	var from bindings
 	if v := t.vhosts[vhost]; v != nil {
@@ -158,8 +158,8 @@ func (bs bindings) sorted() []*Binding {
 	return list
 }
 
-// FindQueue looks up a queue for a client operation, including a passive declare. It fails with 404 if the queue is
-// missing, and with 405 if it is exclusive to another connection.
+// FindQueue looks up a queue for a client operation, including a passive declare. It fails with 404 if the queue is missing, and with 405
+// if the queue is exclusive to another connection.
 func (t *Topology) FindQueue(vhost, name, connection string) (*Queue, error) {
 	q := t.Queue(vhost, name)
 	if q == nil {

@@ -8,7 +8,7 @@ import (
 // maxName is the maximum length of a name, which must fit in an AMQP short string.
 const maxName = 255
 
-// namePrefix is the argument that sets the prefix of a server-generated queue name. It is not stored.
+// namePrefix is the argument that sets the prefix of a server-generated queue name. The argument is not stored with the queue.
 const namePrefix = "x-name-prefix"
 
 // CleanName removes CR and LF from a client-supplied name, as RabbitMQ does.
@@ -49,7 +49,7 @@ func checkLength(kind, name string) error {
 // ReplyTo is the name that clients use for direct reply-to.
 const ReplyTo = "amq.rabbitmq.reply-to"
 
-// LogExchange is where nodes publish their logs. Clients cannot declare it.
+// LogExchange is the exchange to which nodes publish their logs. Clients cannot declare it.
 const LogExchange = "amq.rabbitmq.log"
 
 // NewLogExchange returns the definition of the log exchange in a virtual host.
@@ -57,8 +57,8 @@ func NewLogExchange(vhost string) Exchange {
 	return Exchange{VHost: vhost, Name: LogExchange, Type: Topic, Durable: true, Internal: true}
 }
 
-// IsReplyQueue reports whether name belongs to a direct reply-to queue. These cannot be bound and do not count toward
-// limits, because they are not real queues in RabbitMQ.
+// IsReplyQueue reports whether name belongs to a direct reply-to queue. In RabbitMQ, reply queues are not real queues. They therefore
+// cannot be bound and do not count toward limits.
 func IsReplyQueue(name string) bool { return strings.HasPrefix(name, ReplyTo+".") }
 
 // checkNotDefault rejects operations on the default exchange.

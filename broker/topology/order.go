@@ -6,9 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// OrderBindings reorders existing bindings of a consistent-hash exchange. The order determines which routing keys map to each
-// binding. Unlisted bindings keep their positions. The command is idempotent and atomic, so messages stay routable
-// throughout.
+// OrderBindings reorders existing bindings of a consistent-hash exchange. The order determines which routing keys map to each binding.
+// Unlisted bindings keep their positions. The command is idempotent. It is also atomic, so messages stay routable during the change.
 type OrderBindings struct {
 	VHost    string
 	Bindings []Binding
@@ -16,8 +15,8 @@ type OrderBindings struct {
 
 func (OrderBindings) command() {}
 
-// RequireOrdering returns an error if the cluster level is too low for OrderBindings. It must be called before proposing the
-// command, which older nodes cannot decode.
+// RequireOrdering returns an error if the cluster level is too low for OrderBindings. Older nodes cannot decode that command, so call
+// RequireOrdering before proposing it.
 func (t *Topology) RequireOrdering() error {
 	return t.RequireLevel(level.Fourth, "reordering the bindings of a consistent-hash exchange")
 }
@@ -28,7 +27,7 @@ func (t *Topology) Ordered(c OrderBindings) bool {
 	return err == nil && slices.IsSorted(serials)
 }
 
-// findOrdered returns the stored bindings that c names, and their serial numbers.
+// findOrdered looks up the bindings listed in c. It returns the stored bindings and their serial numbers.
 func (t *Topology) findOrdered(c OrderBindings) (stored []*Binding, serials []uint64, err error) {
 	v, err := t.vhost(c.VHost)
 	if err != nil {
@@ -58,7 +57,7 @@ func (t *Topology) orderBindings(c OrderBindings) (Result, error) {
 	}
 	slices.Sort(serials)
 	v := t.vhosts[c.VHost]
-	var removed, added []Change // report removals first: routing finds bindings by serial, and serials are swapped here
+	var removed, added []Change // report removals first: the serial numbers are reused, and routing identifies bindings by them
 	for i, old := range stored {
 		if old.Serial == serials[i] {
 			continue

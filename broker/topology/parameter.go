@@ -12,7 +12,7 @@ type Parameter struct {
 	VHost     string // "" for a global parameter
 	Component string // "" for a global parameter
 	Name      string
-	Value     any // has the same types as a policy definition
+	Value     any // allows the same Go types as the values in a policy definition
 }
 
 type parameterKey struct{ vhost, component, name string }
@@ -67,8 +67,7 @@ func sameJSON(a, b any) bool {
 	return string(v.buf) == string(w.buf)
 }
 
-// Parameters lists all parameters, sorted by vhost, component and name, with global ones first. Their values must not
-// be modified.
+// Parameters lists all parameters, sorted by vhost, component and name. Global parameters come first. The caller must not modify any Value.
 func (t *Topology) Parameters() []Parameter {
 	return slices.SortedFunc(maps.Values(t.parameters), func(a, b Parameter) int {
 		return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Component, b.Component), cmp.Compare(a.Name, b.Name))

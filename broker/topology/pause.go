@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// PauseQueue stops or resumes the deliveries of a queue. Repeating it changes nothing.
+// PauseQueue stops or resumes deliveries from a queue. The command is idempotent.
 type PauseQueue struct {
 	VHost, Name string
 	Paused      bool
@@ -16,8 +16,8 @@ type PauseQueue struct {
 
 func (PauseQueue) command() {}
 
-// RequirePausing returns an error if the cluster level is too low for PauseQueue. It must be called before proposing the
-// command, which older nodes cannot decode.
+// RequirePausing returns an error if the cluster level is too low for PauseQueue. Older nodes cannot decode that command, so call
+// RequirePausing before proposing it.
 func (t *Topology) RequirePausing() error { return t.RequireLevel(level.Third, "pausing a queue") }
 
 func (t *Topology) pauseQueue(c PauseQueue) (Result, error) {
@@ -43,7 +43,7 @@ func (t *Topology) pauseQueue(c PauseQueue) (Result, error) {
 	return Result{Queue: &now, Changes: []Change{{Kind: QueueChanged, VHost: v.name, Queue: &now}}}, nil
 }
 
-// PausedQueues lists the paused queues of all virtual hosts, by ID.
+// PausedQueues lists the paused queues of all virtual hosts, sorted by ID.
 func (t *Topology) PausedQueues() []*Queue {
 	return slices.SortedFunc(maps.Values(t.paused), func(a, b *Queue) int { return cmp.Compare(a.ID, b.ID) })
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// policies holds the policies of a vhost and the effective ones for each queue. Package policy interprets them.
+// policies holds a vhost's policies and each queue's effective policies. Package policy interprets them.
 type policies struct {
 	user, operator rules
-	effective      map[queue.ID]effectivePolicies // omits queues that no policy matches
+	effective      map[queue.ID]effectivePolicies // has no entry for a queue without a matching policy
 }
 
-// rules holds either the policies or the operator policies of a vhost.
+// rules holds one kind of policy for a vhost: user policies or operator policies.
 type rules struct {
 	byName map[string]*policy.Policy
 	set    policy.Set
@@ -137,7 +137,7 @@ func (t *Topology) clearPolicy(c ClearPolicy) (Result, error) {
 	}
 	r := v.policies.rules(c.Operator)
 	if r.byName[c.Name] == nil {
-		return Result{}, refuse(ErrNotFound, "Parameter does not exist") // RabbitMQ's text: it stores policies as parameters
+		return Result{}, refuse(ErrNotFound, "Parameter does not exist") // same text as RabbitMQ, which stores policies as parameters
 	}
 	delete(r.byName, c.Name)
 	return Result{Changes: t.policiesChanged(v)}, nil
@@ -173,8 +173,8 @@ func (t *Topology) policiesChanged(v *vhost) []Change {
 	return changes
 }
 
-// Settings returns a queue's effective settings, from its arguments, policy and operator policy. The settings of a
-// hidden queue come from its exchange.
+// Settings computes a queue's effective settings from its arguments, policy and operator policy. A hidden queue gets its settings from the
+// owning exchange.
 func (t *Topology) Settings(q *Queue) queue.Settings {
 	base := queue.Settings{VHost: q.VHost, Name: q.Name, Paused: q.Paused, Delays: q.Delays}
 	switch {
@@ -205,7 +205,7 @@ func (t *Topology) QueuePolicies(q *Queue) (user, operator *policy.Policy) {
 	return nil, nil
 }
 
-// GroupSizes returns the replica count that policies request for each group. Groups without a request are omitted.
+// GroupSizes maps each queue group to the replica count requested by policies. It omits a group if no policy requests a count.
 func (t *Topology) GroupSizes() map[uint64]int {
 	sizes := make(map[uint64]int)
 	for _, v := range t.vhosts {
@@ -230,7 +230,7 @@ func (t *Topology) ExchangePolicies(x *Exchange) (user, operator *policy.Policy)
 	return nil, nil
 }
 
-// Policies lists the policies, or the operator policies, of a vhost by name.
+// Policies lists a vhost's user policies or operator policies, sorted by name.
 func (t *Topology) Policies(vhost string, operator bool) []*policy.Policy {
 	if v := t.vhosts[vhost]; v != nil {
 		return v.policies.rules(operator).sorted()

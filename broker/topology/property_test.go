@@ -14,7 +14,7 @@ import (
 
 var seed = flag.Uint64("seed", 1, "seed of the random commands")
 
-// randomArguments returns fields of every type, drawn from so few values that duplicates occur.
+// randomArguments returns fields of every type. It draws from a small set of values, so that duplicates occur.
 func randomArguments(r *rand.Rand, depth int) Arguments {
 	if r.IntN(3) > 0 {
 		return nil
@@ -146,8 +146,8 @@ func randomPolicy(r *rand.Rand) policy.Policy {
 	return p
 }
 
-// TestReplicasAgree applies the same commands to two replicas. The second replica receives commands that were encoded and
-// decoded, and is periodically restored from a snapshot.
+// TestReplicasAgree applies the same commands to two replicas. For the second replica, it encodes and decodes each command, and
+// periodically restores the state from a snapshot.
 func TestReplicasAgree(t *testing.T) {
 	for s := *seed; s < *seed+5; s++ {
 		r := rand.New(rand.NewPCG(s, s))
@@ -171,7 +171,7 @@ func TestReplicasAgree(t *testing.T) {
 			if (len(ra.Changes) > 0) == bytes.Equal(before, snapshot) {
 				t.Fatalf("seed %d, command %d, %+v: state and changes disagree: %q", s, i, c, formatChanges(ra.Changes))
 			}
-			if i%97 == 0 { // restore from a snapshot now and then, which must not change the state
+			if i%97 == 0 { // an occasional restore from a snapshot must not change the state
 				if b, err = RestoreTopology(snapshot); err != nil {
 					t.Fatalf("seed %d, command %d: restore: %v", s, i, err)
 				}
@@ -182,7 +182,7 @@ func TestReplicasAgree(t *testing.T) {
 	}
 }
 
-// TestChangesReproduceTheState replays the reported changes into a plain set, which must match Contents.
+// TestChangesReproduceTheState applies the reported changes to a simple model. The model must match Topology.Contents.
 func TestChangesReproduceTheState(t *testing.T) {
 	r := rand.New(rand.NewPCG(*seed, 7))
 	top := New()
@@ -289,7 +289,7 @@ func FuzzRestoreTopology(f *testing.F) {
 	})
 }
 
-// Pins the encoding of version 1. Changing it breaks upgrades.
+// This test pins version 1 of the encoding. A change to the encoding would break upgrades.
 func TestFormatsStayReadable(t *testing.T) {
 	c := Bind{Binding: Binding{VHost: "/", Source: "x", Destination: "q", RoutingKey: "k", Arguments: Arguments{
 		"a": int8(-1), "b": uint8(1), "c": int16(-1), "d": uint16(1), "e": int32(-1), "f": uint32(1), "g": int64(-1), "h": float32(1),

@@ -76,7 +76,7 @@ func checkNewQueue(q *Queue, serverNamed bool, at uint64) error {
 	if q.Name == "" {
 		return refuse(ErrPreconditionFailed, "queue name cannot be empty")
 	}
-	if q.Exclusive && q.Owner == "" { // without an owner it would never be deleted
+	if q.Exclusive && q.Owner == "" { // an exclusive queue without an owner would never be deleted
 		return refuse(ErrPreconditionFailed, "exclusive %v has no owner", queueNamed(q.VHost, q.Name))
 	}
 	if serverNamed && q.Type() == stream {
@@ -115,8 +115,8 @@ func checkQueueEquivalent(old, declared *Queue, at uint64) error {
 	return cmp.Or(checkDeduplicationEquivalent(old, declared), checkGroupKeyEquivalent(old, declared))
 }
 
-// CheckRelaxed is like CheckQueueEquivalent, but lets a client redeclare a quorum queue as classic. As in RabbitMQ, it
-// then compares only the properties that both types support.
+// CheckRelaxed is like CheckQueueEquivalent, but lets a client redeclare a quorum queue as classic. In that case, only the properties
+// common to both types are compared, as in RabbitMQ.
 func CheckRelaxed(old, declared *Queue) error {
 	if old.Type() != quorum || declared.Type() != classic {
 		return CheckQueueEquivalent(old, declared)

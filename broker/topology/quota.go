@@ -2,7 +2,7 @@ package topology
 
 import "github.com/warrenmq/warren/broker/level"
 
-// The quotas, which are limits that both virtual hosts and users can have.
+// Quota names. A quota is a limit that can be set on a virtual host or on a user.
 const (
 	MaxPublishRate     = "max-publish-rate"      // messages per second
 	MaxPublishByteRate = "max-publish-byte-rate" // bytes of message bodies per second

@@ -12,13 +12,13 @@ var fixedArguments = []string{
 	queueType, "x-max-priority", "x-single-active-consumer", "x-quorum-initial-group-size", "x-initial-cluster-size", "x-member-placement-tag", filterSize,
 }
 
-// Revise returns old with its arguments updated from a declaration. Declared values replace existing ones, void values
-// remove them, and other arguments are kept. It returns old itself if nothing changes. A change to an immutable
+// Revise returns a copy of the old queue, updated with the declared arguments. A declared value replaces the existing value, and a void
+// value removes the argument. Omitted arguments are kept. If nothing changes, Revise returns the old queue itself. A change to an immutable
 // property fails as in CheckQueueEquivalent.
 func Revise(old, declared *Queue) (*Queue, error) { return revise(old, declared, level.Known) }
 
 func revise(old, declared *Queue, at uint64) (*Queue, error) {
-	now, same := *old, *declared // "now" is the result; "same" is compared with it to detect forbidden changes
+	now, same := *old, *declared // "now" is the result; any final difference from "same" is a forbidden change
 	now.Arguments, same.Arguments = make(Arguments), make(Arguments)
 	maps.Copy(now.Arguments, old.Arguments)
 	maps.Copy(same.Arguments, declared.Arguments)
@@ -68,7 +68,7 @@ func (t *Topology) reviseQueue(c ReviseQueue) (Result, error) {
 	if now == old {
 		return Result{Queue: old}, nil
 	}
-	t.forget(old) // replace it, because readers may still hold the old value
+	t.forget(old) // replace the Queue instead of modifying it, because readers may still hold it
 	t.keep(v, now)
 	t.revisions++
 	return Result{Queue: now, Changes: []Change{{Kind: QueueChanged, VHost: v.name, Queue: now}}}, nil

@@ -10,9 +10,9 @@ import (
 // snapshotVersion is the first byte of a snapshot.
 const snapshotVersion = 1
 
-// AppendSnapshot appends the whole state to dst: version, the last queue id and serial,
-// then each vhost with its limits, policies, exchanges, queues and bindings, then the
-// parameters and their links, all in sorted order.
+// AppendSnapshot appends the whole state to dst. The snapshot starts with the format version, the last queue ID and the last serial number.
+// Each vhost follows, with its limits, policies, exchanges, queues and bindings. The parameters and their links come last. All lists are
+// sorted.
 func (t *Topology) AppendSnapshot(dst []byte) []byte {
 	w := &writer{buf: append(dst, snapshotVersion)}
 	w.uint(uint64(t.lastID))
@@ -132,7 +132,7 @@ func (t *Topology) restoreQueues(v *vhost, r *reader) {
 	}
 }
 
-// owns reports whether the hidden queue q and the exchange that it names refer to each other.
+// owns reports whether the hidden queue q and its owning exchange refer to each other.
 func (v *vhost) owns(q *Queue) bool {
 	if q.Delays != "" {
 		x := v.exchanges[q.Delays]

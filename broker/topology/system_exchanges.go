@@ -13,8 +13,8 @@ func NewEventExchange(vhost string) Exchange {
 	return Exchange{VHost: vhost, Name: EventExchange, Type: Topic, Durable: true, Internal: true}
 }
 
-// declaredByNodes reports whether name is a system exchange, which nodes may declare despite its reserved name. Clients cannot use this
-// exemption, because CheckNewExchange rejects their declarations before they reach Apply.
+// declaredByNodes reports whether name is a system exchange. Nodes may declare a system exchange despite its reserved name. Clients cannot
+// use this exemption, because CheckNewExchange rejects their declarations before Apply runs.
 func (t *Topology) declaredByNodes(name string) bool {
 	return name == LogExchange || (name == EventExchange && t.level >= level.Third)
 }

@@ -15,7 +15,7 @@ import (
 
 var decimalType = reflect.TypeFor[Decimal]()
 
-// asDecimal converts any struct with the fields of Decimal, because this package does not import the wire type.
+// asDecimal converts any struct with the same fields as Decimal. This avoids an import of package wire.
 func asDecimal(v any) (Decimal, bool) {
 	if d, ok := v.(Decimal); ok {
 		return d, true
@@ -71,7 +71,7 @@ func FieldType(v any) string {
 	return ""
 }
 
-// Term formats a field value as an Erlang term, as it appears in RabbitMQ's texts.
+// Term formats a field value as an Erlang term, to match RabbitMQ's error messages.
 func Term(v any) string { return term(v) }
 
 // term writes a value as Erlang's ~tp does.
@@ -121,7 +121,7 @@ func floatTerm(f float64) string {
 	return s
 }
 
-// plain formats a value for the RabbitMQ messages that show strings without Erlang's quoting.
+// plain formats a value without Erlang's string quoting, as some RabbitMQ error messages do.
 func plain(v any) string {
 	switch v := v.(type) {
 	case string:
@@ -134,8 +134,8 @@ func plain(v any) string {
 
 func quoted(v any) string { return "'" + plain(v) + "'" }
 
-// SameValue compares field values as RabbitMQ does, ignoring their exact AMQP type. Integers of different widths can be
-// equal, as can floats of different widths, and a string can equal a byte array.
+// SameValue compares field values as RabbitMQ does, ignoring their exact AMQP type. The width of an integer or float does not matter, and a
+// string can equal a byte array.
 func SameValue(a, b any) bool {
 	if x, ok := Integer(a); ok {
 		y, ok := Integer(b)

@@ -1,5 +1,5 @@
 // Package topology holds a cluster's definitions and the state machine that changes them. The definitions are
-// virtual hosts with their limits and policies, exchanges, queues and bindings. The package does not handle
+// virtual hosts, limits, policies, exchanges, queues and bindings. The package does not handle
 // messages or permissions, and uses no clocks, sockets or goroutines.
 //
 // It guarantees that:
@@ -7,7 +7,7 @@
 //   - Apply is a pure function of the state and the command, so the same commands in the same order produce
 //     byte-identical snapshots.
 //   - Every rejected command returns the error text that RabbitMQ clients expect.
-//   - A returned value is never modified, so readers may keep it after the owner's lock is released.
+//   - A returned value is never modified, so readers may keep it after releasing the lock that guards the Topology.
 package topology
 
 import (
@@ -38,7 +38,7 @@ type Topology struct {
 	linkRevision uint64                // the most recently assigned Link.Revision
 
 	lastID queue.ID
-	serial uint64 // last serial given to an exchange or binding
+	serial uint64 // last serial number assigned to an exchange or binding
 
 	level     uint64 // the cluster level; not in snapshots, see SetLevel
 	revisions uint64 // not replicated; see Revisions
@@ -70,14 +70,14 @@ func empty() *Topology {
 
 // Result is the result of a successful command.
 type Result struct {
-	Queue    *Queue    // the current queue after DeclareQueue, ReviseQueue or PauseQueue; the deleted one after DeleteQueue
+	Queue    *Queue    // the declared, revised, paused, resumed or deleted queue
 	Exchange *Exchange // the declared or deleted exchange
-	Created  bool      // the declaration created a new resource
+	Created  bool      // whether the declaration created a new resource
 	Changes  []Change  // the resulting changes, in order
 }
 
-// Main returns the change that the command requested, ignoring cascaded ones such as a deleted queue's bindings. Its
-// Kind is 0 if nothing changed.
+// Main returns the change requested by the command. It ignores side effects, such as the removal of a deleted queue's bindings. The result
+// has Kind 0 if nothing changed.
 func (r *Result) Main() Change {
 	for _, c := range r.Changes {
 		isSubject := c.Binding == nil && c.Queue == r.Queue && c.Exchange == r.Exchange
@@ -108,17 +108,17 @@ const (
 	ParametersChanged
 )
 
-// Change is one change to the definitions. A resource is added after its dependencies and removed before them, so both
+// Change is one change to the definitions. Changes are ordered so that a resource never exists without its dependencies. For example, both
 // ends of a binding always exist.
 type Change struct {
 	Kind     ChangeKind
 	VHost    string
 	Exchange *Exchange
-	Queue    *Queue // also set for a binding to a queue
+	Queue    *Queue // the affected queue, or the destination queue of a binding
 	Binding  *Binding
 }
 
-// Apply executes one command, or returns an *Error and changes nothing. It takes ownership of the command's arguments.
+// Apply executes a command and takes ownership of its arguments. On failure, Apply returns an *Error and changes nothing.
 func (t *Topology) Apply(c Command) (Result, error) {
 	switch c := c.(type) {
 	case DeclareVHost:
@@ -170,8 +170,7 @@ func (t *Topology) Apply(c Command) (Result, error) {
 	}
 }
 
-// Contents returns the whole state as a list of changes, starting with Reset. It initializes or resynchronizes a
-// subscriber.
+// Contents returns the whole state as a list of changes, starting with Reset. Use it to initialize or resynchronize a subscriber.
 func (t *Topology) Contents() []Change {
 	changes := []Change{{Kind: Reset}}
 	for _, name := range slices.Sorted(maps.Keys(t.vhosts)) {

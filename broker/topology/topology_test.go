@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// must applies commands that are expected to succeed and returns the last result.
+// must applies the commands and returns the last result. Any error fails the test.
 func must(t testing.TB, top *Topology, cs ...Command) Result {
 	t.Helper()
 	var r Result
@@ -98,8 +98,8 @@ func TestStreamKeepsItsTypeAndSettings(t *testing.T) {
 	}
 }
 
-// If RabbitMQ does not support an argument for a queue type, a redeclaration compares that argument only when the existing
-// queue has it (compatibility row E2).
+// RabbitMQ supports some arguments only for certain queue types. For other types, a redeclaration compares such an argument only if the
+// existing queue has it (compatibility row E2).
 func TestRedeclareMayAddArgumentsUnknownToTheQueueType(t *testing.T) {
 	top := world(t)
 	for _, c := range []struct {
@@ -343,7 +343,7 @@ func TestNoOpCommandsSucceed(t *testing.T) {
 	}
 }
 
-// RabbitMQ 4.3 validates the retry settings in policies but not in queue arguments, so invalid arguments are accepted.
+// RabbitMQ 4.3 validates retry settings in policies but not in queue arguments, so Warren accepts invalid retry arguments too.
 func TestRetryArgumentsAreNotValidated(t *testing.T) {
 	must(t, New(), durable("q", Arguments{"x-queue-type": "quorum", "x-delivery-limit": "many", "x-delayed-retry-type": "often", "x-delayed-retry-min": int32(-1), "x-delayed-retry-max": true}))
 }

@@ -2,9 +2,8 @@ package topology
 
 import "github.com/warrenmq/warren/broker/queue"
 
-// Arguments is an AMQP field table: bool, int8 to int64, uint8 to uint32, float32,
-// float64, Decimal, time.Time (whole seconds), string, []byte, nil, []any and
-// nested tables, which are map[string]any.
+// Arguments is an AMQP field table. The allowed value types are bool, int8 to int64, uint8 to uint32, float32, float64, Decimal, time.Time
+// (whole seconds), string, []byte, nil, []any and map[string]any (a nested table).
 type Arguments = map[string]any
 
 // Decimal is an AMQP decimal: Value / 10^Scale. Any struct with the same fields is accepted in its place.
@@ -18,7 +17,7 @@ type VHost struct {
 	Name             string
 	Description      string
 	Tags             []string
-	DefaultQueueType string // for queues declared without x-queue-type; "" means classic
+	DefaultQueueType string // type of queues declared without x-queue-type; "" means classic
 	Protected        bool   // cannot be deleted
 }
 
@@ -38,19 +37,18 @@ type Exchange struct {
 
 	// Serial is assigned by Apply. It increases with every new exchange and binding.
 	Serial uint64
-	// IDs of the hidden queues in which some exchange types store messages. Apply creates them along with the exchange.
+	// Some exchange types store messages in a hidden queue. Apply creates that queue along with the exchange and sets its ID here.
 	DelayQueue   queue.ID // x-delayed-message: messages that are not due yet
-	HistoryQueue queue.ID // x-recent-history: the last messages, for new bindings
+	HistoryQueue queue.ID // x-recent-history: recent messages to replay to new bindings
 
 	alternate    string // the alternate exchange set by policy
 	hasAlternate bool
 
-	deduplication queue.Deduplication // from its arguments and policies
-	sinceLevel3   bool                // it was declared at level 3 or later: see deduplication.go
+	deduplication queue.Deduplication // effective settings, computed from arguments and policies
+	sinceLevel3   bool                // whether the exchange was declared at level 3 or later; see deduplication.go
 }
 
-// AlternateExchange returns the exchange that receives the messages x cannot route. The argument takes precedence over
-// the policy.
+// AlternateExchange returns the exchange that receives x's unroutable messages. An exchange argument overrides a policy.
 func (x *Exchange) AlternateExchange() (string, bool) {
 	if name, ok := x.Arguments[alternateExchange].(string); ok {
 		return name, true
@@ -71,13 +69,13 @@ type Queue struct {
 	HomeEpoch   uint64 // the Home node's process epoch when the transient queue was declared
 	Owner       string // unique ID of the connection that owns an exclusive queue
 	User        string // the declaring user; "" if unknown
-	Paused      bool   // delivers nothing; only PauseQueue changes it
+	Paused      bool   // whether deliveries are paused; changed only by PauseQueue
 
-	// A hidden queue belongs to an exchange: clients cannot name it, and Queues does not list it.
+	// A hidden queue belongs to an exchange. Clients cannot refer to a hidden queue, and Topology.Queues does not list it.
 	Delays string // name of the x-delayed-message exchange that owns this queue
 	Keeps  string // name of the x-recent-history exchange that owns this queue
 
-	sinceLevel3 bool // it was declared at level 3 or later: see deduplication.go
+	sinceLevel3 bool // whether the queue was declared at level 3 or later; see deduplication.go
 }
 
 // Hidden reports whether q is the internal queue of an exchange.

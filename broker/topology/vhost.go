@@ -6,15 +6,15 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// vhost holds the contents of a virtual host. Bindings are indexed by source, for listing and if-unused, and by
-// destination, for cascading deletes.
+// vhost holds the contents of a virtual host. Bindings have two indexes. The source index serves listings and if-unused checks. The
+// destination index serves cascading deletes.
 type vhost struct {
 	name      string
 	def       *VHost // copy-on-write
 	limits    map[string]int64
 	exchanges map[string]*Exchange
 	queues    map[string]*Queue // queues visible to clients
-	replies   int               // number of direct reply-to queues, which limits ignore
+	replies   int               // number of direct reply-to queues; they do not count toward limits
 	hidden    map[string]*Queue // internal queues of exchanges
 	from      map[string]bindings
 	to        map[end]bindings
@@ -30,7 +30,7 @@ type end struct {
 // bindings is a set of bindings, keyed by identity.
 type bindings map[string]*Binding
 
-// predeclared are the exchanges that every vhost has, in the order of their names.
+// predeclared lists the built-in exchanges of every vhost, sorted by name.
 var predeclared = [...]Exchange{
 	{Name: "", Type: Direct},
 	{Name: "amq.direct", Type: Direct},
@@ -62,8 +62,8 @@ func (t *Topology) declareVHost(c DeclareVHost) (Result, error) {
 	return Result{Created: true, Changes: t.addVHost(c.VHost, nil)}, nil
 }
 
-// QueueTypeName converts a queue type's Erlang module name to the type name, and returns other text unchanged. RabbitMQ may
-// store either form as a vhost's default queue type.
+// QueueTypeName converts an Erlang module name to the corresponding queue type name. Any other text is returned unchanged. RabbitMQ may
+// store a vhost's default queue type under either name.
 func QueueTypeName(text string) string {
 	for _, name := range [...]string{classic, quorum, stream} {
 		if text == "rabbit_"+name+"_queue" {
@@ -109,7 +109,7 @@ func (v *VHost) same(w *VHost) bool {
 		v.DefaultQueueType == w.DefaultQueueType && v.Protected == w.Protected
 }
 
-// allQueues lists the queues by name, the hidden ones first.
+// allQueues lists the hidden queues and then the ordinary queues, each sorted by name.
 func (v *vhost) allQueues() []*Queue {
 	return append(sortedQueues(v.hidden), sortedQueues(v.queues)...)
 }

@@ -33,7 +33,7 @@ func (t *Tracer) end(s *trace.Span, err error) {
 	t.add(s)
 }
 
-// Publisher wraps next with tracing. A span lasts from routing until all of the message's queues have committed it.
+// Publisher adds tracing to next. A message's span starts at routing and ends when all target queues have committed the message.
 func (t *Tracer) Publisher(next core.Publisher) core.Publisher { return publisher{t, next} }
 
 type publisher struct {

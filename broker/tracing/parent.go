@@ -15,10 +15,10 @@ const header = "traceparent"
 // parent is the span that a message belongs to.
 type parent struct{ trace, span []byte }
 
-// parentOf returns a message's trace context, or false if it has none or is not sampled.
+// parentOf returns a message's trace context. It returns false if the context is missing or not marked as sampled.
 func parentOf(m *queue.Message) (parent, bool) {
 	value, ok := format10.Lookup(m.Extensions, header)
-	if !ok && bytes.Contains(m.Properties, []byte(header)) { // avoid decoding the many messages without the header
+	if !ok && bytes.Contains(m.Properties, []byte(header)) { // most messages lack the header, so search the raw bytes before decoding
 		value, _ = message.Stored(m.Properties).Header(header)
 	}
 	switch v := value.(type) {
@@ -30,8 +30,8 @@ func parentOf(m *queue.Message) (parent, bool) {
 	return parent{}, false
 }
 
-// parseParent reads version-trace-span-flags: 00-<32>-<16>-01 in hexadecimal. Later versions may
-// be longer.
+// parseParent parses a traceparent value, such as 00-<32 hex digits>-<16 hex digits>-01. The fields are version, trace ID, span ID and
+// flags. Later versions may add fields.
 func parseParent(s string) (p parent, ok bool) {
 	badSuffix := len(s) > 55 && (s[:2] == "00" || s[55] != '-')
 	if len(s) < 55 || s[2] != '-' || s[35] != '-' || s[52] != '-' || badSuffix || s[:2] == "ff" {

@@ -1,9 +1,8 @@
-// Package tracing exports OpenTelemetry spans for messages to a collector. One span lasts from
-// receiving a message until its queues have stored it, and another covers each delivery.
+// Package tracing exports OpenTelemetry spans for messages to a collector. A publish span starts when the broker receives a message, and
+// ends when the target queues have stored it. Each delivery gets a separate span.
 //
-// It continues existing traces and never starts one: a message gets spans only if its publisher
-// marked it as sampled in the traceparent header. The package wraps the interfaces of
-// broker/core, so it adds nothing to the message path when tracing is off.
+// The package only continues existing traces. A message gets spans only if its traceparent header has the sampled flag. Tracing works by
+// wrapping the interfaces of broker/core, so it costs nothing when disabled.
 package tracing
 
 import (
@@ -34,7 +33,7 @@ const (
 	spansMax = 8192
 	// batchMax is the maximum number of spans per export.
 	batchMax = 512
-	// every is the export interval: the longest time that a span waits for its batch to fill.
+	// every is the export interval. A span waits at most this long for its batch to fill.
 	every = time.Second
 	// exportTime is the timeout for one export.
 	exportTime = 5 * time.Second
@@ -104,7 +103,7 @@ func (t *Tracer) add(s *trace.Span) {
 	}
 }
 
-// Run exports spans until ctx ends, then flushes the rest.
+// Run exports spans until ctx ends, then flushes the remaining spans.
 func (t *Tracer) Run(ctx context.Context) error {
 	defer t.conn.Close()
 	tick := time.NewTicker(every)
@@ -152,7 +151,7 @@ func (t *Tracer) send(ctx context.Context, batch []*trace.Span) {
 }
 
 func text(key, value string) *common.KeyValue {
-	value = strings.ToValidUTF8(value, "\uFFFD") // a routing key can be any bytes, and one invalid string fails the whole export
+	value = strings.ToValidUTF8(value, "\uFFFD") // a routing key can hold any bytes, and invalid UTF-8 would fail the whole export
 	return &common.KeyValue{Key: key, Value: &common.AnyValue{Value: &common.AnyValue_StringValue{StringValue: value}}}
 }
 

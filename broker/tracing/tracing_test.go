@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// broker is a fake that delivers publishes and lets the test confirm them.
+// broker is a fake broker. It delivers published messages and lets the test confirm them.
 type broker struct {
 	core.Queues
 	receipts []confirm.Receipt

@@ -2,17 +2,17 @@ package transient
 
 import "slices"
 
-// liveEntry is a batch in memory with the ordinals of its live messages.
+// liveEntry holds an in-memory batch and the ordinals of the batch's live messages.
 type liveEntry struct {
 	index    uint64
 	batch    []byte
 	ordinals []uint32
 }
 
-// filling reports whether memory use exceeds half the limit, so messages should spill to disk. The caller holds mu.
+// filling reports whether memory use exceeds half the limit. If so, messages should spill to disk. The caller holds mu.
 func (l *Log) filling() bool { return l.kept > l.limit/2 }
 
-// oldest returns the oldest entries to write to the next spill file, or none if nothing needs to be spilled.
+// oldest selects the oldest entries for the next spill file. The result is empty if nothing needs to be spilled.
 func (l *Log) oldest() (entries []liveEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -25,7 +25,7 @@ func (l *Log) oldest() (entries []liveEntry) {
 		size += uint64(len(l.batches[index])) + entryBytes
 		return size < want
 	})
-	if size < want { // settled messages take most of the memory, so free those instead of spilling
+	if size < want { // settled messages take most of the memory, so sweep instead of spilling
 		l.sweep()
 		return nil
 	}
@@ -37,7 +37,7 @@ func (l *Log) evict(entries []liveEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, e := range entries {
-		if batch, ok := l.batches[e.index]; ok { // a sweep may have shrunk or dropped it meanwhile
+		if batch, ok := l.batches[e.index]; ok { // a sweep may have shrunk or dropped the batch during the write
 			l.kept -= uint64(len(batch)) + entryBytes
 			delete(l.batches, e.index)
 		}

@@ -19,7 +19,7 @@ func (w *writer) publishMessage(m *queue.Message) {
 func TestDuplicatesDoNotFillTheMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &writer{t: t, log: NewLog(100_000, func([]queue.ID) {})}
-		for range 100 { // 10 times the memory limit in total; the test fails if a publish has to wait
+		for range 100 { // publish 10 times the memory limit; the test fails if a publish has to wait
 			w.publishMessage(&queue.Message{Body: make([]byte, 10_000), TTL: queue.NoTTL, Stamp: &queue.Stamp{Number: 1}})
 		}
 		if got := w.body(q1, 1); len(got) != 10_000 {

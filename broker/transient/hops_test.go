@@ -69,8 +69,8 @@ func (n *nodes) die(id queue.ID) {
 	n.propose(n.homes[id], queue.EncodeCommands(queue.Settle{Queue: id, Kind: queue.Expire, Ranges: []queue.Range{{First: 1, Last: 1 << 40}}, Bytes: queue.UnknownBytes}))
 }
 
-// pass moves a queue's dead letters to its target and returns how many were accepted. A rejected one blocks later ones
-// with the same hop count.
+// pass moves a queue's dead letters to the target queue and returns the number accepted. A rejected dead letter blocks all later dead
+// letters with the same hop count.
 func (n *nodes) pass(id queue.ID) (arrived int) {
 	from, to := n.homes[id], n.routes[id]
 	var letters []queue.DeadLetter
@@ -127,7 +127,7 @@ func TestDeadLettersFromAnotherNodeAreBounded(t *testing.T) {
 	}
 }
 
-// Full nodes whose queues dead-letter into each other do not deadlock, whether the route is a chain or a cycle.
+// Dead-lettering between nodes with full memory does not deadlock. The route may be a chain or a cycle.
 func TestDeadLetteringBetweenFullNodesDoesNotDeadlock(t *testing.T) {
 	for name, c := range map[string]struct {
 		homes  []int

@@ -1,20 +1,20 @@
-// Package transient holds the queues that live on one node: non-durable and exclusive ones. They use the same state machine and
-// engine as replicated queues, over a log that is a map of batches. As in RabbitMQ, they are lost when their node stops.
+// Package transient implements non-durable and exclusive queues. As in RabbitMQ, such a queue lives on one node and is lost when
+// that node stops. It uses the same state machine and engine as a replicated queue, but its log is just a map of batches.
 //
-// Memory holds only live messages, including dead-lettered ones that have not reached their targets, and it is limited. When half
-// of it is in use, a Spiller moves the oldest messages to disk. The limit is therefore reached only while the disk is slower than
-// the publishers, full or failing. Publishes then wait in order until there is room.
+// The log has a memory limit and keeps only live messages, including pending dead letters. When memory use exceeds half the limit,
+// a Spiller moves the oldest messages to disk. The limit is therefore reached only if the disk is full, failing or slower than
+// the publishers. Publishes then wait in order for free memory.
 //
-// Dead-lettered messages from transient queues never wait, because they may themselves occupy the memory that they would wait
-// for. If they do not fit, they are refused and stay in their source queue:
+// A dead letter from a transient queue never waits, because it might be waiting for the very memory that it occupies. If the
+// dead letter does not fit, it is refused and stays in its source queue. The bounds are:
 //
-//   - A message that stays on this node frees as much memory as it takes, unless it goes to several queues. It is accepted up to
-//     twice the limit.
-//   - A message from another node is accepted up to the limit. If refused, it keeps using memory on its source node, which
-//     eventually blocks the publishers there too.
-//   - Both bounds rise by limit/stepParts for each time that the message has been dead-lettered. Otherwise, full nodes whose
-//     queues dead-letter into each other would refuse each other forever. A message that uses this headroom either waits for a
-//     consumer, or is dead-lettered again and gets more headroom.
+//   - A dead letter from this node is accepted until memory use reaches twice the limit. Moving it frees as much memory as the
+//     new copy takes, unless there are several target queues.
+//   - A dead letter from another node is accepted until memory use reaches the limit. A refused dead letter keeps using memory
+//     on its source node, so that node eventually blocks its publishers too.
+//   - Both bounds rise by limit/stepParts each time the message is dead-lettered. Without this headroom, two full nodes could
+//     refuse each other's dead letters forever. An accepted message either waits for a consumer, or is dead-lettered again
+//     and gets more headroom.
 package transient
 
 import (
@@ -28,14 +28,14 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// sweepBytes is how many bytes must be appended or settled to justify another sweep, which frees settled messages.
+// sweepBytes is the number of appended or settled bytes that justifies another sweep. A sweep frees settled messages.
 const sweepBytes = 4 << 20
 
 // sweepRest throttles sweeps that would free little memory. Under memory pressure, the pause before such a sweep is sweepRest
 // times the duration of the previous sweep.
 const sweepRest = 8
 
-// stepParts sets the headroom above the memory limit: a dead letter gets one step of limit/stepParts for each hop it has made.
+// stepParts sets the headroom above the memory limit. A dead letter may exceed the limit by limit/stepParts per hop.
 const stepParts = 16
 
 // entryBytes is the approximate memory overhead per entry.
@@ -49,22 +49,22 @@ type Log struct {
 	limit   uint64 // memory limit in bytes, above which publishes wait
 	reader  queue.MessageReader
 
-	spiller *Spiller      // nil: all messages stay in memory
+	spiller *Spiller      // if nil, all messages stay in memory
 	spilled atomic.Uint64 // entry index up to which all live messages are on disk; written under mu
 
 	mu      sync.Mutex
 	state   *queue.State
 	batches map[uint64][]byte // by entry index
 	index   uint64
-	kept    uint64    // bytes in batches, including entryBytes for each
+	kept    uint64    // total size of the batches, plus an overhead of entryBytes per batch
 	moved   uint64    // bytes appended plus bytes settled since the last sweep; unknown sizes count as 0
-	live    uint64    // messages queued at the last sweep, plus those appended since
+	live    uint64    // message count at the last sweep, plus messages appended since then
 	settled uint64    // messages settled since the last sweep
-	rested  time.Time // before this time, sweeps that would free little memory are skipped
+	rested  time.Time // earliest time for a sweep that would free little memory
 
 	proposing        sync.Mutex // keeps responses in proposal order; guards the fields below
-	waiting          []proposal // publishes waiting for memory, in order; each edge has only a few in flight
-	recheckScheduled bool       // a timer is set to retry the waiting publishes
+	waiting          []proposal // FIFO of publishes waiting for memory; short, since each edge limits its batches in flight
+	recheckScheduled bool       // whether a timer will retry the waiting publishes
 }
 
 // proposal is a decoded batch and its completion callback.
@@ -74,7 +74,7 @@ type proposal struct {
 	done     func([]queue.Answer, error)
 }
 
-// NewLog returns an empty log that holds about limit bytes. onApply is called with the queues that each entry touched.
+// NewLog returns an empty log with an approximate memory limit in bytes. After each entry, onApply receives the affected queues.
 func NewLog(limit uint64, onApply func(touched []queue.ID)) *Log {
 	return &Log{
 		onApply: onApply,
@@ -84,8 +84,8 @@ func NewLog(limit uint64, onApply func(touched []queue.ID)) *Log {
 	}
 }
 
-// Propose normally applies batch and calls done before it returns. If the log is full, a publish waits until
-// settlements free memory, but dead letters from in-memory queues are rejected instead.
+// Propose normally applies batch and calls done synchronously. If the log is full, a publish waits until settlements free memory. Dead
+// letters from transient queues are rejected instead of waiting.
 func (l *Log) Propose(batch []byte, done func([]queue.Answer, error)) {
 	commands, err := queue.Decode(batch)
 	if err != nil {
@@ -126,8 +126,8 @@ func (l *Log) admit() {
 	l.scheduleRecheck()
 }
 
-// scheduleRecheck sets a timer to retry the waiting publishes. A sweep that would free little memory is postponed, so without the timer
-// they might never get that memory. The caller holds the proposing mutex.
+// scheduleRecheck sets a timer to retry the waiting publishes. The log postpones a sweep that would free little memory. Without the timer,
+// that sweep might never run and the publishes would wait forever. The caller holds the proposing mutex.
 func (l *Log) scheduleRecheck() {
 	l.mu.Lock()
 	settled, rested := l.settled, l.rested
@@ -171,14 +171,14 @@ func (p *proposal) publishes() bool {
 	return ok
 }
 
-// moves reports whether the proposal publishes only dead letters that come from this same log.
+// moves reports whether all messages in the proposal are dead letters from this log's own queues.
 func (p *proposal) moves() bool {
 	c, ok := p.commands[0].(queue.Publish)
 	return ok && !slices.ContainsFunc(c.Sections, func(s queue.Section) bool { return !s.Moves })
 }
 
-// hops returns the hop count of a batch of dead letters from in-memory queues, and 0 for other batches. An edge gives
-// all messages in a batch the same count.
+// hops returns the hop count if the batch holds dead letters from transient queues, and 0 otherwise. The edge ensures that all messages in
+// a batch have the same hop count.
 func (p *proposal) hops() uint8 {
 	m, err := queue.ReadMessage(p.batch, 0)
 	if err != nil {
@@ -202,7 +202,7 @@ func (l *Log) apply(batch []byte, commands []queue.Command) ([]queue.Answer, []q
 	answers, touched := l.state.Apply(queue.Entry{Index: l.index, AppendedAt: l.Clock.Now(), Commands: commands})
 	carried := queue.CarriedMessages(commands)
 	l.live += carried
-	l.settled += carried // assume each leaves garbage: it replaces an older copy or may not have been stored
+	l.settled += carried // assume one dead copy per carried message: the old copy, or the new one if not stored
 	if carried > 0 || stored(commands, answers) {
 		l.batches[l.index] = batch
 		l.kept += uint64(len(batch)) + entryBytes
@@ -253,11 +253,11 @@ func (l *Log) count(c queue.Command, a queue.Answer) {
 			l.moved += c.Bytes
 		}
 	case queue.Tx:
-		l.settled += 1 + a.Count // +1 for any prepared messages that an abort dropped, which Count omits
+		l.settled += 1 + a.Count // add 1 because Count omits prepared messages dropped by an abort
 	case queue.Purge, queue.DeadLettered, queue.CancelScheduled, queue.DropDeadLetters, queue.DropScheduled:
 		l.settled += a.Count
 	case queue.Forget:
-		l.settled += a.Count + 1 // +1 for its pending dead letters, which Count omits
+		l.settled += a.Count + 1 // add 1 because Count omits the queue's pending dead letters
 	}
 }
 
@@ -286,7 +286,7 @@ func (l *Log) Message(ref queue.Ref) (m queue.Message, fromDisk bool, err error)
 	return m, false, err
 }
 
-// Encoded reads the encoding of a message from memory, or from disk if it was spilled.
+// Encoded reads an encoded message from memory, or from disk if the message was spilled.
 func (l *Log) Encoded(ref queue.Ref) ([]byte, error) {
 	l.mu.Lock()
 	batch := l.batches[ref.Index]
@@ -300,8 +300,8 @@ func (l *Log) Encoded(ref queue.Ref) ([]byte, error) {
 	return nil, fmt.Errorf("transient queues: no entry %d", ref.Index)
 }
 
-// HasRoom reports whether a transaction may add a batch now. Transactions retry instead of queuing for memory, so queued publishes could
-// take all freed memory and starve them. They may therefore exceed the limit by limit/stepParts.
+// HasRoom reports whether a transaction may add a batch now. Publishes queue up for memory, but transactions only retry. To keep the
+// publishes from starving it, a transaction may exceed the limit by limit/stepParts.
 func (l *Log) HasRoom(bytes int) bool { return l.fits(1, bytes) }
 
 // Locked calls f with the state locked, so that no batch is applied concurrently.
@@ -317,8 +317,8 @@ func (l *Log) Leased() bool { return true }
 // Latency is 0: a batch is applied at once.
 func (l *Log) Latency() time.Duration { return 0 }
 
-// maybeSweep sweeps if enough memory can be reclaimed. The threshold is lower if the additional bytes would exceed the limit.
-// The caller holds mu.
+// maybeSweep sweeps if enough memory can be reclaimed. It uses a lower threshold if adding the given number of bytes would exceed the
+// memory limit. The caller holds mu.
 func (l *Log) maybeSweep(more uint64) {
 	much := l.kept >= sweepBytes && ((l.moved >= sweepBytes && l.moved >= l.kept/2) || l.settled > l.live/2)
 	pressured := l.kept+more > l.limit && l.settled > 0
@@ -327,7 +327,7 @@ func (l *Log) maybeSweep(more uint64) {
 	}
 }
 
-// sweep compacts each batch to its unsettled messages and dead letters, keeping their Refs valid. The caller holds mu.
+// sweep compacts each batch, keeping only unsettled messages and dead letters. Their Refs stay valid. The caller holds mu.
 func (l *Log) sweep() {
 	begin := time.Now()
 	l.live, l.settled, l.moved, l.kept = 0, 0, 0, 0

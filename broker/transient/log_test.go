@@ -102,7 +102,7 @@ func TestUnackedMessageDoesNotPinOthers(t *testing.T) {
 	}
 }
 
-// A consumed, expired, purged or deleted backlog frees its memory without further publishes.
+// Consuming, expiring, purging or deleting a backlog frees its memory, even if nothing more is published.
 func TestRemovedBacklogFreesItsMemory(t *testing.T) {
 	body := bytes.Repeat([]byte("x"), 8<<10)
 	const n = 4_000 // 32 MiB in total
@@ -161,8 +161,7 @@ func TestSweepKeepsEveryLiveMessage(t *testing.T) {
 	}
 }
 
-// Memory is also reclaimed from messages removed without a settlement: rejected publishes and those over the delivery
-// limit.
+// Rejected publishes and messages over the delivery limit are never settled, but their memory is still reclaimed.
 func TestDroppedMessagesFreeMemory(t *testing.T) {
 	for name, c := range map[string]struct {
 		settings queue.Settings
@@ -184,7 +183,7 @@ func TestDroppedMessagesFreeMemory(t *testing.T) {
 	}
 }
 
-// Dead letters hold their memory until their targets store them, so making them wait for free memory would deadlock.
+// A dead letter occupies memory until the target queues store it. Making it wait for free memory would therefore deadlock.
 func TestDeadLettersCanMoveWithinAFullLog(t *testing.T) {
 	log := NewLog(1<<20, func([]queue.ID) {})
 	w := &writer{t: t, log: log}
@@ -326,7 +325,7 @@ func TestPublishesWaitForMemory(t *testing.T) {
 	}
 }
 
-// A dead letter's body stays readable until its targets have stored it.
+// A dead letter's body stays readable until the target queues have stored the message.
 func TestDeadLettersAreKept(t *testing.T) {
 	w := newWriter(t)
 	w.control(queue.Configure{Queue: q1, Settings: queue.Settings{DeadLetters: true}})

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Deleting a queue frees the memory of its pending dead letters for waiting publishers.
+// Deleting a queue frees the memory of its pending dead letters, so waiting publishers can proceed.
 func TestQueueDeletionFreesDeadLetterMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := NewLog(1<<20, func([]queue.ID) {})
@@ -41,8 +41,7 @@ func TestQueueDeletionFreesDeadLetterMemory(t *testing.T) {
 	})
 }
 
-// Dead letters that fan out to more and more queues in the same log are eventually rejected, and stay in their source
-// queue.
+// If dead letters keep multiplying through fan-out, the log eventually rejects them. They then stay in their source queue.
 func TestDeadLetterFanOutIsBounded(t *testing.T) {
 	l := NewLog(1<<20, func([]queue.ID) {})
 	refused := 0

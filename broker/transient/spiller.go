@@ -17,10 +17,10 @@ import (
 const (
 	// fileBytesMax limits the size of a spill file. The file's last entry may exceed the limit.
 	fileBytesMax = 16 << 20
-	// checkEvery is how often a failed spill is retried, and the pause between reclaiming passes.
+	// checkEvery is the retry interval after a failed spill. It is also the pause between reclaim passes.
 	checkEvery = time.Second
-	// reclaimRest sets the pause after examining a file, as a multiple of how long the examination held the log's lock.
-	// Reclaiming a large backlog therefore blocks other queues at most 2% of the time.
+	// reclaimRest throttles disk space reclamation. If examining a file holds the log's lock for time d, the spiller then pauses for
+	// reclaimRest*d. Reclaiming a large backlog therefore blocks other queues at most 2% of the time.
 	reclaimRest = 50
 )
 
@@ -32,23 +32,23 @@ type SpillConfig struct {
 	Logger     *slog.Logger
 }
 
-// Spiller moves the oldest messages of a Log to disk whenever half of the Log's memory is in use,
-// and reclaims the disk space of settled messages. It holds no lock of the Log while it writes.
+// Spiller moves a Log's oldest messages to disk whenever memory use exceeds half the limit. It also reclaims the disk space of settled
+// messages. It does not lock the Log while writing.
 type Spiller struct {
 	cfg     SpillConfig
 	log     *Log
 	store   *spill.Store
 	wake    chan struct{}
 	fatal   chan error
-	stalled atomic.Bool // the last attempt to spill failed
+	stalled atomic.Bool // whether the last spill failed
 
 	// Used only by Run.
-	examined uint64    // the log's index when the last reclaiming pass began; 0 to repeat the pass
-	cursor   uint64    // the entry at which the current pass continues; 0 between passes
-	warned   time.Time // when a reclaiming error was last logged
+	examined uint64    // log index at the start of the last reclaim pass; 0 forces another pass
+	cursor   uint64    // next entry index for the current reclaim pass; 0 between passes
+	warned   time.Time // time of the last logged reclaim error
 }
 
-// NewSpiller attaches a Spiller to a Log that is not in use yet.
+// NewSpiller attaches a Spiller to l. Call it before the first use of l.
 func NewSpiller(l *Log, cfg SpillConfig) *Spiller {
 	l.spiller = &Spiller{cfg: cfg, log: l, store: spill.New(cfg.Disk), wake: make(chan struct{}, 1), fatal: make(chan error, 1)}
 	return l.spiller
@@ -57,7 +57,7 @@ func NewSpiller(l *Log, cfg SpillConfig) *Spiller {
 // SpillStats describes the memory and disk usage of transient queues.
 type SpillStats struct {
 	MemoryBytes, MemoryLimit, DiskBytes uint64
-	Stalled                             bool // messages should be spilled, but the disk is full or failing
+	Stalled                             bool // whether a full or failing disk is preventing a necessary spill
 }
 
 // Stats returns the current statistics.
@@ -105,7 +105,7 @@ func (s *Spiller) signal() {
 	wait.Signal(s.wake)
 }
 
-// spill writes one file if memory is filling up. If it fails, the messages stay in memory.
+// spill writes one file if memory is filling up. If the write fails, the messages stay in memory.
 func (s *Spiller) spill() {
 	var err error
 	if entries := s.log.oldest(); len(entries) > 0 {
@@ -141,8 +141,8 @@ func addEntries(entries []liveEntry, add spill.Add) error {
 	return nil
 }
 
-// reclaim removes consumed files from the head and examines one more file. It returns a timer for
-// the next step, or nil if the pass over all files is complete.
+// reclaim removes the oldest files if they are fully consumed, then examines the next file of the current pass. It returns a timer for the
+// next step, or nil if the pass is complete.
 func (s *Spiller) reclaim() <-chan time.Time {
 	if s.cursor == 0 {
 		index := s.log.lastIndex()
@@ -193,7 +193,7 @@ func (s *Spiller) readEncoded(ref queue.Ref) ([]byte, error) {
 	return encoded, nil
 }
 
-// readFailed reports whether err means that spilled messages are lost, and if so stops Run.
+// readFailed reports whether err indicates a loss of spilled messages. If so, it stops Run.
 func (s *Spiller) readFailed(err error) bool {
 	if _, ok := errors.AsType[*spill.ReadError](err); !ok || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
 		return false

@@ -26,7 +26,7 @@ type memDisk struct {
 	files                       map[string][]byte
 	written                     int
 	writeErr, readErr, spaceErr error
-	hang                        chan struct{} // if set, writes wait until it is closed
+	hang                        chan struct{} // if non-nil, each write blocks until this channel is closed
 }
 
 type memFile struct {

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// BodySizeMax is the largest body that a header may announce: RabbitMQ's 512 MiB.
+// BodySizeMax is the largest body size allowed in a content header: 512 MiB, as in RabbitMQ.
 const BodySizeMax = 512 << 20
 
 // contentHeaderSize is the size of the class ID, weight and body size fields that precede the properties.
@@ -16,7 +16,7 @@ const contentHeaderSize = 12
 type ContentHeader struct {
 	ClassID    uint16
 	BodySize   uint64
-	Properties []byte       // validated property flags and list, as on the wire
+	Properties []byte       // property flags and property list in wire format, already validated
 	View       PropertyView // a view of Properties
 }
 
@@ -52,8 +52,8 @@ func (h *ContentHeader) Parse(payload []byte) error {
 	return nil
 }
 
-// AppendContent appends a header frame and the body, split into frames of at most frameMax (0 means unlimited). An
-// empty body has no frame. properties holds the encoded flags and list, which are written unchanged and never split.
+// AppendContent appends a header frame and body frames. A body frame is at most frameMax bytes (0 means unlimited). An empty body gets no
+// frame. The properties argument holds the encoded property flags and property list. It is written unchanged and never split.
 func AppendContent(dst []byte, channel uint16, frameMax uint32, classID uint16, properties, body []byte) []byte {
 	part := len(body)
 	if frameMax != 0 {

@@ -15,7 +15,7 @@ var (
 	errOtherMethod = errors.New("the payload belongs to a different method")
 )
 
-// decoder reads a method's fields from its payload. After the first error, it keeps err and returns zero values.
+// decoder reads the fields of a method payload. It stores the first error in err, and all later reads return zero values.
 type decoder struct {
 	b        []byte
 	interner *Interner // nil: strings are copied
@@ -80,7 +80,7 @@ func (d *decoder) shortstr() string {
 	return d.interner.String(b)
 }
 
-// messageKey reads the routing key of a message, the one short string that RabbitMQ does not check for UTF-8.
+// messageKey reads a message's routing key without UTF-8 validation. RabbitMQ validates every short string except this key.
 func (d *decoder) messageKey() string {
 	b := d.take(int(d.octet()))
 	if len(b) == 0 {

@@ -16,8 +16,7 @@ func appendShort(dst []byte, v uint16) []byte    { return binary.BigEndian.Appen
 func appendLong(dst []byte, v uint32) []byte     { return binary.BigEndian.AppendUint32(dst, v) }
 func appendLonglong(dst []byte, v uint64) []byte { return binary.BigEndian.AppendUint64(dst, v) }
 
-// appendShortstr truncates s to 255 bytes instead of panicking. Names are validated on input, and encoding must not
-// crash the node.
+// appendShortstr appends s, truncated to 255 bytes. Names are validated on input, but an overlong name must not crash the node.
 func appendShortstr(dst []byte, s string) []byte {
 	s = s[:min(len(s), shortStringMax)]
 	dst = append(dst, byte(len(s)))

@@ -13,12 +13,12 @@ const replyTextMax = 255
 type Error struct {
 	Code     uint16
 	Text     string // the explanation, without the code's name
-	ClassID  uint16 // identifies the offending method; both IDs are 0 if there is none
+	ClassID  uint16 // with MethodID, identifies the offending method; both are 0 if no method is at fault
 	MethodID uint16
-	Cause    error // for the log; never sent
+	Cause    error // underlying error; logged but never sent to the client
 }
 
-// Error returns the reply text, and the cause when there is one.
+// Error returns the reply text followed by the cause, if any.
 func (e *Error) Error() string {
 	if e.Cause != nil {
 		return e.ReplyText() + ": " + e.Cause.Error()
@@ -29,7 +29,7 @@ func (e *Error) Error() string {
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Cause }
 
-// ReplyText returns "NAME - explanation" as RabbitMQ writes it, at most 255 bytes.
+// ReplyText returns the text in RabbitMQ's format, "NAME - explanation". The result is at most 255 bytes.
 func (e *Error) ReplyText() string {
 	text := Name(e.Code)
 	if e.Text != "" {
@@ -38,8 +38,8 @@ func (e *Error) ReplyText() string {
 	return cutReplyText(validText(text))
 }
 
-// validText makes text valid UTF-8 by reading each invalid byte as Latin-1, as RabbitMQ does. A reply text can quote an argument or a
-// routing key with arbitrary bytes, but clients decode the text as UTF-8.
+// validText converts text to valid UTF-8, interpreting each invalid byte as Latin-1 like RabbitMQ. Clients decode a reply text as UTF-8,
+// but a quoted argument or routing key can contain arbitrary bytes.
 func validText(text string) string {
 	if utf8.ValidString(text) {
 		return text
@@ -55,8 +55,8 @@ func validText(text string) string {
 	return string(valid)
 }
 
-// Close returns the channel and method that report the error: connection.close on channel 0 for hard errors and all
-// errors on channel 0, and otherwise channel.close.
+// Close returns the method that reports e to the client, and the channel number for that method. A hard error, or any error on channel 0,
+// becomes connection.close on channel 0. Any other error becomes channel.close.
 func (e *Error) Close(channel uint16) (uint16, Method) {
 	if channel == 0 || Hard(e.Code) {
 		return 0, &ConnectionClose{ReplyCode: e.Code, ReplyText: e.ReplyText(), ClassID: e.ClassID, MethodID: e.MethodID}
@@ -94,7 +94,7 @@ func frameFault(code uint16, frameType uint8, payload []byte, reason string) *Er
 // Unexpected returns the error for a frame that is not allowed in the connection's current state.
 func (f Frame) Unexpected() error { return frameFault(UnexpectedFrame, f.Type, f.Payload, "") }
 
-// erlangText formats bytes like Erlang's ~p, which shows them as text if all are printable.
+// erlangText formats b like Erlang's ~p: as text if every byte is printable.
 func erlangText(b []byte) string {
 	if len(b) == 0 {
 		return "<<>>"

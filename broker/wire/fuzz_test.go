@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// seedGolden seeds the fuzz corpus with all golden frames, or with just the payloads of the given frame type.
+// seedGolden seeds the fuzz corpus with the golden payloads of the given frame type. If frameType is 0, it adds all frames whole.
 func seedGolden(f *testing.F, frameType uint8) {
 	for name, frames := range golden(f) {
 		if strings.HasSuffix(name, "-protocol-header") {

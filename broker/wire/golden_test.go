@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// golden returns frames recorded from real clients, by file. The files are
-// testdata/frames/<client>-<version>-<what>.hex, with one frame per line.
+// golden returns frames recorded from real clients, keyed by file name. Each file is named testdata/frames/<client>-<version>-<what>.hex
+// and has one frame per line.
 func golden(t testing.TB) map[string][][]byte {
 	t.Helper()
 	names, err := filepath.Glob("testdata/frames/*.hex")
@@ -81,7 +81,7 @@ func checkGoldenMethod(t *testing.T, f Frame, in []byte) {
 	}
 }
 
-// hasTable reports whether a method holds a table that is not empty.
+// hasTable reports whether m contains a nonempty table.
 func hasTable(m Method) bool {
 	v := reflect.ValueOf(m).Elem()
 	for i := range v.NumField() {

@@ -2,8 +2,8 @@ package wire
 
 import "slices"
 
-// brokerHeaders are the headers that the broker adds to messages. One entry per name is exempt from TableEntriesMax, so the
-// broker can add them to a full table and a client can republish any message it receives.
+// brokerHeaders lists the headers added by the broker. One table entry for each of these names is exempt from TableEntriesMax. The
+// exemption lets the broker add headers to a full table, and lets a client republish any received message.
 var brokerHeaders = [...]string{
 	"x-death",
 	"x-first-death-exchange", "x-first-death-queue", "x-first-death-reason",
@@ -14,12 +14,12 @@ var brokerHeaders = [...]string{
 // A decoded table may take four times its encoded size in memory, plus one of these allowances in bytes.
 const (
 	tableSlack = 62 << 10
-	// acceptedSlack is enough to decode any headers that fit in a default-size frame. The broker accepts a message without
-	// decoding its headers, so decoding them later for routing or display must not hit the memory limit.
+	// acceptedSlack is enough to decode any headers that fit in a default-size frame. The broker accepts a message without decoding the
+	// headers. It may decode them later for routing or display, and must not hit the memory limit then.
 	acceptedSlack = 8 << 20
 )
 
-// countEntries returns the number of entries in a validated table, and how many distinct brokerHeaders are among them.
+// countEntries counts all entries in a validated table, and separately the distinct brokerHeaders in the table.
 func countEntries(b []byte) (all, ofBroker int) {
 	var s scan
 	var seen [len(brokerHeaders)]bool
@@ -72,8 +72,8 @@ func checkWrittenHeaders(table []byte, n int) error {
 	return checkHeaderCount(table[4:])
 }
 
-// ExceedsTableEntries reports whether there are more than TableEntriesMax headers, counting those that the
-// broker adds. Nodes at level 1 cannot decode the properties of such a message.
+// ExceedsTableEntries reports whether a message has more than TableEntriesMax headers, including headers added by the broker. Nodes at
+// level 1 cannot decode the properties of such a message.
 func (v *PropertyView) ExceedsTableEntries() bool {
 	const entryMin = 2 // size of the smallest entry: an empty name and a void value
 	if len(v.Headers) <= entryMin*TableEntriesMax {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// rawHeaders returns properties with n numbered headers, followed by the named ones.
+// rawHeaders returns properties with n numbered headers, followed by one header for each given name.
 func rawHeaders(n int, names ...string) []byte {
 	var entries []byte
 	for i := range n {
@@ -19,8 +19,8 @@ func rawHeaders(n int, names ...string) []byte {
 	return appendBytes(appendShort(nil, uint16(HasHeaders)), entries)
 }
 
-// checkAccepted checks that properties accepted by ViewProperties can be decoded, rewritten unchanged, and extended with all
-// brokerHeaders. The broker relies on this.
+// checkAccepted checks the broker's assumptions about any properties accepted by ViewProperties: they can be decoded, rewritten unchanged,
+// and extended with all brokerHeaders.
 func checkAccepted(t *testing.T, raw []byte) {
 	t.Helper()
 	pieces, err := SplitProperties(raw)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// codeOf returns the reply code of an error, 0 when it has none.
+// codeOf returns the reply code of err, or 0 if err has no code.
 func codeOf(err error) uint16 {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Code

@@ -1,6 +1,6 @@
 package wire
 
-// Allocation-free codecs for the methods that are used for every message.
+// This file has allocation-free codecs for the AMQP methods on the per-message path.
 
 // Decode decodes a basic.publish payload, overwriting all fields of m. The exchange and routing key are interned.
 func (m *BasicPublish) Decode(payload []byte, in *Interner) error {

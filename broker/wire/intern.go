@@ -2,7 +2,7 @@ package wire
 
 import "encoding/binary"
 
-// internSlots is the capacity of an Interner. Each string is at most 255 bytes.
+// internSlots is the number of strings that an Interner can hold. Each string is at most 255 bytes.
 const internSlots = 256
 
 // Interner caches recent strings, so that a repeated exchange name or routing key needs no allocation. It is not safe
@@ -11,7 +11,7 @@ type Interner struct {
 	slots []string
 }
 
-// String returns b as a string that owns its memory.
+// String converts b to a string. The result does not alias b.
 func (in *Interner) String(b []byte) string {
 	if len(b) == 0 {
 		return ""

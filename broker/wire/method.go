@@ -13,7 +13,7 @@ const methodHeaderSize = 4
 type Method interface {
 	// ID returns the ids of class and method.
 	ID() (class, method uint16)
-	// Name returns the name as the specification writes it, "queue.declare".
+	// Name returns the method's name in the specification, such as "queue.declare".
 	Name() string
 
 	decode(*decoder)
@@ -51,8 +51,8 @@ func ParseMethod(payload []byte) (Method, error) {
 	return m, nil
 }
 
-// AppendMethodFrame appends a method frame. Values that AMQP cannot encode are a bug in the caller, but must not crash
-// the node: a short string is truncated to 255 bytes, and a table that AppendTable rejects is sent empty.
+// AppendMethodFrame appends a method frame. An unencodable value is a bug in the caller, but must not crash the node. An overlong short
+// string is therefore truncated to 255 bytes. If AppendTable rejects a table, an empty table is sent instead.
 func AppendMethodFrame(dst []byte, channel uint16, m Method) []byte {
 	start := len(dst)
 	dst = beginFrame(dst, FrameMethod, channel)
@@ -61,7 +61,7 @@ func AppendMethodFrame(dst []byte, channel uint16, m Method) []byte {
 	return endFrame(m.append(dst), start)
 }
 
-// finish returns RabbitMQ's error if decoding failed or left trailing bytes.
+// finish returns a RabbitMQ-compatible error if decoding failed or did not consume the whole payload.
 func (d *decoder) finish(key MethodKey, payload []byte) error {
 	if d.err == nil && len(d.b) == 0 {
 		return nil

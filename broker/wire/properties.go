@@ -33,10 +33,10 @@ const (
 
 var errPropertyFlags = errors.New("unknown property flags")
 
-// Properties holds decoded basic properties. Append writes a property if its flag is in Present or its value is
-// nonzero. To remove a property, clear both.
+// Properties holds decoded basic properties. Append writes a property if its flag is in Present or its value is nonzero. To remove a
+// property, clear both the flag and the value.
 type Properties struct {
-	Present         PropertyFlags // preserves properties that are present but empty
+	Present         PropertyFlags // flags that distinguish empty properties from absent properties
 	ContentType     string
 	ContentEncoding string
 	Headers         Table
@@ -53,8 +53,8 @@ type Properties struct {
 	ClusterID       string
 }
 
-// Text returns a property that a hash exchange can use (message_id, correlation_id, or timestamp in decimal), and
-// whether it is present.
+// Text returns the named property and reports whether it is present. Text supports the properties used by hash exchanges: message_id,
+// correlation_id and timestamp (in decimal).
 func (p *Properties) Text(name string) (string, bool) {
 	switch {
 	case name == "message_id" && p.Present&HasMessageID != 0:
@@ -94,12 +94,12 @@ func (p *Properties) shortString(flag PropertyFlags) *string {
 	return nil
 }
 
-// ParseProperties decodes property flags and list as they are on the wire.
-// It refuses headers that take far more memory than their encoding.
+// ParseProperties decodes the property flags and property list from wire format. It rejects headers whose decoded size far exceeds their
+// encoded size.
 func ParseProperties(raw []byte) (Properties, error) { return parseProperties(raw, tableSlack) }
 
-// ParseAcceptedProperties is like ParseProperties, but lets the headers use several MiB of memory. It is for messages that
-// the broker has already accepted and must be able to route and display.
+// ParseAcceptedProperties is like ParseProperties, but lets the headers use several MiB of memory. Use it once the broker has accepted a
+// message, because routing or displaying that message must not fail.
 func ParseAcceptedProperties(raw []byte) (Properties, error) {
 	return parseProperties(raw, acceptedSlack)
 }
@@ -161,8 +161,8 @@ func (p *Properties) flags() PropertyFlags {
 	return flags
 }
 
-// Append appends the encoded property flags and list. It rejects strings over 255 bytes and headers that ViewProperties
-// would reject. On an error it returns nil.
+// Append appends the encoded property flags and property list. It returns nil and an error if a string exceeds 255 bytes or ViewProperties
+// would reject the headers.
 func (p Properties) Append(dst []byte) ([]byte, error) {
 	flags := p.flags()
 	dst = appendShort(dst, uint16(flags))

@@ -5,18 +5,18 @@ import (
 	"slices"
 )
 
-// PropertyPieces splits encoded properties so that the headers, reply-to and expiration can be changed. Everything else
-// is preserved byte for byte.
+// PropertyPieces holds encoded properties, split up for editing. The headers, reply-to and expiration can be changed. Everything else is
+// preserved byte for byte.
 type PropertyPieces struct {
 	Headers    []Entry
-	ReplyTo    []byte // with its length prefix; nil if absent
-	Expiration []byte // with its length prefix; nil if absent
+	ReplyTo    []byte // length-prefixed string; nil if absent
+	Expiration []byte // length-prefixed string; nil if absent
 
 	flags      PropertyFlags
 	before     []byte // the encoded content-type and content-encoding properties
 	between    []byte // the encoded properties from delivery-mode through correlation-id
 	trailing   []byte // the encoded properties from message-id through cluster-id
-	hadHeaders bool   // a headers table was present, even if empty
+	hadHeaders bool   // whether the input had a headers table, possibly empty
 }
 
 // SplitProperties splits encoded properties. The result points into raw.
@@ -68,7 +68,7 @@ func SplitProperties(raw []byte) (PropertyPieces, error) {
 	return p, nil
 }
 
-// Join appends the reassembled properties. It rejects names over 255 bytes and too many headers.
+// Join appends the reassembled properties. It fails if a header name exceeds 255 bytes or there are too many headers.
 func (p *PropertyPieces) Join(dst []byte) ([]byte, error) {
 	flags := p.flags &^ (HasHeaders | HasReplyTo | HasExpiration)
 	if p.hadHeaders || len(p.Headers) > 0 {
@@ -98,7 +98,7 @@ func (p *PropertyPieces) Join(dst []byte) ([]byte, error) {
 	return append(dst, p.trailing...), nil
 }
 
-// SetHeader replaces a header's value in place, or appends the header. value includes the type tag.
+// SetHeader updates an existing header in place, or appends a new header. The value must include its type tag.
 func (p *PropertyPieces) SetHeader(key string, value []byte) {
 	for i := range p.Headers {
 		if p.Headers[i].Key == key {

@@ -5,9 +5,9 @@ import (
 	"iter"
 )
 
-// PropertyValues yields the encoded value of each property present in raw. The values alias raw. Strings have no length
-// prefix, but the header table keeps its prefix, as Entries expects. Unlike ViewProperties, PropertyValues does not validate
-// the headers. It stops at a truncated property.
+// PropertyValues yields the encoded value of each property present in raw. Each value is a subslice of raw. Strings have no length prefix.
+// The header table keeps its prefix, so it can be passed to Entries. Unlike ViewProperties, PropertyValues does not validate the headers.
+// It stops at a truncated property.
 func PropertyValues(raw []byte) iter.Seq2[PropertyFlags, []byte] {
 	return func(yield func(PropertyFlags, []byte) bool) {
 		if len(raw) < 2 {

@@ -91,8 +91,8 @@ func (v *PropertyView) parseHeaders(d *decoder) error {
 	return s.headers(content)
 }
 
-// SignLongs changes the type tag L to l, in place, in a validated, length-prefixed table. py-amqp writes 64-bit
-// integers as L. RabbitMQ accepts that tag but never sends it, and most other clients do not support it.
+// SignLongs changes every type tag 'L' to 'l' in place. The table must be validated and length-prefixed. The py-amqp client tags 64-bit
+// integers with 'L', which most other clients do not support. RabbitMQ accepts 'L' but never sends it.
 func SignLongs(table []byte) {
 	if bytes.IndexByte(table, 'L') < 0 {
 		return

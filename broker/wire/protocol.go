@@ -6,8 +6,8 @@ type Greeting uint8
 const (
 	GreetingUnknown      Greeting = iota
 	GreetingAMQP091               // AMQP 0-9-1, or the compatible 0-9
-	GreetingAMQP10                // AMQP 1.0, with SASL or without
-	GreetingOtherVersion          // a version of AMQP 0 newer than 0-9-1
+	GreetingAMQP10                // AMQP 1.0, with or without SASL
+	GreetingOtherVersion          // an AMQP 0-x version newer than 0-9-1
 	GreetingHTTP                  // an HTTP request on the AMQP port
 	GreetingTLS                   // a TLS handshake on the plain port
 )
@@ -39,8 +39,8 @@ func ParseGreeting(h [8]byte) Greeting {
 	return GreetingUnknown
 }
 
-// Refusal returns the header that a 0-9-1-only server sends before it closes a connection with an unsupported greeting.
-// It matches RabbitMQ, except that an AMQP 1.0 client gets the 0-9-1 header.
+// Refusal returns the protocol header for rejecting an unsupported greeting. A 0-9-1-only server sends this header and closes the
+// connection. The header matches RabbitMQ's, except that an AMQP 1.0 client gets the 0-9-1 header.
 func (g Greeting) Refusal() string {
 	switch g {
 	case GreetingOtherVersion, GreetingAMQP10:

@@ -9,11 +9,11 @@ import (
 const (
 	readBufferMin = 4 << 10  // for a new or idle connection
 	readBufferMax = 64 << 10 // for a busy connection; exceeded only to fit a larger frame
-	quietReads    = 16       // the buffer is halved, once empty, after this many reads that use under 25% of it
+	quietReads    = 16       // number of consecutive small reads (under 25% of the buffer) before an empty buffer is halved
 	emptyReadsMax = 100      // give up after this many reads that return neither data nor an error
 
-	// frameSizeFudge is the tolerance above frame-max. RabbitMQ allows it because clients often forget the frame
-	// overhead.
+	// frameSizeFudge is the number of bytes by which a frame may exceed frame-max. RabbitMQ has the same tolerance, because clients often
+	// forget the frame overhead.
 	frameSizeFudge = FrameOverhead
 )
 
@@ -23,17 +23,16 @@ type Reader struct {
 	buf        []byte
 	start, end int // buf[start:end] holds the unconsumed bytes
 	payloadMax uint32
-	filled     bool // the last read filled the buffer: more is waiting
-	quiet      int  // reads in a row that used little of the buffer
+	filled     bool // whether the last read filled the buffer, which suggests more data is waiting
+	quiet      int  // number of consecutive small reads; see quietReads
 }
 
-// NewReader reads frames of at most payloadMax octets of payload from src.
-// Nothing is allocated before the first read.
+// NewReader returns a Reader that limits frame payloads to payloadMax bytes. The buffer is allocated on the first read.
 func NewReader(src io.Reader, payloadMax uint32) *Reader {
 	return &Reader{src: src, payloadMax: payloadMax}
 }
 
-// SetPayloadMax sets the payload limit for later frames: frame-max minus FrameOverhead. The limit cannot be disabled.
+// SetPayloadMax sets the payload limit for later frames. Pass frame-max minus FrameOverhead. The limit cannot be disabled.
 func (r *Reader) SetPayloadMax(payloadMax uint32) { r.payloadMax = payloadMax }
 
 // Buffered returns the number of bytes that have been read but not consumed.
@@ -51,8 +50,8 @@ func (r *Reader) ReadGreeting() (h [8]byte, err error) {
 	return h, nil
 }
 
-// ReadFrame reads one frame, whose payload is valid until the next call. It returns io.EOF between frames and
-// io.ErrUnexpectedEOF inside one. After an *Error, the stream is unusable.
+// ReadFrame reads one frame. The payload is valid until the next call. At the end of input, ReadFrame returns io.EOF, or
+// io.ErrUnexpectedEOF if a frame is incomplete. After an *Error, the Reader is unusable.
 func (r *Reader) ReadFrame() (Frame, error) {
 	if err := r.fill(frameHeaderSize); err != nil {
 		return Frame{}, err
@@ -76,8 +75,8 @@ func (r *Reader) ReadFrame() (Frame, error) {
 	return f, f.check()
 }
 
-// Peek returns the channel and method of the next frame without consuming it. method is 0 for other frame types. After
-// a temporary read error, reading can continue.
+// Peek returns the next frame's channel and method without consuming the frame. The method is 0 for a non-method frame. Reading can
+// continue after a temporary read error.
 func (r *Reader) Peek() (channel uint16, method MethodKey, err error) {
 	if err := r.fill(frameHeaderSize); err != nil {
 		return 0, 0, err
@@ -93,7 +92,7 @@ func (r *Reader) Peek() (channel uint16, method MethodKey, err error) {
 	return channel, PeekMethod(r.buf[r.start+frameHeaderSize : r.end]), nil
 }
 
-// check rejects frames that are invalid in any connection state.
+// check rejects a frame that is invalid regardless of the connection's state.
 func (f Frame) check() error {
 	switch {
 	case f.Type == FrameBody,
@@ -128,7 +127,7 @@ func (r *Reader) fill(n int) error {
 			r.quiet = 0
 		}
 		switch {
-		case r.end-r.start >= n: // enough bytes have arrived; ignore err, which the next read will return again
+		case r.end-r.start >= n: // enough bytes have arrived; any error will recur on the next read
 		case err == io.EOF && r.end > r.start:
 			return io.ErrUnexpectedEOF
 		case err != nil:
@@ -145,7 +144,7 @@ func (r *Reader) fill(n int) error {
 	return nil
 }
 
-// prepare moves the unconsumed bytes to the front and resizes the buffer for the traffic.
+// prepare moves the unconsumed bytes to the front of the buffer, and adapts the buffer's size to recent traffic.
 func (r *Reader) prepare() {
 	size := len(r.buf)
 	switch {
@@ -158,8 +157,8 @@ func (r *Reader) prepare() {
 	r.move(size)
 }
 
-// makeRoom doubles a buffer that fills up mid-frame, so that memory use depends on the bytes received and not on the
-// announced size.
+// makeRoom doubles the buffer when it fills up mid-frame. Memory use thus depends on the bytes actually received, not on the size announced
+// in the frame header.
 func (r *Reader) makeRoom() { r.move(max(readBufferMin, 2*len(r.buf))) }
 
 // move puts the unread octets at the front of a buffer of the given size.

@@ -12,7 +12,7 @@ import (
 //	l int64     L int64    f float32  d float64 D Decimal   T time.Time, UTC
 //	S string    A []any    F Table    V nil     x []byte
 //
-// L is written back as l. For a duplicate key, the first value wins, as in RabbitMQ.
+// The encoder always uses the tag 'l' for int64. For a duplicate key, the first value wins, as in RabbitMQ.
 type Table = map[string]any
 
 // Decimal is Value / 10^Scale.
@@ -42,7 +42,7 @@ func parseEntries(b []byte) (Table, error) {
 	return s.build(b, tableSlack)
 }
 
-// build decodes the table entries in b, which the receiver must already have validated and counted.
+// build decodes the table entries in b. The caller must first validate and count them with s.
 func (s *scan) build(b []byte, slack int) (Table, error) {
 	if err := s.checkCost(len(b), slack); err != nil {
 		return nil, err
@@ -51,8 +51,8 @@ func (s *scan) build(b []byte, slack int) (Table, error) {
 	return build.table(len(b)), nil
 }
 
-// checkCost rejects values that take far more memory than their encoding. For example, a nested table of a few bytes on the wire takes
-// about 300 bytes as a Go map.
+// checkCost rejects values whose decoded size far exceeds their encoded size. For example, a nested table can take a few bytes on the wire
+// but about 300 bytes as a Go map.
 func (s *scan) checkCost(size, slack int) error {
 	if s.cost+len(s.counts)*12+size > 4*size+slack {
 		return errTableCost
@@ -85,7 +85,7 @@ func LookupTable(b []byte, key string) (any, bool) {
 	return nil, false
 }
 
-// parseValue decodes one table value. The second argument is the encoded size of the whole table, which sets the memory limit.
+// parseValue decodes one table value. The memory limit is derived from "whole", the encoded size of the enclosing table.
 func parseValue(b []byte, whole int) (any, bool) {
 	s := scan{counting: true}
 	if _, err := s.value(b, 1); err != nil || s.checkCost(whole, acceptedSlack) != nil {
@@ -95,8 +95,8 @@ func parseValue(b []byte, whole int) (any, bool) {
 	return build.value(), true
 }
 
-// builder decodes entries that scan has validated. Keys and strings are substrings of s, a single copy of the encoded
-// table.
+// builder decodes entries already validated by a scan. The field s holds a copy of the encoded table, and all decoded keys and strings are
+// substrings of s.
 type builder struct {
 	s      string
 	pos    int

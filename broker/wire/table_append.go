@@ -9,9 +9,8 @@ import (
 	"time"
 )
 
-// AppendTable appends a length-prefixed table with sorted keys, so that equal tables have equal encodings. It rejects
-// Go types not listed for Table, keys over 255 bytes, and too much nesting or too many entries. On an error it returns
-// nil.
+// AppendTable appends a length-prefixed table. It sorts the keys, so that equal tables have equal encodings. It returns nil and an error
+// for an unsupported Go type (see Table), a key over 255 bytes, excessive nesting or too many entries.
 func AppendTable(dst []byte, t Table) ([]byte, error) { return appendEntries(dst, t, 1) }
 
 func appendEntries(dst []byte, t Table, depth int) ([]byte, error) {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// For each table shape, the test builds the accepted table that takes the most memory and fits in a default-size frame. The decoder's
-// estimate (scan.cost) must be at least the real memory use.
+// The decoder's estimate (scan.cost) must be at least the real memory use. For each table shape, the test builds the worst case that fits
+// in a default-size frame and passes validation.
 func TestTableMemory(t *testing.T) {
 	const frame = 128 << 10
 	key := func(i int) []byte { return binary.BigEndian.AppendUint16([]byte{2}, uint16(i)) }

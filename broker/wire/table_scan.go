@@ -12,7 +12,7 @@ import (
 const (
 	TableDepthMax   = 32             // nesting depth of tables and arrays, including the outermost
 	TableEntriesMax = 1024           // per table; in message headers, brokerHeaders do not count toward this limit
-	ArrayEntriesMax = math.MaxUint16 // per array; CC may hold thousands of keys
+	ArrayEntriesMax = math.MaxUint16 // per array; a CC header may hold thousands of routing keys
 )
 
 var (
@@ -22,8 +22,8 @@ var (
 	errTableCost    = errors.New("the table would take too much memory when decoded")
 )
 
-// scan validates encoded entries without decoding them. With counting set, it also records the entry count of each
-// table and array, in encoding order, and estimates the memory of the decoded values.
+// scan validates encoded entries without decoding them. In counting mode, it also records the entry count of each table and array, in
+// encoding order. That mode also estimates the memory use of the decoded values.
 type scan struct {
 	signing  bool // rewrite the type tag L to l; see SignLongs
 	counting bool
@@ -166,11 +166,11 @@ func (s *scan) finish(slot, entries, cost int) {
 	}
 }
 
-// boxCost is the memory that a value in an interface takes, rounded up.
+// boxCost is the memory cost of storing a value in an interface, in bytes, rounded up.
 const boxCost = 24
 
 func mapCost(entries int) int {
-	const group = 8 // slots per Go map group, each with a 16-byte key and a 16-byte value
+	const group = 8 // slots per Go map group; a slot has a 16-byte key and a 16-byte value
 	switch {
 	case entries == 0:
 		return 48

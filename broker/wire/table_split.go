@@ -11,8 +11,8 @@ type Entry struct {
 	Value []byte
 }
 
-// SplitTable splits a length-prefixed table without decoding its values, so that JoinTable restores the same bytes.
-// Duplicate keys are kept. The values point into b.
+// SplitTable splits a length-prefixed table into entries. It keeps duplicate keys and leaves the values encoded, so JoinTable can restore
+// the same bytes. The values point into b.
 func SplitTable(b []byte) ([]Entry, error) {
 	content, err := longContent(b)
 	if err != nil {
@@ -28,7 +28,7 @@ func SplitTable(b []byte) ([]Entry, error) {
 	return splitEntries(content)
 }
 
-// splitEntries takes apart the entries of a table that scan has checked.
+// splitEntries splits the content of a validated table into entries.
 func splitEntries(content []byte) ([]Entry, error) {
 	var check scan
 	var entries []Entry
@@ -44,8 +44,7 @@ func splitEntries(content []byte) ([]Entry, error) {
 	return entries, nil
 }
 
-// JoinTable appends a length-prefixed table of the entries, in order. It rejects keys over 255 bytes and too many
-// entries.
+// JoinTable appends the entries, in order, as a length-prefixed table. It fails on too many entries or a key over 255 bytes.
 func JoinTable(dst []byte, entries []Entry) ([]byte, error) {
 	if err := checkTable(len(entries), 1); err != nil {
 		return nil, err
@@ -66,7 +65,7 @@ func joinEntries(dst []byte, entries []Entry) ([]byte, error) {
 	return closeLength(dst, start)
 }
 
-// SplitArray splits an encoded array, which starts with its type tag and length, into encoded values that point into b.
+// SplitArray splits an encoded array into encoded values. b must start with the type tag and length. The values point into b.
 func SplitArray(b []byte) ([][]byte, error) {
 	if len(b) == 0 || b[0] != 'A' {
 		return nil, fmt.Errorf("the field value is not an array")
@@ -91,7 +90,7 @@ func SplitArray(b []byte) ([][]byte, error) {
 	return values, nil
 }
 
-// JoinArray appends an array of encoded values, including its type tag and length.
+// JoinArray appends an array: the type tag, the length and the already encoded values.
 func JoinArray(dst []byte, values [][]byte) []byte {
 	dst = append(dst, 'A', 0, 0, 0, 0)
 	start := len(dst)

@@ -156,7 +156,7 @@ func TestOversizedTablesAreRejected(t *testing.T) {
 		}
 		return appendBytes(nil, b)
 	}
-	var tables []byte // many small tables in one array; each takes 9 bytes on the wire and 336 in memory
+	var tables []byte // an array of many small tables; each table takes 9 bytes on the wire and 336 in memory
 	for range 1000 {
 		tables = append(tables, 'F', 0, 0, 0, 3, 1, 'k', 'V')
 	}

@@ -1,14 +1,13 @@
-// Package wire encodes and decodes AMQP 0-9-1 with RabbitMQ's extensions: frames, methods, content headers, field
-// tables and reply codes.
+// Package wire encodes and decodes AMQP 0-9-1, including RabbitMQ's extensions. It covers frames, methods, content headers, field tables
+// and reply codes.
 //
-// It has no sockets, goroutines or broker state. Every decoder validates a length before it allocates memory for
-// it. No input can make a decoder panic, exceed frame-max, or use more memory than 4 times the input's size plus
-// 64 KiB.
+// The package has no sockets, goroutines or broker state. Every decoder validates lengths before allocating memory. No input can make a
+// decoder panic or exceed frame-max. A decoder's memory use is at most 4 times the input size plus 64 KiB.
 //
-// A frame's payload, and the values that borrow from it (PropertyView, ContentHeader), are valid until the next
-// ReadFrame. Methods and tables own their memory.
+// A frame's payload is valid until the next ReadFrame. PropertyView and ContentHeader point into the payload and have the same lifetime.
+// Decoded methods and tables own their memory.
 //
-// Error texts match RabbitMQ's where it has an equivalent, including the Erlang terms in them.
+// If RabbitMQ has an equivalent error, this package uses the same text, including any Erlang terms.
 package wire
 
 //go:generate go run ./gen

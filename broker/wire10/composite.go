@@ -11,7 +11,7 @@ type composite struct {
 	b          []byte
 	mark       int
 	count      int
-	keptCount  int // number of fields through the last non-null field
+	keptCount  int // number of fields, excluding trailing nulls
 	keptLength int // len(b) just after the last non-null field
 }
 
@@ -22,7 +22,7 @@ func beginComposite(dst []byte, code uint64) composite {
 
 func (w *composite) end() []byte { return EndList(w.b[:w.keptLength], w.mark, w.keptCount) }
 
-// put records one more field. Its argument is w.b with that field appended.
+// put records one more field. The caller appends the field to w.b and passes the result.
 func (w *composite) put(b []byte) {
 	w.count++
 	if b[len(w.b)] != fcNull {
@@ -87,9 +87,8 @@ func (w *composite) entries(v Map) {
 	}
 }
 
-// fields reads the fields of a validated composite type in order. A field beyond
-// the end of the list is null. After a failure the results are meaningless, and
-// the caller checks err once at the end.
+// fields reads the fields of a validated composite type in order. Reading past the last field yields null. Results are meaningless after a
+// failure, so the caller must check err at the end.
 type fields struct {
 	copier
 	position
@@ -117,7 +116,7 @@ func (f *fields) open(r Raw) {
 	}
 }
 
-// enter starts to read the next field as a nested composite, unless it is null.
+// enter descends into the next field, which is a nested composite. It returns false if the field is null.
 func (f *fields) enter() (code uint64, outer position, ok bool) {
 	r := f.next()
 	if r == nil {
@@ -130,7 +129,7 @@ func (f *fields) enter() (code uint64, outer position, ok bool) {
 
 func (f *fields) leave(outer position) { f.position = outer }
 
-// expect fails unless the composite that was just entered has an allowed type.
+// expect records a type error for the current composite if ok is false.
 func (f *fields) expect(ok bool, want string) {
 	if !ok {
 		f.fail(DecodeError, "expected %s, got %s", want, Name(f.code))
@@ -161,14 +160,14 @@ func (f *fields) must(name string) *fields {
 	return f
 }
 
-// check records a decoding error if a non-null field r is not what the caller wanted (ok is false).
+// check records a decoding error if ok is false and the field r is not null.
 func (f *fields) check(r Raw, ok bool, want string) {
 	if r != nil && !ok && f.err == nil {
 		f.fail(DecodeError, "field %d of %s is not a valid %s (its type is %s)", f.index, Name(f.code), want, r.Type())
 	}
 }
 
-// typed returns the next field, whose type must be in the range from first to last.
+// typed returns the next field. The field's Type must be in the range [first, last].
 func (f *fields) typed(first, last Type, want string) Raw {
 	r := f.next()
 	f.check(r, r.Type() >= first && r.Type() <= last, want)
@@ -222,7 +221,7 @@ func (f *fields) entries() Map {
 	return m
 }
 
-// symbols reads a field that holds one symbol or an array of them.
+// symbols reads a field that holds either one symbol or an array of symbols.
 func (f *fields) symbols() (symbols []Symbol) {
 	r := f.next()
 	if r == nil {

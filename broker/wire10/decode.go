@@ -2,7 +2,7 @@ package wire10
 
 import "math"
 
-// DecodeValue copies the first value in b into Go values, and returns the bytes after it.
+// DecodeValue decodes the first value in b into a Go value, copying all data. It also returns the remaining bytes.
 func DecodeValue(b []byte) (v any, rest []byte, err error) {
 	raw, rest, err := Split(b)
 	if err != nil {
@@ -15,7 +15,7 @@ func DecodeValue(b []byte) (v any, rest []byte, err error) {
 	return v, rest, nil
 }
 
-// copier turns validated bytes into Go values, within a budget of elements.
+// copier decodes validated bytes into Go values. A budget limits the number of decoded elements.
 type copier struct {
 	budget uint32
 	err    *Error // the first failure

@@ -103,7 +103,7 @@ func AppendSymbol[T ~string | ~[]byte](dst []byte, v T) []byte {
 	return append(appendSize(dst, fcSymbol8, len(v)), v...)
 }
 
-// AppendBinaryHeader appends the constructor and size of a binary of n bytes.
+// AppendBinaryHeader appends the constructor and size prefix for an n-byte binary value.
 func AppendBinaryHeader(dst []byte, n int) []byte { return appendSize(dst, fcBinary8, n) }
 
 func appendSize(dst []byte, narrow byte, n int) []byte {
@@ -118,7 +118,7 @@ func AppendDescriptor(dst []byte, code uint64) []byte {
 	return AppendUlong(append(dst, fcDescribed), code)
 }
 
-// wideHeader is the length of a format code, a four-byte size and a four-byte count.
+// wideHeader is the combined length of a format code, a four-byte size and a four-byte count.
 const wideHeader = 9
 
 // BeginList begins a list. The caller appends the items and passes mark to EndList.
@@ -152,9 +152,8 @@ func endCompound(dst []byte, mark, count int) []byte {
 	return dst
 }
 
-// AppendValue appends any value that DecodeValue can return. It also takes an int
-// (as a long), a []Symbol (as an array), a Raw, and this package's composite types.
-// Any other Go type is a programming error, and AppendValue panics.
+// AppendValue encodes v and appends it to dst. It accepts every type that DecodeValue returns. It also accepts int (encoded as a long),
+// []Symbol (encoded as an array), Raw and this package's composite types. It panics on any other Go type.
 func AppendValue(dst []byte, v any) []byte {
 	switch v := v.(type) {
 	case nil:
@@ -259,8 +258,7 @@ func appendArray(dst []byte, a Array) []byte {
 	return endCompound(dst, mark, len(a.Items))
 }
 
-// widen turns the value at dst[start:] into an array element: its type's widest
-// encoding, without the format code.
+// widen re-encodes the value at dst[start:] as an array element. An element uses the widest encoding and has no format code.
 func widen(dst []byte, start int) []byte {
 	v := Raw(dst[start:])
 	switch code := v[0]; code {

@@ -41,7 +41,7 @@ const (
 	TransactionTimeout   Symbol = "amqp:transaction:timeout"
 )
 
-// Error is the error of a detach, end or close frame or of a rejected delivery.
+// Error is an AMQP 1.0 error. It appears in detach, end and close frames, and in the rejected outcome.
 type Error struct {
 	Condition   Symbol
 	Description string
@@ -60,8 +60,8 @@ func (e *Error) Error() string {
 	return string(e.Condition) + ": " + e.Description
 }
 
-// Append appends the encoded error, or null if e is nil. Descriptions often quote
-// a peer's input, so invalid UTF-8 is replaced.
+// Append appends the encoded error, or null if e is nil. It replaces invalid UTF-8 in the description, because descriptions often quote a
+// peer's input.
 func (e *Error) Append(dst []byte) []byte {
 	if e == nil {
 		return AppendNull(dst)

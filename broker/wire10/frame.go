@@ -26,7 +26,7 @@ const (
 	FrameSASL uint8 = 1
 )
 
-// Frame is a frame without its extended header. An empty body is a heartbeat.
+// Frame is an AMQP 1.0 frame. The extended header is not kept. A frame with an empty body is a heartbeat.
 type Frame struct {
 	Type    uint8
 	Channel uint16
@@ -51,8 +51,7 @@ func frameOf(b []byte) Frame {
 	return Frame{Type: b[5], Channel: be.Uint16(b[6:]), Body: b[4*int(b[4]) : len(b) : len(b)]}
 }
 
-// ParseFrame returns the first frame in b and its size, which is 0 if the frame is
-// incomplete. The body refers to b.
+// ParseFrame returns the first frame in b and the frame's size. The size is 0 if the frame is incomplete. The body points into b.
 func ParseFrame(b []byte, maxSize uint32) (f Frame, n int, err error) {
 	if len(b) < FrameHeaderSize {
 		return Frame{}, 0, nil
@@ -63,7 +62,7 @@ func ParseFrame(b []byte, maxSize uint32) (f Frame, n int, err error) {
 	return frameOf(b[:n]), n, nil
 }
 
-// Reader reads frames from a stream, and never reads beyond the frame that it returns.
+// Reader reads frames from an io.Reader. It never reads past the end of the current frame.
 type Reader struct {
 	// MaxSize is the size of the largest frame accepted. It may change between frames.
 	MaxSize uint32
@@ -72,13 +71,12 @@ type Reader struct {
 	buf []byte
 }
 
-// NewReader returns a Reader. It reads at least twice per frame, so r should be buffered.
+// NewReader returns a Reader for r. Each frame takes at least two reads, so r should be buffered.
 func NewReader(r io.Reader, maxSize uint32) *Reader {
 	return &Reader{MaxSize: maxSize, r: r, buf: make([]byte, MinMaxFrameSize)}
 }
 
-// Next returns the next frame, whose body is valid until the next call. The error
-// is io.EOF only if the stream ends between frames.
+// Next returns the next frame. The body is valid until the next call. The error is io.EOF only if the input ends between frames.
 func (r *Reader) Next() (Frame, error) {
 	r.buf = r.buf[:FrameHeaderSize]
 	if _, err := io.ReadFull(r.r, r.buf); err != nil {
@@ -129,8 +127,8 @@ func AppendFrame(dst []byte, channel uint16, p Performative, payload ...[]byte) 
 	return EndFrame(dst, mark)
 }
 
-// Performative is the body of an AMQP or SASL frame. Decoding fills in the
-// standard's defaults. Encoding sends an empty optional string as null.
+// Performative is the body of an AMQP or SASL frame. The decoder fills in the standard's default values. The encoder writes an empty
+// optional string as null.
 type Performative interface {
 	// Append appends the encoded performative.
 	Append(dst []byte) []byte
@@ -146,8 +144,8 @@ type Decoder struct {
 	elements    int
 }
 
-// Elements returns how many list, map and array elements the last successful Decode has copied. Each one takes
-// memory beyond its encoded bytes.
+// Elements returns the number of list, map and array elements copied by the last successful Decode. Each decoded element takes more memory
+// than its encoding.
 func (d *Decoder) Elements() int { return d.elements }
 
 // Decode decodes one frame body with a new Decoder.
@@ -155,9 +153,8 @@ func Decode(body []byte) (p Performative, payload []byte, err error) {
 	return new(Decoder).Decode(body)
 }
 
-// Decode decodes a frame body. A *Transfer, *Flow or *Disposition belongs to d and
-// is valid until the next call. A transfer's delivery tag and payload refer to
-// body, and everything else is copied. Only a transfer may have a payload.
+// Decode decodes a frame body. A returned *Transfer, *Flow or *Disposition belongs to d and is valid until the next call. A transfer's
+// delivery tag and payload point into the body. All other data is copied. Only a transfer may have a payload.
 func (d *Decoder) Decode(body []byte) (p Performative, payload []byte, err error) {
 	raw, payload, err := Split(body)
 	if err != nil {

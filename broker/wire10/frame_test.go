@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// samples has every performative and every delivery state, with all fields set to distinct values.
+// samples returns examples of every performative and delivery state. All fields are set to distinct values.
 func samples() []Performative {
 	u, m, e := Some[uint32], Map{{Symbol("k"), "v"}}, &Error{NotFound, "text", Map{{Symbol("i"), true}}}
 	s := func(name Symbol) []Symbol { return []Symbol{name, "z"} }
@@ -51,7 +51,7 @@ func TestFramesRoundTrip(t *testing.T) {
 }
 
 func TestTransfersAndFlowsRoundTrip(t *testing.T) {
-	var d Decoder // reused, so that a field left over from an earlier frame would show
+	var d Decoder // reuse the decoder to detect fields left over from an earlier frame
 	rapid.Check(t, func(t *rapid.T) {
 		flag := func() bool { return rapid.Bool().Draw(t, "flag") }
 		n := func() uint32 { return rapid.Uint32().Draw(t, "number") }

@@ -77,7 +77,7 @@ func TestSectionsAgreeWithGoAMQP(t *testing.T) {
 	}
 }
 
-// TestPerformativesAgreeWithGoAMQP plays the server, because go-amqp does not export its frames.
+// TestPerformativesAgreeWithGoAMQP acts as a server for a go-amqp client, because go-amqp does not export its frame types.
 func TestPerformativesAgreeWithGoAMQP(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server := net.Pipe()

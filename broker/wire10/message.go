@@ -13,21 +13,20 @@ const (
 	BodyValue
 )
 
-// Sections locates the sections of a message. Each slice refers to the scanned
-// bytes, includes the section's descriptor, and is nil if the section is absent.
+// Sections holds the encoded sections of a message. Each slice points into the input of ScanMessage and includes the section's descriptor.
+// An absent section is nil.
 type Sections struct {
 	Header, DeliveryAnnotations, MessageAnnotations []byte
 	Properties, ApplicationProperties               []byte
 	Body                                            []byte // all body sections
 	Footer                                          []byte
-	Bare                                            []byte // from the properties to the end of the body
+	Bare                                            []byte // the bare message, from the properties section through the body
 	BodyKind                                        BodyKind
 	BodyCount                                       int
 }
 
-// ScanMessage validates a message and locates its sections without allocating.
-// It checks every encoding, the order of the sections, and the types of their
-// fields and keys. Several clients omit an empty body, so that is not an error.
+// ScanMessage validates a message and locates its sections without allocating. It checks the encoding of every value, the section order,
+// and the types of fields and keys. A missing body is not an error, because several clients omit an empty body.
 func ScanMessage(b []byte) (Sections, error) {
 	var s Sections
 	var previous uint64
@@ -106,14 +105,13 @@ func checkKeys(code uint64, m Raw) error {
 	return nil
 }
 
-// SectionValue returns the value of the first encoded section in its argument, or nil if there is none.
+// SectionValue returns the value of the first section in the given bytes, or nil if there is no section.
 func SectionValue(section []byte) Raw {
 	_, value, _ := Raw(section).Described()
 	return value
 }
 
-// NextSection validates the encoding of the first section in b, and returns its
-// numeric descriptor, its value and the bytes after it.
+// NextSection validates the encoding of the first section in b. It returns the section's numeric descriptor and value, and the rest of b.
 func NextSection(b []byte) (code uint64, value Raw, rest []byte, err error) {
 	section, rest, err := Split(b)
 	if err != nil {
@@ -174,7 +172,7 @@ type Properties struct {
 	GroupID, GroupSequence, ReplyToGroupID                 Raw
 }
 
-// ParseProperties locates the fields of a properties section, which may be absent.
+// ParseProperties locates the fields of a properties section. The section may be nil.
 func ParseProperties(section []byte) (Properties, error) {
 	if len(section) == 0 {
 		return Properties{}, nil

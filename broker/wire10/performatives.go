@@ -36,9 +36,9 @@ const MaxDeliveryTag = 32
 // Open negotiates the parameters of a connection.
 type Open struct {
 	ContainerID, Hostname                    string
-	MaxFrameSize                             uint32 // 0 is sent as absent, which means no limit
+	MaxFrameSize                             uint32 // 0 means no limit and is encoded as an absent field
 	ChannelMax                               uint16
-	IdleTimeout                              uint32 // in milliseconds; 0 means none
+	IdleTimeout                              uint32 // in milliseconds; 0 means no timeout
 	OutgoingLocales, IncomingLocales         []Symbol
 	OfferedCapabilities, DesiredCapabilities []Symbol
 	Properties                               Map
@@ -185,7 +185,7 @@ func (f *fields) receiverSettleMode() Optional[ReceiverSettleMode] {
 	return readUnsigned(f, ReceiverSecond, "receiver settle mode")
 }
 
-// Flow updates the flow state of a session and, if it has a handle, of a link.
+// Flow updates the flow control state of a session. If Handle is set, Flow also updates that link.
 type Flow struct {
 	NextIncomingID                                 Optional[uint32]
 	IncomingWindow, NextOutgoingID, OutgoingWindow uint32
@@ -228,7 +228,7 @@ func (f *fields) flow() Flow {
 	}
 }
 
-// Transfer carries a message or a part of one. Its encoded size is the same whether or not the More flag is set.
+// Transfer carries all or part of a message. The More flag does not affect the encoded size.
 type Transfer struct {
 	Handle                     uint32
 	DeliveryID                 Optional[uint32]

@@ -2,12 +2,11 @@ package wire10
 
 import "math"
 
-// Raw is one encoded value with its constructor. An empty Raw is null. Of its methods, only Decode allocates. Accessors such as Int return
-// false if the value has a different type or is malformed.
+// Raw is one encoded value, including its AMQP constructor. An empty Raw is null. Decode is the only method that allocates. Accessors such
+// as Int return false if the value is malformed or has a different type.
 type Raw []byte
 
-// Split validates the first value in b, with all that it contains, and returns it
-// and the bytes after it.
+// Split recursively validates the first value in b. It returns that value and the rest of b.
 func Split(b []byte) (v Raw, rest []byte, err error) {
 	rest, e := validate(b, 0)
 	if e != nil {
@@ -176,7 +175,7 @@ func (r Raw) Type() Type {
 // IsNull reports whether the value is null or absent.
 func (r Raw) IsNull() bool { return len(r) == 0 || r[0] == fcNull }
 
-// body returns the content if the type is in the range from first to last.
+// body returns the content of r if its Type is in the range [first, last].
 func (r Raw) body(first, last Type) ([]byte, bool) {
 	if t := r.Type(); t < first || t > last {
 		return nil, false
@@ -250,7 +249,7 @@ func (r Raw) Described() (descriptor, value Raw, ok bool) {
 	return descriptor, value, ok
 }
 
-// Decode copies the value into Go values, as DecodeValue does.
+// Decode converts r to a Go value, like DecodeValue.
 func (r Raw) Decode() (any, error) {
 	if len(r) == 0 {
 		return nil, nil
@@ -274,7 +273,7 @@ func (r Raw) items(t Type) Iter {
 	return Iter{items, int(min(count, uint32(len(items))))}
 }
 
-// Lookup returns the value of a map's first entry whose key is the given symbol or string.
+// Lookup returns the first value for key in the map r. It matches both symbol keys and string keys.
 func (r Raw) Lookup(key string) (Raw, bool) {
 	for entries := r.Map(); ; {
 		k, v, ok := entries.Next()

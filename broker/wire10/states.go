@@ -8,8 +8,8 @@ const (
 	OutcomeModified Symbol = "amqp:modified:list"
 )
 
-// DeliveryState is an Accepted, Rejected, Released, Modified, Received, Declared
-// or TransactionalState. Decoding returns values, not pointers. nil means absent.
+// DeliveryState is an Accepted, Rejected, Released, Modified, Received, Declared or TransactionalState. The decoder returns these types by
+// value. An absent state is nil.
 type DeliveryState interface {
 	// Append appends the encoded state.
 	Append(dst []byte) []byte
@@ -23,7 +23,7 @@ type (
 	Rejected struct{ Error *Error }
 	// Released is the outcome of a message that was not processed.
 	Released struct{}
-	// Modified is the outcome of a message that was not processed and is to be changed.
+	// Modified is like Released, but also asks the sender to change the message.
 	Modified struct {
 		DeliveryFailed, UndeliverableHere bool
 		MessageAnnotations                Map
@@ -35,7 +35,7 @@ type (
 	}
 	// Declared is the outcome of a Declare.
 	Declared struct{ TxnID []byte }
-	// TransactionalState ties a delivery, and its outcome if any, to a transaction.
+	// TransactionalState associates a delivery with a transaction. It may also carry the delivery's outcome.
 	TransactionalState struct {
 		TxnID   []byte
 		Outcome DeliveryState

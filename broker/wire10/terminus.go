@@ -28,7 +28,7 @@ const (
 // Source is the terminus from which a link takes messages.
 type Source struct {
 	Address                Optional[string]
-	Durable                uint32 // 0 none, 1 configuration, 2 unsettled state
+	Durable                uint32 // terminus durability: 0 = none, 1 = configuration, 2 = unsettled-state
 	ExpiryPolicy           Symbol
 	Timeout                uint32 // in seconds
 	Dynamic                bool
@@ -73,10 +73,10 @@ func (f *fields) source() *Source {
 	}
 }
 
-// Target is the terminus to which a link brings messages.
+// Target is the terminus that receives a link's messages.
 type Target struct {
 	Address               Optional[string]
-	Durable               uint32 // 0 none, 1 configuration, 2 unsettled state
+	Durable               uint32 // terminus durability: 0 = none, 1 = configuration, 2 = unsettled-state
 	ExpiryPolicy          Symbol
 	Timeout               uint32 // in seconds
 	Dynamic               bool
@@ -120,7 +120,7 @@ func (f *fields) target() (*Target, *Coordinator) {
 	return t, nil
 }
 
-// terminus writes the leading fields that sources and targets share.
+// terminus writes the leading fields common to Source and Target.
 func (w *composite) terminus(t *Target) {
 	w.optionalString(t.Address)
 	w.nonzeroUint(t.Durable)

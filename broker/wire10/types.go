@@ -3,15 +3,14 @@ package wire10
 import "fmt"
 
 const (
-	// MaxDepth is how deeply lists, maps, arrays and described values may nest.
+	// MaxDepth is the maximum nesting depth of lists, maps, arrays and described values.
 	MaxDepth = 64
-	// MaxElements is the maximum number of values that one decoding call may allocate. A second cap, len(input)+256, stops a tiny array of
-	// zero-width elements from declaring a huge count. Neither cap applies to reading values in place through Raw.
+	// MaxElements is the maximum number of values allocated by one decoding call. The number is also capped at len(input)+256, because an
+	// array of zero-width elements can declare a huge count in a few bytes. Neither cap applies to in-place reads through Raw.
 	MaxElements = 65536
 )
 
-// The AMQP types that have no direct Go equivalent. The others are nil, bool,
-// the sized integers and floats, string and []byte.
+// These AMQP types have no direct Go equivalent. All other AMQP types map to nil, bool, a sized integer, a float, string or []byte.
 type (
 	// Symbol is an ASCII name from a constrained domain.
 	Symbol string
@@ -29,7 +28,7 @@ type (
 	Decimal128 [16]byte
 	// List is a sequence of values of any types.
 	List []any
-	// Map is an ordered map. As a field of a composite type, nil means absent.
+	// Map is an ordered map. In a composite type, a nil Map means that the field is absent.
 	Map []Entry
 )
 
@@ -40,7 +39,7 @@ func (u UUID) String() string {
 // Entry is one pair of a Map.
 type Entry struct{ Key, Value any }
 
-// Get returns the value of the first entry whose key is the given symbol or string.
+// Get returns the first value for key. It matches both symbol keys and string keys.
 func (m Map) Get(key string) (any, bool) {
 	for _, e := range m {
 		if e.Key == Symbol(key) || e.Key == key {
@@ -53,11 +52,11 @@ func (m Map) Get(key string) (any, bool) {
 // Array is a sequence of values of one type.
 type Array struct {
 	Type       Type // the element type; never TypeDescribed
-	Descriptor any  // the descriptor that all items share; nil if there is none
+	Descriptor any  // descriptor shared by all items, or nil
 	Items      []any
 }
 
-// Described is a value with a descriptor, which is normally a uint64 or a Symbol.
+// Described is a value with a descriptor. The descriptor is normally a uint64 or a Symbol.
 type Described struct{ Descriptor, Value any }
 
 // Is reports whether the descriptor is the given code or name.
@@ -82,7 +81,7 @@ func (o Optional[T]) Or(def T) T {
 	return def
 }
 
-// Type is an AMQP type, whichever of its encodings is used.
+// Type identifies an AMQP type. One type can have several encodings.
 type Type uint8
 
 // The AMQP types.
@@ -167,7 +166,7 @@ var typeOf = func() (table [256]Type) {
 	return table
 }()
 
-// Format codes. The high four bits give the width of the value or of its size.
+// Format codes. The high four bits give the width of a fixed-size value, or the width of the size prefix.
 const (
 	fcDescribed  = 0x00
 	fcNull       = 0x40
@@ -210,5 +209,5 @@ const (
 	fcArray8     = 0xe0
 	fcArray32    = 0xf0
 
-	fcWide = 0x10 // converts a format code from its 1-byte-size form to its 4-byte-size form
+	fcWide = 0x10 // bit that switches a format code from a 1-byte to a 4-byte size prefix
 )

@@ -11,8 +11,8 @@ import (
 // maxBatch limits the commands per log entry. With maximum-size checkpoints, a full entry is about 0.5 MiB.
 const maxBatch = 512
 
-// batcher groups the commands of a node's workers into shared commits, with one batch in flight at a time. Its queue is
-// bounded by the number of workers, because each worker waits for its command's result.
+// batcher combines the commands of a node's workers into batches, and commits one batch at a time. Each worker waits for its command's
+// result, so the backlog never exceeds the number of workers.
 type batcher struct {
 	store Store
 	wake  chan struct{}
@@ -51,7 +51,7 @@ func (b *batcher) apply(ctx context.Context, c workerstate.Command) error {
 	}
 }
 
-// run sends batches until ctx ends, and then fails the commands that are left.
+// run sends batches until ctx ends, then fails the remaining commands.
 func (b *batcher) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {

@@ -12,11 +12,11 @@ import (
 	"github.com/warrenmq/warren/broker/workerstate"
 )
 
-// defined is an immutable description of a worker that should exist according to the definitions.
+// defined describes a worker required by the cluster's definitions. It is immutable.
 type defined struct {
 	Spec
 	topology.Link
-	since time.Time // when this node first saw this Link
+	since time.Time // time at which this node first saw the current value of Link
 }
 
 // runnable reports whether the worker's owner should run it.

@@ -32,7 +32,7 @@ type fixture struct {
 	delay      time.Duration // the workers' ReconnectDelay
 	leftovers  string
 	noLease    atomic.Bool
-	calls      atomic.Int64 // calls to Specs and Current
+	calls      atomic.Int64 // number of calls to Specs and Current
 	batches    atomic.Int64
 
 	wanted     func() []workerstate.Wanted
@@ -166,7 +166,8 @@ func pause(paused bool) topology.PauseLink {
 	return topology.PauseLink{VHost: "/", Component: topology.ShovelComponent, Name: key.Name, Paused: paused}
 }
 
-// assignTo simulates the meta leader assigning all workers to p. The supervisor under test must release its own assignments.
+// assignTo acts as the meta leader and assigns all workers to p. It never takes a worker from the supervisor under test, so that supervisor
+// must release its workers itself.
 func (f *fixture) assignTo(p workerstate.Process) {
 	f.t.Helper()
 	wanted := f.wanted()
@@ -185,7 +186,7 @@ func (f *fixture) wait(d time.Duration) {
 	synctest.Wait()
 }
 
-// expect checks what the workers did since the last call.
+// expect checks the history entries added since the last call.
 func (f *fixture) expect(want ...string) {
 	f.t.Helper()
 	f.mu.Lock()

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/workerstate"
 )
 
-// Handle connects one attempt of a worker to the supervisor. It is safe for concurrent use.
+// Handle is a worker's interface to the supervisor during one attempt. It is safe for concurrent use.
 type Handle struct {
 	logger  *slog.Logger
 	running func()
@@ -23,13 +23,13 @@ type Handle struct {
 	checkpoint []byte
 }
 
-// NewTestHandle returns a Handle for running a worker without a supervisor. It keeps checkpoints in memory.
+// NewTestHandle returns a Handle for running a worker without a supervisor. The Handle keeps checkpoints in memory.
 func NewTestHandle(checkpoint []byte) *Handle {
 	return &Handle{logger: slog.New(slog.DiscardHandler), running: func() {}, checkpoint: checkpoint,
 		save: func(ctx context.Context, _ []byte) error { return ctx.Err() }}
 }
 
-// Logger returns a logger that names the worker. The supervisor logs starts, failures and stops.
+// Logger returns a logger tagged with the worker's name. The supervisor already logs when the worker starts, fails or stops.
 func (h *Handle) Logger() *slog.Logger { return h.logger }
 
 // Running tells the supervisor that the worker is connected and working.
@@ -43,7 +43,7 @@ func (h *Handle) Running() {
 	}
 }
 
-// CleanedUp tells the supervisor not to warn about a deleted worker's Spec.Leftovers: they were removed or are still needed.
+// CleanedUp suppresses the warning about a deleted worker's Spec.Leftovers. Call it if those resources are gone or still needed.
 func (h *Handle) CleanedUp() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -56,7 +56,7 @@ func (h *Handle) hasCleanedUp() bool {
 	return h.cleanedUp
 }
 
-// State returns Starting until h.Running is called, and Running afterward.
+// State returns the attempt's state. The state changes from Starting to Running when the worker calls h.Running.
 func (h *Handle) State() State {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -92,9 +92,9 @@ func (h *Handle) Checkpoint() []byte {
 	return bytes.Clone(h.checkpoint)
 }
 
-// Save replicates a checkpoint. It fails with ErrFenced if this node no longer owns the worker, or if the worker's
-// parameter has changed. After any other error, the checkpoint may or may not be stored. A worker that is stopping
-// can still save, with a context that has not ended. Calls must not overlap.
+// Save replicates a checkpoint. It fails with ErrFenced if this node no longer owns the worker, or if the worker's parameter has changed.
+// After any other error, the checkpoint may or may not be stored. A worker can still save while stopping, but must pass an uncanceled
+// context. Calls must not overlap.
 func (h *Handle) Save(ctx context.Context, checkpoint []byte) error {
 	if len(checkpoint) > workerstate.MaxCheckpointBytes {
 		return fmt.Errorf("checkpoint of %d bytes exceeds the limit of %d bytes", len(checkpoint), workerstate.MaxCheckpointBytes)

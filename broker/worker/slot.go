@@ -19,13 +19,13 @@ import (
 const (
 	// maxBackoff is the longest delay between attempts, unless the worker's ReconnectDelay is longer.
 	maxBackoff = time.Minute
-	// stableAfter is how long an attempt must run before the retry backoff is reset.
+	// stableAfter is the running time after which an attempt resets the retry backoff.
 	stableAfter = 10 * time.Second
 	// finishRetry is the delay between attempts to delete the parameter of a finished worker.
 	finishRetry = time.Second
 )
 
-// slot is a worker that is assigned to this node, or that is still stopping here.
+// slot tracks one worker on this node. The worker is either assigned to the node or still stopping.
 type slot struct {
 	s      *Supervisor
 	logger *slog.Logger
@@ -40,10 +40,10 @@ type slot struct {
 	attempt    *Handle // nil between attempts
 	forwarded  uint64  // messages forwarded by finished attempts
 	failures   uint64
-	cleanedUp  bool // the last attempt called CleanedUp
+	cleanedUp  bool // whether the last attempt called Handle.CleanedUp
 }
 
-// run is a series of attempts with one definition and one assignment. It ends only when it is stopped.
+// run is a series of attempts that share a definition and an assignment. A run never ends on its own and must be stopped.
 type run struct {
 	*defined
 	assignment workerstate.Assignment
@@ -84,8 +84,8 @@ func (sl *slot) start() {
 	})
 }
 
-// supervise runs the worker, retrying after failures, until ctx is done. The state stays Failed during a retry, so that the
-// reason remains visible while the worker is down.
+// supervise runs the worker until ctx is done, and retries after failures. The state stays Failed during a retry, to keep the failure
+// reason visible while the worker is down.
 func (sl *slot) supervise(ctx context.Context, r *run) {
 	for delay := r.ReconnectDelay; ctx.Err() == nil; delay = max(r.ReconnectDelay, min(2*delay, maxBackoff)) {
 		ranFor, err := sl.try(ctx, r)
@@ -108,7 +108,7 @@ func (sl *slot) supervise(ctx context.Context, r *run) {
 	<-ctx.Done()
 }
 
-// try makes one attempt, and returns how long it was Running. The error is never nil.
+// try makes one attempt and returns the time spent in the Running state. The error is never nil.
 func (sl *slot) try(ctx context.Context, r *run) (ranFor time.Duration, err error) {
 	h := &Handle{logger: sl.logger, save: func(ctx context.Context, checkpoint []byte) error {
 		return sl.s.batcher.apply(ctx, workerstate.Command{Action: workerstate.Save, Key: r.Key, Assignment: r.assignment, Checkpoint: checkpoint})
@@ -116,7 +116,7 @@ func (sl *slot) try(ctx context.Context, r *run) (ranFor time.Duration, err erro
 	h.running = func() { sl.setRunning(h) }
 	var record workerstate.Record
 	sl.s.cfg.Store.Read(func(s *workerstate.State) { record, _ = s.Record(r.Key) })
-	if record.Owner != r.assignment { // reassigned: do not use the new assignment's checkpoint; wait to be stopped
+	if record.Owner != r.assignment { // the checkpoint now belongs to a new assignment, so just wait to be stopped
 		<-ctx.Done()
 		return 0, context.Cause(ctx)
 	}
@@ -157,7 +157,7 @@ func (sl *slot) call(ctx context.Context, r *run, h *Handle) (err error) {
 	return errors.New("stopped unexpectedly")
 }
 
-// finish deletes the parameter of a worker that has done its job.
+// finish deletes a worker's runtime parameter after the worker has completed its job.
 func (sl *slot) finish(ctx context.Context, r *run) {
 	c := workerstate.Command{Action: workerstate.Finish, Key: r.Key, Assignment: r.assignment, Revision: r.Revision, Parameter: r.Parameter}
 	for {
@@ -177,7 +177,7 @@ func (sl *slot) finish(ctx context.Context, r *run) {
 	}
 }
 
-// removed reports that the worker's definition was deleted. The slot must be idle.
+// removed announces the deletion of the worker's definition, and warns about leftovers. The slot must be idle.
 func (sl *slot) removed() {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
@@ -234,7 +234,7 @@ func (sl *slot) report() Report {
 	sl.mu.Lock()
 	attempt, earlier := sl.attempt, sl.forwarded
 	r := Report{Key: sl.defined.Key, Generation: sl.assignment.Generation, State: sl.state, Reason: sl.reason, Since: sl.since, Failures: sl.failures}
-	sl.mu.Unlock() // unlock first: Stats may need a provider lock whose holder is waiting for sl.mu in Running
+	sl.mu.Unlock() // avoid deadlock: Stats may need a provider lock, and the holder may be in Running, waiting for sl.mu
 	if attempt != nil {
 		r.Stats = attempt.Stats()
 	}

@@ -13,7 +13,7 @@ type State string
 
 // The states of a worker.
 const (
-	Starting State = "starting" // connecting for the first time, or waiting for a node
+	Starting State = "starting" // connecting for the first time, or waiting to be assigned to a node
 	Running  State = "running"
 	Failed   State = "failed" // an attempt failed, and no retry has reached Running yet
 	Paused   State = "paused"
@@ -21,21 +21,21 @@ const (
 
 // Stats are a worker's counters.
 type Stats struct {
-	Forwarded uint64         // messages in this attempt; a Report or Status sums all attempts on the current node
-	Pending   uint64         // received and not yet settled
+	Forwarded uint64         // messages forwarded by this attempt; in a Report or Status, by all attempts on the current node
+	Pending   uint64         // messages received but not yet settled
 	Blocked   string         // "", "flow" or "blocked"
-	Failure   string         // set while reconnecting within an attempt; the worker is shown as Failed with this reason
+	Failure   string         // reason for reconnecting within an attempt; if set, the worker is shown as Failed
 	Details   map[string]any // additional status fields that change at run time; sent between nodes as JSON
 }
 
-// Report is the status of one worker on its node. Nodes exchange it as JSON, so its field names must not change.
+// Report is a node's status report for one worker. Nodes exchange reports as JSON, so the field names must not change.
 type Report struct {
 	Key        Key
 	Generation uint64
 	State      State
 	Reason     string
 	Since      time.Time
-	Failures   uint64 // failed attempts since the worker came to this node
+	Failures   uint64 // failed attempts since the worker was assigned to this node
 	Stats
 }
 
@@ -87,8 +87,8 @@ func (s *Supervisor) Reports() []Report {
 	return reports
 }
 
-// Statuses returns the status of every defined worker that matches, sorted by key. collect returns the Reports of
-// all reachable nodes. It is not called if no worker matches.
+// Statuses returns the status of every defined worker selected by match, sorted by key. The collect callback must return the Reports of all
+// reachable nodes. It is not called if no worker matches.
 func (s *Supervisor) Statuses(match func(Key) bool, collect func() []Report) []Status {
 	workers, wanted := s.catalog.current()
 	var keys []Key

@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// leaseCheck is the interval between lease checks on a node with running workers. While the node has no lease, the
-	// interval is leaseRetry. A node without runnable workers has no timer.
+	// leaseCheck is the interval between checks of the metadata lease. While the node has no lease, it uses leaseRetry instead. A node
+	// without runnable workers does not check at all.
 	leaseCheck = 500 * time.Millisecond
 	leaseRetry = 50 * time.Millisecond
-	// While definitions keep changing, reconciling takes at most 1/reconcileShare of the time.
+	// reconcileShare throttles reconciliation to 1/reconcileShare of the elapsed time when the definitions keep changing.
 	reconcileShare = 20
-	// shutdownWait is how long a stopping node waits for its workers.
+	// shutdownWait limits the wait for workers to stop during node shutdown.
 	shutdownWait = 3 * time.Second
 )
 
@@ -46,12 +46,12 @@ type Supervisor struct {
 	runs    sync.WaitGroup
 
 	// Only Run's goroutine uses these.
-	verified time.Time // when this node last held the metadata lease
+	verified time.Time // last time that this node held the metadata lease
 	planned  []workerstate.Wanted
 
 	mu        sync.Mutex
 	slots     map[Key]*slot
-	releasing map[workerstate.Assignment]bool // a Release is in flight
+	releasing map[workerstate.Assignment]bool // assignments with a Release command in flight
 }
 
 // New returns a supervisor that watches the definitions. No worker starts until Run is called.
@@ -122,7 +122,7 @@ func (s *Supervisor) awaitChange(ctx context.Context, active bool) {
 // owns reports whether this node has held the lease recently enough to trust its copy of the assignments.
 func (s *Supervisor) owns() bool { return time.Since(s.verified) < workerstate.FenceAfter }
 
-// verify checks the lease, and then returns the result of s.owns.
+// verify checks the metadata lease and reports whether this node can still trust its assignments.
 func (s *Supervisor) verify() bool {
 	if now := time.Now(); s.cfg.Store.Current() {
 		s.verified = now
@@ -133,8 +133,8 @@ func (s *Supervisor) verify() bool {
 // reconcile starts and stops workers to match the assignments and the definitions. It reports whether any worker
 // should run on this node.
 func (s *Supervisor) reconcile() (active bool) {
-	// This first read only decides whether a lease is needed. The data is read again after s.verify, because a lease covers only later
-	// reads. The definitions are read after the assignments, so that they are at least as new.
+	// This first read only decides whether the lease is needed. A lease check covers only later reads, so read everything again after
+	// s.verify. Read the definitions last, so that they are at least as new as the assignments.
 	records := s.ownRecords()
 	workers, _ := s.catalog.current()
 	for key, r := range records {
@@ -174,7 +174,7 @@ func (s *Supervisor) reconcile() (active bool) {
 	return active
 }
 
-// ownRecords returns the records that list this process as a current or stopping owner.
+// ownRecords returns the records that list this process in Owner or Stopping.
 func (s *Supervisor) ownRecords() map[Key]workerstate.Record {
 	records := make(map[Key]workerstate.Record)
 	own := func(a workerstate.Assignment) bool { return a.Process == s.cfg.Self }
@@ -188,14 +188,15 @@ func (s *Supervisor) ownRecords() map[Key]workerstate.Record {
 	return records
 }
 
-// stopCause returns why a slot's run must stop, or nil. r is zero if the worker's record no longer lists this process.
+// stopCause returns the reason to stop a slot's worker, or nil if the worker may continue. The record r is zero if the stored record no
+// longer lists this process.
 func (s *Supervisor) stopCause(slot *slot, r *workerstate.Record, d *defined, owned bool) error {
 	run := slot.run
 	switch {
 	case run == nil:
 		return nil
 	case r.Key == Key{} && d != nil:
-		return ErrFenced // another node may already be running it
+		return ErrFenced // another node may already be running the worker
 	case d == nil:
 		return ErrDeleted
 	case d.Pause != topology.NotPaused:
@@ -241,7 +242,7 @@ func (s *Supervisor) start(r *workerstate.Record, d *defined, owned bool) {
 	}
 }
 
-// release sends a Release for each of this process's earlier assignments that has stopped. The caller holds mu.
+// release sends a Release command for each earlier assignment that this process has stopped running. The caller holds mu.
 func (s *Supervisor) release(r *workerstate.Record) {
 	for _, a := range r.Stopping {
 		slot := s.slots[r.Key]
@@ -297,7 +298,7 @@ var (
 	ErrNotRunnable = errors.New("a paused shovel or federation link cannot be restarted; resume it instead")
 )
 
-// Restart restarts a worker on whichever node runs it, without waiting for any retry backoff.
+// Restart restarts a worker anywhere in the cluster, skipping any retry backoff.
 func (s *Supervisor) Restart(ctx context.Context, key Key) error {
 	workers, _ := s.catalog.current()
 	switch d := workers[key]; {
@@ -306,7 +307,7 @@ func (s *Supervisor) Restart(ctx context.Context, key Key) error {
 	case d.Pause != topology.NotPaused:
 		return ErrNotRunnable
 	}
-	// Ignore a refusal: it only means that the worker has no assignment yet, and so is about to start anyway.
+	// The command is refused only if the worker has no assignment yet. Ignore that case, because the worker will start soon anyway.
 	_, err := s.cfg.Store.Apply(ctx, []workerstate.Command{{Action: workerstate.Restart, Key: key}})
 	return err
 }

@@ -1,18 +1,17 @@
-// Package worker runs shovels and federation links, each on one node of the cluster. It knows nothing of what a
-// worker does: a Provider lists the workers that the definitions call for, and runs them.
+// Package worker runs shovels and federation links. Each of these workers runs on one node of the cluster. The package does not know what a
+// worker does: a Provider derives the workers from the definitions and runs them.
 //
-// The meta group's leader assigns every worker to a process (broker/workerstate). Each node's Supervisor runs the
-// workers that are assigned to it, restarts them with backoff, and stops them when it has not held the metadata
-// lease for workerstate.FenceAfter. The next owner starts only after the previous one has reported that it stopped,
-// has exited, or has had the time to notice its lost lease.
+// The meta group's leader assigns every worker to a process (see broker/workerstate). Each node's Supervisor runs its assigned workers and
+// restarts them with backoff. It stops them if the node has been without the metadata lease for workerstate.FenceAfter. A worker's new
+// owner waits until the previous owner has released the worker, has exited, or has had time to notice the loss of its lease.
 //
-// A process that is suspended can still move a few messages between its wake-up and its next lease check. That
-// duplicates messages but loses none, and its checkpoints are refused.
+// When a suspended process resumes, it can move a few messages before its next lease check. This can duplicate messages but cannot lose
+// them. Checkpoints from that process are refused.
 //
 // # Locks
 //
-// catalog.mu is held while the definitions are read. Supervisor.mu is taken before slot.mu. Neither is held during
-// a call to the Store.
+// catalog.mu is held while the definitions are read. Supervisor.mu is taken before slot.mu. Neither of those two locks is held during a
+// call to the Store.
 package worker
 
 import (
@@ -48,40 +47,40 @@ var (
 	ErrShutdown  = errors.New("this node is shutting down")
 )
 
-// ErrFinished is returned by a worker that has done its job. The supervisor then deletes its parameter.
+// ErrFinished means that a worker has completed its job. The supervisor then deletes the worker's runtime parameter.
 var ErrFinished = errors.New("finished")
 
 // Provider defines and runs the workers of one kind.
 type Provider interface {
-	// Specs lists the defined workers, including paused and malformed ones. It is called on every node with the definitions
-	// read-locked, so it must be fast and depend only on t. It is not called when only bindings change, when the cluster is
-	// below level 3, or when there is no shovel or federation upstream.
+	// Specs lists the defined workers, including paused and malformed workers. Every node calls Specs with the definitions read-locked, so
+	// Specs must be fast and depend only on t. The call is skipped if only bindings changed, if the cluster is below level 3, or if no
+	// shovel or federation upstream exists.
 	Specs(t *topology.Topology) []Spec
-	// Run makes one attempt to run a worker, until ctx ends or something fails. Its error is shown to operators and
-	// must contain no secrets. After ctx ends, Run must return within 20 s, or 2 s for ErrFenced and ErrShutdown.
+	// Run makes one attempt to run a worker. It returns on failure or when ctx ends. The error is shown to operators and must contain no
+	// secrets. After ctx ends, Run must return within 20 s, or within 2 s if the cause is ErrFenced or ErrShutdown.
 	Run(ctx context.Context, spec Spec, h *Handle) error
 }
 
 // Spec is the definition of a worker.
 type Spec struct {
 	Key Key
-	// Parameter is the name of the shovel or federation upstream in Key.VHost. Pausing it pauses the worker.
-	// Changing it restarts the worker and resets the checkpoint.
+	// Parameter names the runtime parameter in Key.VHost that defines the shovel or federation upstream. Pausing the parameter pauses the
+	// worker. Changing the parameter restarts the worker and resets the checkpoint.
 	Parameter string
 	// Definition holds the provider's settings. Any change, detected by reflect.DeepEqual, restarts the worker.
 	Definition any
-	// Info holds the status and event fields that are derived from the definition. It contains no secrets.
+	// Info holds fields for status reports and events. It is derived from the definition and contains no secrets.
 	Info map[string]any
-	// ReconnectDelay is the first delay after a failure. With 0, the worker stays down until it is restarted or changed.
+	// ReconnectDelay is the initial retry delay. If it is 0, a failed worker stays down until a restart or a definition change.
 	ReconnectDelay time.Duration
 	// KeepCheckpoint keeps the checkpoint when the parameter changes.
 	KeepCheckpoint bool
 	// KeepCheckpointPrefix, if set, is like KeepCheckpoint, but keeps only a checkpoint with this prefix.
 	KeepCheckpointPrefix string
-	// Sticky prevents moving the worker merely to balance the nodes. Set it if the worker can miss messages while stopped.
+	// Sticky excludes the worker from rebalancing. Set it if the worker can miss messages while stopped.
 	Sticky bool
-	// Leftovers describes the worker's resources on another broker. It contains no secrets. The supervisor includes it in a
-	// warning if the worker is deleted without calling Handle.CleanedUp, for example while paused.
+	// Leftovers describes the worker's resources on another broker, and contains no secrets. The supervisor logs this text as a warning if
+	// a deleted worker has not called Handle.CleanedUp. That happens, for example, when a paused worker is deleted.
 	Leftovers string
 	// Err is set if the definition is malformed. The worker is not run, and is shown as Failed.
 	Err error
@@ -97,7 +96,7 @@ type Store interface {
 	Apply(ctx context.Context, batch []workerstate.Command) (accepted []bool, err error)
 }
 
-// Definitions are the definitions that this node has applied. They are implemented by meta.Meta.
+// Definitions gives access to this node's copy of the definitions. It is implemented by meta.Meta.
 type Definitions interface {
 	View(read func(*topology.Topology))
 	Watch(changed func([]topology.Change))

@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// formatVersion is the first value of a batch and of a snapshot.
+// formatVersion is written at the start of every batch and snapshot.
 const formatVersion = 1
 
 var errFormat = errors.New("unrecognized format of shovel and federation link state; it is corrupt or was written by a newer version of Warren")
@@ -40,7 +40,7 @@ func DecodeBatch(b []byte) (batch []Command, err error) {
 	return batch, nil
 }
 
-// Snapshot encodes the state. Equal states give equal bytes. It is empty if there never was a worker.
+// Snapshot encodes the state deterministically. The result is empty if no worker has ever existed.
 func (s *State) Snapshot() []byte {
 	if s.generation == 0 {
 		return nil

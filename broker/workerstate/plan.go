@@ -10,8 +10,8 @@ type Wanted struct {
 	Key            Key
 	Revision       uint64
 	KeepCheckpoint bool
-	Sticky         bool // not moved merely to balance the nodes
-	Runnable       bool // neither paused nor malformed; a node with such a worker keeps renewing its metadata lease
+	Sticky         bool // whether the worker is excluded from rebalancing
+	Runnable       bool // true unless paused or malformed; a runnable worker's node keeps renewing its metadata lease
 
 	KeepCheckpointPrefix string // if set, like KeepCheckpoint, but only for checkpoints with this prefix
 }
@@ -22,17 +22,17 @@ func (w *Wanted) keeps(checkpoint []byte) bool {
 
 // Cluster is the meta group leader's view of the processes.
 type Cluster struct {
-	// Eligible are the processes that can take new workers, in a stable order.
+	// Eligible lists, in a stable order, the processes that can take new workers.
 	Eligible []Process
-	// Keeps reports whether a process may keep the workers that it has.
+	// Keeps reports whether a process may keep its current workers.
 	Keeps func(Process) bool
-	// Stopped reports whether an earlier assignment has certainly stopped, even though it was not released.
+	// Stopped reports whether an earlier owner is known to have stopped the worker, even without a Release command.
 	Stopped func(Assignment) bool
-	// Balance allows moving workers until, for each kind, the number of workers per node differs by at most one.
+	// Balance enables rebalancing. For each kind of worker, the counts per node then end up differing by at most one.
 	Balance bool
 }
 
-// Plan returns the commands that bring the state closer to the wanted workers.
+// Plan returns the next commands needed to reconcile the state with the wanted workers.
 func (s *State) Plan(wanted []Wanted, c Cluster) (batch []Command) {
 	loads := make(map[Kind]load)
 	defined := make(map[Key]bool, len(wanted))
@@ -68,7 +68,7 @@ func (s *State) Plan(wanted []Wanted, c Cluster) (batch []Command) {
 	return batch
 }
 
-// load is the number of workers of one kind that each process has.
+// load maps each process to its number of workers. Each kind of worker has a separate load.
 type load map[Process]int
 
 // place returns the process that should run a worker, and updates the counts.

@@ -1,9 +1,9 @@
-// Package workerstate is the replicated state of shovels and federation links: which process runs each of these
-// workers, and its checkpoint. It is part of the meta group's state machine, and uses no clocks, goroutines or I/O.
+// Package workerstate holds the replicated state of workers (shovels and federation links). For each worker, it stores the owning process
+// and a checkpoint. The package is part of the meta group's state machine, and uses no clocks, goroutines or I/O.
 //
-// Every assignment has a generation that is unique in the cluster. A new assignment puts the previous one on the
-// record's Stopping list, and the new owner starts only when that list is empty. A process can save a checkpoint
-// only while it is the owner or on that list, so the next owner always starts from the last checkpoint.
+// Every assignment has a generation number that is unique in the cluster. When a worker is reassigned, the previous assignment moves to
+// Record.Stopping. The new owner starts only when that list is empty. Only the owner and the processes on that list can save a checkpoint,
+// so the new owner always starts from the latest checkpoint.
 package workerstate
 
 import (
@@ -19,8 +19,8 @@ import (
 // MaxCheckpointBytes is the size limit of a checkpoint.
 const MaxCheckpointBytes = 1 << 10
 
-// FenceAfter is how long a process may run its workers without holding the metadata lease. The meta group's leader relies on
-// this value, so it must be the same on all nodes.
+// FenceAfter is the maximum time that a process may run its workers without the metadata lease. The value must be the same on all nodes,
+// because the meta group's leader relies on it.
 const FenceAfter = 5 * time.Second
 
 // Kind is the type of a worker.
@@ -32,7 +32,7 @@ const (
 	Federation Kind = "federation"
 )
 
-// Component returns the runtime parameter component under which workers of this kind are defined.
+// Component returns the component name of the runtime parameters that define this kind of worker.
 func (k Kind) Component() string {
 	if k == Shovel {
 		return topology.ShovelComponent
@@ -66,13 +66,13 @@ type Assignment struct {
 // Record is the state of one worker. Its slices are replaced, never modified, so readers may keep them.
 type Record struct {
 	Key        Key
-	Owner      Assignment   // has a zero Process if no node can run the worker
+	Owner      Assignment   // current assignment; its Process is zero if no node can run the worker
 	Stopping   []Assignment // earlier owners that may still be running the worker
 	Revision   uint64       // the parameter revision that the owner must run (topology.Link)
-	Removed    bool         // the worker is no longer defined; the record is deleted when Stopping is empty
+	Removed    bool         // whether the worker's definition is gone; if so, the record is deleted once Stopping is empty
 	Checkpoint []byte
 
-	// These identify the last save or reset of the checkpoint. A save with an older generation and sequence is refused.
+	// These fields identify the last save or reset of the checkpoint. A Save with a lower (generation, sequence) pair is refused.
 	savedGeneration, savedSequence uint64
 }
 
@@ -111,22 +111,22 @@ type Action uint8
 
 // The values are stored and must not change.
 const (
-	// Assign assigns a worker to Process. Generation must match the current owner's, or be 0 for a new worker. A higher
-	// Revision resets the checkpoint, unless KeepCheckpoint is set.
+	// Assign assigns a worker to Command.Process. Command.Generation must be the current owner's generation, or 0 for a new worker. Raising
+	// the Revision resets the checkpoint, unless KeepCheckpoint is set.
 	Assign Action = iota + 1
-	// Remove deletes a worker and its checkpoint. It is refused unless Generation is the owner's.
+	// Remove deletes a worker and its checkpoint. Command.Generation must be the current owner's generation.
 	Remove
 	// Restart reassigns a worker to its current owner, with a new generation.
 	Restart
-	// Release states that an earlier assignment is no longer running.
+	// Release records that an earlier owner has stopped running the worker.
 	Release
-	// Save replaces the checkpoint. Sequence orders the saves of one assignment.
+	// Save replaces the checkpoint. Within one assignment, saves are ordered by Command.Sequence.
 	Save
-	// Finish deletes the worker's Parameter, unless it has changed since Revision.
+	// Finish deletes the worker's runtime parameter if that parameter is still at Command.Revision.
 	Finish
 )
 
-// Command is one change. Its Action decides which of the other fields apply.
+// Command is one change to the State. The Action determines which other fields are used.
 type Command struct {
 	Action Action
 	Key    Key
@@ -140,9 +140,9 @@ type Command struct {
 
 // Result is the outcome of a batch of commands.
 type Result struct {
-	Accepted   []bool            // one element per command; a refused command changes nothing
-	Reassigned bool              // an owner or a Stopping list changed
-	Changes    []topology.Change // changes that Finish commands made to the definitions
+	Accepted   []bool            // whether each command was accepted; a refused command changes nothing
+	Reassigned bool              // whether any owner or Stopping list changed
+	Changes    []topology.Change // definition changes caused by Finish commands
 }
 
 // Apply applies a batch of commands in order.

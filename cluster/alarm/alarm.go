@@ -1,13 +1,13 @@
 // Package alarm implements memory and disk alarms, and decides which publishers they block.
 //
-// Each node measures its own resources once a second, and its memory more often when it could fill up within a
-// second. It sends its alarms to the other nodes with its heartbeats, several times a second. An alarm that is
-// not repeated for a few seconds expires, because the node or the connection to it has failed.
+// Each node measures its own resources once a second. It checks memory more often if the memory could fill up within a second. Heartbeats
+// carry the node's alarms to the other nodes several times a second. A remote alarm expires after a few seconds without a heartbeat,
+// because the silence means that the sender or its link has failed.
 //
-// A publish is blocked only if it would add data to a node with an alarm: when that node leads the queue, or
-// when a majority of the queue's replicas have alarms. All other traffic continues.
+// A publish is blocked only if there is an alarm on the queue's leader, or on a majority of the queue's replicas. All other traffic
+// continues.
 //
-// The package does not free resources, move queues or reject messages. broker/core notifies the clients.
+// This package does not free resources, move queues or reject messages. Package broker/core notifies the clients.
 package alarm
 
 import "strings"

@@ -2,9 +2,9 @@ package alarm
 
 import "github.com/warrenmq/warren/broker/queue"
 
-// Blocked reports whether a publish to these queues must wait, and why. The returned channel is closed when the caller should check again.
-// That happens at least once a second, in case a queue has moved to a node without an alarm. While no node has an alarm, Blocked costs one
-// atomic load.
+// Blocked reports whether a publish to the given queues must wait, and gives the reason. The caller should check again when the returned
+// channel is closed. The channel is closed within a second, in case a queue has moved to a node without an alarm. If no node has an alarm,
+// Blocked costs one atomic load.
 func (a *Alarms) Blocked(to []queue.ID) (reason string, changed <-chan struct{}, blocked bool) {
 	s := a.alarmed.Load()
 	if s == nil {
@@ -22,8 +22,8 @@ func (a *Alarms) Blocked(to []queue.ID) (reason string, changed <-chan struct{},
 	return why.Reason(), s.changed, true
 }
 
-// blocks returns the alarms that block publishes to a queue. The leader's alarms always count, because it holds the messages
-// in memory. The replicas' alarms count only if a majority of replicas have an alarm.
+// blocks returns the alarms that block publishes to a queue. Alarms on the leader always count, because the leader holds the messages in
+// memory. Alarms on other replicas count only if a majority of all replicas have an alarm.
 func (s *alarmedNodes) blocks(leader string, replicas []string) Kind {
 	why := s.nodes[leader]
 	lacking, kinds := 0, None

@@ -2,10 +2,10 @@ package alarm
 
 import "math"
 
-// diskSizer is implemented by Resources that know the size of the disk that DiskFree measures.
+// diskSizer is an optional interface for Resources. DiskTotal returns the size of the disk measured by DiskFree.
 type diskSizer interface{ DiskTotal() uint64 }
 
-// diskTotal returns 0 if r does not know the size of its disk.
+// diskTotal returns the size of r's disk, or 0 if the size is unknown.
 func diskTotal(r Resources) uint64 {
 	if d, ok := r.(diskSizer); ok {
 		return d.DiskTotal()
@@ -13,8 +13,8 @@ func diskTotal(r Resources) uint64 {
 	return 0
 }
 
-// DiskTotal returns the size of the file system with the least free space, or 0 if it cannot be
-// measured. Blocks reserved for root are excluded, so that usage matches the percentage in df.
+// DiskTotal returns the size of the file system with the least free space, or 0 if measuring fails. The size excludes blocks reserved for
+// root, so that the usage percentage matches the output of df.
 func (m *Machine) DiskTotal() (total uint64) {
 	least := uint64(math.MaxUint64)
 	for _, folder := range m.Folders {

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Limit is a number of bytes, or a fraction of the memory that the node may use.
+// Limit is either a number of bytes or a fraction of the node's usable memory.
 type Limit struct {
 	Relative bool
 	Fraction float64 // used if Relative is set
@@ -43,7 +43,7 @@ func (l Limit) String() string {
 
 var errLimit = errors.New("invalid limit")
 
-// ParseWatermark reads a fraction of the memory from 0 to 1, or a number of bytes with a unit.
+// ParseWatermark parses either a fraction of total memory (0 to 1) or a size with a unit.
 func ParseWatermark(s string) (Limit, error) {
 	if f, err := strconv.ParseFloat(s, 64); err == nil && f >= 0 && f <= 1 {
 		return Limit{Relative: true, Fraction: f}, nil
@@ -67,8 +67,7 @@ func ParseDiskFreeLimit(s string) (Limit, error) {
 	return Limit{}, fmt.Errorf("%w: %q must be a size such as 50MB, or a multiple of total memory such as 1.0", errLimit, s)
 }
 
-// units holds RabbitMQ's size units, in lowercase. Since RabbitMQ 3.13 a bare letter is a decimal unit, as in
-// Kubernetes.
+// units holds RabbitMQ's size units, in lowercase. Single-letter units are powers of 1000, as in RabbitMQ 3.13+ and Kubernetes.
 var units = map[string]uint64{
 	"":  1,
 	"k": 1e3, "kb": 1e3, "m": 1e6, "mb": 1e6, "g": 1e9, "gb": 1e9, "t": 1e12, "tb": 1e12, "p": 1e15, "pb": 1e15,

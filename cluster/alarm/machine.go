@@ -15,12 +15,12 @@ import (
 	"time"
 )
 
-// Machine measures the real process. Root is the root file system, which tests replace. Folders lists the directories
-// that the process writes to. Machine is not safe for concurrent use.
+// Machine implements Resources for the current process. Root is the root file system and can be replaced in tests. Folders lists the
+// directories that the process writes to. Machine is not safe for concurrent use.
 type Machine struct {
 	Root    fs.FS
 	Folders []string
-	Total   uint64 // memory that the process may use; 0: use the machine's memory and the cgroup limits
+	Total   uint64 // memory limit of the process; if 0, derived from physical memory and cgroup limits
 
 	total    uint64 // cached total memory
 	measured time.Time
@@ -32,9 +32,8 @@ const totalEvery = 10 * time.Second
 // NewMachine returns a Machine for this process and the file systems of the given directories.
 func NewMachine(folders ...string) *Machine { return &Machine{Root: os.DirFS("/"), Folders: folders} }
 
-// Memory returns the resident set size of the process and the memory that it may use: the lowest of
-// the machine's memory and the cgroup limits. Without /proc, as on macOS, it uses the Go runtime's
-// own count and asks the kernel for the machine's memory.
+// Memory returns the process's resident set size and memory limit. The limit is the minimum of physical memory and the cgroup limits. On
+// systems without /proc, such as macOS, the usage comes from the Go runtime and the limit comes from the kernel.
 func (m *Machine) Memory() (used, total uint64, err error) {
 	if used, err = m.resident(); err != nil {
 		used = runtimeMemory()
@@ -79,15 +78,15 @@ func (m *Machine) resident() (uint64, error) {
 	return pages * uint64(os.Getpagesize()), nil
 }
 
-// runtimeMemory is the memory that the Go runtime has mapped and not released. Unlike the resident
-// set, it excludes the executable and mapped files.
+// runtimeMemory returns the bytes mapped by the Go runtime, minus the bytes released to the OS. Unlike the resident set size, the result
+// excludes the executable and mapped files.
 func runtimeMemory() uint64 {
 	s := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
 	metrics.Read(s)
 	return s[0].Value.Uint64() - s[1].Value.Uint64()
 }
 
-// DiskFree returns how many bytes an unprivileged process can still write to the fullest of the folders.
+// DiskFree returns the lowest free space among m.Folders. It counts only the bytes available to an unprivileged process.
 func (m *Machine) DiskFree() (uint64, error) {
 	least := uint64(math.MaxUint64)
 	for _, folder := range m.Folders {
@@ -119,8 +118,8 @@ func (m *Machine) machineMemory() (uint64, error) {
 	return 0, errNoTotal
 }
 
-// cgroupLimit returns the lowest memory limit of the process's cgroups (v1 and v2). In a container, /proc may report a host cgroup path
-// that is not mounted. The limit is then found at the root of the mount, which is the container's own cgroup.
+// cgroupLimit returns the lowest memory limit of the process's cgroups (v1 and v2). In a container, /proc may report a cgroup path that
+// exists only on the host. The container's own cgroup is then the root of the cgroup mount, so the limit is read from there.
 func (m *Machine) cgroupLimit() uint64 {
 	limit := uint64(math.MaxUint64)
 	groups, err := fs.ReadFile(m.Root, "proc/self/cgroup")

@@ -17,20 +17,19 @@ import (
 const (
 	// measureEvery is how often a node measures its memory and disk.
 	measureEvery = time.Second
-	// fastestFill is the assumed maximum rate, in bytes per second, at which publishers fill a node's memory. A node with
-	// less than one second of headroom at this rate could be killed before the next measurement, so it makes extra memory
-	// checks.
+	// fastestFill is the assumed maximum growth rate of memory use, in bytes per second. A node makes extra memory checks if it could run
+	// out of memory within a second at this rate. Otherwise it could be killed before the next regular measurement.
 	fastestFill = 2 << 30
 	// minMemoryCheckInterval is the minimum interval between the extra memory checks.
 	minMemoryCheckInterval = 20 * time.Millisecond
-	// reportTTL is how long another node's report is valid. Reports are repeated at least once a second, and a link
-	// that is silent for three seconds is broken.
+	// reportTTL is the lifetime of another node's alarm report. Nodes repeat their reports at least once a second, and a link counts as
+	// broken after three seconds of silence.
 	reportTTL = 4 * time.Second
 )
 
 // Resources measures a node's memory and disk.
 type Resources interface {
-	// Memory returns the process's memory usage, as the kernel counts it, and its limit.
+	// Memory returns the process's memory usage (according to the kernel) and memory limit.
 	Memory() (used, total uint64, err error)
 	// DiskFree returns the free space of the node's fullest disk.
 	DiskFree() (uint64, error)
@@ -41,19 +40,19 @@ type Config struct {
 	Self      string // ServerID
 	Resources Resources
 
-	Watermark     Limit // higher memory usage raises an alarm
-	DiskFreeLimit Limit // less free disk space raises an alarm
-	// DiskNeeded is the free space that the node needs to keep running. A lower DiskFreeLimit is raised to this value, unless
-	// the limit is disabled.
+	Watermark     Limit // memory usage above this limit raises an alarm
+	DiskFreeLimit Limit // free disk space below this limit raises an alarm
+	// DiskNeeded is the minimum free space for the node to operate. It is a lower bound for DiskFreeLimit, unless DiskFreeLimit is
+	// disabled.
 	DiskNeeded uint64
 
-	// Tell is called when this node's own alarms change. It must send them to the other nodes and keep repeating
-	// them. It must not block.
+	// Tell is called when this node's alarms change. It must arrange for the alarms to be sent to the other nodes repeatedly. It must not
+	// block.
 	Tell func(Kind)
-	// Locate returns a queue's leader (the home node for a transient queue) and all nodes that store its messages.
-	// leader is empty if it is unknown.
+	// Locate returns a queue's leader and all nodes that store the queue's messages. A transient queue's leader is its home node. An
+	// unknown leader is returned as "".
 	Locate func(queue.ID) (leader string, replicas []string, ok bool)
-	// MemoryLimit, if set, is called with the watermark in bytes when Run starts and when the watermark changes.
+	// MemoryLimit is an optional callback that receives the watermark in bytes. It is called when Run starts and after each change.
 	MemoryLimit func(bytes uint64)
 	Logger      *slog.Logger
 }
@@ -85,7 +84,7 @@ type report struct {
 	at   time.Time
 }
 
-// alarmedNodes are the nodes that have an alarm. None of them has Kind None.
+// alarmedNodes is the set of nodes with an alarm. The map never contains the value None.
 type alarmedNodes struct {
 	nodes   map[string]Kind
 	changed chan struct{} // closed when this set is replaced, which happens within a second
@@ -151,8 +150,8 @@ func (a *Alarms) awaitPoll(ctx context.Context, due <-chan time.Time) bool {
 	}
 }
 
-// nextMemoryCheck returns a timer channel that fires before memory could fill up. The channel never fires if the next poll
-// comes soon enough or the memory alarm is already set.
+// nextMemoryCheck returns a timer channel that fires before memory could fill up. If the next regular poll is early enough, or the memory
+// alarm is already set, the channel never fires.
 func nextMemoryCheck(s Status) <-chan time.Time {
 	free := s.MemoryTotal - min(s.MemoryUsed, s.MemoryTotal)
 	if s.MemoryTotal == 0 || s.Alarms&Memory != 0 || free >= fastestFill {
@@ -217,7 +216,7 @@ func (a *Alarms) announce(s Status, before Kind) {
 	a.cfg.Tell(s.Alarms)
 }
 
-// logMeasureError logs when a resource can no longer be measured. As in RabbitMQ, that raises no alarm.
+// logMeasureError logs a warning when measurements of a resource start to fail. As in RabbitMQ, such a failure raises no alarm.
 func (a *Alarms) logMeasureError(what string, err error) {
 	text := ""
 	if err != nil {
@@ -231,8 +230,8 @@ func (a *Alarms) logMeasureError(what string, err error) {
 	a.failed[what] = text
 }
 
-// publish updates the set of nodes with alarms. With renew, it wakes blocked publishers even if the set is
-// unchanged. The caller holds a.mu.
+// publish updates the set of nodes with alarms. If renew is true, blocked publishers are woken even when the set is unchanged. The caller
+// holds a.mu.
 func (a *Alarms) publish(renew bool) {
 	nodes := make(map[string]Kind, len(a.others)+1)
 	for id, w := range a.others {
@@ -296,7 +295,7 @@ func (a *Alarms) Status() Status {
 	return a.status
 }
 
-// Short returns a node's alarms, as far as this node knows them.
+// Short returns the last known alarms of the given node.
 func (a *Alarms) Short(serverID string) Kind {
 	if s := a.alarmed.Load(); s != nil {
 		return s.nodes[serverID]
@@ -304,7 +303,7 @@ func (a *Alarms) Short(serverID string) Kind {
 	return None
 }
 
-// Nodes returns the alarms of every node that has any, by ServerID.
+// Nodes returns each node's alarms, keyed by ServerID. It omits nodes without an alarm.
 func (a *Alarms) Nodes() map[string]Kind {
 	if s := a.alarmed.Load(); s != nil {
 		return maps.Clone(s.nodes)

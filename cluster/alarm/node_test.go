@@ -38,8 +38,8 @@ func (g *gauge) set(used, free uint64) {
 	g.used, g.free = used, free
 }
 
-// locate places the test queues. Queue 1 is led by self and replicated to a and b. Queue 2 is led by a. Queues 3 and 4
-// are transient, on a and self. The leader of queue 5 is unknown.
+// locate returns fixed locations for the test queues. Queue 1 is led by "self" and replicated to "a" and "b". Queue 2 is led by "a". Queue
+// 3 is transient on "a", and queue 4 is transient on "self". The leader of queue 5 is unknown.
 func locate(id queue.ID) (leader string, replicas []string, ok bool) {
 	all := []string{"self", "a", "b"}
 	switch id {
@@ -80,7 +80,7 @@ func run(t *testing.T, g *gauge, test func(t *testing.T, a *Alarms, sent *[]Kind
 	})
 }
 
-// second advances time by one second and lets Run measure.
+// second advances time by one second and waits for Run's next measurement.
 func second() {
 	time.Sleep(time.Second)
 	synctest.Wait()
@@ -233,7 +233,7 @@ func TestLimitsCanBeChanged(t *testing.T) {
 	})
 }
 
-// A limit below the space that the node needs would raise the alarm too late.
+// A limit below DiskNeeded would raise the alarm too late.
 func TestDiskFreeLimitIsRaisedToTheRequiredMinimum(t *testing.T) {
 	g := &gauge{used: 1, total: 1000, free: 149}
 	for _, c := range []struct {

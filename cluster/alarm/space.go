@@ -2,9 +2,9 @@ package alarm
 
 import "fmt"
 
-// CheckDisk measures free disk space immediately and returns an error if it is below the limit or too low for the log.
-// Writers call CheckDisk if they could fill the disk between two periodic measurements. Like the disk alarm, CheckDisk
-// ignores a disk that cannot be measured.
+// CheckDisk measures free disk space immediately. It returns an error if the free space is below the limit or too small for the log. Use it
+// for writes that could fill the disk between two periodic measurements. Like the disk alarm, CheckDisk ignores a disk that cannot be
+// measured.
 func (a *Alarms) CheckDisk() error {
 	free, err := a.cfg.Resources.DiskFree()
 	s := a.Status()

@@ -1,22 +1,23 @@
 // Package capture reads the messages of replicated queues for a backup, while the cluster keeps running.
 //
-// One node coordinates a backup. For each queue group it uses its own replica if it can, and otherwise a replica on
-// another node. Service.Cut has these steps. Each includes a read barrier, and ends in all groups before the next begins:
+// One node coordinates a backup. For each queue group, it prefers its own replica and falls back to a replica on another node.
+// Service.Cut runs the steps below. Each step includes a read barrier, and all groups finish a step before the next step begins.
 //
-//  1. Start. The replica waits for its prepared transactions, and holds its log against compaction.
-//  2. Pause decisions. Leaders delay the commit of transactions with several parts. The coordinator inspects the
-//     groups until no decided transaction has a prepared part.
-//  3. Pause proposals. Leaders delay all entries. Each replica marks its state, and the coordinator checks the
+//  1. Start. The replica waits for the outcomes of its prepared transactions, and protects its log from compaction.
+//  2. Pause decisions. Leaders delay the commit of multi-part transactions. The coordinator polls the
+//     groups until every decided transaction has been applied in all groups.
+//  3. Pause proposals. Leaders delay all new log entries. Each replica marks its current state. The coordinator checks the
 //     transactions again and reads the definitions.
-//  4. Cut. The replica copies the index of each queue, and verifies that nothing was committed between its mark and
-//     a new barrier. The leader resumes after that barrier.
+//  4. Cut. The replica copies the index of each queue. It uses a new read barrier to verify that nothing was committed
+//     after the mark. The leader resumes after that barrier.
 //
-// Each copy is therefore its group's committed state for the whole time between steps 3 and 4. The pauses only make
-// that likely. If one expires, or a leader changes or ignores it, a check fails and the coordinator starts again.
+// Each copy therefore equals its group's committed state at every instant between steps 3 and 4. The checks guarantee this, and
+// the pauses only help the checks pass. A pause may expire, be lost in a leader change, or be ignored by a leader. If a check
+// then fails, the coordinator starts again.
 //
-// Service.Capture pauses nothing, and copies each queue at its own instant. Older coordinators use only that protocol.
+// Service.Capture pauses nothing, so queues are copied at different instants. Coordinators on older releases always work that way.
 //
-// After the cut, a capture needs neither a leader nor a majority. If its replica stops, it fails.
+// After the cut, a capture needs neither a leader nor a majority. The capture fails if its source replica stops.
 package capture
 
 import (
@@ -39,9 +40,9 @@ import (
 )
 
 const (
-	// stepTimeout limits the start step or cut step on one replica. It allows time for an election after a node hangs.
+	// stepTimeout is the time limit for one replica's start step or cut step. It allows for an election after a node hangs.
 	stepTimeout = 10 * time.Second
-	// maxBackups is how many backups a node coordinates at a time.
+	// maxBackups is the maximum number of concurrent backups coordinated by one node.
 	maxBackups = 2
 )
 
@@ -49,7 +50,7 @@ const (
 type Config struct {
 	Self  string // ServerID
 	Group func(id uint64) (*group.Group, bool)
-	// Replicas returns the ServerIDs of a group's replicas on nodes that seem to be running.
+	// Replicas returns the ServerIDs of a group's replicas. It omits nodes that appear to be down.
 	Replicas  func(group uint64) []string
 	Conn      func(serverID string) (*grpc.ClientConn, error)
 	NodeName  func(serverID string) string
@@ -59,7 +60,7 @@ type Config struct {
 	Defined func(queue.ID) bool
 }
 
-// Service coordinates this node's backups, and serves its replicas to the backups of other nodes.
+// Service coordinates backups started on this node. It also lets other coordinators read this node's replicas.
 type Service struct {
 	cfg   Config
 	slots chan struct{}
@@ -71,10 +72,10 @@ func New(cfg Config) *Service { return &Service{cfg: cfg, slots: make(chan struc
 // Register adds the service to a gRPC server.
 func (s *Service) Register(r grpc.ServiceRegistrar) { pb.RegisterBackupServer(r, server{service: s}) }
 
-// source is a started capture of one group, on this node or another.
+// source is an active capture of one group's replica. The replica may be local or remote.
 type source interface {
 	cut() (messages, bytes uint64, err error)
-	// step performs one step of Service.Cut. The last step copies the queues, so the cut method is not called.
+	// step performs one step of Service.Cut. The last step copies the queues, so Service.Cut never calls source.cut.
 	step(*pb.BackupCaptureRequest) (*pb.BackupCaptureReply, error)
 	// read emits a backup section for each queue, in order. The caller fills in the queue names.
 	read(queues []queue.ID, emit func(backup.Record) error) error
@@ -85,7 +86,7 @@ type source interface {
 type Capture struct {
 	service    *Service
 	cancel     context.CancelFunc
-	needsSteps bool // the replicas must support the steps of Service.Cut, which older nodes do not
+	needsSteps bool // whether replicas must support the steps of Service.Cut; older releases lack them
 
 	mu              sync.Mutex // guards the fields below until Service.Capture returns
 	sources         map[uint64]source
@@ -93,8 +94,8 @@ type Capture struct {
 	messages, bytes uint64
 }
 
-// Capture captures replicated queues, each at its own instant. The result has everything that was confirmed before
-// the call, and is usable until ctx ends. Errors wrap leader.ErrUnavailable.
+// Capture copies replicated queues, possibly at different instants. The result reflects everything confirmed before the call. It is usable
+// until ctx ends. Errors wrap leader.ErrUnavailable.
 func (s *Service) Capture(ctx context.Context, queues []*topology.Queue) (*Capture, error) {
 	if err := s.takeSlot(); err != nil {
 		return nil, err
@@ -147,7 +148,7 @@ func idsOf(queues []*topology.Queue) []queue.ID {
 	return ids
 }
 
-// inEach runs a step for all groups concurrently, and returns the error of the lowest group that failed.
+// inEach runs a step for all groups concurrently. If any groups fail, it returns the error for the lowest group ID.
 func inEach(groups map[uint64][]*topology.Queue, step func(group uint64) error) error {
 	ids := slices.Sorted(maps.Keys(groups))
 	errs := make([]error, len(ids))
@@ -220,8 +221,8 @@ func (c *Capture) cut(id uint64) error {
 // Size returns the number of captured messages and the approximate size of their bodies.
 func (c *Capture) Size() (messages, bytes uint64) { return c.messages, c.bytes }
 
-// Read emits a section for each queue, ordered by group. A queue that was declared after the capture began is empty.
-// Read may be called once.
+// Read emits a backup section for each queue, ordered by group. The section is empty if the queue was declared after the capture began.
+// Read may be called only once.
 func (c *Capture) Read(queues []*topology.Queue, emit func(backup.Record) error) error {
 	groups := byGroup(queues)
 	for _, id := range slices.Sorted(maps.Keys(groups)) {
@@ -242,7 +243,7 @@ func (c *Capture) readGroup(id uint64, queues []*topology.Queue, emit func(backu
 		}
 		return nil
 	}
-	delete(c.sources, id) // frees its buffers and its copies of the queues
+	delete(c.sources, id) // free the source's buffers and queue copies
 	defer src.close()
 	sections := 0
 	err := src.read(idsOf(queues), func(r backup.Record) error {
@@ -263,7 +264,7 @@ func (c *Capture) readGroup(id uint64, queues []*topology.Queue, emit func(backu
 	return nil
 }
 
-// label completes a section with the fields that come from the queue's definition.
+// label copies fields from a queue's definition into the queue's backup section.
 func label(q *topology.Queue, section backup.Queue) *backup.Queue {
 	section.VHost, section.Name, section.Kind, section.Paused = q.VHost, q.Name, backup.KindQueue, q.Paused
 	switch {
@@ -277,7 +278,7 @@ func label(q *topology.Queue, section backup.Queue) *backup.Queue {
 	return &section
 }
 
-// Close releases the capture's holds on log compaction. It must be called exactly once.
+// Close ends the capture and lets log compaction resume. It must be called exactly once.
 func (c *Capture) Close() {
 	c.release()
 	<-c.service.slots

@@ -21,9 +21,10 @@ const (
 	// shortPause limits the pauses of the first shortAttempts attempts. Later ones use group.MaxPause.
 	shortPause    = time.Second
 	shortAttempts = 3
-	// maxAttempts limits the attempts at a cut, not counting those that fail with errDeletedQueue.
+	// maxAttempts limits the number of attempts per cut. An attempt that fails with errDeletedQueue does not count.
 	maxAttempts = 6
-	// retryPeriod is how long a cut is retried. A deleted queue's pending dead letters can block a cut for 30 s, so it is longer.
+	// retryPeriod is the time limit for retrying a cut. It must exceed 30 s, because a deleted queue's pending dead letters can block a cut
+	// for that long.
 	retryPeriod = 45 * time.Second
 	maxBackoff  = 2 * time.Second
 )
@@ -36,12 +37,12 @@ var (
 		"finish the upgrade, or stop the clients")
 )
 
-// Cut captures all selected replicated queues at a single instant during the call. No transaction is partly applied at that
-// instant. The result is usable until ctx is done. Errors wrap leader.ErrUnavailable.
+// Cut captures all selected replicated queues at a single instant during the call. No transaction is partly applied at that instant. The
+// result is usable until ctx is done. Errors wrap leader.ErrUnavailable.
 //
-// The expected argument lists the queues known before the call. The view callback must read the current definitions and
-// return the queues to capture. Clients are blocked while view runs. It may be called several times, and the captured instant
-// falls within the last call.
+// The argument "expected" lists the queues known before the call. The view callback must read the current definitions and return the queues
+// to capture. Clients are blocked while the callback runs. Cut may call it several times, and the captured instant falls within the last of
+// those calls.
 func (s *Service) Cut(ctx context.Context, expected []*topology.Queue, view func(context.Context) ([]*topology.Queue, error)) (*Capture, error) {
 	if err := s.takeSlot(); err != nil {
 		return nil, err
@@ -55,8 +56,8 @@ func (s *Service) Cut(ctx context.Context, expected []*topology.Queue, view func
 	return c, nil
 }
 
-// cutter takes a consistent cut, retrying on failure. All groups take part, because any group may hold dead letters from a
-// deleted queue. A group is skipped only if it has no leader and is not in the needed map.
+// cutter takes a consistent cut, retrying on failure. All groups take part, because any group may hold dead letters from a deleted queue. A
+// group is skipped only if it is leaderless and absent from cutter.needed.
 type cutter struct {
 	service    *Service
 	view       func(context.Context) ([]*topology.Queue, error)
@@ -96,13 +97,13 @@ func (k *cutter) run(ctx context.Context) (*Capture, error) {
 // attempt is one pass through the steps in the package's documentation.
 type attempt struct {
 	*cutter
-	id      uint64 // identifies the attempt's pauses; never 0
+	id      uint64 // nonzero ID that identifies this attempt in pause requests
 	limit   time.Duration
 	capture *Capture
 	groups  map[uint64][]*topology.Queue // the groups that take part
 
-	mu          sync.Mutex // guards the fields below and the leaderless field during a step
-	final       bool       // another attempt would fail too
+	mu          sync.Mutex // guards the fields below and cutter.leaderless during a step
+	final       bool       // whether the failure is permanent, so that a retry is pointless
 	olderLeader bool
 }
 
@@ -161,7 +162,7 @@ func (a *attempt) finishTransactions() error {
 	if len(states.decided()) == 0 {
 		return a.check(states)
 	}
-	for { // query again: a group may have prepared a now-decided transaction after its first reply
+	for { // poll again: a group's earlier reply may predate its prepare for a transaction that is now decided
 		states, err = a.step(pb.BackupStep_INSPECT, nil)
 		if err == nil {
 			err = a.check(states)
@@ -222,8 +223,8 @@ func (a *attempt) step(kind pb.BackupStep_Kind, queues map[uint64][]*topology.Qu
 	return all, err
 }
 
-// check returns an error if the groups' states cannot be backed up, for example because a transaction is partly applied. That is the case
-// exactly when its primary group stores a commit decision while some group's part is still only prepared.
+// check returns an error if the groups' states cannot be backed up, for example because a transaction is partly applied. "Partly applied"
+// means that the primary group has stored the commit decision, but some part of the transaction is still only prepared.
 func (a *attempt) check(states replies) error {
 	decided, split := states.decided(), false
 	for _, state := range states {

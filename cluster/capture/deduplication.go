@@ -7,7 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// deduplicationRecords returns the records that follow a queue's messages. They share their data with the capture.
+// deduplicationRecords returns the backup records for a queue's deduplication state. In a backup, these records follow the queue's
+// messages. They share memory with q.
 func deduplicationRecords(q *queue.Capture) (records []backup.Record) {
 	for _, w := range q.Windows() {
 		records = append(records, &backup.Window{ExchangeSerial: w.Exchange, Header: w.Settings.Header, Entries: w.Entries})

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// readIndexTimeout bounds one request to a leader, which may have hung.
+	// readIndexTimeout is the time limit for one request to a leader, in case the leader hangs.
 	readIndexTimeout = 2 * time.Second
 	retryPause       = 50 * time.Millisecond
 	alarmPoll        = time.Second
@@ -39,7 +39,7 @@ type localSource struct {
 	service *Service
 	group   *group.Group
 	capture *group.Capture
-	// ctx ends when the hold is released, and its cause says why.
+	// ctx ends when the hold on log compaction is released. context.Cause gives the reason.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	ended  chan struct{}
@@ -69,8 +69,8 @@ func (s *Service) startLocal(ctx context.Context, id uint64, queues []queue.ID) 
 	return src, nil
 }
 
-// catchUp is a read barrier. It returns when the replica has applied everything that was committed before the call.
-// The leader also performs its part of step, which may be nil.
+// catchUp is a read barrier. It returns when the replica has applied every entry committed before the call. If step is not nil, the leader
+// also performs its part of that backup step.
 func (s *Service) catchUp(ctx context.Context, g *group.Group, step *pb.BackupStep) (*pb.BackupReadIndexReply, error) {
 	for {
 		reply, err := s.readIndex(ctx, g, step)
@@ -102,9 +102,9 @@ func (s *Service) readIndex(ctx context.Context, g *group.Group, step *pb.Backup
 	}
 }
 
-// holdUntilEnd releases the compaction hold when the capture ends. A new disk alarm aborts the capture, because the hold
-// could keep publishers blocked. An alarm raised before the capture began is ignored, because an operator may want a backup
-// during an alarm.
+// holdUntilEnd waits for the capture to end, then releases the hold on log compaction. A new disk alarm aborts the capture, because the
+// hold could prolong the alarm and keep publishers blocked. A preexisting alarm is ignored, because an operator may want a backup during an
+// alarm.
 func (src *localSource) holdUntilEnd(alarmed bool) {
 	defer close(src.ended)
 	defer src.resume()

@@ -16,14 +16,14 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// replyTimeout bounds the wait for one reply from another node. It exceeds that node's timeouts, so that its errors arrive first.
+// replyTimeout bounds the wait for one reply from a peer. It exceeds the peer's own timeouts, so the peer's error arrives first.
 const replyTimeout = time.Minute
 
-// remoteSource is a capture of a replica on another node. That node keeps the capture while the stream is open.
+// remoteSource is a capture of a replica on another node. That node keeps the capture while the gRPC stream is open.
 type remoteSource struct {
 	stream pb.Backup_CaptureClient
 	cancel context.CancelFunc
-	data   []byte // received and not yet read
+	data   []byte // bytes received but not yet read
 }
 
 func (s *Service) remoteReadIndex(ctx context.Context, node string, group uint64, step *pb.BackupStep) (*pb.BackupReadIndexReply, error) {
@@ -85,7 +85,7 @@ func fromStatus(err error) error {
 	}
 }
 
-// call sends a request, if there is one, and returns the next reply.
+// call sends the request and returns the next reply. If the request is nil, call only receives.
 func (src *remoteSource) call(request *pb.BackupCaptureRequest) (*pb.BackupCaptureReply, error) {
 	timeout := time.AfterFunc(replyTimeout, src.cancel)
 	if request != nil {
@@ -128,7 +128,7 @@ func (src *remoteSource) read(queues []queue.ID, emit func(backup.Record) error)
 		}
 	}
 	if e, ok := errors.AsType[*backup.Error](err); ok && !errors.Is(e, backup.ErrCorrupt) {
-		return e.Cause // omit the transfer offset, which would be mistaken for a backup file offset
+		return e.Cause // omit the offset in the gRPC stream, because users would mistake it for a backup file offset
 	}
 	return err
 }
@@ -193,7 +193,7 @@ func (s server) capture(stream pb.Backup_CaptureServer) error {
 	return w.Close()
 }
 
-// serveCut serves the requests between the start and the read, and returns the read request.
+// serveCut handles the requests after the start request. When the read request arrives, serveCut returns it.
 func serveCut(stream pb.Backup_CaptureServer, src source) (*pb.BackupCaptureRequest, error) {
 	reply := &pb.BackupCaptureReply{SupportsSteps: true}
 	for cut := false; !cut; {

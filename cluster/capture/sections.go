@@ -14,14 +14,15 @@ import (
 const (
 	// prefetchBytes limits the total size of the messages prefetched for a batch of small queues.
 	prefetchBytes = 24 << 20
-	// messageOverhead estimates the memory of a prefetched message beyond its body.
+	// messageOverhead estimates a prefetched message's memory use, excluding the body.
 	messageOverhead = 256
 )
 
-// writeSections emits an unnamed section for each queue. payload reads a log entry, which is valid until its next call.
+// writeSections emits a backup section for each queue, leaving the queue name unset. The payload callback reads a log entry, and its result
+// is valid until the next call.
 //
-// Queues share log entries, so reading one queue after another would read an entry once per queue. Consecutive small
-// queues are therefore read in one pass over the log.
+// Queues share log entries, so reading the queues separately would fetch the same entry repeatedly. Consecutive small queues are therefore
+// read in one pass over the log.
 func writeSections(queues []*queue.Capture, at time.Time, payload func(index uint64) ([]byte, error), emit func(backup.Record) error) error {
 	r := entryReader{payload: payload}
 	for len(queues) > 0 {
@@ -39,7 +40,7 @@ func writeSections(queues []*queue.Capture, at time.Time, payload func(index uin
 	return nil
 }
 
-// smallQueues returns the length of the longest prefix of queues that fits in prefetchBytes, but at least 1.
+// smallQueues returns the number of leading queues that together fit in prefetchBytes. The result is at least 1.
 func smallQueues(queues []*queue.Capture) int {
 	size := uint64(0)
 	for i, q := range queues {
@@ -51,14 +52,14 @@ func smallQueues(queues []*queue.Capture) int {
 	return len(queues)
 }
 
-// location is a message's position in the log, plus any modifications that consumers have made to it.
+// location holds a message's log position and any changes that consumers have made to the message.
 type location struct {
 	queue.Ref
 	modification *queue.Modification
 }
 
-// messagesOf yields each message's location and backup record. The record is reused, and lacks the fields that are
-// stored in the log.
+// messagesOf yields each message's location and backup record. The record is reused between iterations. The caller must read the record's
+// remaining fields from the log.
 func messagesOf(q *queue.Capture) iter.Seq2[location, *backup.Message] {
 	return func(yield func(location, *backup.Message) bool) {
 		var m backup.Message
@@ -93,12 +94,12 @@ type entryReader struct {
 	payload    func(index uint64) ([]byte, error)
 	messages   queue.MessageReader
 	prefetched map[uint64][]byte // log entries by index, reduced to the messages of the prefetched queues
-	index      uint64            // log index of batch; 0 if there is none
+	index      uint64            // log index of the current batch, or 0 if no batch is loaded
 	batch      []byte
 }
 
-// prefetch reads the messages of several queues in log order. It stops early if the messages are larger than estimated, and
-// the rest are then read on demand.
+// prefetch reads the messages of several queues in log order. It stops early if the messages are larger than estimated. The remaining
+// messages are then read on demand.
 func (r *entryReader) prefetch(queues []*queue.Capture) error {
 	r.prefetched, r.index = nil, 0
 	if len(queues) < 2 {
@@ -125,7 +126,7 @@ func (r *entryReader) prefetch(queues []*queue.Capture) error {
 		if err != nil {
 			return fmt.Errorf("log entry %d: %w", index, err)
 		}
-		r.prefetched[index] = slices.Clone(queue.Thin(batch, ordinals)) // Thin may return batch itself
+		r.prefetched[index] = slices.Clone(queue.Thin(batch, ordinals)) // clone, because Thin may return its argument
 		size += len(r.prefetched[index])
 	}
 	return nil

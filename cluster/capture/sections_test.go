@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// interleaved returns captures of queues that each have one message in every entry, and those entries.
+// interleaved builds a log in which every entry has one message per queue. It returns the queues' captures and the log.
 func interleaved(t *testing.T, queues, entries int) (captures []*queue.Capture, log [][]byte) {
 	s := queue.NewState()
 	for n := range uint64(entries) {

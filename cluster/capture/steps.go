@@ -60,15 +60,15 @@ func describe(s *queue.State, reply *pb.BackupCaptureReply) {
 	})
 }
 
-// resume ends the pauses of a capture that was abandoned before its cut.
+// resume unpauses the group's leader if the capture was abandoned before the cut step.
 func (src *localSource) resume() {
 	if backup := src.pausedFor.Load(); backup != 0 {
 		step := &pb.BackupStep{Kind: pb.BackupStep_CUT, Backup: backup}
-		_, _ = src.service.readIndex(context.WithoutCancel(src.ctx), src.group, step) // if this fails, the pauses expire
+		_, _ = src.service.readIndex(context.WithoutCancel(src.ctx), src.group, step) // ignore errors, because the pauses expire on their own
 	}
 }
 
-// leaderBarrier performs the leader's part of a step, which may be nil, and returns a read index.
+// leaderBarrier performs the leader's part of a backup step and returns a read index. The step may be nil.
 func leaderBarrier(ctx context.Context, g *group.Group, step *pb.BackupStep, forFollower bool) (*pb.BackupReadIndexReply, error) {
 	switch limit := time.Duration(step.GetLimitMillis()) * time.Millisecond; step.GetKind() {
 	case pb.BackupStep_PAUSE_DECISIONS:

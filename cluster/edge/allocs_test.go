@@ -31,7 +31,7 @@ func (l *gatedLog) Propose(batch []byte, done func([]queue.Answer, error)) {
 	l.Log.Propose(batch, done)
 }
 
-// The edge, the engine and the state machine allocate for each batch, not for each message.
+// The edge, the engine and the state machine allocate memory per batch, not per message.
 func TestAllocationsFromPublishToAcknowledgement(t *testing.T) {
 	const (
 		messages = 1000

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// An older leader ignores a settlement outcome that it does not know, so the message would stay unacknowledged.
+// A leader on an older release ignores unknown settlement outcomes. Sending such an outcome would leave the message unacknowledged.
 func TestOlderLeadersGetOnlyOutcomesThatTheySupport(t *testing.T) {
 	for sent, older := range map[leader.Answer]leader.Answer{leader.Skip: leader.Ack, leader.Interrupt: leader.Requeue, leader.Fail: leader.Fail} {
 		encoded := toRequest(leader.Settle{Answer: sent})

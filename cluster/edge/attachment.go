@@ -13,30 +13,29 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// attachment is the consuming side of one target: this node's subscriptions to its queues, their unacknowledged
-// messages, and the link to the current leader.
+// attachment holds this node's consumer state for one Target: the subscriptions, their unacknowledged messages and the link to the current
+// leader.
 //
-// Lock order: events, then mu. events is held while an event is handled, so that sinks receive events one at a
-// time, even when the link changes.
+// Lock order: a.events, then a.mu. Handlers hold a.events, so that sinks receive one event at a time even when the link changes.
 type attachment struct {
 	e      *Edge
 	target Target
 	wake   chan struct{}
-	stop   context.CancelFunc // stops run; guarded by e.mu until run starts
+	stop   context.CancelFunc // stops the run goroutine; guarded by e.mu until that goroutine starts
 
 	events sync.Mutex
 
 	mu             sync.Mutex
-	over           bool // the home node is gone, so new subscriptions fail
+	over           bool // whether the queues' home node is gone; if so, new subscriptions fail
 	subs           map[uint64]*subscription
 	work           []*subscription // subscriptions with requests to send
-	urgent         bool            // send the pending requests now, without waiting for earlier settlements to commit
-	number         uint64          // number of the last settlement
-	unsettled      []leader.Settle // sent or about to be sent, and not committed; ordered by number
-	rests          bool            // acknowledgements are being batched; see settleRest
-	returns        bool            // a requeue or rejection is unsent, and another consumer may be waiting for that message
+	urgent         bool            // whether to send pending requests without waiting for earlier settlements to commit
+	number         uint64          // sequence number of the last settlement
+	unsettled      []leader.Settle // uncommitted settlements, sent or unsent, in sequence order
+	rests          bool            // whether acknowledgements are being held back for batching; see settleRest
+	returns        bool            // whether a requeue or rejection is unsent; another consumer may be waiting for that message
 	link           *consumeLink
-	pendingCancels map[uint64]struct{} // released consumers whose cancellation the engine has not confirmed
+	pendingCancels map[uint64]struct{} // ended subscriptions, kept until the engine confirms their cancellation
 	term           uint64              // highest term seen from a leader
 	releasing      int                 // number of subscriptions in the releasing state
 	progress       chan struct{}       // closed when a settlement commits or a subscription ends
@@ -50,13 +49,12 @@ type consumeLink struct {
 	close  func()
 	broken chan struct{}
 	once   sync.Once
-	lease  *leader.Lease // covers the deliveries that came over this link
-	pings  []time.Time   // when the unanswered pings were sent; guarded by the attachment's mu
+	lease  *leader.Lease // lease for the deliveries received over this link
+	pings  []time.Time   // send times of the unanswered pings; guarded by attachment.mu
 }
 
-// settleRest is how long acknowledgements are batched after earlier ones are committed. Each commit costs a write and a
-// sync on every replica, and delays publishes. Urgent requests and the first acknowledgement after a pause are sent
-// immediately.
+// settleRest is the time spent collecting new acknowledgements after a batch of them commits. Each commit costs a write and a sync on every
+// replica, and delays publishes. Urgent requests are sent immediately, as is the first acknowledgement after an idle period.
 const settleRest = 20 * time.Millisecond
 
 func (l *consumeLink) fail() { l.once.Do(func() { close(l.broken) }) }
@@ -78,14 +76,14 @@ func (a *attachment) add(s *subscription) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.over {
-		return leader.ErrNoQueue // the same error that abandon reports
+		return leader.ErrNoQueue // match the error from attachment.abandon
 	}
 	a.subs[s.id] = s
 	a.queue(s, true)
 	return nil
 }
 
-// run keeps the attachment connected while it is needed, until ctx is canceled or its home node is gone.
+// run keeps a link to the leader open while the attachment needs one. It returns when ctx is canceled or the home node is gone.
 func (a *attachment) run(ctx context.Context) {
 	for tries := 0; ctx.Err() == nil; {
 		a.mu.Lock()
@@ -121,8 +119,7 @@ func (a *attachment) run(ctx context.Context) {
 	}
 }
 
-// use resumes the subscriptions and their unacknowledged messages over link, and then forwards requests until the link
-// breaks.
+// use resumes the subscriptions on a new link and reports their unacknowledged messages. It then forwards requests until the link breaks.
 func (a *attachment) use(ctx context.Context, link *consumeLink) {
 	a.events.Lock()
 	a.mu.Lock()
@@ -171,10 +168,12 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 	}
 }
 
-// resumption returns the first requests for a new link: Resume requests that list the unacknowledged messages, and all outcomes that no
-// leader has confirmed. Resending an outcome is safe, because it identifies one delivery by its requeue count. The exception is Unseen
-// (never reached a client): it leaves that count unchanged, so a resend could match a later delivery. Unseen outcomes are dropped, and the
-// leader requeues their messages because no Resume lists them. The caller holds mu.
+// resumption returns the first requests for a new link: Resume requests, which list the unacknowledged messages, and all unconfirmed
+// outcomes. The caller holds mu.
+//
+// Resending an outcome is safe, because the message's requeue count ties the outcome to one delivery. The exception is Unseen, the outcome
+// for a message that never reached a client. Unseen does not increment the count, so a resend could match a later delivery. Unseen outcomes
+// are therefore dropped. The leader still requeues those messages, because no Resume lists them.
 func (a *attachment) resumption() []leader.Request {
 	a.unsettled = slices.DeleteFunc(a.unsettled, func(u leader.Settle) bool { return u.Answer == leader.Unseen })
 	a.progressed()
@@ -201,7 +200,7 @@ func (a *attachment) resumption() []leader.Request {
 		case s.state == subscribing:
 			after = append(after, s.startRequest())
 			continue
-		case s.state == getting: // retry Get after the Resume, which requeues any message that the first Get took
+		case s.state == getting: // retry Get after Resume has requeued any message taken by the first Get
 			after = append(after, s.startRequest())
 		case s.state == cancelling:
 			after = append(after, leader.Cancel{Sub: id})
@@ -209,7 +208,7 @@ func (a *attachment) resumption() []leader.Request {
 		requests = append(requests, leader.Resume{
 			Sub: id, Queue: s.queue, Consumer: consumer, Cancelled: s.state != consuming, Held: a.unackedBy(s),
 			Get: s.sink == nil, Active: s.active && s.state == consuming})
-		a.queue(s, true) // schedule a flush, in case s is waiting to be released
+		a.queue(s, true) // schedule a flush, in case s has a Release request to send
 	}
 	for _, settle := range a.unsettled {
 		requests = append(requests, settle)
@@ -241,8 +240,8 @@ func appendSpan(spans []leader.Span, seq uint64, returned uint32) []leader.Span 
 	return append(spans, leader.Span{First: seq, Last: seq, Returned: returned})
 }
 
-// flush returns the requests to send now. Settlements accumulate while earlier ones are uncommitted, unless an urgent
-// request is pending.
+// flush returns the requests to send now. It holds back new settlements until the earlier settlements have committed. An urgent request
+// overrides this delay.
 func (a *attachment) flush() []leader.Request {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -325,7 +324,7 @@ func (a *attachment) cancelConfirmed(sub uint64) {
 	}
 }
 
-// settled drops the settlements that are committed. The caller holds mu.
+// settled drops the committed settlements, up to the given sequence number. The caller holds mu.
 func (a *attachment) settled(number uint64) {
 	n := 0
 	for n < len(a.unsettled) && a.unsettled[n].Number <= number {
@@ -371,8 +370,8 @@ func (a *attachment) queue(s *subscription, urgent bool) {
 	}
 }
 
-// announced handles a node's announcement that it leads the group in the given term. The result reports whether the
-// attachment will resume on that node.
+// announced handles a leader announcement for the given node and term. It reports whether the attachment will resume its subscriptions on
+// that node.
 func (a *attachment) announced(node string, term uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -382,7 +381,7 @@ func (a *attachment) announced(node string, term uint64) bool {
 	return a.busy()
 }
 
-// abandon cancels all consumers, because the node of their transient queues is gone.
+// abandon cancels all consumers. It is called when the node hosting their transient queues is gone.
 func (a *attachment) abandon() {
 	a.events.Lock()
 	defer a.events.Unlock()

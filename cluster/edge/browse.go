@@ -12,7 +12,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// operateTimeout limits one attempt to move messages, which has to wait for the destination queues.
+// operateTimeout is the time limit for one attempt to move messages. It includes the wait for the destination queues.
 const operateTimeout = 5 * time.Second
 
 // Browse reads messages on the queue's leader without consuming them. The leader passes filter to Config.Match. An
@@ -102,7 +102,7 @@ func fromBrowsed(m *pb.Browsed) (leader.Browsed, error) {
 	}, nil
 }
 
-// toTime converts a time to Unix nanoseconds, and the zero time to 0.
+// toTime converts t to Unix nanoseconds. The zero time becomes 0.
 func toTime(t time.Time) int64 {
 	if t.IsZero() {
 		return 0

@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/confirm"
 )
 
-// budget limits a session's unconfirmed bytes. When no bytes are in use, it admits one message of any size. Waiters are
-// admitted in order, so that small messages cannot starve a large one.
+// budget limits a session's unconfirmed bytes. A completely unused budget admits one message of any size. Waiters are admitted in order, so
+// that small messages cannot starve a large message.
 type budget struct {
 	mu      sync.Mutex
 	used    int
@@ -39,7 +39,7 @@ func (b *budget) take(n int) bool {
 	return true
 }
 
-// acquire takes n bytes, and waits while they do not fit. If mayFail is set, failWaiters can end the wait.
+// acquire waits until n bytes are available and takes them. If mayFail is set, failWaiters can abort the wait.
 func (b *budget) acquire(ctx context.Context, n int, mayFail bool) error {
 	b.mu.Lock()
 	if b.take(n) {
@@ -71,7 +71,7 @@ func (b *budget) acquire(ctx context.Context, n int, mayFail bool) error {
 	return ctx.Err()
 }
 
-// failWaiters times out the waiters that have mayFail set and started waiting at or before the given time.
+// failWaiters aborts each wait that began at or before the given time. It affects only waiters with mayFail set.
 func (b *budget) failWaiters(before time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -11,14 +11,14 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Counts returns a queue's message and consumer counts from its leader, for queue.declare. It counts as use of the
-// queue, and so postpones its expiry.
+// Counts asks a queue's leader for the message and consumer counts, for queue.declare. The call marks the queue as used, which postpones
+// the queue's expiry.
 func (e *Edge) Counts(ctx context.Context, id queue.ID) (leader.Counts, error) {
 	r, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Counts{Counts: true}})
 	return fromCounts(r), err
 }
 
-// Observe is like Counts, but does not count as use of the queue. It is for listings.
+// Observe is like Counts, but does not postpone the queue's expiry. Use it for listings.
 func (e *Edge) Observe(ctx context.Context, id queue.ID) (leader.Counts, error) {
 	r, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Observe{Observe: true}})
 	return fromCounts(r), err
@@ -37,8 +37,8 @@ func fromCounts(r *pb.CallReply) leader.Counts {
 	}
 }
 
-// Purge drops a queue's ready messages. If a response is lost, the count omits the messages purged by that attempt. Purge
-// still succeeds, because the queue was purged and an error would close an AMQP client's connection.
+// Purge drops a queue's ready messages and returns their number. If a response is lost, the number omits the messages purged by that
+// attempt. Purge does not treat this as an error: the queue was purged, and an error would close an AMQP client's connection.
 func (e *Edge) Purge(ctx context.Context, id queue.ID) (uint64, error) {
 	r, interrupted, err := e.callCounting(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Purge{Purge: true}})
 	if interrupted && err == nil {
@@ -53,7 +53,7 @@ func (e *Edge) Seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool) (u
 	return r.GetReady(), err
 }
 
-// SealExpired is Seal for a queue that has expired. It returns leader.ErrInUse if the queue was used since.
+// SealExpired is like Seal, but for an expired queue. It returns leader.ErrInUse if the queue was used after it expired.
 func (e *Edge) SealExpired(ctx context.Context, id queue.ID) error {
 	_, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Seal{Seal: &pb.SealCall{IfUnused: true, IfExpired: true}}})
 	return err
@@ -70,14 +70,14 @@ func (e *Edge) Revise(ctx context.Context, c queue.Revise) error {
 	return err
 }
 
-// ForgetQueue drops a queue and its messages in its group.
+// ForgetQueue removes a queue and its messages from the queue's group.
 func (e *Edge) ForgetQueue(ctx context.Context, id queue.ID, t Target) error {
 	_, err := e.callTarget(ctx, t, id, &pb.CallRequest{Call: &pb.CallRequest_Forget{Forget: true}})
 	return err
 }
 
-// call sends a request to a queue's leader, and retries until ctx is canceled. Any call may be repeated: a purge or a
-// seal whose response was lost runs again.
+// call sends a request to a queue's leader, and retries until ctx is canceled. If a response is lost, the request may run more than once.
+// This includes purge and seal requests.
 func (e *Edge) call(ctx context.Context, id queue.ID, r *pb.CallRequest) (*pb.CallReply, error) {
 	t, ok := e.target(id)
 	if !ok {
@@ -113,8 +113,8 @@ func (e *Edge) retryCall(ctx context.Context, t Target, id queue.ID, r *pb.CallR
 	}
 }
 
-// callCounting is like Edge.call, for a request whose response counts removed messages. The interrupted result is true if an earlier
-// attempt may have removed messages that the count omits.
+// callCounting is like Edge.call, but for a request that removes messages and returns their count. It sets "interrupted" if an earlier
+// attempt may also have removed messages. The count does not include those messages.
 func (e *Edge) callCounting(ctx context.Context, id queue.ID, r *pb.CallRequest) (_ *pb.CallReply, interrupted bool, _ error) {
 	t, ok := e.target(id)
 	if !ok {
@@ -123,7 +123,7 @@ func (e *Edge) callCounting(ctx context.Context, id queue.ID, r *pb.CallRequest)
 	return e.retryCall(ctx, t, id, r)
 }
 
-// tryTimeout limits one attempt, because a leader that died silently never responds.
+// tryTimeout is the time limit for one attempt, because a leader can fail without closing the connection.
 const tryTimeout = 1500 * time.Millisecond
 
 func (e *Edge) try(ctx context.Context, t Target, r *pb.CallRequest) (*pb.CallReply, error) {

@@ -15,13 +15,13 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Deliveries travel as one byte string, so that an edge takes them apart
-// without copying bodies:
+// Deliveries are sent as one byte string, so that an edge can decode them without copying the bodies:
 //
 //	delivery: uvarint seq, flags, uvarint returned, uvarint failed, [extensions], exchange, routing key, properties, body
-//	flags: 1 redelivered, 2 has extensions, 4 was dead-lettered; strings and bytes: uvarint length first
+//	flags: 1 = redelivered, 2 = has extensions, 4 = was dead-lettered
 //
-// Messages have extensions only from level 2, when every node can decode them. Older nodes ignore flag 4.
+// Strings and byte slices have a uvarint length prefix. Extensions require cluster level 2, which guarantees that every node can decode
+// them. Older releases ignore flag 4.
 const (
 	flagRedelivered = 1
 	flagExtensions  = 2
@@ -34,7 +34,7 @@ func appendDelivery(dst []byte, d *leader.Delivery) []byte {
 	return append(appendDeliveryHead(dst, d), d.Message.Body...)
 }
 
-// appendDeliveryHead appends everything that precedes the bytes of the body.
+// appendDeliveryHead appends an encoded delivery, except for the body bytes.
 func appendDeliveryHead(dst []byte, d *leader.Delivery) []byte {
 	dst = binary.AppendUvarint(dst, d.Seq)
 	var flags byte
@@ -227,7 +227,7 @@ func fromSpans(rs []*pb.Span) []leader.Span {
 	return list
 }
 
-// refinedAnswer encodes a settlement outcome that older releases lack. It returns 0 for all other outcomes.
+// refinedAnswer returns the wire code for a newer settlement outcome, or 0 if all releases support the outcome.
 func refinedAnswer(a leader.Answer) uint32 {
 	if a == a.Basic() {
 		return 0

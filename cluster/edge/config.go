@@ -21,9 +21,9 @@ type Target struct {
 	Group uint64 // 0 for transient queues
 	Home  string // ServerID of a transient queue's node
 	Epoch uint64 // epoch of the process on Home that holds the queue
-	// Moves and Hops select separate publishing sessions for dead letters from transient queues. Forwarding these frees memory, so they
-	// must not be stuck behind publishes that are waiting for memory. Moves is set if the destination is on this node. Otherwise, Hops is
-	// the number of times that the message has been dead-lettered, and the receiving node rejects the message if it is out of memory.
+	// Moves and Hops give dead letters from transient queues their own publishing sessions. Forwarding a dead letter frees memory, so it
+	// must not queue up behind publishes that are waiting for memory. Moves is set for a destination on this node. Hops is set for a remote
+	// destination, and counts how often the message has been dead-lettered. A remote node without free memory rejects the message.
 	Moves bool
 	Hops  uint8
 }
@@ -32,7 +32,7 @@ type Target struct {
 type Local interface {
 	// Engine returns the engine and term of a group that this node leads. Group 0 holds this node's transient queues.
 	Engine(group uint64) (e *leader.Engine, term uint64, ok bool)
-	// Leader returns a group's leader as this node knows it. hosted is false if this node has no replica.
+	// Leader returns the last known leader of a group. The "hosted" result is false if this node has no replica of the group.
 	Leader(group uint64) (serverID string, hosted bool)
 }
 
@@ -51,21 +51,20 @@ type Config struct {
 	Locate func(queue.ID) (Target, bool)
 	// Replicas lists the ServerIDs of a group's replicas.
 	Replicas func(group uint64) []string
-	// HomeAlive reports whether a process with transient queues still counts as
-	// running: false once the meta group has dropped its queues.
+	// HomeAlive reports whether a process hosting transient queues is considered alive. It returns false once the meta group has dropped
+	// that process's queues.
 	HomeAlive func(home leader.EdgeID) bool
-	// AnyGroup returns a queue group to store the commit decision of a transaction that involves only transient queues. If
-	// AnyGroup is nil or finds no group, the decision can be lost when a participating node fails.
+	// AnyGroup picks a queue group to store a transaction's commit decision. It is used when the transaction involves only transient
+	// queues. If AnyGroup is nil or finds no group, the failure of a participating node can lose the decision.
 	AnyGroup func() (group uint64, ok bool)
 	// Caller returns the sender of an RPC.
 	Caller func(context.Context) (leader.EdgeID, bool)
-	// Match compiles a filter for Browse. If it is nil, filters are not supported.
+	// Match compiles a filter for Browse. If Match is nil, filters are not supported.
 	Match func(filter string) (func(*queue.Message) bool, error)
-	// UnconfirmedBytes limits the unconfirmed data in one group's session. Beyond it, Publish blocks. The default is 16
-	// MiB.
+	// UnconfirmedBytes limits the unconfirmed data in one group's session. Publish blocks at this limit. The default is 16 MiB.
 	UnconfirmedBytes int
-	// PublishTimeout is how long a message may go without a response before it fails. It applies only if the publisher
-	// can be notified of the failure. The default is 30 s, and a negative value disables it.
+	// PublishTimeout limits the wait for the leader's response to a publish. The timeout applies only if the publisher can be notified of
+	// the failure. The default is 30 s, and a negative value disables the timeout.
 	PublishTimeout time.Duration
 	Logger         *slog.Logger
 }
@@ -81,7 +80,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Edge gives this node access to all queues of the cluster. Run must be running.
+// Edge gives this node access to all queues of the cluster. It works only while its Run method is active.
 type Edge struct {
 	cfg    Config
 	logger *slog.Logger
@@ -134,19 +133,19 @@ func (e *Edge) Run(ctx context.Context) error {
 	return nil
 }
 
-// start calls run in a goroutine, which is canceled by stop or when Run returns. The caller holds mu.
+// start runs the given function in a goroutine. The function's context ends when stop is called or Edge.Run returns. The caller holds mu.
 func (e *Edge) start(run func(context.Context)) (stop context.CancelFunc) {
 	ctx, stop := context.WithCancel(e.ctx)
 	e.running.Go(func() { run(ctx) })
 	return stop
 }
 
-// followEvery is how often the edge checks that its links point to the current leaders, as known to the local replicas, and
-// that home nodes are alive.
+// followEvery is the polling interval of Edge.follow. Each poll checks the links against the leaders known to the local replicas, and
+// checks that home nodes are alive.
 const followEvery = 400 * time.Millisecond
 
-// follow periodically closes links to former leaders, and ends the sessions and attachments of dead home nodes. Polling
-// is needed because a silent failure breaks no connection, and a new leader's announcement can be lost.
+// follow periodically closes links to former leaders. It also ends the sessions and attachments for dead home nodes. Polling is needed
+// because a node can fail without closing its connections, and a new leader's announcement can be lost.
 func (e *Edge) follow(ctx context.Context) {
 	for {
 		select {
@@ -172,8 +171,7 @@ func (e *Edge) follow(ctx context.Context) {
 	}
 }
 
-// Forget drops the cached target of a deleted queue, and confirms the messages that were published to it during its
-// deletion.
+// Forget drops the cached Target of a deleted queue. It also confirms any messages published to the queue during the deletion.
 func (e *Edge) Forget(id queue.ID) {
 	e.mu.Lock()
 	delete(e.targets, id)
@@ -191,8 +189,8 @@ func (e *Edge) ForgetAll() {
 	e.forgets++
 }
 
-// target returns the target that serves a queue. A queue's target never changes, so the result is cached, unless the queue
-// may have been deleted during the lookup.
+// target returns the location of a queue. A queue's Target never changes, so the result is cached. Caching is skipped if the queue may have
+// been deleted during the lookup.
 func (e *Edge) target(id queue.ID) (Target, bool) {
 	e.mu.RLock()
 	t, ok := e.targets[id]
@@ -214,7 +212,7 @@ func (e *Edge) target(id queue.ID) (Target, bool) {
 
 var errEnded = errors.New("the node is stopping")
 
-// session finds or starts the publishing session of a target.
+// session returns this node's publisher state for t, creating it if necessary.
 func (e *Edge) session(t Target) (*session, error) {
 	e.mu.RLock()
 	s := e.sessions[t]
@@ -238,7 +236,7 @@ func (e *Edge) session(t Target) (*session, error) {
 	return s, nil
 }
 
-// attachment finds or starts the consuming attachment of a target.
+// attachment returns this node's consumer state for t, creating it if necessary.
 func (e *Edge) attachment(t Target) (*attachment, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -73,7 +73,7 @@ func (a *attachment) connectRemote(ctx context.Context, node string) (*consumeLi
 	}
 	var first *pb.ConsumeEvent
 	if err == nil {
-		first, err = stream.Recv() // the engine's term, or the reason for the refusal
+		first, err = stream.Recv() // the first response is the engine's term, or an error if the node refuses the link
 	}
 	if err != nil {
 		cancel()
@@ -87,8 +87,8 @@ func (a *attachment) connectRemote(ctx context.Context, node string) (*consumeLi
 			m, err := stream.Recv()
 			if err != nil {
 				if status.Code(err) == codes.Unavailable {
-					// The connection broke, so the leader may assume that this process has exited and redeliver its messages before the
-					// lease expires. Stop relying on the lease now.
+					// The connection broke, so the leader may assume that this process has exited. The leader could then redeliver the
+					// messages before the lease expires. Stop relying on the lease now.
 					lease.Revoke()
 				}
 				return

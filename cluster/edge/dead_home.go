@@ -9,13 +9,14 @@ import (
 // errHomeGone means that a transient queue was lost because its node has stopped.
 var errHomeGone = errors.New("the node that hosted the queue is down")
 
-// homeGone reports whether t refers to the transient queues of a process that has exited.
+// homeGone reports whether t refers to transient queues whose host process has exited.
 func (e *Edge) homeGone(t Target) bool {
 	home := leader.EdgeID{Node: t.Home, Epoch: t.Epoch}
 	return t.Group == 0 && home != e.cfg.Self && !e.cfg.HomeAlive(home)
 }
 
-// endGone closes the sessions and attachments of transient queues whose process has exited. Idle ones would never notice.
+// endGone closes the sessions and attachments for exited processes' transient queues. An idle session or attachment would never detect the
+// exit itself.
 func (e *Edge) endGone() {
 	var sessions []*session
 	var attachments []*attachment
@@ -43,7 +44,7 @@ func (e *Edge) endGone() {
 	}
 }
 
-// end permanently abandons s. If the node that hosts its transient queues turns out to be alive, a new session is created.
+// end permanently abandons s. If the home node turns out to be alive, the edge creates a new session.
 func (s *session) end() {
 	e := s.e
 	e.mu.Lock()

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 )
 
-// homeRig returns an edge whose queue 1 is a transient queue of a process that the test can declare dead.
+// homeRig returns an edge with access to transient queue 1. The test can declare the queue's host process dead.
 func homeRig(t *testing.T) (e *Edge, log *transient.Log, home Target, gone *atomic.Bool) {
 	l := &local{}
 	log = transient.NewLog(1<<30, func(touched []queue.ID) {
@@ -36,8 +36,8 @@ func publishTo(t *testing.T, s *session, to confirm.Hearer, tag uint64) {
 	must(t, s.add(t.Context(), []queue.ID{1}, &m, confirm.Receipt{Confirms: to, Tag: tag}))
 }
 
-// The session and attachment for a dead process are freed, even if callers still refer to them. If the process turns
-// out to be alive, new ones are created.
+// The session and attachment for a dead process are freed, even if callers still refer to them. If the process turns out to be alive, the
+// edge creates a new session and attachment.
 func TestSessionsOfADeadHomeNodeAreFreed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, log, home, gone := homeRig(t)
@@ -89,7 +89,7 @@ func TestSessionsOfADeadHomeNodeAreFreed(t *testing.T) {
 	})
 }
 
-// A publisher that is blocked on a session's budget is released when the session ends.
+// Ending a session unblocks any publisher waiting for the session's budget.
 func TestBlockedPublisherIsReleasedWhenItsSessionEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, _, home, gone := homeRig(t)
@@ -121,13 +121,12 @@ func TestBlockedPublisherIsReleasedWhenItsSessionEnds(t *testing.T) {
 	})
 }
 
-// A queue's target is not cached if the queue is deleted during the lookup, and is dropped when the definitions are
-// reset.
+// A queue's Target is not cached if the queue is deleted during the lookup. A reset of the definitions clears the cache.
 func TestTargetsOfDeletedQueuesAreNotCached(t *testing.T) {
 	e := newEdge(t, &local{})
 	e.cfg.Locate = func(id queue.ID) (Target, bool) {
 		if id == 2 {
-			e.Forget(id) // deleted right after the lookup
+			e.Forget(id) // simulate a deletion right after the lookup
 		}
 		return Target{Home: "other", Epoch: 1}, true
 	}

@@ -24,8 +24,8 @@ func (f deliveriesFrame) MarshalFrame() mem.BufferSlice { return mem.BufferSlice
 // UnmarshalFrame fails, because the receiver decodes a generated ConsumeEvent.
 func (deliveriesFrame) UnmarshalFrame(mem.BufferSlice) error { return errors.ErrUnsupported }
 
-// frameDeliveries encodes deliveries as a ConsumeEvent. It copies small bodies into a pooled buffer, and refers to
-// large ones, which are immutable.
+// frameDeliveries encodes deliveries as a ConsumeEvent. It copies small bodies into a pooled buffer. Large bodies are referenced without a
+// copy, which is safe because bodies are immutable.
 func frameDeliveries(term uint64, ev leader.Deliveries) deliveriesFrame {
 	const headBytes = 3 * (1 + 10) // three tags and three varints
 	size, referenced := 0, 0

@@ -23,7 +23,7 @@ func deliveriesOfSizes(sizes ...int) leader.Deliveries {
 	return ev
 }
 
-// generatedEvent returns any event as a generated message. It is the reference for frameDeliveries.
+// generatedEvent converts ev to the generated protobuf type. It is the reference implementation for frameDeliveries.
 func generatedEvent(term uint64, ev leader.Event) *pb.ConsumeEvent {
 	d, ok := ev.(leader.Deliveries)
 	if !ok {

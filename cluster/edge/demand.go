@@ -8,7 +8,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// demandTimeout limits one attempt of AwaitDemand, which may block on the leader for leader.DemandWait.
+// demandTimeout is the time limit for one AwaitDemand attempt. The leader may delay its response for up to leader.DemandWait.
 const demandTimeout = leader.DemandWait + tryTimeout
 
 // AwaitDemand calls leader.Engine.AwaitDemand on the queue's leader. It needs cluster level 3.

@@ -25,15 +25,15 @@ func (h *Subscription) Drain(keepCredit bool, done func(leader.Drained)) {
 	}
 }
 
-// WatchActive registers a callback for when this consumer becomes, or stops being, the single active consumer. As with Deliveries.Deliver,
-// calls are made one at a time and must not block.
+// WatchActive registers a callback for changes in this consumer's single-active-consumer status. Like Deliveries.Deliver, the callback is
+// never called concurrently and must not block.
 func (h *Subscription) WatchActive(changed func(active bool)) {
 	h.s.a.mu.Lock()
 	defer h.s.a.mu.Unlock()
 	h.s.activeChanged = changed
 }
 
-// flushDrain appends the oldest drain request, unless it was sent over the current link. The caller holds a.mu.
+// flushDrain appends the oldest drain request if it has not yet been sent on the current link. The caller holds a.mu.
 func (s *subscription) flushDrain(requests []leader.Request) []leader.Request {
 	if len(s.drains) == 0 || s.drainSent || s.state != consuming {
 		return requests
@@ -42,7 +42,7 @@ func (s *subscription) flushDrain(requests []leader.Request) []leader.Request {
 	return append(requests, leader.Drain{Sub: s.id, KeepCredit: s.drains[0].keepCredit})
 }
 
-// drained handles a drain response, and returns a callback to run after unlocking, or nil. The caller holds a.mu.
+// drained handles a drain response. The caller holds a.mu, and must run the returned callback, if any, after unlocking.
 func (s *subscription) drained(ev leader.Drained) func() {
 	if !s.drainSent || s.state != consuming {
 		return nil
@@ -56,7 +56,7 @@ func (s *subscription) drained(ev leader.Drained) func() {
 	return func() { done(ev) }
 }
 
-// activated handles an Active event, and returns a callback to run after unlocking, or nil. The caller holds a.mu.
+// activated handles an Active event. The caller holds a.mu, and must run the returned callback, if any, after unlocking.
 func (s *subscription) activated(active bool) func() {
 	before, changed := s.active, s.activeChanged
 	s.active = active

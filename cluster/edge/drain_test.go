@@ -29,7 +29,7 @@ func TestDrainsAndModificationsRoundTrip(t *testing.T) {
 	}
 }
 
-// Each round modifies the only message and drains, while links break and leaders change with entries in flight.
+// Each round calls Modify on the only message, then Drain. Meanwhile, links break and leaders change with log entries in flight.
 func TestDrainsAndModificationsTakeEffectOnce(t *testing.T) {
 	for s := *seed; s < *seed+20; s++ {
 		synctest.Test(t, func(t *testing.T) {
@@ -110,8 +110,8 @@ func TestAwaitCapacity(t *testing.T) {
 	})
 }
 
-// Credit can go negative if it is lowered while deliveries are in flight. It must not be sent as is in a Resume, where
-// negative means unlimited.
+// Lowering the credit while deliveries are in flight can make it negative. Resume treats negative credit as unlimited, so the edge must not
+// put the negative value in a Resume.
 func TestNegativeCreditSurvivesResume(t *testing.T) {
 	for _, interrupt := range []func(*consumerRig){(*consumerRig).change, func(r *consumerRig) { r.breakLink() }} {
 		synctest.Test(t, func(t *testing.T) {

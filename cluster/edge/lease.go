@@ -10,7 +10,7 @@ import (
 // pingsMax limits a link's unanswered pings. At the limit the edge stops pinging, and the leader evicts the edge.
 const pingsMax = 1024
 
-// newLease starts the delivery lease of a link. It must be called before the link attaches to its engine.
+// newLease starts a link's delivery lease. Call it before attaching the link to the engine.
 func newLease() *leader.Lease {
 	lease := new(leader.Lease)
 	lease.Extend(time.Now())

@@ -19,7 +19,7 @@ type deposable struct {
 
 func (l *deposable) Leased() bool { return !l.deposed.Load() }
 
-// leaseRig returns a consumerRig whose log can lose its Raft lease, and an edge that is local or remote to the leader.
+// leaseRig returns a consumerRig, its deposable log and an edge. If remote is set, the edge is not on the leader's node.
 func leaseRig(t *testing.T, remote bool) (*consumerRig, *deposable, *Edge) {
 	r := newConsumerRig(t)
 	log := &deposable{Log: r.log}
@@ -85,7 +85,7 @@ func TestNoAckDeliveriesNeedNoLease(t *testing.T) {
 	})
 }
 
-// A delayed pong extends the lease from when the ping was sent, not from when the pong arrived.
+// A lease extension is measured from the ping's send time, not from the pong's arrival.
 func TestLatePongDoesNotRenewTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, link := &attachment{}, &consumeLink{lease: newLease()}
@@ -103,7 +103,7 @@ func TestLatePongDoesNotRenewTheLease(t *testing.T) {
 	})
 }
 
-// Leaders that predate pings respond to the Cancel of an unknown subscription with a plain Cancelled.
+// A leader on an older release sees a ping as a Cancel for an unknown subscription. It responds with a plain Cancelled event.
 func TestPingsWorkWithOlderLeaders(t *testing.T) {
 	cancel := toRequest(leader.Ping{}).GetCancel()
 	if cancel == nil {

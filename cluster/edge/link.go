@@ -75,7 +75,7 @@ func (e *Edge) connectRemote(ctx context.Context, node string, group uint64, han
 // leaderQueryTimeout limits the query to one replica.
 const leaderQueryTimeout = 400 * time.Millisecond
 
-// queryLeader asks a group's replicas for its leader. It is used when this node has no replica of the group.
+// queryLeader asks a group's replicas which node is the leader. It is used when this node has no replica of the group.
 func (e *Edge) queryLeader(ctx context.Context, group uint64) (string, error) {
 	for _, id := range e.cfg.Replicas(group) {
 		conn, err := e.cfg.Conns.Conn(id)

@@ -20,7 +20,7 @@ func (h *Subscription) Modify(outcome leader.Answer, seq uint64, m leader.Modifi
 	s.recordOutcomes(outcome, nil)
 }
 
-// numberModified numbers the unsent modifications, and appends them to requests. The caller holds a.mu.
+// numberModified assigns settlement numbers to the unsent modifications and appends them to requests. The caller holds a.mu.
 func (s *subscription) numberModified(requests []leader.Request) []leader.Request {
 	for _, settle := range s.modified {
 		requests = append(requests, s.number(settle))

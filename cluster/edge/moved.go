@@ -8,14 +8,14 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// movedMessage combines the outcomes of a moved or dead-lettered message that is routed to several queues. A confirm makes
-// the source queue drop the message, so the publish is rejected if all destinations were deleted. If only some were deleted,
-// the publish is confirmed, because a retry would create duplicates in the remaining queues.
+// movedMessage combines the outcomes when a moved or dead-lettered message has several destination queues. If all destinations were
+// deleted, the publish is rejected, because a confirm would make the source queue drop the only copy. If only some destinations were
+// deleted, the publish is confirmed, because a retry would create duplicates in the remaining queues.
 type movedMessage struct {
 	receipt   confirm.Receipt
 	deletions *pendingDeletions
 	queues    uint64
-	deleted   atomic.Uint64 // how many of the queues stored nothing because they were deleted
+	deleted   atomic.Uint64 // number of destination queues deleted before they could store the message
 }
 
 // Confirmed receives the combined outcome of all parts.
@@ -30,14 +30,14 @@ func (m *movedMessage) Confirmed(_ []uint64, err error) {
 	m.receipt.Tell(err)
 }
 
-// movedPart is the publish of a movedMessage to one target.
+// movedPart tracks the outcome of a movedMessage at one Target.
 type movedPart struct {
 	confirm.Hearer
 	message *movedMessage
 	queues  []queue.ID
 }
 
-// countUnstored records that n deleted queues did not store a message. It must be called before r is completed.
+// countUnstored records that n of a message's destination queues were deleted. Call it before completing r.
 func (d *pendingDeletions) countUnstored(r confirm.Receipt, n int) {
 	switch h := r.Confirms.(type) {
 	case *movedPart:
@@ -49,8 +49,9 @@ func (d *pendingDeletions) countUnstored(r confirm.Receipt, n int) {
 	}
 }
 
-// completeDeletedParts handles moved messages that a group refused because their destination queues were deleted. It completes their
-// receipts as not stored and removes them from the batch, so that the move still succeeds if another group stored the message.
+// completeDeletedParts handles moved messages whose destination queues in this group were deleted. It completes each receipt as "not
+// stored" instead of "refused", and removes the receipt from the batch. The move can then still succeed if another group stored the
+// message.
 func (e *Edge) completeDeletedParts(f *flight, refused []int) {
 	defined := func(id queue.ID) bool { _, ok := e.cfg.Locate(id); return ok }
 	for _, i := range refused {

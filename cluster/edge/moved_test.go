@@ -67,8 +67,8 @@ func TestMovedMessageIsRefusedIfNoQueueStoresIt(t *testing.T) {
 }
 
 func TestMovedMessageIsConfirmedIfAnyQueueStoresIt(t *testing.T) {
-	// The edge does not know that the first two queues are deleted. It learns that the third is deleted while the message is
-	// in flight.
+	// The first two queues are deleted without the edge's knowledge. The edge learns of the third queue's deletion while the message is in
+	// flight.
 	const forgotten, forgottenToo, justDeleted, sealed, sealedToo = 21, 31, 32, txRight, txLocal
 	for name, c := range map[string]struct {
 		to   []queue.ID

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 )
 
-// Dead-lettering from a transient queue frees memory, so those messages bypass publishes that are waiting for memory. Dead letters from a
-// replicated queue do wait.
+// Forwarding a dead letter from a transient queue frees memory, so the dead letter bypasses publishes that are waiting for memory. A dead
+// letter from a replicated queue waits like any other publish.
 func TestTransientDeadLettersBypassBlockedPublishes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}
@@ -41,8 +41,7 @@ func TestTransientDeadLettersBypassBlockedPublishes(t *testing.T) {
 	})
 }
 
-// Messages dead-lettered from a transient queue count their hops to other nodes' transient queues, and use separate
-// sessions.
+// A dead letter carries a hop count when it moves between transient queues on different nodes. Each hop count has its own session.
 func TestTransientDeadLettersCountTheirHops(t *testing.T) {
 	e := newEdge(t, &local{})
 	for name, c := range map[string]struct {

@@ -11,29 +11,29 @@ import (
 )
 
 const (
-	// deletionTimeout is how long a publisher waits for a queue's deletion to finish. After about the same time, the
-	// reconciler unseals a queue that is still defined.
+	// deletionTimeout limits a publisher's wait for a queue deletion to finish. If the queue is still defined after about this long, the
+	// reconciler unseals it.
 	deletionTimeout = 15 * time.Second
-	// maxDeferredConfirms limits the messages that wait for deletions. Further messages are rejected.
+	// maxDeferredConfirms limits the number of confirms waiting for queue deletions. Further messages are rejected.
 	maxDeferredConfirms = 1 << 16
 )
 
-// pendingDeletions defers the confirms of messages published to a queue that is sealed for deletion and so does not store
-// them. As in RabbitMQ, the messages are confirmed once the queue is deleted. If the deletion is abandoned, they are
-// rejected, because a confirm would wrongly imply that they were stored.
+// pendingDeletions defers the confirms for messages published to a sealed queue. A sealed queue is being deleted and stores no new
+// messages. As in RabbitMQ, the messages are confirmed once the queue is deleted. If the deletion is abandoned, the messages are rejected,
+// because a confirm would imply that the surviving queue has them.
 type pendingDeletions struct {
 	mu     sync.Mutex
 	queues map[queue.ID][]*deferredConfirms
 	count  int // number of receipts
 
-	unstored atomic.Uint64 // messages whose queue was deleted after they were routed
+	unstored atomic.Uint64 // number of messages whose destination queue was deleted after routing
 }
 
-// deferredConfirms are the receipts of messages that wait for the deletion of the same queues.
+// deferredConfirms holds receipts that all wait for the same set of queues to be deleted.
 type deferredConfirms struct {
 	receipts []confirm.Receipt
 	since    time.Time
-	left     int // queues that are not deleted yet; 0 once the receipts are completed
+	left     int // number of queues not yet deleted; 0 once the receipts are completed
 }
 
 // completeUnstored completes a publish whose queue was deleted after routing.
@@ -50,7 +50,7 @@ func (d *pendingDeletions) completeUnstored(r confirm.Receipt) {
 	r.Tell(nil)
 }
 
-// put makes b wait for the deletion of queues. It returns false if too many messages are already waiting.
+// put defers the confirms in b until the given queues are deleted. It returns false if too many confirms are already deferred.
 func (d *pendingDeletions) put(b *deferredConfirms, queues []queue.ID) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -68,7 +68,7 @@ func (d *pendingDeletions) put(b *deferredConfirms, queues []queue.ID) bool {
 	return true
 }
 
-// gone records that a queue was deleted, and confirms the messages that are not waiting for any other deletion.
+// gone records the deletion of a queue. It confirms the messages that were waiting only for this deletion.
 func (d *pendingDeletions) gone(id queue.ID) {
 	d.mu.Lock()
 	var over []*deferredConfirms
@@ -92,7 +92,7 @@ func (d *pendingDeletions) gone(id queue.ID) {
 	}
 }
 
-// stayed rejects the messages that began to wait for a queue's deletion before the given time.
+// stayed times out the wait for a queue's deletion. It rejects each message deferred before the given time.
 func (d *pendingDeletions) stayed(id queue.ID, before time.Time) {
 	d.mu.Lock()
 	var over []*deferredConfirms
@@ -122,10 +122,10 @@ func (d *pendingDeletions) list() (ids []queue.ID) {
 	return ids
 }
 
-// PublishedToDeletedQueues counts the messages that were not stored because their queue was deleted after routing.
+// PublishedToDeletedQueues returns the number of messages dropped because the destination queue was deleted after routing.
 func (e *Edge) PublishedToDeletedQueues() uint64 { return e.deletions.unstored.Load() }
 
-// checkDeletions completes the deferred confirms of queues that are now deleted or whose deletion has timed out.
+// checkDeletions completes the deferred confirms for each deletion that has finished or timed out.
 func (e *Edge) checkDeletions() {
 	for _, id := range e.deletions.list() {
 		if _, defined := e.cfg.Locate(id); !defined {
@@ -136,8 +136,8 @@ func (e *Edge) checkDeletions() {
 	}
 }
 
-// awaitDeletion defers the confirms of messages refused by sealed queues until those queues are deleted, and removes their receipts from
-// the batch. The refused argument holds ascending indexes into f.receipts.
+// awaitDeletion handles messages refused by sealed queues. It removes their receipts from the batch, and defers the confirms until the
+// queues are deleted. The argument "refused" holds ascending indexes into f.receipts.
 func (e *Edge) awaitDeletion(f *flight, sealed []queue.ID, refused []int) {
 	commands, err := queue.Decode(f.batch)
 	if err != nil {

@@ -98,7 +98,7 @@ func wantOutcomes(t *testing.T, when string, o *confirmRecorder, want ...string)
 	}
 }
 
-// A message published to a queue that is being deleted is confirmed once the queue is gone (compatibility row I4).
+// If a message is published during a queue's deletion, it is confirmed once the queue is gone (compatibility row I4).
 func TestI4PublishToAQueueBeingDeletedIsConfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, d, o := deletionRig(t)
@@ -143,7 +143,7 @@ func TestPublishIsNackedIfTheDeletionDoesNotComplete(t *testing.T) {
 	})
 }
 
-// Nacks reach their publishers even when mixed with messages from channels that are not in confirm mode.
+// Nacks reach their publishers even if the batch also has messages from channels without confirm mode.
 func TestNacksAreReportedAmongMessagesWithoutConfirms(t *testing.T) {
 	o := &confirmRecorder{results: make(map[uint64]error)}
 	complete([]confirm.Receipt{{}, {Confirms: o, Tag: 1}}, []int{0, 1}, nil)

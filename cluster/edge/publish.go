@@ -10,22 +10,23 @@ import (
 )
 
 var (
-	// ErrRefused means that a queue rejected the message, because of its length limit or a deletion that did not
-	// complete.
+	// ErrRefused means that a queue rejected the message. Either the queue was at its length limit, or it was sealed for a deletion that
+	// never completed.
 	ErrRefused = confirm.ErrRefused
-	// ErrLost means that the message was lost with the node of its transient queue.
+	// ErrLost means that the message was lost because the node hosting its transient queue failed.
 	ErrLost = confirm.ErrLost
 	// ErrUnanswered means that no leader responded in time. A message that was already sent may still be enqueued.
 	ErrUnanswered = errors.New("timed out waiting for the queue's leader")
 )
 
-// Publish copies m into the open batch of each group that has a queue in to. r is notified once, when all those groups
-// have committed and applied the message. Publish blocks while too much data is unconfirmed, until ctx is canceled.
+// Publish sends m to the given queues by copying it into each affected group's open batch. The receipt r is notified once, after all those
+// groups have committed and applied the message. If too much data is unconfirmed, Publish blocks until there is room or ctx is canceled.
 func (e *Edge) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
 	if err := m.Validate(); err != nil {
 		return err
 	}
-	// Confirm a moved or dead-lettered message only if it is stored: its source queue drops it on a confirm, but reroutes it on a nack.
+	// Confirm a moved or dead-lettered message only if it was stored. The source queue drops the message after a confirm, but reroutes the
+	// message after a nack.
 	r.MustStore = r.MustStore || m.Passed || m.DuplicateCheck == queue.NeverDuplicate()
 	if len(to) == 1 {
 		t, ok := e.target(to[0])
@@ -38,7 +39,7 @@ func (e *Edge) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r c
 	return e.publishToSeveral(ctx, to, m, r)
 }
 
-// publishToSeveral groups the queues by target and publishes m once per target. For a typical fanout, its slices stay on the
+// publishToSeveral groups the queues by target and publishes m once per target. For a typical fanout, the temporary slices stay on the
 // stack. A linear search is enough, because there are only a few targets per node.
 func (e *Edge) publishToSeveral(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
 	var moved *movedMessage
@@ -46,7 +47,7 @@ func (e *Edge) publishToSeveral(ctx context.Context, to []queue.ID, m *queue.Mes
 		moved = &movedMessage{receipt: r, deletions: &e.deletions, queues: uint64(len(to))}
 		r.Confirms = moved
 	}
-	r.MustStore = false // one storing queue is enough, and movedMessage checks that
+	r.MustStore = false // movedMessage checks instead that at least one queue stores the message
 	targets := make([]Target, 0, 16)
 	targetOf := make([]int, 0, 64) // for each queue, an index into targets, or -1 if the queue was deleted
 	for _, id := range to {
@@ -96,7 +97,7 @@ func (e *Edge) publish(ctx context.Context, t Target, to []queue.ID, m *queue.Me
 	return s.add(ctx, to, m, r)
 }
 
-// onward prepares a dead-lettered message for a transient queue, and sets t to select the matching session.
+// onward prepares a dead letter for publishing to a transient queue. It updates t to select the right session; see Target.Moves.
 func (e *Edge) onward(t *Target, m *queue.Message) *queue.Message {
 	on := *m
 	switch {
@@ -110,8 +111,8 @@ func (e *Edge) onward(t *Target, m *queue.Message) *queue.Message {
 	return &on
 }
 
-// complete notifies a batch's receipts of their outcomes. The refused argument holds ascending indexes into receipts. Consecutive tags of
-// one channel are reported in one call.
+// complete reports the outcome to each receipt of a batch. The argument "refused" holds ascending indexes into receipts. Consecutive
+// delivery tags of one channel are reported in one call.
 func complete(receipts []confirm.Receipt, refused []int, err error) {
 	tags := make([]uint64, min(len(receipts), 256))
 	n := 0

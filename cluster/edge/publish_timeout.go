@@ -26,11 +26,12 @@ func (e *Edge) expirePublishes() {
 	}
 }
 
-// failTimedOut fails messages that arrived before the given time, if the target has had no reachable leader since then. A reachable leader
-// causes no timeout, because it may just be waiting for free space. Only messages whose publisher can be notified fail. Unsent ones are
-// dropped, so republishing them creates no duplicates. Sent ones are reported as failed but stay in flight, because they may have been
-// stored. Publishes that are blocked on the session's byte budget fail too, because messages that cannot time out might never free that
-// budget.
+// failTimedOut fails messages that arrived before the given time, if the target has had no reachable leader since then. Nothing times out
+// while a leader is reachable, because that leader may just be waiting for free space.
+//
+// A message fails only if its publisher can be notified (Receipt.MayFail). Unsent messages are dropped, so republishing them creates no
+// duplicates. Sent messages may have been stored, so they stay in flight after the failure is reported. Publishes waiting for the session's
+// byte budget fail too, because messages without MayFail could hold that budget forever.
 func (s *session) failTimedOut(before time.Time) {
 	s.mu.Lock()
 	if !s.busy() || !s.unserved(before) {
@@ -66,8 +67,8 @@ func (s *session) unserved(before time.Time) bool {
 	return (s.link == nil || s.link == idleLink) && !s.disconnectedAt.After(before)
 }
 
-// drop removes the expired unsent messages that are allowed to fail. It appends their receipts to failed and also
-// returns their size. The caller holds mu.
+// drop removes the timed-out, unsent messages that have MayFail set. It appends their receipts to "failed" and also returns the number of
+// bytes removed. The caller holds mu.
 func (s *session) drop(before time.Time, failed []confirm.Receipt) (_ []confirm.Receipt, bytes int) {
 	if s.builder.Len() > 0 && !s.begun.After(before) {
 		s.seal()
@@ -98,8 +99,8 @@ func (f *flight) mayFail() bool {
 	return slices.ContainsFunc(f.receipts, func(r confirm.Receipt) bool { return r.MayFail })
 }
 
-// removeFailable removes the messages that are allowed to time out from a batch. It appends their receipts to failed and also
-// returns their size.
+// removeFailable removes each message with MayFail set from the batch. It appends the receipts to "failed" and also returns the number of
+// bytes removed.
 func (f *flight) removeFailable(failed []confirm.Receipt) (_ []confirm.Receipt, bytes int) {
 	var rest queue.Builder
 	var receipts []confirm.Receipt

@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// While a queue has no leader, a publish that can be nacked times out, and republishing it creates no duplicate. Other
-// messages wait (compatibility row Q7).
+// While a queue has no leader, a publish times out if it can be nacked. Republishing that message creates no duplicate. Other messages keep
+// waiting (compatibility row Q7).
 func TestQ7PublishesTimeOutWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := newSlowRig(t)
@@ -55,7 +55,7 @@ func TestQ7PublishesTimeOutWithoutALeader(t *testing.T) {
 	})
 }
 
-// Publishes time out even if messages that cannot fail have used up the whole budget.
+// Publishes time out even if messages without MayFail hold the session's whole byte budget.
 func TestQ7BlockedPublishesTimeOutWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := newSlowRig(t)
@@ -81,7 +81,7 @@ func TestQ7BlockedPublishesTimeOutWithoutALeader(t *testing.T) {
 	})
 }
 
-// silentLog is a log that can store proposals without responding, like a leader that fails before it responds.
+// silentLog can store proposals without responding. It simulates a leader that fails between the append and the response.
 type silentLog struct {
 	*slowLog
 	mu      sync.Mutex
@@ -110,8 +110,8 @@ func (l *silentLog) part(on bool) {
 	}
 }
 
-// A message that was sent before its leader failed also times out, but is still enqueued exactly once. There is no
-// timeout while a leader is connected.
+// If the leader fails after a message was sent, the publish times out, but the message is still enqueued exactly once. There is no timeout
+// while a leader is connected.
 func TestQ7InFlightPublishesTimeOutAfterLeaderLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, slow := newSlowRig(t)

@@ -12,8 +12,7 @@ import (
 // pingTimeout is shorter than tryTimeout, so that the caller gets a reply even if a ping times out.
 const pingTimeout = time.Second
 
-// Removal asks a queue's leader whether the queue is about to be removed. Abandoned is set only
-// for an auto-delete queue.
+// Removal asks a queue's leader whether the queue is about to be removed. The result's Abandoned field is set only if autoDelete is true.
 func (e *Edge) Removal(ctx context.Context, id queue.ID, autoDelete bool) (leader.Removal, error) {
 	r, err := e.call(ctx, id, removalRequest(autoDelete))
 	return leader.Removal{Pending: r.GetRemovalPending(), Abandoned: r.GetAbandoned()}, err
@@ -23,8 +22,8 @@ func removalRequest(autoDelete bool) *pb.CallRequest {
 	return &pb.CallRequest{Call: &pb.CallRequest_Observe{Observe: true}, Removal: true, AutoDelete: autoDelete}
 }
 
-// removal is the leader's side of Removal. A failed node's clients may notice the failure before the engine does, so a
-// consumer counts only if its node responds to a ping.
+// removal is the leader's side of Removal. Clients may notice a node failure before the engine does, so the engine's consumer list can be
+// stale. A consumer therefore counts only if its node responds to a ping.
 func (e *Edge) removal(ctx context.Context, engine *leader.Engine, r *pb.CallRequest) (*pb.CallReply, error) {
 	removal, err := engine.Removal(ctx, queue.ID(r.Queue))
 	reply := &pb.CallReply{RemovalPending: removal.Pending}
@@ -34,8 +33,8 @@ func (e *Edge) removal(ctx context.Context, engine *leader.Engine, r *pb.CallReq
 	return reply, err
 }
 
-// responds reports whether a process is reachable and not shutting down. As a ping, it queries the process's transient queue
-// engine for queue 0, which never exists.
+// responds reports whether a process is reachable and not shutting down. It pings the process by asking the transient queue engine about
+// the nonexistent queue 0.
 func (e *Edge) responds(ctx context.Context, process leader.EdgeID) bool {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()

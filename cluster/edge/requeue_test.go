@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 )
 
-// Links break and leaders change at random, and proposals are lost or committed without a response. Each requeue must
-// count once, no message may be held by two consumers, and none may be lost.
+// Links break and leaders change at random. Some proposals are lost, and others commit without a response. Each requeue must count exactly
+// once, and no message may be lost or held by two consumers.
 func TestEveryRequeueCountsOnce(t *testing.T) {
 	for s := *seed; s < *seed+100; s++ {
 		synctest.Test(t, func(t *testing.T) { returnAtRandom(t, s) })
@@ -147,7 +147,7 @@ func (l *stepLog) add(steps *[]func(), f func()) {
 	*steps = append(*steps, f)
 }
 
-// step runs the first of steps. It returns false if there is none.
+// step runs the first pending function in the list. It returns false if the list is empty.
 func (l *stepLog) step(steps *[]func()) bool {
 	l.mu.Lock()
 	if len(*steps) == 0 {

@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// restoreFlights and restoreBytes limit the unconfirmed batches of one queue's restore.
+	// restoreFlights and restoreBytes limit the number and total size of unconfirmed batches while one queue is being restored.
 	restoreFlights = 32
 	restoreBytes   = 8 << 20
-	// restoreTimeout is how long a restore waits for the confirm of one batch.
+	// restoreTimeout limits the wait for one restore batch to be confirmed.
 	restoreTimeout = time.Minute
 )
 
-// RestoreStatus returns the restore status of a queue from its leader. It needs cluster level 3.
+// RestoreStatus asks a queue's leader for the queue's restore status. It needs cluster level 3.
 func (e *Edge) RestoreStatus(ctx context.Context, id queue.ID) (leader.RestoreStatus, error) {
 	r, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_RestoreStatus{RestoreStatus: true}})
 	s := r.GetRestoreStatus()
@@ -37,9 +37,9 @@ func restoreStatus(ctx context.Context, engine *leader.Engine, id queue.ID) (*pb
 	}}, err
 }
 
-// Restore applies the batches of a queue.RestoreBuilder in order, until next returns io.EOF. It keeps several batches in
-// flight and resends them after a leader change. It needs no session, because the queue detects duplicate batches. If next
-// fails, the earlier batches are still applied.
+// Restore applies batches from a queue.RestoreBuilder in order, until next() returns io.EOF. It keeps several batches in flight and resends
+// them after a leader change. It needs no publishing session, because the queue detects duplicate batches. If next() fails, the earlier
+// batches are still applied.
 func (e *Edge) Restore(ctx context.Context, id queue.ID, next func() ([]byte, error)) error {
 	r := restorer{e: e, next: next, progressed: time.Now()}
 	for tries := 0; ; tries++ {
@@ -68,7 +68,7 @@ type restorer struct {
 	e    *Edge
 	next func() ([]byte, error)
 
-	ended      error     // the error from next, including io.EOF
+	ended      error     // error returned by next(), including io.EOF
 	flights    []*flight // unconfirmed, in order
 	bytes      int       // total size of flights
 	confirmed  uint64    // number of batches
@@ -77,7 +77,7 @@ type restorer struct {
 
 var errLinkBroken = errors.New("lost the connection to the queue's leader")
 
-// attempt sends batches to the current leader. retry reports that another attempt may succeed.
+// attempt sends batches to the current leader. The retry result is true if another attempt may succeed.
 func (r *restorer) attempt(ctx context.Context, t Target) (retry bool, err error) {
 	responses := make(chan queue.Answer, restoreFlights) // a link responds at most once to each batch, in order
 	link, err := r.e.connect(ctx, t, func(link *publishLink, a queue.Answer, seq uint64, err error) {
@@ -114,7 +114,7 @@ func (r *restorer) attempt(ctx context.Context, t Target) (retry bool, err error
 			}
 			sent++
 		case r.ended == nil && len(r.flights) < restoreFlights && r.bytes < restoreBytes:
-			timeout.Stop() // do not time the read, which may wait for input or for a resource alarm to clear
+			timeout.Stop() // suspend the timeout, because r.read may wait for input or for a resource alarm to clear
 			r.read()
 			timeout.Reset(restoreTimeout)
 		case len(r.flights) == 0 && r.ended == io.EOF:

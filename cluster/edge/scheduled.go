@@ -10,7 +10,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// ListScheduled lists a queue's scheduled messages at its leader. It needs cluster level 3.
+// ListScheduled asks a queue's leader for the queue's scheduled messages. It needs cluster level 3.
 func (e *Edge) ListScheduled(ctx context.Context, id queue.ID, q leader.ScheduleQuery) (page leader.SchedulePage, err error) {
 	r, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_ListScheduled{ListScheduled: &pb.ListScheduledCall{
 		AfterDue: q.After.Due, AfterNumber: q.After.Number, Limit: uint32(q.Limit), Bytes: uint32(q.Bytes),
@@ -29,13 +29,13 @@ func (e *Edge) ListScheduled(ctx context.Context, id queue.ID, q leader.Schedule
 	return page, nil
 }
 
-// errOutcomeUnknown reports a cancellation that may have succeeded in an attempt whose response was lost.
+// errOutcomeUnknown means that a response was lost, so the cancellation may or may not have succeeded.
 var errOutcomeUnknown = fmt.Errorf("%w: the request was interrupted, and the message is no longer scheduled; it was either canceled or released",
 	leader.ErrUnavailable)
 
-// ChangeScheduled cancels or reschedules messages at the queue's leader and returns the number affected. It needs level 3. If
-// a response is lost, the count omits the messages canceled by that attempt. If the count is then 0, ChangeScheduled returns
-// an error, because 0 would tell the caller that the cancellation came too late.
+// ChangeScheduled asks the queue's leader to cancel or reschedule messages, and returns the number affected. It needs cluster level 3. If a
+// response is lost, the count omits the messages canceled by that attempt. A count of 0 could then wrongly suggest that the cancellation
+// came too late, so ChangeScheduled returns an error in that case.
 func (e *Edge) ChangeScheduled(ctx context.Context, id queue.ID, c leader.ScheduleChange) (count uint64, err error) {
 	t, ok := e.target(id)
 	if !ok {
@@ -65,7 +65,7 @@ func (e *Edge) ChangeScheduled(ctx context.Context, id queue.ID, c leader.Schedu
 	return count, nil
 }
 
-// tryChange makes one attempt. sent is false if the request definitely did not reach a leader.
+// tryChange makes one attempt. The result "sent" is false if the request definitely did not reach a leader.
 func (e *Edge) tryChange(ctx context.Context, t Target, r *pb.CallRequest) (reply *pb.CallReply, sent bool, err error) {
 	finding, cancel := context.WithTimeout(ctx, tryTimeout)
 	defer cancel()

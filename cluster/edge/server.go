@@ -15,7 +15,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Server serves other nodes' edges for the groups that this node leads.
+// Server handles requests from remote edges to the groups led by this node.
 type Server struct {
 	pb.UnimplementedEdgeServer
 	edge *Edge
@@ -31,8 +31,8 @@ func notLeading(group uint64) error {
 	return status.Errorf(codes.FailedPrecondition, "this node is not the leader of group %d", group)
 }
 
-// Publish receives one session's batches. It ends the stream at the first batch whose outcome is unknown. The edge then
-// resends all unconfirmed batches.
+// Publish receives one session's batches. If a batch's outcome is unknown, Publish ends the gRPC stream. The remote edge then resends all
+// unconfirmed batches.
 func (s *Server) Publish(stream grpc.BidiStreamingServer[pb.PublishRequest, pb.PublishReply]) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
@@ -49,8 +49,7 @@ func (s *Server) Publish(stream grpc.BidiStreamingServer[pb.PublishRequest, pb.P
 	}
 }
 
-// batches passes a session's batches to the engine until the stream ends. It calls fail if a batch's outcome is
-// unknown.
+// batches passes a session's batches to the engine until the gRPC stream ends. It calls fail if a batch's outcome is unknown.
 func (s *Server) batches(stream grpc.BidiStreamingServer[pb.PublishRequest, pb.PublishReply], replies *outbox[*pb.PublishReply], fail func()) error {
 	var engine *leader.Engine
 	for {
@@ -106,7 +105,7 @@ func (s *Server) Consume(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.C
 	defer cancel()
 	events := newOutbox(ctx, cancel, func(ev any) error {
 		if ev == nil {
-			return errEvicted // ends the stream after the earlier events
+			return errEvicted // end the gRPC stream; the earlier events were already sent
 		}
 		return stream.SendMsg(ev)
 	})
@@ -139,7 +138,7 @@ func (s *Server) Consume(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.C
 	}
 }
 
-// requests passes an edge's requests to its attachment until the stream ends.
+// requests forwards a remote edge's consume requests to the engine until the gRPC stream ends.
 func (s *Server) requests(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.ConsumeEvent], at *leader.Attachment) error {
 	for {
 		m, err := stream.Recv()
@@ -165,7 +164,7 @@ func (s *Server) Call(ctx context.Context, r *pb.CallRequest) (*pb.CallReply, er
 	return s.edge.callEngine(ctx, engine, r)
 }
 
-// Announce handles the caller's announcement that it now leads a group.
+// Announce records that the calling node has become the leader of a group.
 func (s *Server) Announce(ctx context.Context, r *pb.AnnounceRequest) (*pb.AnnounceReply, error) {
 	caller, ok := s.edge.cfg.Caller(ctx)
 	if !ok {
@@ -174,7 +173,7 @@ func (s *Server) Announce(ctx context.Context, r *pb.AnnounceRequest) (*pb.Annou
 	return &pb.AnnounceReply{Attached: s.edge.Announced(r.Group, r.Term, caller.Node)}, nil
 }
 
-// Leader returns the group's leader as this node's replica knows it.
+// Leader returns the group's leader according to the local replica.
 func (s *Server) Leader(_ context.Context, r *pb.LeaderRequest) (*pb.LeaderReply, error) {
 	id, _ := s.edge.cfg.Local.Leader(r.Group)
 	return &pb.LeaderReply{Leader: id}, nil
@@ -209,8 +208,8 @@ func (e *Edge) Announce(ctx context.Context, group, term uint64, edge leader.Edg
 	return r.GetAttached(), err
 }
 
-// outbox queues messages for a single sending goroutine. Its producers bound its size: there is one response per batch,
-// and events are limited by credit.
+// outbox buffers gRPC messages for a single sender goroutine. It needs no size limit: each batch gets only one response, and consumer
+// credit limits the number of events.
 type outbox[T any] struct {
 	mu    sync.Mutex
 	items []T

@@ -19,7 +19,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 )
 
-// away is the Local of a node whose replica is not the leader.
+// away is a fake Local for a node with a follower replica.
 type away struct{}
 
 func (away) Engine(uint64) (*leader.Engine, uint64, bool) { return nil, 0, false }
@@ -30,7 +30,7 @@ type oneConn struct{ cc *grpc.ClientConn }
 
 func (o oneConn) Conn(string) (*grpc.ClientConn, error) { return o.cc, nil }
 
-// remoteEdge returns an edge that reaches all queues through a stream to e.
+// remoteEdge returns an edge that reaches all queues through a gRPC connection to e.
 func remoteEdge(t *testing.T, e *Edge) *Edge {
 	network := memconn.New()
 	ln, err := network.Listen("self:1")

@@ -16,10 +16,9 @@ const (
 	// batchBytes is the size at which a batch is closed. It keeps Raft entries small enough to replicate without
 	// delaying heartbeats.
 	batchBytes = 256 << 10
-	// eagerBytes is the size that a batch must reach to be sent while another is in flight. Large batches cost less
-	// per message.
+	// eagerBytes is the minimum size for sending a batch while another batch is in flight. Large batches cost less per message.
 	eagerBytes = 64 << 10
-	// batchFlights is how many batches a session may have in flight.
+	// batchFlights is the maximum number of in-flight batches per session.
 	batchFlights = 8
 	// mix is a multiplier that scatters session IDs, so that they do not collide.
 	mix = 0x9e3779b97f4a7c15
@@ -31,9 +30,9 @@ type flight struct {
 	batch    []byte
 	receipts []confirm.Receipt
 	bytes    int       // taken from the budget
-	arrival  []int     // maps a message's position in the batch to its index in receipts; nil if they are equal
-	begun    time.Time // when its first message came
-	sent     time.Time // when it was first sent
+	arrival  []int     // maps a message's position in the batch to its index in receipts; nil means the same order
+	begun    time.Time // arrival time of the first message
+	sent     time.Time // time of the first send
 }
 
 // session is the publishing side of one target.
@@ -43,34 +42,34 @@ type session struct {
 	id     queue.Session
 	budget budget
 	wake   chan struct{}
-	stop   context.CancelFunc // stops run; guarded by e.mu until run starts
+	stop   context.CancelFunc // stops the run goroutine; guarded by e.mu until that goroutine starts
 
 	mu             sync.Mutex
-	over           bool // the home node is gone, so nothing more is sent
+	over           bool // whether the queues' home node is gone; if so, nothing more is sent
 	builder        queue.Builder
 	receipts       []confirm.Receipt // receipts of the open batch, in arrival order
 	bytes          int               // budget used by the open batch
 	begun          time.Time         // when the first message of the open batch arrived
 	sealed         []*flight         // closed, not sent yet
-	flights        []*flight         // sent and awaiting a response, in order
+	flights        []*flight         // batches awaiting a response, in send order
 	seq            uint64            // sequence number of the last closed batch
 	link           *publishLink
-	disconnectedAt time.Time // when a link first broke since the last response; zero if none has
-	silent         bool      // messages have timed out since the leader was lost
+	disconnectedAt time.Time // time of the first link failure since the last response, or zero
+	silent         bool      // whether any publish has timed out since the leader was lost
 }
 
 func newSession(e *Edge, t Target) *session {
 	id := e.cfg.Session
 	if t.Group == 0 {
-		// Transient queues need a new session ID when their node restarts (t.Epoch) or a session is abandoned (e.over). Batches of the
-		// earlier session can still reach that node. With the same ID, they would use up sequence numbers, and this session's batches would
-		// be dropped as duplicates.
+		// For transient queues, change the session ID when the home node restarts (t.Epoch) or a session is abandoned (e.over). Batches
+		// from the earlier session can still reach that node. If the IDs were equal, those old batches would use up sequence numbers, and
+		// the new batches would be dropped as duplicates.
 		id.Incarnation ^= (t.Epoch<<32 + e.over) * mix
 	}
 	if t.Moves {
 		id.Incarnation = ^id.Incarnation
 	}
-	id.Incarnation ^= uint64(t.Hops) << 56 // use the top byte, so that the ID differs from those of other epochs
+	id.Incarnation ^= uint64(t.Hops) << 56 // use the top byte to avoid colliding with another epoch's session ID
 	return &session{e: e, target: t, id: id, budget: budget{limit: e.cfg.UnconfirmedBytes}, wake: make(chan struct{}, 1)}
 }
 
@@ -156,7 +155,7 @@ func (s *session) ready() bool {
 	return n == 0 || s.builder.Bytes() >= eagerBytes
 }
 
-// next marks the next batch as in flight and returns it, or nil if there is none to send now.
+// next returns the next batch to send and marks it as in flight. It returns nil if no batch can be sent now.
 func (s *session) next() *flight {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -223,8 +222,8 @@ func (s *session) waitForWork(ctx context.Context) bool {
 	}
 }
 
-// moved handles the announcement of a new group leader. Batches in flight to any other node are resent to the new leader,
-// because the old leader may never respond.
+// moved handles the announcement of a new group leader. The old leader may never respond, so any batches in flight to it are resent to the
+// new leader.
 func (s *session) moved(node string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -233,11 +232,10 @@ func (s *session) moved(node string) {
 	}
 }
 
-// idleLink is the placeholder link of an idle session, because session.add wakes only a session that has a link.
+// idleLink is the placeholder link of an idle session. It is needed because session.add does not wake a session with a nil link.
 var idleLink = &publishLink{}
 
-// use resends the unconfirmed batches over link, and then sends new ones until it breaks. It reports whether any
-// response arrived.
+// use resends the unconfirmed batches, then sends new batches until the link breaks. It reports whether any response arrived.
 func (s *session) use(ctx context.Context, link *publishLink) bool {
 	began := time.Now()
 	s.mu.Lock()
@@ -252,7 +250,7 @@ func (s *session) use(ctx context.Context, link *publishLink) bool {
 		s.mu.Lock()
 		s.link = nil
 		if s.disconnectedAt.IsZero() || time.Since(began) >= s.e.cfg.PublishTimeout {
-			s.disconnectedAt = time.Now() // start the publish timeout now, so that waiting on a connected leader does not count
+			s.disconnectedAt = time.Now() // start the publish timeout now; time spent waiting for a connected leader does not count
 		}
 		s.mu.Unlock()
 	}()
@@ -282,7 +280,7 @@ func (s *session) use(ctx context.Context, link *publishLink) bool {
 	}
 }
 
-// handleResponse handles the response to a batch that was sent over link.
+// handleResponse handles the leader's response to a batch sent over the given link.
 func (s *session) handleResponse(link *publishLink, a queue.Answer, seq uint64, err error) {
 	switch {
 	case err != nil:
@@ -290,7 +288,7 @@ func (s *session) handleResponse(link *publishLink, a queue.Answer, seq uint64, 
 		return
 	case a.Status == queue.Gap:
 		s.restartAfterRecovery(link, seq)
-		link.fail() // an earlier batch was lost: resend from the first unconfirmed one
+		link.fail() // an earlier batch was lost, so resend all unconfirmed batches
 		return
 	case a.Status == queue.Stale:
 		s.e.logger.Error("publish session rejected because a newer process of this node is running", "group", s.target.Group)
@@ -335,7 +333,7 @@ func (s *session) restartAfterRecovery(link *publishLink, seq uint64) {
 	for _, list := range [][]*flight{s.flights, s.sealed} {
 		for i, f := range list {
 			s.seq++
-			again := *f // copy, because the original may be in the middle of a send
+			again := *f // copy, because another goroutine may still be sending the original
 			again.seq, again.batch = s.seq, queue.Renumber(f.batch, s.id, s.seq)
 			list[i] = &again
 		}
@@ -376,8 +374,8 @@ func arrivals(b *queue.Builder, n int) []int {
 	return list
 }
 
-// abandon completes all pending publishes after the home node is gone. Batches in flight may have reached the node, so they
-// fail as lost. Unsent messages are treated as published to a deleted queue.
+// abandon completes all pending publishes after the home node is gone. In-flight batches may have reached the node, so they fail with
+// ErrLost. Unsent messages are treated as if their queue had been deleted.
 func (s *session) abandon() {
 	s.mu.Lock()
 	s.over = true

@@ -20,7 +20,7 @@ import (
 
 var seed = flag.Int64("seed", 1, "of the faults")
 
-// flakyLog is a log that simulates leader changes. It may lose a batch before the append, or the response after it.
+// flakyLog simulates leader changes. It may lose a batch before the append, or lose the response after the append.
 type flakyLog struct {
 	*transient.Log
 	mu  sync.Mutex
@@ -45,7 +45,7 @@ func (l *flakyLog) Propose(batch []byte, done func([]queue.Answer, error)) {
 	}
 }
 
-// local is a node whose leadership of group 1 the test controls.
+// local is a fake Local. The test controls whether it leads group 1.
 type local struct {
 	mu     sync.Mutex
 	engine *leader.Engine
@@ -76,7 +76,7 @@ func (l *local) lead(log leader.Log, cfg leader.Config) (stop func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = e.Run(ctx) // a simulated leader change stops the engine with an error, and the next one takes over
+		_ = e.Run(ctx) // a simulated leader change stops this engine with an error, and a new engine takes over
 	}()
 	l.set(e)
 	return func() { l.set(nil); cancel(); <-done }
@@ -124,8 +124,7 @@ func (c *tally) count() int {
 	return len(c.seen)
 }
 
-// Despite lost batches and responses, each message is appended once and in order, and is confirmed once, after the
-// append.
+// Each message is appended exactly once and in order, despite lost batches and responses. It is then confirmed exactly once.
 func TestRetryAppendsOnceAndInOrder(t *testing.T) {
 	for s := *seed; s < *seed+20; s++ {
 		t.Run(fmt.Sprint("seed ", s), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { retry(t, s) }) })
@@ -209,7 +208,7 @@ func TestPublishingContinuesAfterForcedRecovery(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 			for range 5 {
-				publish() // while there is no leader
+				publish() // the group has no leader at this point
 			}
 			stop := l.lead(log, leader.Config{})
 			for range 5 {
@@ -227,7 +226,7 @@ func TestPublishingContinuesAfterForcedRecovery(t *testing.T) {
 	})
 }
 
-// Publish blocks at the limit, the wait is visible to the caller, and a response unblocks it.
+// Publish blocks at the limit and reports the wait to its caller. A response from the leader unblocks Publish.
 func TestPublishBlocksAtTheUnconfirmedLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}
@@ -264,7 +263,7 @@ func TestLargeMessageIsNotStarved(t *testing.T) {
 		var streams sync.WaitGroup
 		defer streams.Wait()
 		defer cancel()
-		for range 4 { // four publishers, each of which always has a small message in flight
+		for range 4 { // four publishers each keep a small message in flight
 			streams.Go(func() {
 				for ctx.Err() == nil && b.acquire(ctx, 100, false) == nil {
 					streams.Go(func() { time.Sleep(10 * time.Millisecond); b.release(100) })
@@ -279,7 +278,7 @@ func TestLargeMessageIsNotStarved(t *testing.T) {
 			t.Fatalf("acquire: %v", err)
 		}
 		b.release(1_000)
-		// A waiter that gives up passes its turn to the next.
+		// When a waiter gives up, the next waiter gets its turn.
 		must(t, b.acquire(ctx, 900, false))
 		gone, leave := context.WithTimeout(ctx, 50*time.Millisecond)
 		defer leave()
@@ -294,8 +293,8 @@ func TestLargeMessageIsNotStarved(t *testing.T) {
 	})
 }
 
-// A restarted home node may receive batches that were meant for its previous process. Batches for its new queues are
-// appended regardless.
+// A restarted home node may receive batches meant for its previous process. These stale batches must not keep the node from appending
+// batches for its new queues.
 func TestRestartedHomeNodeGetsANewSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}
@@ -318,8 +317,8 @@ func TestRestartedHomeNodeGetsANewSession(t *testing.T) {
 	})
 }
 
-// A home node that was presumed dead loses its transient queues, but publishing to a new queue there must work. Earlier
-// messages that never reached the node count as published to a deleted queue, and are confirmed too.
+// A home node loses its transient queues when it is presumed dead. If it returns, publishing to a new queue on it must work. Earlier unsent
+// messages are confirmed too, as if their queue had been deleted.
 func TestPublishingResumesToAHomeNodePresumedDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}

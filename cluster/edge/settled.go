@@ -35,8 +35,7 @@ func (s *subscription) settled() bool {
 	return s.state == released || (!s.hasUnsentOutcomes() && s.committed())
 }
 
-// hasUnsentOutcomes reports whether s has outcomes, other than Unseen, that were not sent to the leader yet. The
-// caller holds a.mu.
+// hasUnsentOutcomes reports whether s has outcomes to send to the leader. It ignores Unseen outcomes. The caller holds a.mu.
 func (s *subscription) hasUnsentOutcomes() bool {
 	for answer, spans := range s.outcomes {
 		if len(spans) > 0 && leader.Answer(answer) != leader.Unseen {
@@ -54,7 +53,7 @@ func (a *attachment) progressing() <-chan struct{} {
 	return a.progress
 }
 
-// progressed closes the channel that a.progressing returned, which wakes its waiters. The caller holds mu.
+// progressed wakes all waiters on the channel from a.progressing. The caller holds mu.
 func (a *attachment) progressed() {
 	if a.progress != nil {
 		close(a.progress)

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// The next single active consumer first gets the messages that its predecessor held, because the leader receives the
-// requeue before the cancel.
+// The next single active consumer starts with its predecessor's unacknowledged messages. This works because the edge sends the requeue
+// request before the Cancel.
 func TestNextActiveConsumerGetsRequeuedMessagesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
@@ -34,7 +34,7 @@ func TestNextActiveConsumerGetsRequeuedMessagesFirst(t *testing.T) {
 	})
 }
 
-// The single active consumer stays active across a leader change, and the oldest waiting consumer succeeds it.
+// The single active consumer stays active across a leader change. When it leaves, the oldest waiting consumer takes over.
 func TestSingleActiveConsumerSurvivesALeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)

@@ -15,7 +15,7 @@ import (
 
 var sampleExtensions = queue.Extensions(nil).Append(queue.ExtensionMQTT, []byte("a/b"))
 
-// A client resends through another node, while the group's leader changes and loses batches and responses.
+// A client resends its messages through another node. Meanwhile, leader changes cause lost batches and lost responses.
 func TestStampedMessagesAreStoredOnceAcrossNodesAndLeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const messages, rounds = 50, 4

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Way holds the statistics of this node's publishes to one leader node, which may be this node itself.
+// Way holds statistics for the publishes from this node to one leader node. The leader may be local.
 type Way struct {
 	Node              string // ServerID
 	Messages, Batches uint64
@@ -41,7 +41,7 @@ func (w *nodeStats) record(f *flight) {
 	w.waited.Add(uint64(time.Since(f.sent)))
 }
 
-// Ways returns the publish statistics of each leader node since this node started, in no particular order.
+// Ways returns the publish statistics for each leader node, in no particular order. The counters cover this process's lifetime.
 func (e *Edge) Ways() []Way {
 	e.stats.mu.Lock()
 	defer e.stats.mu.Unlock()
@@ -52,7 +52,7 @@ func (e *Edge) Ways() []Way {
 	return list
 }
 
-// UnansweredBytes returns the size of the messages that are buffered until their leaders respond.
+// UnansweredBytes returns the total size of the buffered messages awaiting a leader's response.
 func (e *Edge) UnansweredBytes() (sum int) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()

@@ -10,8 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// A stream consumer resumes at its position after a leader change, without duplicates or gaps, even if it had received
-// no message yet.
+// After a leader change, a stream consumer resumes without duplicates or gaps. This holds even before its first delivery.
 func TestStreamConsumersSurviveALeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)

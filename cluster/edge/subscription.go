@@ -18,7 +18,7 @@ type Deliveries interface {
 	Cancelled(err error) // the queue is gone
 }
 
-// subscription is the edge's state for a consumer, or for the message that one basic.get returned.
+// subscription is the edge's state for one consumer or one basic.get.
 type subscription struct {
 	a        *attachment
 	id       uint64
@@ -31,24 +31,24 @@ type subscription struct {
 	messages  int               // credit left
 	bytes     int64             // credit left
 	unacked   map[uint64]uint32 // requeue count of each unacknowledged message, by sequence number
-	next      uint64            // next message for a stream consumer or browser; 0 if not known yet
+	next      uint64            // next sequence number for a stream consumer or browser; 0 if not known yet
 	active    bool              // false while another consumer is the single active consumer
 	queued    bool
-	requested bool                                // Subscribe or Get was sent over the current link
+	requested bool                                // whether Subscribe or Get was sent over the current link
 	outcomes  [leader.Interrupt + 1][]leader.Span // not sent yet
 	credit    leader.Credit                       // not sent yet
 	cancel    bool                                // not sent yet
 	last      uint64                              // number of the subscription's last settlement
 
-	modified      []leader.Settle // outcomes with a modification; not numbered or sent yet
+	modified      []leader.Settle // unsent outcomes from Modify; they have no settlement numbers yet
 	drains        []drainRequest  // awaiting a response
-	drainSent     bool            // drains[0] was sent over the current link
+	drainSent     bool            // whether drains[0] was sent over the current link
 	peakCredit    int             // highest message credit so far; only for consumers that started with no credit
 	activeChanged func(bool)      // may be nil
 
-	// resumed is set if s held messages while its link was replaced. The leader may have given them to another consumer.
+	// resumed is set if the link changed while messages were unacknowledged. The leader may have given them to another consumer.
 	resumed bool
-	// heldUntilDeleted is set if the queue was deleted before another consumer could receive the messages of s.
+	// heldUntilDeleted is set if the queue was deleted before another consumer could receive this subscription's messages.
 	heldUntilDeleted bool
 
 	outcome chan error      // result of Subscribe
@@ -86,8 +86,8 @@ func (e *Edge) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, si
 	}
 }
 
-// Get fetches one message from a queue. got.OK is false if none is ready. Unless noAck is set, the caller must settle the message through
-// the returned Subscription.
+// Get fetches one message from a queue. If no message is ready, got.OK is false. Unless noAck is set, the caller must settle the message
+// through the returned Subscription.
 func (e *Edge) Get(ctx context.Context, id queue.ID, noAck bool) (got leader.Got, held *Subscription, err error) {
 	s, err := e.begin(id, leader.Consumer{NoAck: noAck}, nil, getting)
 	if err != nil {
@@ -107,7 +107,7 @@ func (e *Edge) Get(ctx context.Context, id queue.ID, noAck bool) (got leader.Got
 	return got, held, got.Err
 }
 
-// begin creates a subscription and adds it to its attachment.
+// begin creates a subscription and registers it with the attachment for the queue's Target.
 func (e *Edge) begin(id queue.ID, c leader.Consumer, sink Deliveries, state subState) (*subscription, error) {
 	t, ok := e.target(id)
 	if !ok {
@@ -135,7 +135,7 @@ func (e *Edge) begin(id queue.ID, c leader.Consumer, sink Deliveries, state subS
 // Subscription is a channel's handle on a consumer, or on a message from basic.get.
 type Subscription struct{ s *subscription }
 
-// reads reports whether s is a stream consumer or a browser. These hold no messages, so their acks settle nothing.
+// reads reports whether s is a stream consumer or a browser. Both only read messages, so their acks settle nothing.
 func (s *subscription) reads() bool { return s.consumer.Start.From != 0 }
 
 // Settle acknowledges, rejects or requeues deliveries. It never blocks.
@@ -169,8 +169,7 @@ func (h *Subscription) Credit(messages int, bytes int64) {
 	s.a.queue(s, low)
 }
 
-// Cancel stops deliveries. Delivered messages stay unacknowledged. Deliver is not called after Cancel returns, even
-// with an error.
+// Cancel stops deliveries. Delivered messages stay unacknowledged. Even if Cancel fails, Deliver is not called after Cancel returns.
 func (h *Subscription) Cancel(ctx context.Context) error {
 	s := h.s
 	s.a.mu.Lock()
@@ -196,7 +195,7 @@ func (h *Subscription) Cancel(ctx context.Context) error {
 	return errors.Join(leader.ErrUnavailable, ctx.Err())
 }
 
-// Active reports whether this consumer receives messages. It is false while another is the single active consumer.
+// Active reports whether this consumer receives messages. It returns false for a standby on a single-active-consumer queue.
 func (h *Subscription) Active() bool {
 	s := h.s
 	s.a.mu.Lock()
@@ -204,8 +203,8 @@ func (h *Subscription) Active() bool {
 	return s.active && s.state == consuming
 }
 
-// Release ends the subscription and requeues its unacknowledged messages. The held argument is the outcome for those
-// messages, and determines whether they count as failed deliveries.
+// Release ends the subscription and requeues its unacknowledged messages with the given outcome. The outcome determines whether they count
+// as failed deliveries.
 func (h *Subscription) Release(held leader.Answer) {
 	s := h.s
 	s.a.mu.Lock()
@@ -264,12 +263,12 @@ func (s *subscription) recordOutcomes(kind leader.Answer, ranges []queue.Range) 
 		s.a.releasing++
 	}
 	s.a.returns = s.a.returns || kind.Basic() != leader.Ack
-	// Send a canceled consumer's last acknowledgement at once, because another consumer may be waiting for its message group.
+	// Send a canceled consumer's last acknowledgement at once. Another consumer may be waiting to take over the message group.
 	last := s.state == holding && len(s.unacked) == 0
 	s.a.queue(s, last || (s.a.returns && s.a.rests))
 }
 
-// recordOutcome records the outcome of one message, if s holds it. The caller holds a.mu.
+// recordOutcome records the outcome of one message. It ignores a message not held by s. The caller holds a.mu.
 func (s *subscription) recordOutcome(kind leader.Answer, seq uint64) {
 	if returned, ok := s.unacked[seq]; ok {
 		delete(s.unacked, seq)
@@ -277,7 +276,7 @@ func (s *subscription) recordOutcome(kind leader.Answer, seq uint64) {
 	}
 }
 
-// clearPendingCredit discards the unsent credit once a request includes it. The caller holds a.mu.
+// clearPendingCredit resets the unsent credit after that credit has been put in a request. The caller holds a.mu.
 func (s *subscription) clearPendingCredit() { s.credit = leader.Credit{} }
 
 // flush appends the unsent requests of s to requests. The caller holds a.mu.
@@ -298,7 +297,7 @@ func (s *subscription) flush(requests []leader.Request) []leader.Request {
 		}
 	}
 	requests = s.flushCancel(requests)
-	if len(s.outcomes[leader.Unseen]) > 0 { // after the Cancel, or the leader could redeliver these messages to s
+	if len(s.outcomes[leader.Unseen]) > 0 { // must follow the Cancel, or the leader could redeliver these messages to s
 		requests = append(requests, s.newSettle(leader.Unseen))
 	}
 	if c := s.credit; c.Messages != 0 || c.Bytes != 0 {
@@ -323,7 +322,7 @@ func (s *subscription) newSettle(kind leader.Answer) leader.Settle {
 	return settle
 }
 
-// number assigns the next number to a settlement and tracks the settlement until it commits. The caller holds a.mu.
+// number assigns the next sequence number to a settlement and tracks the settlement until it commits. The caller holds a.mu.
 func (s *subscription) number(settle leader.Settle) leader.Settle {
 	s.a.number++
 	s.last, settle.Number = s.a.number, s.a.number
@@ -331,8 +330,8 @@ func (s *subscription) number(settle leader.Settle) leader.Settle {
 	return settle
 }
 
-// flushCancel appends the Cancel request, if one is pending. It follows the requeues, so that the next single active
-// consumer gets those messages first. The caller holds a.mu.
+// flushCancel appends any pending Cancel request. The Cancel must follow the requeue requests, so that the next single active consumer gets
+// the requeued messages first. The caller holds a.mu.
 func (s *subscription) flushCancel(requests []leader.Request) []leader.Request {
 	if !s.cancel {
 		return requests
@@ -355,8 +354,9 @@ func (s *subscription) startRequest() leader.Request {
 	return leader.Subscribe{Sub: s.id, Queue: s.queue, Consumer: s.takeCredit()}
 }
 
-// takeCredit returns the consumer's settings and current credit for a Subscribe or Resume, and clears the unsent credit. Those requests
-// treat negative message credit as unlimited, so a deficit is left for the next Credit request. The caller holds a.mu.
+// takeCredit returns the consumer's settings and current credit for a Subscribe or Resume request, and clears the unsent credit. Both
+// requests treat negative message credit as unlimited. A negative balance is therefore sent later, in a Credit request. The caller holds
+// a.mu.
 func (s *subscription) takeCredit() leader.Consumer {
 	s.clearPendingCredit()
 	c := s.consumer
@@ -416,7 +416,7 @@ func (s *subscription) gotten(got leader.Got, lease *leader.Lease) {
 	s.got <- got
 }
 
-// cancelled handles the end of deliveries, after Cancel or because the queue is gone. The caller holds a.mu.
+// cancelled handles the end of deliveries. The cause is either Cancel or the removal of the queue. The caller holds a.mu.
 func (s *subscription) cancelled(err error) (Deliveries, error) {
 	if err != nil {
 		s.heldUntilDeleted = errors.Is(err, leader.ErrNoQueue) && !s.resumed && s.state < releasing
@@ -431,7 +431,7 @@ func (s *subscription) cancelled(err error) (Deliveries, error) {
 	return nil, nil
 }
 
-// abandoned ends s without involving its engine. It returns the sink to notify, if any. The caller holds a.mu.
+// abandoned ends s without contacting the leader. It returns the sink to notify, if any. The caller holds a.mu.
 func (s *subscription) abandoned() Deliveries {
 	state := s.state
 	if state == releasing {

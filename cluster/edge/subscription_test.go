@@ -126,8 +126,8 @@ func (r *consumerRig) subscribe(messages int) (*Subscription, *hold) {
 
 func one(seq uint64) []queue.Range { return []queue.Range{{First: seq, Last: seq}} }
 
-// A consumer keeps its unacknowledged messages across a leader change. The new leader delivers the rest and accepts its
-// settlements.
+// A consumer keeps its unacknowledged messages across a leader change. The new leader delivers the remaining messages and accepts the
+// consumer's settlements.
 func TestConsumersResumeAtTheNextLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
@@ -140,7 +140,7 @@ func TestConsumersResumeAtTheNextLeader(t *testing.T) {
 		s.Credit(1, 0)
 		r.lead()
 		time.Sleep(time.Second)
-		wantBodies(t, "at the next leader", h.take(), "3*") // flagged redelivered (*): the old leader might have sent it
+		wantBodies(t, "at the next leader", h.take(), "3*") // * means redelivered: the old leader might have sent message 3
 		s.Settle(leader.Requeue, one(got[1].Seq))
 		s.Credit(1, 0)
 		time.Sleep(time.Second)
@@ -152,8 +152,7 @@ func TestConsumersResumeAtTheNextLeader(t *testing.T) {
 	})
 }
 
-// The first acknowledgement is sent immediately and later ones are batched. Requests that others wait for are not
-// delayed.
+// The first acknowledgement is sent immediately, and later acknowledgements are batched. Urgent requests are not delayed.
 func TestAcknowledgementsAreBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
@@ -268,8 +267,8 @@ func (l *slowLog) hold(on bool) {
 	l.waiting = nil
 }
 
-// A message that was requeued as unseen and delivered again stays with its current consumer, even if the link breaks
-// before the leader has confirmed the requeue.
+// A message is requeued as Unseen and delivered again. The link then breaks before the leader confirms the requeue. The message must stay
+// with its current consumer.
 func TestRedeliveredUnseenMessageStaysWithItsConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log := newSlowRig(t)
@@ -278,7 +277,7 @@ func TestRedeliveredUnseenMessageStaysWithItsConsumer(t *testing.T) {
 		got := h.take()
 		wantBodies(t, "within the credit", got, "1", "2")
 		log.hold(true)
-		s.Settle(leader.Ack, one(got[1].Seq)) // its result is withheld, so the next settlement stays unconfirmed too
+		s.Settle(leader.Ack, one(got[1].Seq)) // the log withholds this ack's result, so the next settlement stays unconfirmed too
 		s.Settle(leader.Unseen, one(got[0].Seq))
 		s.Credit(1, 0)
 		wantBodies(t, "redelivered after 2", h.take(), "1*")
@@ -297,8 +296,7 @@ func TestRedeliveredUnseenMessageStaysWithItsConsumer(t *testing.T) {
 	})
 }
 
-// Releasing a consumer does not wait for an Unseen settlement to commit once the link has broken, because Unseen settlements
-// are never resent.
+// Unseen settlements are never resent. After a link failure, Release must therefore not wait for an Unseen settlement to commit.
 func TestReleaseDoesNotWaitForALostUnseenSettlement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log := newSlowRig(t)
@@ -323,7 +321,7 @@ func TestReleaseDoesNotWaitForALostUnseenSettlement(t *testing.T) {
 	})
 }
 
-// A leader may commit a failed delivery and stop before responding. The next leader must not count the failure twice.
+// A leader may commit a delivery failure and stop before responding. The next leader must not count that failure again.
 func TestFailedDeliveryCountsOnceAcrossALeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log := newSlowRig(t)
@@ -419,7 +417,7 @@ func TestReleasedWaitsForTheLeader(t *testing.T) {
 	})
 }
 
-// Released need not wait while there is no leader, because the next leader learns of the release before it delivers anything.
+// Subscription.Released need not wait for a new leader. That leader will learn of the release before delivering anything.
 func TestReleasedDoesNotWaitForALostLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)

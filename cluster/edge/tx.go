@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// abortTimeout is how long a coordinator tries to abort prepared parts. After that, the participants query the primary for
-// the outcome.
+// abortTimeout limits the time that a coordinator spends aborting prepared parts. Any participant not reached by then must query the
+// primary for the outcome.
 const abortTimeout = 2 * time.Second
 
 // Transaction is a set of publishes and settlements that take effect together or not at all.
@@ -61,7 +61,7 @@ func aborted(reason queue.TxReason, id queue.ID) error {
 	return &leader.TxAbortedError{TxRefusal: queue.TxRefusal{Reason: reason, Queue: id}}
 }
 
-// commitWithRetries retries a transaction under a new ID if it was aborted for a temporary reason.
+// commitWithRetries commits a transaction. After an abort with a temporary cause, it retries under a new transaction ID.
 func (e *Edge) commitWithRetries(ctx context.Context, messages []queue.Routed, held []heldDelivery) error {
 	began := time.Now()
 	for tries := 0; ; tries++ {
@@ -74,8 +74,8 @@ func (e *Edge) commitWithRetries(ctx context.Context, messages []queue.Routed, h
 		case !ok, abort.Reason == queue.TxQueueDeleted && publishesTo(messages, abort.Queue):
 			return err
 		case abort.Reason == queue.TxQueueDeleted && (len(messages) == 0 || heldUntilDeleted(ctx, held, abort.Queue)):
-			// Retry without the deleted queue's settlements, which would have no effect. If the transaction also publishes, this is safe
-			// only if no other consumer could have processed the same messages before the deletion.
+			// Settlements for a deleted queue have no effect, so retry without them. If the transaction also publishes, the retry must not
+			// duplicate work: no other consumer may have received the same messages before the deletion.
 			held = slices.DeleteFunc(slices.Clone(held), func(h heldDelivery) bool { return h.Queue == abort.Queue })
 			continue
 		case abort.Reason == queue.TxQueueDeleting && time.Since(began) < deletionTimeout:
@@ -145,7 +145,7 @@ func eachPart(ctx context.Context, parts []*txPart, f func(context.Context, *txP
 	return first
 }
 
-// beginPart sends a part to its log with TxPrepare or TxCommit.
+// beginPart sends a transaction part to its target's log. The step is TxPrepare or TxCommit.
 func (e *Edge) beginPart(ctx context.Context, step queue.TxStep, id queue.TxID, p *txPart, peers []queue.TxTarget) (queue.TxResult, error) {
 	c := e.txs.command(step, id, p.target)
 	c.Peers, c.Settlements = peers, p.settlements
@@ -164,7 +164,7 @@ func (e *Edge) prepare(ctx context.Context, id queue.TxID, p, primary *txPart) e
 	return errors.Join(aborted(queue.TxTimedOut, 0), err)
 }
 
-// decide commits the primary's part, and with it the transaction.
+// decide commits the primary's part. This is the commit point of the whole transaction.
 func (e *Edge) decide(ctx context.Context, id queue.TxID, primary *txPart, participants []queue.TxTarget) error {
 	result, err := e.beginPart(ctx, queue.TxCommit, id, primary, participants)
 	switch {

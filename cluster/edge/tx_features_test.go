@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Committing a prepared transaction rewrites its messages to the log. Their deduplication and scheduling fields must survive.
+// Committing a prepared transaction writes its messages to the log again. The copies must keep the deduplication and scheduling fields.
 func TestPreparedMessagesAreDeduplicatedAndScheduled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTxRig(t)
@@ -40,7 +40,7 @@ func TestPreparedMessagesAreDeduplicatedAndScheduled(t *testing.T) {
 }
 
 func TestCommittedAckUnblocksItsMessageGroup(t *testing.T) {
-	for _, fault := range []txFault{noFault, replyLost} { // with replyLost, a new leader finds the part prepared
+	for _, fault := range []txFault{noFault, replyLost} { // replyLost tests a new leader that inherits a prepared part
 		synctest.Test(t, func(t *testing.T) {
 			r := newTxRig(t)
 			r.configure(txInput, queue.Settings{GroupKey: "routing-key"})

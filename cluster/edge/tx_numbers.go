@@ -9,16 +9,16 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// maxFinished limits the finished transactions waiting to be reported to one primary. Beyond the limit, the primary has to
-// discover on its own that a transaction has finished.
+// maxFinished limits the number of finished transactions not yet reported to one primary. Beyond the limit, the primary must discover on
+// its own that a transaction has finished.
 const maxFinished = 4096
 
-// coordinator numbers and counts this process's transactions. Its zero value is ready.
+// coordinator assigns numbers to this process's transactions and keeps their statistics. The zero value is ready to use.
 type coordinator struct {
 	mu    sync.Mutex
 	last  uint64
-	open  map[Target][]uint64 // by target: numbers of the running transactions, ascending
-	done  map[uint64][]uint64 // by group: finished transactions whose decisions the group still stores
+	open  map[Target][]uint64 // sequence numbers of the running transactions on each target, ascending
+	done  map[uint64][]uint64 // finished transactions, keyed by the group that still stores their commit decisions
 	stats TxStats
 }
 
@@ -27,8 +27,8 @@ type TxStats struct {
 	Commits uint64
 	Aborts  [queue.TxReasons]uint64 // by reason
 	Unknown uint64                  // commits that timed out with an unknown outcome
-	// ResolvedCommits and ResolvedAborts count the prepared parts that a leader on this node resolved by querying the
-	// primary, because the coordinator had gone silent.
+	// ResolvedCommits and ResolvedAborts count prepared parts whose coordinator stopped responding. In each case, a leader on this node got
+	// the outcome from the primary.
 	ResolvedCommits, ResolvedAborts uint64
 }
 
@@ -76,7 +76,7 @@ func (c *coordinator) finished(primary Target, number uint64) {
 	}
 }
 
-// command builds the command for one transaction step on target t. It also lists the transactions that t may forget.
+// command builds the command for one transaction step on target t. The result also lists earlier transactions that t may forget.
 func (c *coordinator) command(step queue.TxStep, id queue.TxID, t Target) queue.Tx {
 	c.mu.Lock()
 	defer c.mu.Unlock()

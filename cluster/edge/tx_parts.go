@@ -9,14 +9,14 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// heldDelivery is a transaction's settlement of deliveries that have the same subscription and requeue count.
+// heldDelivery is one settlement in a transaction. All of its deliveries share a subscription and a requeue count.
 type heldDelivery struct {
 	queue.TxSettlement
 	s *subscription
 }
 
-// heldDeliveries adds the requeue counts to a transaction's settlements, omitting stream settlements, which are no-ops. It fails if a
-// subscription no longer holds a message, which means that a second delivery of that message was already settled.
+// heldDeliveries adds the requeue counts to a transaction's settlements. It omits stream settlements, which only free memory. It fails if a
+// subscription no longer holds a message. In that case, the message was redelivered and the redelivery is already settled.
 func heldDeliveries(settlements []Settlement) (held []heldDelivery, err error) {
 	for _, t := range settlements {
 		if s := t.Subscription.s; !s.reads() {
@@ -35,7 +35,7 @@ func (s *subscription) appendHeld(held []heldDelivery, t Settlement) ([]heldDeli
 	for _, r := range t.Ranges {
 		for seq := r.First; seq <= r.Last; seq++ {
 			returned, ok := s.unacked[seq]
-			if !ok && s.state != released { // if s is released, the leader reports the reason, such as a deleted queue
+			if !ok && s.state != released { // if s has ended, let the leader report the reason, such as a deleted queue
 				return nil, aborted(queue.TxRedelivered, s.queue)
 			}
 			if len(held) == first || held[len(held)-1].Returned != returned {
@@ -52,8 +52,8 @@ func (s *subscription) appendHeld(held []heldDelivery, t Settlement) ([]heldDeli
 	return held, nil
 }
 
-// forget removes the deliveries that a transaction settled from their subscription. It keeps those with a different requeue count, which
-// are new deliveries of messages that the transaction requeued.
+// forget removes h's deliveries from the subscription after the transaction has settled them. It skips a message whose requeue count has
+// changed. Such a message was requeued by the transaction and has been delivered again.
 func (h heldDelivery) forget() {
 	s := h.s
 	s.a.mu.Lock()
@@ -66,7 +66,7 @@ func (h heldDelivery) forget() {
 		}
 	}
 	if s.sink == nil && s.state == holding {
-		s.recordOutcomes(leader.Ack, nil) // releases the subscription of a basic.get
+		s.recordOutcomes(leader.Ack, nil) // end the temporary subscription of a basic.get
 	}
 }
 
@@ -75,7 +75,7 @@ func heldUntilDeleted(ctx context.Context, held []heldDelivery, id queue.ID) boo
 	return !slices.ContainsFunc(held, func(h heldDelivery) bool { return h.Queue == id && !h.s.awaitDeletion(ctx) })
 }
 
-// awaitDeletion waits until the leader has reported that the queue of s is deleted, and returns s.heldUntilDeleted.
+// awaitDeletion waits for the leader to report the deletion of s.queue, then returns s.heldUntilDeleted.
 func (s *subscription) awaitDeletion(ctx context.Context) bool {
 	for {
 		s.a.mu.Lock()
@@ -103,7 +103,7 @@ type txPart struct {
 	builder     queue.Builder
 	messages    []byte // the encoded publish batch; nil if the part has no messages
 	settlements []queue.TxSettlement
-	controlSize int // an upper bound for the encoded settlements
+	controlSize int // upper bound on the encoded size of the settlements
 }
 
 // txParts collects the parts of a transaction.
@@ -119,14 +119,14 @@ func (parts *txParts) of(t Target) *txPart {
 	return (*parts)[len(*parts)-1]
 }
 
-// locate is like Edge.target, but does not find transient queues whose node is gone.
+// locate is like Edge.target, but returns false for a transient queue whose home node is gone.
 func (e *Edge) locate(id queue.ID) (Target, bool) {
 	t, ok := e.target(id)
 	return t, ok && !e.homeGone(t)
 }
 
-// split divides a transaction into parts, with the primary's part first. It fails if a destination queue was deleted after
-// routing, because the commit would then settle the consumed messages without storing the published ones.
+// split divides a transaction into parts, with the primary's part first. It fails if a destination queue was deleted after routing.
+// Otherwise the commit would settle the consumed messages without storing the published messages.
 func (e *Edge) split(messages []queue.Routed, held []heldDelivery) ([]*txPart, error) {
 	var parts txParts
 	for _, h := range held {
@@ -168,9 +168,9 @@ func (e *Edge) split(messages []queue.Routed, held []heldDelivery) ([]*txPart, e
 	return e.primaryFirst(parts), nil
 }
 
-// primaryFirst moves the largest replicated part to the front, which makes it the primary. This saves I/O: the primary's messages are
-// written to the log once, and those of other parts twice. If all parts are transient, an empty replicated part becomes the primary, so
-// that the commit decision survives node failures.
+// primaryFirst makes the largest replicated part the primary by moving it to the front. This saves I/O, because the primary writes its
+// messages to the log once and every other participant writes them twice. If all parts are transient, primaryFirst adds an empty replicated
+// part as the primary, so that the commit decision survives node failures.
 func (e *Edge) primaryFirst(parts []*txPart) []*txPart {
 	weight := func(p *txPart) int {
 		if p.target.Group == 0 {

@@ -14,7 +14,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// errNotSent marks the failure of a request that no leader has received.
+// errNotSent means that a request failed without reaching any leader.
 var errNotSent = errors.New("no leader was reachable")
 
 func (t Target) tx() queue.TxTarget {
@@ -25,7 +25,7 @@ func fromTxTarget(t queue.TxTarget) Target {
 	return Target{Group: t.Group, Home: t.Home, Epoch: t.Epoch}
 }
 
-// step applies a step of a transaction to the log of t. It retries until ctx ends or t's home is gone.
+// step applies one transaction step to t's log. It retries until ctx ends or t's home node is gone.
 func (e *Edge) step(ctx context.Context, t Target, r leader.TxRequest) (queue.TxResult, error) {
 	r.From = e.cfg.Self
 	sent := false
@@ -47,8 +47,8 @@ func (e *Edge) step(ctx context.Context, t Target, r leader.TxRequest) (queue.Tx
 	}
 }
 
-// stepAt sends a step to one node. There is no timeout, because a large transaction or a slow disk can take a long time. The
-// call is instead canceled when another node becomes leader, since a silently failed node never responds.
+// stepAt sends a step to one node. There is no timeout, because a large transaction or a slow disk can take a long time. To avoid waiting
+// forever for a failed node, the call is canceled when another node becomes leader.
 func (e *Edge) stepAt(ctx context.Context, t Target, node string, r leader.TxRequest) (queue.TxResult, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -77,7 +77,7 @@ func (e *Edge) sendStep(ctx context.Context, node string, r *pb.TransactionStepR
 	return pb.NewTransactionsClient(conn).Step(ctx, r)
 }
 
-// repeat calls f periodically until ctx is done. The returned function cancels it, but only before the first call of f.
+// repeat calls f periodically until ctx is done. The returned stop function works only before the first call of f.
 func repeat(ctx context.Context, interval time.Duration, f func()) (stop func() bool) {
 	return time.AfterFunc(interval, func() {
 		ticker := time.NewTicker(interval)
@@ -92,8 +92,8 @@ func repeat(ctx context.Context, interval time.Duration, f func()) (stop func() 
 	}).Stop
 }
 
-// keepPrepared sends a participant a keepalive from the coordinator. If keepalives fail repeatedly, the participant aborts
-// the transaction, and Commit retries the transaction.
+// keepPrepared sends the coordinator's keepalive to a participant. If keepalives fail repeatedly, the participant aborts the transaction,
+// and Commit starts over.
 func (e *Edge) keepPrepared(ctx context.Context, t Target, id queue.TxID) {
 	ctx, cancel := context.WithTimeout(ctx, leader.KeepPreparedInterval)
 	defer cancel()
@@ -131,7 +131,7 @@ func (e *Edge) Finish(ctx context.Context, participant queue.TxTarget, id queue.
 	return e.finishPart(ctx, fromTxTarget(participant), queue.Tx{Step: queue.TxFinish, ID: id})
 }
 
-// finishPart applies a TxFinish. There is nothing to finish if the part was on a home node that is gone.
+// finishPart applies a TxFinish step. If the part's home node is gone, there is nothing to finish.
 func (e *Edge) finishPart(ctx context.Context, t Target, finish queue.Tx) error {
 	result, err := e.step(ctx, t, leader.TxRequest{Command: finish})
 	switch {
@@ -149,7 +149,7 @@ type txServer struct {
 	edge *Edge
 }
 
-// Step applies one step of a transaction to a log that is led here.
+// Step applies one transaction step to a group led by this node.
 func (s *txServer) Step(ctx context.Context, r *pb.TransactionStepRequest) (*pb.TransactionStepReply, error) {
 	caller, ok := s.edge.cfg.Caller(ctx)
 	if !ok {

@@ -28,7 +28,7 @@ const (
 	crashBefore              // the coordinator fails, and the step is lost
 	crashAfter               // the coordinator fails, and the step is applied
 	crashAndLateStep         // the coordinator fails, and the step is applied after the participants have given up
-	slowStep                 // the step far exceeds the participants' coordinator timeout
+	slowStep                 // the step takes much longer than the participants wait for a silent coordinator
 	txFaults
 )
 
@@ -40,7 +40,7 @@ const (
 	txRight queue.ID = 30
 )
 
-// txRig has three groups whose engines restart when they fail, and one coordinator at a time.
+// txRig runs three groups and one coordinator at a time. It restarts any engine that fails.
 type txRig struct {
 	t       *testing.T
 	ctx     context.Context
@@ -54,7 +54,7 @@ type txRig struct {
 	client *Edge
 	crash  context.CancelFunc // stops client
 
-	settleFault txFault // for the next Settle command
+	settleFault txFault // fault to inject into the next Settle command
 }
 
 type txGroup struct {
@@ -178,7 +178,7 @@ func (g *txGroup) Propose(batch []byte, done func([]queue.Answer, error)) {
 		done(nil, errShaken)
 	case replyLost:
 		g.Log.Propose(batch, func([]queue.Answer, error) { done(nil, errShaken) })
-	case slowStep, crashAndLateStep: // let other entries overtake the step, which a real log would not allow
+	case slowStep, crashAndLateStep: // unlike a real log, let other entries overtake the step
 		g.order <- struct{}{}
 		r.running.Go(func() {
 			time.Sleep(8 * time.Second)
@@ -227,7 +227,7 @@ func (r *txRig) want(id queue.ID, bodies ...string) {
 	}
 }
 
-// leftovers counts the transaction state that remains in the logs.
+// leftovers counts the prepared parts, decisions and transaction records left in the logs.
 func (r *txRig) leftovers() (prepared, decisions, records int) {
 	for _, g := range r.groups {
 		g.Locked(func(s *queue.State) {
@@ -239,7 +239,7 @@ func (r *txRig) leftovers() (prepared, decisions, records int) {
 	return prepared, decisions, records
 }
 
-// take gets a message of the input queue, and returns a transaction that settles it and copies it to other queues.
+// take gets a message from the input queue. The returned transaction settles that message and copies it to the given queues.
 func (r *txRig) take(e *Edge, outcome leader.Answer, to ...queue.ID) (tx Transaction, ok bool) {
 	got, held, err := e.Get(e.ctx, txInput, false)
 	if err != nil || !got.OK {
@@ -252,7 +252,7 @@ func (r *txRig) take(e *Edge, outcome leader.Answer, to ...queue.ID) (tx Transac
 	return tx, true
 }
 
-// transfer moves all input to the other queues, and checks the result of each commit against the logs.
+// transfer moves all messages from the input queue to the given queues. It checks each commit's result against the logs.
 func (r *txRig) transfer(bodies []string, to ...queue.ID) {
 	for began := time.Now(); len(r.contents(txInput)) > 0; {
 		if time.Since(began) > 10*time.Minute {

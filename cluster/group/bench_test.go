@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/testkit"
 )
 
-// BenchmarkPropose publishes and settles batches of 64 messages of 1 KiB. The group has three in-process nodes with
-// real sockets and an in-memory log. The reported CPU time per message covers all three nodes.
+// BenchmarkPropose publishes and settles 1 KiB messages in batches of 64. The group has three in-process nodes with real sockets and an
+// in-memory log. The reported CPU time per message covers all three nodes.
 func BenchmarkPropose(b *testing.B) {
 	w := newWorld(b)
 	w.sockets = true

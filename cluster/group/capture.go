@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// capturePoll is how often a capture checks a condition that it waits for. Polling keeps the cost out of Apply.
+	// capturePoll is the polling interval of a waiting capture. Unlike notifications, polling adds no cost to Apply.
 	capturePoll = 2 * time.Millisecond
-	// queuesPerLock is the number of queues copied per acquisition of the state lock, which blocks Apply.
+	// queuesPerLock is the number of queues to copy before releasing the state lock. Holding that lock blocks Apply.
 	queuesPerLock = 1024
-	// maxRecordedDeadLetters bounds the memory of a capture between its start and its cut, to 32 MiB.
+	// maxRecordedDeadLetters limits the dead letters recorded between StartCapture and Cut. The limit corresponds to 32 MiB.
 	maxRecordedDeadLetters = 256 << 10
 )
 
@@ -44,7 +44,7 @@ func (g *Group) ReadIndex(ctx context.Context, forFollower bool) (uint64, error)
 
 func (g *Group) barrier(ctx context.Context) error {
 	done := make(chan error, 1)
-	go func() { // ends when Raft responds, at the latest when the replica stops
+	go func() { // this goroutine exits when Raft responds or the replica stops
 		done <- g.callRaft(func() raft.Future { return g.raft.Barrier(barrierTimeout) })
 	}()
 	select {
@@ -60,8 +60,8 @@ func (g *Group) AwaitApplied(ctx context.Context, index uint64) error {
 	return g.await(ctx, func() bool { return g.fsm.last >= index })
 }
 
-// AwaitTransactions returns when every transaction that is now prepared in this group has been applied or aborted. Another group may
-// already have committed such a transaction, so a backup must not miss this group's part.
+// AwaitTransactions waits until each currently prepared transaction in this group is applied or aborted. Another group may already have
+// committed its own part of the transaction, so a backup must not miss this group's part.
 func (g *Group) AwaitTransactions(ctx context.Context) error {
 	var prepared []*queue.PreparedPart
 	g.Locked(func(s *queue.State) { prepared = slices.Collect(s.PreparedParts()) })
@@ -89,21 +89,20 @@ func (g *Group) await(ctx context.Context, condition func() bool) error {
 	}
 }
 
-// Capture copies a replica's queues for a backup, and keeps their messages readable until Release. It changes no replicated
-// state.
+// Capture copies a replica's queues for a backup, and keeps their messages readable until Release. It changes no replicated state.
 //
-// For a consistent cut, start the capture with no queues and call Mark, Copy and UnchangedThrough. A capture started with
-// queues records the dead letters that leave those queues before Cut. The target queue's group may be cut slightly earlier,
-// so these dead letters would otherwise be missing from both copies.
+// There are two modes. For a consistent cut across groups, pass no queues to StartCapture, then call Mark, Copy and UnchangedThrough.
+// Otherwise, pass the queues to StartCapture and call Cut. The second mode also records dead letters that leave those queues before Cut.
+// Their target queue may have been copied slightly earlier, so these dead letters could otherwise be missing from both copies.
 type Capture struct {
 	group *Group
 	hold  *log.Hold
 
 	// The remaining fields are guarded by the state's lock.
-	state     *queue.State                    // the state at the start; kept to detect that a snapshot restore replaced it
-	waiting   map[queue.ID][]queue.DeadLetter // recorded dead letters of each queue that is not copied yet
+	state     *queue.State                    // state at StartCapture; used to detect a later snapshot restore
+	waiting   map[queue.ID][]queue.DeadLetter // queues not yet copied, with their recorded dead letters
 	recorded  int
-	changedAt uint64 // the first entry that was applied after Mark, or 0
+	changedAt uint64 // index of the first entry applied after Mark, or 0
 }
 
 // StartCapture begins to capture the given queues.
@@ -140,7 +139,7 @@ func (c *Capture) observe(index uint64, commands []queue.Command) {
 	}
 }
 
-// Cut copies each queue as it is now. It omits the queues that the group does not have. It may be called once.
+// Cut copies the current state of each queue. It omits queues missing from the group. It may be called only once.
 func (c *Capture) Cut() (copies map[queue.ID]*queue.Capture, err error) {
 	defer c.stopObserving()
 	f := c.group.fsm
@@ -157,8 +156,8 @@ func (c *Capture) Mark(inspect func(*queue.State)) {
 	})
 }
 
-// UnchangedThrough fails if the state changed between Mark and index. The replica must have applied index. Call it at
-// most once, and not after Release.
+// UnchangedThrough fails if the state changed between the call to Mark and the given log index. The replica must have applied that index.
+// Call UnchangedThrough at most once, before Release.
 func (c *Capture) UnchangedThrough(index uint64) (err error) {
 	defer c.stopObserving()
 	c.group.Locked(func(s *queue.State) {

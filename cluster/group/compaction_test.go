@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// ingested tracks a test disk's compacted entries and ingested bodies.
+// ingested records which entries a test disk has compacted, and counts the bodies ingested from snapshot payloads.
 type ingested struct {
 	mu    sync.Mutex
 	gone  map[uint64]bool

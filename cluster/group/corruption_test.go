@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// A flipped bit anywhere in a node's log is detected, at the latest when it is read. No wrong data is returned, and the replica is rebuilt
-// automatically. With some seeds the flips hit only obsolete data, and no rebuild is needed.
+// A flipped bit anywhere in a node's log is detected no later than the first read of that data. No wrong data is returned, and the replica
+// is rebuilt automatically. Some seeds corrupt only obsolete data and need no rebuild.
 func TestFlippedBitIsRepairedFromOtherReplicas(t *testing.T) {
 	rebuilt := 0
 	for seed := range uint64(16) {
@@ -56,8 +56,8 @@ func TestFlippedBitIsRepairedFromOtherReplicas(t *testing.T) {
 	}
 }
 
-// A node starts even if the end of its log is unreadable. Its replica may have acknowledged the lost entries, so it
-// does not vote until it has resynchronized.
+// A node starts even if the end of its log is unreadable. The replica may have acknowledged the lost entries, so it must resynchronize
+// before it votes again.
 func TestUnreadableLogTailIsRepairedFromOtherReplicas(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -95,7 +95,7 @@ func TestUnreadableLogTailIsRepairedFromOtherReplicas(t *testing.T) {
 	})
 }
 
-// Log data that was lost before a group was created cannot belong to that group, even if the data's owner is unknown.
+// The log loses data of an unknown group. A group created after the loss cannot be affected, so it starts normally.
 func TestNewGroupStartsDespiteEarlierLogCorruption(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -124,7 +124,7 @@ func TestNewGroupStartsDespiteEarlierLogCorruption(t *testing.T) {
 	})
 }
 
-// If the Raft hard state was also lost, a group cannot be assumed to be new: all its entries may have been lost.
+// If both log data and the Raft hard state are lost, a group without entries is not necessarily new. It may have lost them all.
 func TestPossiblyLostGroupIsNotBootstrappedAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -150,7 +150,7 @@ func TestPossiblyLostGroupIsNotBootstrappedAgain(t *testing.T) {
 	})
 }
 
-// A read error may be temporary, so a group's only replica is read again instead of being discarded.
+// A read error may be temporary, so the host retries the read instead of discarding a group's only replica.
 func TestSoleReplicaIsRetriedAfterAReadError(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -218,7 +218,7 @@ func readAll(t *testing.T, p *process) {
 	}
 }
 
-// A corrupt entry that is not applied yet stops only this replica. Raft never sees the error, because it would panic.
+// Corruption in an unapplied entry stops only this replica. The read error is hidden from hashicorp/raft, which would panic.
 func TestCorruptEntryIsNeverApplied(t *testing.T) {
 	for name, whose := range map[string]func(ps []*process, l *process) *process{
 		"follower": func(ps []*process, l *process) *process { return without(ps, l)[0] },
@@ -242,7 +242,7 @@ func TestCorruptEntryIsNeverApplied(t *testing.T) {
 				if broken.group == nil {
 					t.Fatal("the replica was corrupt at its start")
 				}
-				flipBody(t, w.disks[broken.id]) // startup has passed, so the corruption is found only when the entry is read to be applied
+				flipBody(t, w.disks[broken.id]) // corrupt the entry after startup, so that the error first appears during apply
 				ps = []*process{broken}
 				for _, p := range rest {
 					ps = append(ps, w.start(p.id, three...))
@@ -261,7 +261,7 @@ func TestCorruptEntryIsNeverApplied(t *testing.T) {
 	}
 }
 
-// flipBody changes a bit in the body of an entry of the first segment.
+// flipBody flips one bit of an entry's body in the first segment.
 func flipBody(t *testing.T, d *disk) {
 	t.Helper()
 	name := "log/0000000000000001.seg"

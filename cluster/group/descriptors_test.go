@@ -62,7 +62,7 @@ func TestReplicasWaitForADescriptor(t *testing.T) {
 	})
 }
 
-// A replica that cannot be opened for lack of a descriptor is not discarded. The open is retried.
+// If opening a replica fails for lack of file descriptors, the host keeps the replica and retries.
 func TestDescriptorShortageDoesNotMarkAReplicaCorrupt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -91,7 +91,8 @@ func TestDescriptorShortageDoesNotMarkAReplicaCorrupt(t *testing.T) {
 	})
 }
 
-// Raft falls back to an older snapshot if it cannot open the newest. That must not happen, because the log between them is gone.
+// If hashicorp/raft cannot open the newest snapshot, it falls back to an older snapshot. Warren must prevent that, because the log entries
+// between the two snapshots are gone.
 func TestDescriptorShortageDoesNotRestoreAnOlderSnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))

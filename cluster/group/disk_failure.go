@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// fail handles a failed snapshot write. A disk failure ends Run, so that the process exits and other nodes take over, as after a failed log
-// write. A full disk is ignored, because space may become free again.
+// fail handles a failed snapshot write. A disk failure is treated like a failed log write: Run returns, the process exits and other nodes
+// take over. A full disk is ignored, because space may become free again.
 func (h *Host) fail(group uint64, err error) {
 	if !errors.Is(err, syscall.EIO) && !errors.Is(err, syscall.EROFS) { // EROFS: the kernel remounts a failed disk read-only
 		return
@@ -27,8 +27,7 @@ func (h *Host) stopForDisk(err error) {
 	}
 }
 
-// failureStopTimeout limits how long the host waits for its groups to stop after a disk failure. The disk may
-// hang.
+// failureStopTimeout limits the wait for groups to stop after a disk failure. The limit is needed because the disk may hang.
 const failureStopTimeout = 5 * time.Second
 
 // watchedSnapshots is a snapshot store that reports write errors to the host.

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// slowDisks makes appends take time on the nodes that a test selects.
+// slowDisks delays log appends on selected nodes.
 type slowDisks struct{ delays sync.Map }
 
 type slowEntries struct {
@@ -32,7 +32,7 @@ func (s slowEntries) StoreLogs(entries []*raft.Log) error {
 	return s.Entries.StoreLogs(entries)
 }
 
-// startWithSlowDisks returns a leader with message 1 committed, and its followers.
+// startWithSlowDisks starts a group and commits message 1. It returns the disks, the leader and the followers.
 func startWithSlowDisks(t *testing.T) (disks *slowDisks, a *process, followers []*process) {
 	disks = new(slowDisks)
 	w := newWorld(t)
@@ -93,7 +93,8 @@ func TestLeaderDoesNotCommitAnEntryBeforeStoringIt(t *testing.T) {
 	})
 }
 
-// The proposer must learn that the outcome is unknown, and the old leader must get the entry from the new leader.
+// If the leader's own write fails, the proposer must get an unknown outcome. The old leader must later receive the entry from the new
+// leader.
 func TestFailedLeaderWriteDoesNotMakeReplicasDiverge(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -116,7 +117,8 @@ func TestFailedLeaderWriteDoesNotMakeReplicasDiverge(t *testing.T) {
 	})
 }
 
-// Entries sent before the leader's own sync (SendEarly) may interleave in any order with bursts and empty AppendEntries requests.
+// With SendEarly, the leader sends entries before syncing them. These sends may interleave arbitrarily with bursts of entries and with
+// empty AppendEntries requests.
 func TestEarlySendsMixWithOtherRequests(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		disks, a, followers := startWithSlowDisks(t)

@@ -15,8 +15,8 @@ type elections struct {
 	}
 }
 
-// recordLeader records that a term has a leader. The first leader that a replica sees is not counted, because it
-// may have been elected long ago.
+// recordLeader records that a term has a leader. The first observed leader does not count as an election, because that leader may have been
+// elected long ago.
 func (e *elections) recordLeader(term uint64, now time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

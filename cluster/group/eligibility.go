@@ -25,8 +25,8 @@ func (h *Host) Yield(yes bool) {
 	}
 }
 
-// HandOver transfers the leadership of all groups to other nodes, and returns how many groups this node still leads. It gives
-// up when ctx is done or no remaining group has another healthy replica.
+// HandOver transfers the leadership of all groups to other nodes. It returns the number of groups still led by this node. It gives up when
+// ctx is done, or when none of those groups has another healthy replica.
 func (h *Host) HandOver(ctx context.Context) (left int) {
 	for {
 		left = 0

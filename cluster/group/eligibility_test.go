@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// An ineligible node leads no group until it is eligible again, even if it is the preferred leader.
+// An ineligible node leads no group, even if it is the preferred leader. It leads again once it becomes eligible.
 func TestIneligibleNodeLeadsNoGroup(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -58,8 +58,7 @@ func TestHandOverReturnsIfNoNodeAcceptsLeadership(t *testing.T) {
 	})
 }
 
-// The leader does not try a transfer to a node that is known to be ineligible, so it keeps serving without
-// interruption.
+// If the leader knows that a node is ineligible, it attempts no transfer to that node. Service is therefore not interrupted.
 func TestNoTransferIsTriedToAnIneligibleNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -108,7 +107,7 @@ func TestRefusedTransferCanSucceedLaterInTheSameTerm(t *testing.T) {
 	})
 }
 
-// A forgotten member is removed immediately, even before its replacement has joined.
+// A member removed with forget_cluster_node leaves the group immediately, even before its replacement has joined.
 func TestAForgottenMemberIsRemovedFirst(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -138,7 +137,8 @@ func TestAForgottenMemberIsRemovedFirst(t *testing.T) {
 	})
 }
 
-// A move must not remove a live voter while the target replicas lack a majority, as when one died after the target was chosen.
+// A replica move must not remove a live voter while the new replica set lacks a live majority. This can happen if a node dies after the set
+// was chosen.
 func TestVoterStaysIfTheOthersLackAMajority(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -172,7 +172,7 @@ func TestDeadVoterIsRemovedBeforeALiveOne(t *testing.T) {
 	}
 }
 
-// Any leader can continue a move. Here the leader dies partway through, and the next one finishes it.
+// Any leader can continue a replica move. In this test, the leader dies partway through and the next leader finishes the move.
 func TestMoveSurvivesTheDeathOfItsLeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -182,7 +182,7 @@ func TestMoveSurvivesTheDeathOfItsLeader(t *testing.T) {
 		}
 		rest := without(ps, l)
 		d := w.start("d@1")
-		target := []string{rest[0].id, rest[1].id, "d@1"} // the target excludes the leader
+		target := []string{rest[0].id, rest[1].id, "d@1"} // the new replica set excludes the leader
 		if err := l.group.Move(t.Context(), target, nil); !errors.Is(err, ErrMoving) {
 			t.Fatalf("the first step: %v", err)
 		}

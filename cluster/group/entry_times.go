@@ -16,8 +16,8 @@ type entryTimes struct {
 	ledTerm uint64 // the latest term in which this replica stored entries as the leader
 }
 
-// stamp sets the time on the entries that this replica created as leader. It remembers the term in which it led, because during a shutdown
-// r.State() no longer reports Leader while Raft may still be storing proposals.
+// stamp sets the time on entries created by this replica as leader. It cannot rely on r.State() alone: during a shutdown, Raft may still
+// store proposals after leaving the Leader state. It therefore remembers the replica's last term as leader.
 func (t *entryTimes) stamp(r *raft.Raft, clock leader.TimeSource, entries []*raft.Log) {
 	term := r.CurrentTerm()
 	if r.State() == raft.Leader {
@@ -35,8 +35,8 @@ func (t *entryTimes) stamp(r *raft.Raft, clock leader.TimeSource, entries []*raf
 // commandSearch is how many entries LastCommandTime reads at most.
 const commandSearch = 64
 
-// LastCommandTime returns the time of the last command in a group's log, or the zero time. Raft's own entries do not
-// count, because a new leader may append one before it knows the cluster time.
+// LastCommandTime returns the time of the last command in a group's log, or the zero time. It ignores Raft's internal entries, because a
+// new leader may append them before learning the cluster time.
 func LastCommandTime(store raft.LogStore) (time.Time, error) {
 	last, err := store.LastIndex()
 	for back := uint64(0); err == nil && back < min(last, commandSearch); back++ {

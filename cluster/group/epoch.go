@@ -12,22 +12,22 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// A group that has permanently lost its majority is force-recovered, either from one surviving replica (the
-// recovery source) or empty. This starts a new recovery epoch. The meta group records each group's current epoch.
+// A group that has permanently lost its majority needs a forced recovery. The group restarts from one replica, the "recovery source". If no
+// data survived, the source starts empty. Each recovery starts a new recovery epoch, which the meta group records.
 //
-// The recovery source appends two entries. One makes it the only voter, and the other renumbers the messages in
-// its queues (queue.Renew). Every other replica from an earlier epoch is discarded and resynchronizes like a new
-// one. A stale replica is harmless until then: replicas in different epochs do not communicate
-// (peer.Transport.Live), and a node serves nothing until it has caught up with the meta group.
+// The recovery source appends two entries. The first entry makes the source the only voter. The second (queue.Renew) renumbers the messages
+// in all queues. Every other replica is now stale, and must discard its data and resynchronize. A stale replica does no harm in the
+// meantime, for two reasons. Replicas in different epochs do not communicate (peer.Transport.Live), and a node serves nothing until it has
+// caught up with the meta group.
 
 // Life is a recovery epoch of a group. The first epoch has the number 0 and no recovery source.
 type Life struct {
 	Number uint64
 	Heir   string // ServerID of the recovery source
-	Empty  bool   // no data survived, so the recovery source starts empty
+	Empty  bool   // whether the recovery source starts empty because no data survived
 }
 
-// keyEpoch stores the recovery epoch that a replica belongs to.
+// keyEpoch is the stable store key for a replica's recovery epoch.
 var keyEpoch = []byte("Life")
 
 var (
@@ -36,8 +36,7 @@ var (
 		"force recovery again from another replica, or with empty queues")
 )
 
-// isStale reports whether this node's replica of a group belongs to an earlier recovery epoch than the latest one
-// that this node knows.
+// isStale reports whether the local replica predates the group's latest known recovery epoch.
 func (h *Host) isStale(id uint64, stable raft.StableStore) (epoch Life, yes bool, err error) {
 	epoch = h.cfg.Life(id)
 	number, err := storedNumber(stable, keyEpoch)
@@ -47,8 +46,8 @@ func (h *Host) isStale(id uint64, stable raft.StableStore) (epoch Life, yes bool
 	return epoch, number < epoch.Number, err
 }
 
-// admit checks whether a replica may be opened in the current recovery epoch. A replica with data from an earlier epoch is
-// refused unless it is the recovery source. The begins result is true if this replica starts the epoch.
+// admit checks whether a replica may be opened in the current recovery epoch. Only the recovery source may have data from an earlier epoch.
+// The result "begins" is true if this replica must start the epoch.
 func (h *Host) admit(id uint64, stable raft.StableStore) (epoch Life, begins bool, err error) {
 	epoch, stale, err := h.isStale(id, stable)
 	if err != nil || !stale {
@@ -115,8 +114,8 @@ func (g *Group) beginEpoch(epoch Life, snapshots raft.SnapshotStore) error {
 	return g.host.enterEpoch(g.stable, epoch)
 }
 
-// lostSettled is stored under keySettledBy after a forced recovery. It means that this replica may list messages whose bodies were already
-// compacted away, and that the entries that settled those messages were lost with the other replicas.
+// lostSettled is a special value for keySettledBy after a forced recovery. It means that this replica may list messages without bodies. The
+// old group settled those messages and compacted their bodies, but the settlement entries were lost with the other replicas.
 const lostSettled = math.MaxInt64
 
 // settleLost redoes the lost settlements (see lostSettled) when the recovery source first becomes leader.
@@ -142,8 +141,8 @@ func (g *Group) settleLost(ctx context.Context) error {
 	return g.stable.SetUint64(keySettledBy, 0)
 }
 
-// authorizeWipe asks the group's leader in the current recovery epoch for permission to delete a replica's data. Until that leader exists,
-// the recovery may have to be repeated from this data. The isSource result is true if this replica is the recovery source and must be kept.
+// authorizeWipe asks the leader of the current recovery epoch for permission to delete a replica's data. Until that leader exists, the data
+// may be needed for another recovery attempt. The isSource result is true if this replica is the recovery source and must be kept.
 func (h *Host) authorizeWipe(ctx context.Context, id uint64, stable raft.StableStore, corrupt bool) (isSource bool, err error) {
 	epoch, stale, err := h.isStale(id, stable)
 	switch {
@@ -160,5 +159,5 @@ func (h *Host) authorizeWipe(ctx context.Context, id uint64, stable raft.StableS
 	return true, nil
 }
 
-// Lives reports whether this replica belongs to the latest recovery epoch that this node knows for its group.
+// Lives reports whether this replica belongs to the group's latest known recovery epoch.
 func (g *Group) Lives() bool { return g.epoch >= g.host.cfg.Life(g.id).Number }

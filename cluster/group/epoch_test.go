@@ -11,9 +11,8 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// A group that has lost its majority is force-recovered from one replica, or as an empty group. The other replicas
-// return with longer logs and may even elect a leader. They do not disturb the recovered group, and they converge on
-// its state.
+// A group loses its majority and is force-recovered, either from one replica's data or without data. The other replicas then return with
+// longer logs and may even elect their own leader. They must not disturb the recovered group, and must converge on its state.
 func TestForcedRecoveryRestoresAGroup(t *testing.T) {
 	for _, empty := range []bool{false, true} {
 		bubble(t, func(t *testing.T) {
@@ -92,8 +91,8 @@ func TestForcedRecoveryRestoresAGroup(t *testing.T) {
 	}
 }
 
-// A corrupt replica that is waiting for a leader is discarded when the group is recovered from another replica. It is
-// kept if it is the recovery source itself.
+// A forced recovery starts while a corrupt replica is waiting for a leader. The corrupt replica is discarded, unless it is the recovery
+// source.
 func TestCorruptReplicaDuringForcedRecovery(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -120,8 +119,8 @@ func TestCorruptReplicaDuringForcedRecovery(t *testing.T) {
 	})
 }
 
-// No replica discards its data before the recovery source has started the new epoch. If the source never starts it, the group
-// can be recovered from another replica.
+// No replica discards its data before the recovery source has started the new epoch. If that never happens, the group can still be
+// recovered from another replica.
 func TestRecoverySourceThatNeverStartsCanBeReplaced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -168,7 +167,7 @@ func (h hiding) Payload(index uint64) ([]byte, bool, error) {
 	return h.Entries.Payload(index)
 }
 
-// thinned is a log in which one entry has lost its messages, as if the snapshot's sender had compacted it.
+// thinned is a log with one entry stripped of its messages. It simulates compaction on the sender of a snapshot.
 type thinned struct {
 	Entries
 	index uint64
@@ -184,8 +183,8 @@ func (l thinned) Payload(index uint64) ([]byte, bool, error) {
 	return batch, fromDisk, err
 }
 
-// A recovery source may have received a snapshot, but not the later entries that settle some of its messages. The
-// bodies of those messages were never sent, so the group continues without them.
+// A recovery source may have a snapshot but lack the later settlement entries. The bodies of the settled messages were never sent to it, so
+// the recovered group drops those messages.
 func TestLaggingRecoverySourceDropsMessagesWithoutBodies(t *testing.T) {
 	for name, wrap := range map[string]func(Entries, uint64) Entries{
 		"an entry is missing":  func(e Entries, index uint64) Entries { return hiding{e, index} },

@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// fsm applies a group's entries. It implements raft.BatchingFSM, and log.Live.
+// fsm applies a group's entries. It implements raft.BatchingFSM and log.Live.
 type fsm struct {
 	group      uint64
 	entries    Entries
@@ -25,22 +25,21 @@ type fsm struct {
 	growth     *growth
 	took       *log.Times  // time to apply each batch of committed entries
 	onCorrupt  func(error) // must not block
-	onTooNew   func(error) // the data requires a newer version; must not block
-	restoreErr error       // why the last Restore failed; owned by the Raft goroutine that restores
+	onTooNew   func(error) // called if the data requires a newer release; must not block
+	restoreErr error       // error from the last Restore; owned by the Raft goroutine that calls Restore
 
 	mu      sync.Mutex
 	state   *queue.State
 	last    uint64 // index of the last entry that Raft passed to ApplyBatch
 	awaited awaited
-	halted  error // why nothing more is applied, such as level.ErrUnknown or errCorruptReplica
+	halted  error // error that stopped the state machine, such as level.ErrUnknown or errCorruptReplica
 
 	captures []*Capture // captures that have not copied their queues yet; guarded by mu
 }
 
-// awaited lists the entries whose bodies are missing although a restored snapshot shows their messages as unsettled. The
-// messages were settled after the snapshot and then compacted, either by the snapshot's sender or by this node before a
-// restart. The missing bodies are never read, because only a leader reads messages, and a leader has applied all committed
-// entries, including those settlements.
+// awaited lists log entries that a restored snapshot refers to, but whose message bodies are missing. The messages were settled after the
+// snapshot was taken. Compaction then removed the bodies, either on the snapshot's sender or on this node before a restart. The missing
+// bodies are never read: only a leader reads messages, and a leader has already applied the settlements.
 type awaited struct {
 	settledBy uint64   // log index by which all messages with missing bodies must be settled
 	entries   []uint64 // ascending
@@ -115,8 +114,8 @@ func (f *fsm) decode(l *raft.Log) ([]queue.Command, error) {
 	return commands, err
 }
 
-// halt permanently stops applying, because an entry or snapshot needs a newer version. The state stays as it was, and
-// the log keeps all entries for that version. The caller holds mu.
+// halt permanently stops the state machine when an entry or snapshot needs a newer release. The state stays unchanged, and the log keeps
+// all entries for use after the upgrade. The caller holds mu.
 func (f *fsm) halt(err error) {
 	if f.halted == nil {
 		f.halted = fmt.Errorf("group %d: %w", f.group, err)
@@ -124,7 +123,7 @@ func (f *fsm) halt(err error) {
 	}
 }
 
-// stop permanently stops applying, because an entry cannot be read.
+// stop permanently stops the state machine when an entry cannot be read.
 func (f *fsm) stop(cause error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -133,7 +132,8 @@ func (f *fsm) stop(cause error) {
 	}
 }
 
-// checkAwaited verifies that the messages with missing bodies are settled, once settledBy is applied. The caller holds mu.
+// checkAwaited verifies that all messages with missing bodies are settled. It does nothing until the applied index reaches settledBy. The
+// caller holds mu.
 func (f *fsm) checkAwaited() error {
 	if f.halted != nil || f.awaited.settledBy == 0 || f.last < f.awaited.settledBy {
 		return nil
@@ -151,7 +151,7 @@ func (f *fsm) caughtUp() error {
 	return f.complete()
 }
 
-// complete checks that none of the entries with a missing body is still live. The caller holds mu.
+// complete checks that no live message has a missing body. The caller holds mu.
 func (f *fsm) complete() error {
 	missing := f.awaited.entries
 	f.awaited = awaited{}
@@ -163,8 +163,8 @@ func (f *fsm) complete() error {
 	return nil
 }
 
-// settleBodiless returns commands that settle the messages that have no body, because their entry is missing or a snapshot
-// payload omitted them. It reads each affected entry, so that corruption is not mistaken for settlement.
+// settleBodiless returns commands to settle every message without a body. A body can be absent because its log entry is missing, or because
+// a snapshot payload omitted it. The method reads each affected entry, so that a corrupt body is not mistaken for a compacted body.
 func (f *fsm) settleBodiless(ctx context.Context) ([]queue.Command, error) {
 	f.mu.Lock()
 	last, awaited := f.last, f.awaited.entries
@@ -225,8 +225,8 @@ func (f *fsm) live(index uint64) (found bool) {
 	return found
 }
 
-// LiveEntries implements log.Live. Entries that are not applied yet count as live. A resynchronizing replica receives message bodies before
-// the snapshot that refers to them, and compaction must not drop them in between.
+// LiveEntries implements log.Live. Unapplied entries count as live, because a resynchronizing replica receives the message bodies before
+// the snapshot. Compaction must not drop those bodies while the snapshot is still on its way.
 func (f *fsm) LiveEntries(first, last uint64, yield func(index uint64, ordinals []uint32) bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -242,8 +242,8 @@ func (f *fsm) LiveEntries(first, last uint64, yield func(index uint64, ordinals 
 	}
 }
 
-// A snapshot consists of the magic and version, the last applied index, the length of the state, and the state in
-// broker/queue's encoding. Message bodies are not included. They are in the log of the node that took it.
+// A snapshot consists of a magic number, a version, the last applied index and the length-prefixed state (encoded by broker/queue). It has
+// no message bodies. The bodies stay in the log of the node that took the snapshot.
 const (
 	snapshotMagic = "WGS\x02"
 	snapshotHead  = len(snapshotMagic) + 16
@@ -252,7 +252,7 @@ const (
 
 var errSnapshot = errors.New("unreadable snapshot")
 
-// Snapshot takes a copy-on-write view of the state, which is small. Persist encodes it while entries continue to be applied.
+// Snapshot takes a cheap copy-on-write view of the state. Persist encodes that view while new entries are being applied.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -330,7 +330,7 @@ func readSnapshot(r io.Reader) (state *queue.State, last uint64, bytes int, err 
 	return state, last, len(b), nil
 }
 
-// snapshotPart is the approximate number of bytes that are encoded each time the state is locked.
+// snapshotPart is the approximate number of bytes to encode before releasing the state lock.
 const snapshotPart = 64 << 10
 
 type snapshot struct {
@@ -340,7 +340,7 @@ type snapshot struct {
 	at     mark
 }
 
-// Persist writes the snapshot, and then sets how many trailing entries Raft keeps in the log truncation that follows.
+// Persist writes the snapshot. Raft truncates the log afterward, so Persist also sets the number of trailing entries to keep.
 func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 	for more := true; more; {
 		s.fsm.locked(func(*queue.State) { more = s.frozen.Encode(snapshotPart) })
@@ -369,7 +369,7 @@ func (s *snapshot) write(w io.Writer, size int) error {
 	return nil
 }
 
-// Release unfreezes the state, whether or not it was encoded.
+// Release drops the copy-on-write view of the state, even if Persist was never called.
 func (s *snapshot) Release() {
 	s.fsm.locked(func(*queue.State) { s.frozen.End() })
 }

@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	// maxProposals limits the proposals that are waiting for Raft's result. Beyond it, Propose blocks.
+	// maxProposals limits the number of proposals waiting for a result from Raft. Propose blocks at this limit.
 	maxProposals = 4096
 	// proposeTimeout limits the wait for Raft to accept a batch.
 	proposeTimeout = 10 * time.Second
-	// barrierTimeout limits a new leader's wait for the Raft barrier that ensures its log is applied.
+	// barrierTimeout limits a new leader's wait for its Raft barrier. The barrier ensures that all earlier entries are applied.
 	barrierTimeout = 10 * time.Second
-	// responseTimeout is how long a stopping replica waits for Raft's last responses before it closes its transport.
+	// responseTimeout limits the wait for pending Raft calls during shutdown. After this time, the replica closes its transport.
 	responseTimeout = 15 * time.Second
 	// barrierPause is the delay before a leader retries a failed barrier.
 	barrierPause = 100 * time.Millisecond
@@ -40,7 +40,7 @@ type Group struct {
 	fsm              *fsm
 	growth           *growth
 	holds            holds
-	repairer         *repairer // nil if corrupt records are not repaired
+	repairer         *repairer // nil if repair of corrupt records is disabled
 	entries          Entries
 	stable           raft.StableStore
 	transport        Transport
@@ -49,33 +49,33 @@ type Group struct {
 	transfers        transfers
 	learners         learners
 	pendingRemoval   voterRemoval
-	transferRequests chan string        // wakes rebalance with a transfer target; "": the preferred node
-	retire           context.CancelFunc // stops run; guarded by Host.mu; nil until run starts
+	transferRequests chan string        // sends Group.rebalance the node to transfer leadership to; "" means the preferred node
+	retire           context.CancelFunc // stops Group.run; nil until that goroutine starts; guarded by Host.mu
 	openedIn         uint64             // the term when the replica was opened
 	elections        elections          // elections in the last hour
-	isCutOff         atomic.Bool        // the log is unreadable, so the replica no longer communicates
+	isCutOff         atomic.Bool        // whether the replica was isolated because its log is unreadable
 
-	latency  atomic.Int64 // latency of the last applied batch that this node proposed
-	ledSince atomic.Int64 // Unix nanoseconds; 0 if this node is not the leader
+	latency  atomic.Int64 // propose-to-apply time of this node's last applied proposal
+	ledSince atomic.Int64 // start of the current leadership, in Unix nanoseconds; 0 if not the leader
 
 	leadership    atomic.Pointer[leadership] // most recent period as leader; nil if this replica has never led
 	steppedDownIn atomic.Uint64              // the last term in which stepDown was called
 
 	reader queue.MessageReader
 
-	level atomic.Uint64 // the group's state has at least this cluster level; see raiseFor
+	level atomic.Uint64 // lower bound on the cluster level of the group's state; see raiseFor
 
-	proposing sync.Mutex     // ensures that proposals are queued in the order in which Raft received them
-	stopping  bool           // no further calls to Raft are allowed
-	ended     bool           // results are no longer delivered
-	proposals chan *proposal // holds pointers to save memory, because a leader eventually touches the whole buffer
+	proposing sync.Mutex     // keeps the proposals channel in Raft submission order
+	stopping  bool           // whether new calls to Raft are refused
+	ended     bool           // whether the group is closed, so that new proposals cannot be queued
+	proposals chan *proposal // pointers keep the buffer small; on a leader, the whole buffer becomes resident
 	calls     sync.WaitGroup // calls to Raft that have not completed
 	closed    chan struct{}
 	pauses    Pauses
 }
 
 type proposal struct {
-	future raft.ApplyFuture // nil if the proposal was refused with err
+	future raft.ApplyFuture // nil if the proposal was refused; see err
 	err    error
 	at     time.Time // when it was proposed
 	done   func([]queue.Answer, error)
@@ -86,7 +86,7 @@ var errStopping = fmt.Errorf("%w: the replica on this node is stopping", leader.
 // ID returns the group's ID.
 func (g *Group) ID() uint64 { return g.id }
 
-// Leader is the ServerID of the leader as this replica sees it, or "".
+// Leader returns the leader's ServerID, or "" if this replica knows of no leader.
 func (g *Group) Leader() string { return g.transport.Leader() }
 
 // Propose appends a batch; see leader.Log. It rejects a batch that cannot be decoded, because such an entry would stop
@@ -103,8 +103,8 @@ func (g *Group) Propose(batch []byte, done func([]queue.Answer, error)) {
 	}
 }
 
-// enqueue submits a proposal to Raft and queues it for its result. It returns false if no result would be delivered,
-// because the group is closed or has stepped down with a stalled disk.
+// enqueue submits a proposal to Raft and adds it to g.proposals to await the result. It returns false if the group is closed or has stepped
+// down because of a disk stall. In those cases, the result would never be delivered.
 func (g *Group) enqueue(p *proposal, batch []byte) bool {
 	g.proposing.Lock()
 	defer g.proposing.Unlock()
@@ -124,8 +124,8 @@ func (g *Group) enqueue(p *proposal, batch []byte) bool {
 	return true
 }
 
-// begin reports whether Raft may be called. If so, the caller must call g.calls.Done when the call completes. Shutdown
-// waits for these calls, because a stopped Raft never completes some of its futures.
+// begin registers a call to Raft, or returns false if calls are no longer allowed. After a registered call completes, the caller must call
+// g.calls.Done. Shutdown waits for registered calls, because a stopped Raft never completes some of its futures.
 func (g *Group) begin() bool {
 	g.proposing.Lock()
 	defer g.proposing.Unlock()
@@ -206,7 +206,7 @@ func (g *Group) Message(ref queue.Ref) (m queue.Message, fromDisk bool, err erro
 	return m, fromDisk, err
 }
 
-// Encoded reads the encoding of a message from its log entry.
+// Encoded reads an encoded message from its log entry.
 func (g *Group) Encoded(ref queue.Ref) ([]byte, error) {
 	batch, _, err := g.payload(ref.Index)
 	if err != nil {
@@ -218,10 +218,10 @@ func (g *Group) Encoded(ref queue.Ref) ([]byte, error) {
 // Locked calls f with the state locked, so that no entry is applied meanwhile.
 func (g *Group) Locked(f func(*queue.State)) { g.fsm.locked(f) }
 
-// Leased reports whether this node holds the leader lease, which means that no other node can be the leader.
+// Leased reports whether this node holds the Raft lease. If so, no other node can be the leader.
 func (g *Group) Leased() bool { return time.Now().Before(g.transport.Lease()) }
 
-// Latency returns the time from proposal to apply of the last batch proposed on this node, or 0 if there was none.
+// Latency returns the propose-to-apply time of this node's last proposal, or 0 if the node has proposed nothing.
 func (g *Group) Latency() time.Duration { return time.Duration(g.latency.Load()) }
 
 // Status describes a replica for listings.
@@ -232,7 +232,7 @@ type Status struct {
 	Term     uint64
 	Last     uint64
 	Applied  uint64
-	Level    uint64   // the cluster level that the group's log has enabled
+	Level    uint64   // cluster level recorded in the group's log
 	Replicas []string // voters
 	Learners []string // non-voters
 }
@@ -279,8 +279,8 @@ func (g *Group) run(ctx context.Context) {
 	}
 }
 
-// leadUntilChange serves as leader until Raft reports a leadership change or ctx is canceled. It reports whether this
-// node is the leader again.
+// leadUntilChange serves as leader until Raft reports a leadership change or ctx is canceled. It reports whether this node has already been
+// reelected.
 func (g *Group) leadUntilChange(ctx context.Context) (again bool) {
 	leading, stop := context.WithCancel(ctx)
 	g.leadership.Store(&leadership{term: g.raft.CurrentTerm(), ended: leading.Done(), end: stop})
@@ -339,15 +339,15 @@ func (g *Group) lead(ctx context.Context) {
 
 // stop transfers leadership if this node has it, takes a final snapshot, and shuts Raft down.
 func (g *Group) stop() error {
-	// Disconnect the replica if pending Raft calls take too long. The calls could otherwise block forever, waiting for an
-	// unreadable entry or for followers that still accept this leader.
+	// Disconnect the replica if pending Raft calls take too long. Without this timer, a call could block forever. It might be waiting for
+	// an unreadable entry, or for followers that still accept this node as leader.
 	defer time.AfterFunc(responseTimeout, func() {
 		g.isCutOff.Store(true)
 		g.closeTransport()
 	}).Stop()
 	g.transport.Yield(true)
 	if g.raft.State() == raft.Leader {
-		if err := g.transferToAnyVoter(context.Background()); err != nil { // the host's context is canceled; each wait has a timeout
+		if err := g.transferToAnyVoter(context.Background()); err != nil { // the host's context is already canceled; the transfer has its own timeouts
 			g.logger.Debug("leadership transfer failed", "error", err)
 		}
 	}
@@ -357,8 +357,8 @@ func (g *Group) stop() error {
 	if retire != nil {
 		retire()
 	}
-	// Disconnect if the log is corrupt. Otherwise heartbeats would keep this replica the leader, although it cannot send its followers the
-	// entries that they lack, and the pending calls would never complete.
+	// Disconnect if the log is corrupt. This leader cannot send missing entries to its followers, but its heartbeats would prevent a new
+	// election. The pending calls would then never complete.
 	if _, err := g.entries.LastIndex(); errors.Is(err, log.ErrCorrupt) || (g.repairer != nil && len(g.repairer.records.CorruptRecords()) > 0) {
 		g.closeTransport()
 	}
@@ -366,7 +366,7 @@ func (g *Group) stop() error {
 	g.proposing.Lock()
 	g.stopping = true
 	g.proposing.Unlock()
-	g.calls.Wait() // returns even without a majority: the leader then steps down, which fails the calls
+	g.calls.Wait() // cannot hang: a leader without a majority steps down, which fails the pending calls
 	down := g.raft.Shutdown()
 	g.closeTransport() // abort requests to peers, or Shutdown would wait for them
 	err := down.Error()

@@ -175,8 +175,7 @@ func TestKillingAllReplicasLosesNothing(t *testing.T) {
 	})
 }
 
-// A dead-lettered message has left its source queue, but must survive any replica failure until the target queue has stored
-// it.
+// A dead letter is no longer in its source queue. It must still survive any replica failure until the target queue stores it.
 func TestDeadLettersSurviveKillingAllReplicas(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -359,7 +358,7 @@ func TestPartitionedLeaderIsReplacedAndRejoins(t *testing.T) {
 	}
 }
 
-// replaced partitions the leader, measures the time until another node leads, and heals the partition.
+// replaced isolates the leader and returns the time until another node takes over. It then heals the partition.
 func replaced(t *testing.T) (took time.Duration) {
 	t.Helper()
 	w := newWorld(t)
@@ -387,12 +386,12 @@ func cut(network *memconn.Network, p *process) {
 	network.Partition([]string{host}, slices.DeleteFunc([]string{"a", "b", "c"}, func(h string) bool { return h == host }))
 }
 
-// A replica that is retired just as the host's context ends is stopped with the others.
+// If a replica is retired just as the host's context ends, the host's shutdown still stops that replica.
 func TestReplicaRetiredDuringShutdownIsStopped(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
 		awaitLeading(t, []*process{p})
-		synctest.Wait() // let the leader's goroutines read host.ctx (without the lock) before it is replaced
+		synctest.Wait() // the leader's goroutines read host.ctx without the lock, so wait before replacing it
 		p.host.mu.Lock()
 		ended, end := context.WithCancel(p.host.ctx)
 		end()

@@ -8,28 +8,28 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// growth tracks how much a group's log has grown since the last snapshot, and how its bytes are distributed. It decides
-// when a snapshot is due and how many trailing entries are kept. An idle group costs nothing.
+// growth tracks the growth of a group's log since the last snapshot, and samples the byte offsets of entries. It decides when a snapshot is
+// due and how many trailing entries to keep. It does no work for an idle group.
 type growth struct {
 	limits SnapshotLimits
 	due    chan struct{} // signals that a snapshot is due
-	// cut truncates the log after each snapshot. Entries up to index are dropped, unless a follower that is being sent a snapshot needs
-	// them. Entries up to atLeast are dropped even then. A value of 0 keeps all entries.
+	// cut truncates the log after each snapshot. It drops the entries up to index, except for entries needed by a follower that is
+	// receiving a snapshot. It always drops the entries up to atLeast. A value of 0 drops nothing.
 	cut func(index, atLeast uint64)
 
 	mu               sync.Mutex
 	end              mark      // position of the last applied entry
 	last             mark      // position of the last snapshot
 	size             int       // size of the last snapshot
-	takenAt          time.Time // time of the last snapshot; zero if it predates this start
+	takenAt          time.Time // time of the last snapshot; zero if taken before the replica started
 	marks            []mark    // sampled positions, ascending
 	idleCheckPending bool      // checkIdle is scheduled
-	empty            bool      // the state has no messages
-	idleAt           mark      // position at which the group was last idle with logUnneeded true
+	empty            bool      // whether all of the group's queues are empty
+	idleAt           mark      // last position at which the group was idle and logUnneeded returned true
 	cleared          int64     // value of end.bytes when the whole log was last released
 }
 
-// mark is a log position, plus the number of entries and bytes applied from startup to that position.
+// mark is a log index with running totals of the entries and bytes applied since startup.
 type mark struct {
 	index   uint64
 	bytes   int64
@@ -38,12 +38,12 @@ type mark struct {
 
 const (
 	entryBytes = 64 // approximate overhead of an entry
-	// idleTime is how long a group must apply nothing to count as idle.
+	// idleTime is the time without applied entries after which a group counts as idle.
 	idleTime = 10 * time.Second
-	// marksKept is how many log positions are sampled per SnapshotLimits.Trailing bytes of log.
+	// marksKept is the number of sampled log positions per SnapshotLimits.Trailing bytes of log.
 	marksKept = 32
-	// stateShare makes snapshots of a large state less frequent: the entry count that triggers a snapshot is at least the last snapshot's
-	// size divided by stateShare. At startup, loading this many bytes costs as much as replaying one entry.
+	// stateShare makes snapshots of a large state less frequent. The entry threshold for the next snapshot is at least (last snapshot
+	// size)/stateShare. At startup, loading stateShare bytes of a snapshot costs as much as replaying one entry.
 	stateShare = 256
 )
 
@@ -63,7 +63,7 @@ func (g *growth) add(index uint64, bytes int) {
 	}
 }
 
-// checkDue signals the group if a snapshot is due. empty means that the state has no messages.
+// checkDue signals the group if a snapshot is due. The argument says whether all of the group's queues are empty.
 func (g *growth) checkDue(empty bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -79,8 +79,8 @@ func (g *growth) checkDue(empty bool) {
 // signal reports that a snapshot is due.
 func (g *growth) signal() { wait.Signal(g.due) }
 
-// scheduleIdleCheck ensures that an idle group releases its log, because publishers may be blocked waiting for that disk
-// space. It skips logs below the size that is always retained, which are not worth a snapshot. The caller holds mu.
+// scheduleIdleCheck sets a timer to snapshot and truncate the log if the group stays idle. Blocked publishers may be waiting for that disk
+// space. No timer is set if the log is too small for a snapshot to free anything. The caller holds mu.
 func (g *growth) scheduleIdleCheck() {
 	worth := g.end.bytes-g.last.bytes >= max(g.limits.Trailing, int64(g.size)) || g.logUnneeded()
 	if g.idleCheckPending || !worth {
@@ -91,13 +91,13 @@ func (g *growth) scheduleIdleCheck() {
 	time.AfterFunc(idleTime, func() { g.checkIdle(entries) })
 }
 
-// logUnneeded reports whether a lagging follower should catch up from a snapshot instead of the log. That is so when the
-// snapshot has no message payload and is smaller than the log. The caller holds mu.
+// logUnneeded reports whether a lagging follower should catch up from a snapshot instead of the log. A snapshot is better if the group has
+// no messages and the snapshot is smaller than the log. The caller holds mu.
 func (g *growth) logUnneeded() bool {
 	return g.empty && g.end.bytes-g.cleared >= max(g.limits.TrailingEmpty, int64(g.size))
 }
 
-// checkIdle requests a snapshot if the group has stayed idle. The argument is the entry count when the check was scheduled.
+// checkIdle requests a snapshot if the group has stayed idle. The argument is the entry count from the time of scheduleIdleCheck.
 func (g *growth) checkIdle(entries uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -150,8 +150,8 @@ func (g *growth) snapshot() (index uint64, bytes int, at time.Time) {
 	return g.last.index, g.size, g.takenAt
 }
 
-// before returns the index of the last mark that lies at least the given number of bytes before the end of the log, or 0 if
-// there is none. The caller holds mu.
+// before returns the index of the newest mark with at least the given number of log bytes after it. It returns 0 if there is no such mark.
+// The caller holds mu.
 func (g *growth) before(bytes int64) uint64 {
 	n := sort.Search(len(g.marks), func(i int) bool { return g.end.bytes-g.marks[i].bytes < bytes })
 	if n == 0 {
@@ -174,7 +174,7 @@ func (g *growth) behind(index uint64) int64 {
 	return int64(float64(g.end.bytes-from.bytes) * float64(g.end.index-index) / float64(g.end.index-from.index))
 }
 
-// restored records that the log continues after a restored snapshot.
+// restored resets the tracked log position after a snapshot is restored.
 func (g *growth) restored(index uint64, size int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

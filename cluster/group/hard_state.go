@@ -11,12 +11,12 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// VotesLost re-creates a replica's lost hard state (term and vote). A sole voter keeps running, because no other replica can
-// lead. Any other replica is discarded and resynchronized as if it were corrupt.
+// VotesLost re-creates a replica's lost hard state (term and vote). A sole voter keeps running, because no other replica can lead. Any
+// other replica is discarded and resynchronized as if it were corrupt.
 //
-// The replica may vote again in a term in which it has already voted. This is safe: by the time it rejoins, a majority of the
-// other replicas have the entry that removed it from the group. They reject any candidate without that entry, and the
-// forgotten vote can only have gone to such a candidate.
+// The replica may later vote a second time in the same term, but this is safe. The replica is removed from the group before it rejoins, so
+// a majority of the other replicas have the removal entry. That majority rejects any candidate without the entry. The forgotten vote can
+// only have gone to such a candidate.
 func VotesLost(self string, stable raft.StableStore, entries Entries, snapshots raft.SnapshotStore) error {
 	term, servers, err := stored(entries, snapshots)
 	if err != nil && !errors.Is(err, log.ErrCorrupt) {
@@ -29,7 +29,7 @@ func VotesLost(self string, stable raft.StableStore, entries Entries, snapshots 
 	return errors.Join(failed, stable.SetUint64(keyTerm, term), stable.SetUint64(keyEpoch, peer.LifeOf(term)))
 }
 
-// Alone reports whether self is the group's only voter, according to its stored log and snapshots.
+// Alone reports whether the stored log and snapshots list "self" as the group's only voter.
 func Alone(self string, entries raft.LogStore, snapshots raft.SnapshotStore) (bool, error) {
 	_, servers, err := stored(entries, snapshots)
 	return err == nil && len(servers) > 0 && !slices.ContainsFunc(servers, otherThan(self)), err
@@ -39,7 +39,7 @@ func otherThan(self string) func(raft.Server) bool {
 	return func(s raft.Server) bool { return s.Suffrage == raft.Voter && s.ID != raft.ServerID(self) }
 }
 
-// stored returns the last term and configuration in the log and snapshots. On error, term is the highest found so far.
+// stored returns the last term and configuration in the log and snapshots. On error, it returns the highest term found so far.
 func stored(entries raft.LogStore, snapshots raft.SnapshotStore) (term uint64, servers []raft.Server, err error) {
 	taken, err := snapshots.List()
 	if err != nil {

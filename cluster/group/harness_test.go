@@ -33,7 +33,7 @@ const (
 	theQueue = queue.ID(9)
 )
 
-// disk holds the state that survives a restart: the log's files, votes and terms, and snapshots.
+// disk holds the state that survives a restart: log files, Raft hard state and snapshots.
 type disk struct {
 	fs        *memfs.FS
 	stable    *raft.InmemStore
@@ -53,8 +53,8 @@ type world struct {
 	epochs         uint64
 	mu             sync.Mutex
 	preferred      string
-	ineligible     []string        // nodes that all others know to be ineligible
-	recoveryEpochs map[string]Life // the group's recovery epoch, as each node knows it
+	ineligible     []string        // nodes known cluster-wide to be ineligible for leadership
+	recoveryEpochs map[string]Life // each node's view of the group's recovery epoch
 
 	limits   SnapshotLimits
 	rate     int64 // snapshot transfer rate
@@ -64,12 +64,12 @@ type world struct {
 	unwiped  atomic.Int64                       // number of wipes that will fail
 	marks    func()                             // called before the stable store is accessed
 	replicas []string                           // the nodes that a corrupt replica contacts
-	forgets  string                             // the node that has lost its votes and a part of its log
+	forgets  string                             // node that has lost its Raft hard state and part of its log
 	wrap     func(id string, e Entries) Entries // optional wrapper for a node's log
 
 	logger  *slog.Logger // nil: nothing is logged
 	repairs bool         // corrupt records are repaired
-	older   []string     // nodes that do not serve copies of entries
+	older   []string     // nodes on a simulated older release, which cannot serve entries for repair
 
 	sockets   bool // use real sockets, and an in-memory log without a disk
 	addresses sync.Map
@@ -103,7 +103,7 @@ func (w *world) yield(ids ...string) {
 	w.ineligible = ids
 }
 
-// entries is an in-memory log for benchmarks. It ingests nothing and deletes released entries.
+// entries is an in-memory log for benchmarks. It ignores snapshot payloads and deletes truncated entries at once.
 type entries struct{ *raft.InmemStore }
 
 func (e entries) Payload(index uint64) ([]byte, bool, error) {
@@ -134,7 +134,7 @@ type snapshotStore struct {
 	taken  []*storedSnapshot // newest first
 	last   int
 	refuse func(opened int) error // if set, can make Open fail
-	broken error                  // error that writing a snapshot returns
+	broken error                  // error to return from snapshot writes
 	opened int
 }
 
@@ -262,7 +262,7 @@ type process struct {
 	log       *log.Log
 	leads     atomic.Int64 // calls of Lead in progress
 	led       atomic.Int64 // calls of Lead so far
-	resigned  atomic.Int64 // calls of Resign while it was the leader
+	resigned  atomic.Int64 // number of Resign calls while this node was the leader
 	stayed    atomic.Int64
 	touched   atomic.Int64
 	killed    atomic.Bool
@@ -278,7 +278,7 @@ func (t transport) LastIndex(id string) (uint64, time.Time) {
 	return p.LastIndex, p.At
 }
 
-// start starts a node that hosts the group. initial lists the replicas with which the group is created.
+// start starts a node that hosts the group. The group is bootstrapped with the given initial replicas.
 func (w *world) start(id string, initial ...string) *process {
 	w.t.Helper()
 	p := &process{w: w, id: id}
@@ -508,7 +508,7 @@ func mustPropose(t testing.TB, p *process, batch []byte) []queue.Answer {
 	return r.answers
 }
 
-// numbered is a publish batch of one message whose body is n.
+// numbered returns a publish batch with one message. The message body is the number n.
 func numbered(n uint64) []byte {
 	var b queue.Builder
 	b.Add([]queue.ID{theQueue}, &queue.Message{Exchange: "e", RoutingKey: "k", Body: binary.BigEndian.AppendUint64(nil, n), TTL: queue.NoTTL})
@@ -517,7 +517,7 @@ func numbered(n uint64) []byte {
 
 var configure = queue.EncodeCommands(queue.Configure{Queue: theQueue, Settings: queue.Settings{VHost: "/", Name: "q"}})
 
-// bodies returns the numbers in the bodies of the queue's messages on one replica, in order.
+// bodies reads the queue's messages on one replica, in order, and returns the number stored in each body.
 func bodies(t testing.TB, p *process) (numbers []uint64) {
 	t.Helper()
 	var items []queue.Item
@@ -547,8 +547,8 @@ func hash(p *process) (h uint64) {
 	return h
 }
 
-// awaitEqual waits until all replicas have equal states. Reading each state once per round is enough, because the
-// leader has already applied everything and no longer changes.
+// awaitEqual waits until all replicas have equal states. Each poll reads each state only once. That is enough, because the leader has
+// already applied everything and its state no longer changes.
 func awaitEqual(t testing.TB, ps []*process) {
 	t.Helper()
 	await(t, "equal states", 15*time.Second, func() bool {

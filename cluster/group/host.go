@@ -24,7 +24,7 @@ import (
 // Entries is a group's part of the shared log. See log.Group for the meaning of its methods.
 type Entries interface {
 	raft.LogStore
-	// Payload returns the immutable data of an entry, even one that Raft has released. fromDisk reports a cache miss.
+	// Payload returns an entry's immutable data, even after Raft has truncated the entry. On a cache miss, fromDisk is true.
 	Payload(index uint64) (payload []byte, fromDisk bool, err error)
 	// Body is like Payload, but also returns the term. It returns raft.ErrLogNotFound for a compacted entry.
 	Body(index uint64) (term uint64, payload []byte, err error)
@@ -35,7 +35,7 @@ type Entries interface {
 	SyncAdopted() error
 	// Adopted reports whether the log holds ingested Bodies.
 	Adopted() bool
-	// SetLive sets what compaction queries to learn which entries are still needed after Raft has truncated them.
+	// SetLive registers the liveness source for compaction. Compaction asks it which truncated entries are still needed.
 	SetLive(log.Live)
 	// Hold keeps entries readable for a backup.
 	Hold() *log.Hold
@@ -46,21 +46,21 @@ type Transport interface {
 	raft.Transport
 	// Attach connects the transport to its Raft instance. It is called right after raft.NewRaft.
 	Attach(*raft.Raft, raft.LogStore)
-	// SendEarly lets a leader's followers sync entries at the same time as the leader. It does not block.
+	// SendEarly sends entries to the followers before the leader has synced them, so that the syncs overlap. It does not block.
 	SendEarly(entries []*raft.Log)
 	// Lease returns the time until which no other node can become leader, or zero if there is no lease.
 	Lease() time.Time
 	// Yield sets whether this node refuses leadership transfers.
 	Yield(bool)
-	// LastIndex returns a follower's last known log index, and when the request that reported it was sent.
+	// LastIndex returns the log index from a follower's latest response, and the send time of the corresponding request.
 	LastIndex(serverID string) (index uint64, at time.Time)
-	// Carry sets the handler for snapshot payloads, and OnExpel the function that removes a replica from the group.
-	// Both are called before raft.NewRaft.
+	// Carry sets the handler for snapshot payloads. OnExpel sets the function that removes a replica from the group. Both methods are
+	// called before raft.NewRaft.
 	Carry(peer.Bodies)
-	// Live sets the replica's recovery epoch, before raft.NewRaft. Messages from other epochs are rejected.
+	// Live sets the replica's recovery epoch. It is called before raft.NewRaft. Raft messages from other epochs are rejected.
 	Live(epoch uint64)
 	OnExpel(func(serverID string) error)
-	// Leader is the group's leader or "". It stays current while Raft is blocked on the disk.
+	// Leader returns the group's leader, or "". The result stays current even while Raft is blocked on the disk.
 	Leader() string
 	// OnStepDown sets a function that is called when the transport gives up leadership during a disk stall.
 	OnStepDown(func(term uint64))
@@ -85,25 +85,25 @@ type Config struct {
 	Queues func(group uint64) []queue.ID
 	// Applied is called with the queues that an entry changed. It must not block.
 	Applied func(group uint64, touched []queue.ID)
-	// Replicas lists the nodes that may lead a group. Expel asks one of those nodes to remove this node from the voters. If
-	// these callbacks are nil, a corrupt replica stays closed.
+	// Replicas lists the possible leaders of a group. Expel asks one of them to remove the local replica from the group. If these callbacks
+	// are nil, a corrupt replica stays closed.
 	Replicas func(group uint64) []string
 	Expel    func(ctx context.Context, serverID string, group uint64) error
 	// Conn returns a connection to another node's Host service. If Conn is nil, corrupt records are not repaired, and a
 	// corrupt replica cannot be a recovery source.
 	Conn func(serverID string) (*grpc.ClientConn, error)
-	// Wipe deletes a group's log and snapshots, but not its votes and terms.
+	// Wipe deletes a group's log and snapshots, but keeps the Raft hard state (term and vote).
 	Wipe func(group uint64) error
-	// Forgot reports whether a group's votes may have been lost along with a part of the log. If so, a missing term
-	// does not prove that the group is new.
+	// Forgot reports whether this node may have lost both a group's Raft hard state and part of the log. If so, the absence of a stored
+	// term does not prove that the group is new.
 	Forgot func(group uint64) bool
-	// Preferred names the node that should lead a group; "" when that is not known.
+	// Preferred returns a group's preferred leader, or "" if unknown.
 	Preferred func(group uint64) string
 	// Yields reports whether a node is known to be ineligible for leadership. Nil means that all nodes are eligible.
 	Yields func(serverID string) bool
 
 	SnapshotLimits   SnapshotLimits
-	HeartbeatTimeout time.Duration // default 1 s; replacing a silent leader takes up to twice this, plus an election
+	HeartbeatTimeout time.Duration // default 1 s; failover from a silent leader takes up to two timeouts plus an election
 	Logger           *slog.Logger  // default slog.Default()
 
 	Clock leader.TimeSource // nil: the system clock
@@ -122,8 +122,8 @@ func (c *Config) Validate() error {
 	return nil
 }
 
-// keyTerm is the key under which hashicorp/raft stores its term. errNotFound is the error text that it expects for a
-// missing key.
+// keyTerm is hashicorp/raft's stable store key for the current term. errNotFound is the error text that the library expects for a missing
+// key.
 var keyTerm = []byte("CurrentTerm")
 
 const errNotFound = "not found"
@@ -136,21 +136,21 @@ type Host struct {
 	mu         sync.Mutex
 	groups     map[uint64]*Group
 	opening    map[uint64]*Group        // groups being opened or reopened; the value is nil until the replica exists
-	opened     sync.Cond                // signaled when a group is removed from the opening map; uses mu
+	opened     sync.Cond                // signaled when a group is removed from Host.opening; uses mu
 	discarding map[uint64]*discardState // replicas that are being discarded
 	gone       map[uint64]bool          // groups that have no data on this node
 	tooNew     map[uint64]error         // replicas whose data requires a newer version
 	awaitsCopy map[uint64]error         // replicas that could not be opened because of errAwaitsCopy
-	salvaged   map[uint64]bool          // corrupt replicas that were reopened as a recovery source, and have not led since
+	salvaged   map[uint64]bool          // corrupt replicas reopened as recovery sources; removed once they become leader
 	ctx        context.Context          // Run's context; nil before Run
 	running    sync.WaitGroup
 	moving     sync.Mutex // serializes leadership transfers
 
-	ineligible bool // this node refuses leadership; set by Yield, guarded by mu
+	ineligible bool // whether this node refuses leadership; set by Yield, guarded by mu
 
 	failed  chan error // the error that stops Run
 	failing atomic.Bool
-	rebuilt atomic.Uint64 // replicas that were reopened to resynchronize
+	rebuilt atomic.Uint64 // number of replicas reopened for resynchronization
 	answers log.Times     // time from a proposal to its result
 	applied log.Times     // time to apply a batch of committed entries, for all local replicas
 }
@@ -264,15 +264,15 @@ func (h *Host) Group(id uint64) (*Group, bool) {
 	return g, ok
 }
 
-// Comes reports whether this node's replica of a group is merely waiting to be opened or reopened, rather than lost.
+// Comes reports whether the local replica of a group is waiting to be opened or reopened. Such a replica is not lost.
 func (h *Host) Comes(id uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.groups[id] == nil && h.discarding[id] == nil && h.tooNew[id] == nil && h.awaitsCopy[id] == nil
 }
 
-// Leader returns a group's leader as this node's replica knows it. hosted is false if this node has no replica, or
-// a stale one from an earlier recovery epoch.
+// Leader returns a group's leader according to the local replica. The "hosted" result is false if the local replica is missing or belongs
+// to an earlier recovery epoch.
 func (h *Host) Leader(id uint64) (serverID string, hosted bool) {
 	g, ok := h.Group(id)
 	if !ok || !g.Lives() {
@@ -281,8 +281,8 @@ func (h *Host) Leader(id uint64) (serverID string, hosted bool) {
 	return g.Leader(), true
 }
 
-// Ensure opens a group on this node if it is not already open. A new replica bootstraps with the initial members if they
-// include this node, and otherwise waits for the leader to add it. A corrupt replica is discarded and resynchronized. A
+// Ensure opens the local replica of a group, unless the replica is already open. If this node is an initial member, a new replica
+// bootstraps the group. Otherwise a new replica waits to be added by the leader. A corrupt replica is discarded and resynchronized. A
 // replica from an earlier recovery epoch is reopened in the current epoch.
 func (h *Host) Ensure(id uint64, initial []string) error {
 	if g, open := h.Group(id); open && !g.Lives() {
@@ -303,7 +303,7 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 	}
 	delete(h.gone, id)
 	h.opening[id] = nil
-	h.running.Add(1) // keep Run from returning, and the stores from closing, while this call uses Raft
+	h.running.Add(1) // make Run wait for this call, so that the stores stay open while Raft uses them
 	defer h.running.Done()
 	h.mu.Unlock()
 	g, err := h.open(id, initial) // reads the disk
@@ -312,7 +312,7 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 	if errors.Is(err, errAwaitsCopy) {
 		h.awaitsCopy[id] = err
 	}
-	if err == nil && h.discarding[id] != nil { // found corrupt meanwhile; reopened after it is discarded
+	if err == nil && h.discarding[id] != nil { // corruption was found during the open; the replica will be discarded and reopened
 		h.mu.Unlock()
 		err := g.stop()
 		h.mu.Lock()
@@ -358,7 +358,7 @@ func (h *Host) isOpening(id uint64) bool {
 	return opening
 }
 
-// close stops a replica whose log or snapshot needs a newer version. Its data is left unchanged for that version.
+// close stops a replica whose log or snapshot needs a newer release. The data stays unchanged for use after the upgrade.
 func (h *Host) close(id uint64, cause error) {
 	h.mu.Lock()
 	h.tooNew[id] = cause
@@ -369,8 +369,8 @@ func (h *Host) close(id uint64, cause error) {
 	}
 }
 
-// startGroup runs g until it is stopped or retired. When the host shuts down, g keeps leading until its leadership
-// is transferred. The caller holds mu.
+// startGroup starts g's goroutine, which runs until g is stopped or retired. During host shutdown, g keeps serving as leader until the
+// leadership transfer is done. The caller holds mu.
 func (h *Host) startGroup(g *Group) {
 	ctx, retire := context.WithCancel(context.WithoutCancel(h.ctx))
 	g.retire = retire
@@ -478,9 +478,9 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	return g, nil
 }
 
-// clearUnusedGroup clears the corruption mark of a group that is new on this node. Corruption that cannot be traced to one
-// group marks all groups, but a group with no stored term had no entries to lose. If the mark stayed, no new group could
-// start after such corruption on a majority of nodes.
+// clearUnusedGroup clears the corruption mark of a group that is new on this node. If the log cannot trace corruption to one group, it
+// marks all groups. However, a group without a stored term had no entries to lose. Without this step, such corruption on a majority of
+// nodes would keep every new group from starting.
 func (h *Host) clearUnusedGroup(id uint64, entries Entries, stable raft.StableStore) error {
 	if _, err := entries.LastIndex(); !errors.Is(err, log.ErrCorrupt) || (h.cfg.Forgot != nil && h.cfg.Forgot(id)) {
 		return nil // any other error surfaces when the log is used

@@ -5,9 +5,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// raiseFor proposes a Level entry if a batch needs a higher level than the group has. This can happen when a publisher learns
-// of a new cluster level before the group's leader does. The Level entry precedes the batch in the log, so a replica running
-// an older binary halts before it reads the batch.
+// raiseFor proposes a Level entry if a batch needs a cluster level above the group's current level. This can happen when the publishing
+// node learns of a new level before the group's leader does. The Level entry precedes the batch in the log, so a replica on an older
+// release halts before reading the batch.
 func (g *Group) raiseFor(commands []queue.Command) {
 	needed := queue.LevelFor(commands)
 	if needed <= max(g.level.Load(), level.First) {

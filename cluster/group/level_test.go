@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// A replica stops when it reaches a level that its version does not support. It applies nothing further, reports the
-// reason, and keeps its whole log for a newer version.
+// A replica stops at a log entry for an unsupported cluster level. It applies nothing further, reports the reason, and keeps its whole log
+// for use after an upgrade.
 func TestOlderVersionStopsItsReplicaAndKeepsItsData(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -29,7 +29,7 @@ func TestOlderVersionStopsItsReplicaAndKeepsItsData(t *testing.T) {
 		awaitEqual(t, ps)
 		before, last := hash(l), l.group.raft.LastIndex()
 
-		// Append the entry that a leader of a newer version would append.
+		// Simulate a leader on a newer release by appending an unknown level.
 		future := l.group.raft.ApplyLog(raft.Log{Data: queue.EncodeCommands(queue.Level{Level: level.Known + 1})}, time.Second)
 		must(t, future.Error())
 		if err, ok := future.Response().(error); !ok || !errors.Is(err, level.ErrUnknown) {

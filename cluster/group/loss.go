@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// loss is a request for the leader to remove the messages of an entry that is corrupt on every replica.
+// loss asks the leader to remove a log entry's messages, because the entry is corrupt on every replica.
 type loss struct {
 	index uint64
 	done  chan error
@@ -31,8 +31,8 @@ func (r *repairer) requestLoss(ctx context.Context, record *log.CorruptRecord) e
 	}
 }
 
-// serve runs Config.Lead until ctx ends. To remove messages that were lost to corruption, it stops and restarts Lead, because the queue
-// engine assumes that nothing else removes messages while it runs.
+// serve runs Config.Lead until ctx ends. It also removes messages lost to corruption. Lead is stopped during each removal, because a
+// running engine assumes that nothing else removes messages.
 func (g *Group) serve(ctx context.Context, term uint64) {
 	var losses <-chan loss
 	if g.repairer != nil {
@@ -85,7 +85,7 @@ func (g *Group) lose(ctx context.Context, index uint64) error {
 	})
 }
 
-// describeLoss returns log attributes for each queue that loses messages through a command.
+// describeLoss returns one set of slog attributes for each queue from which the command removes messages.
 func describeLoss(s *queue.State, command queue.Command) (reports [][]any) {
 	report := func(id queue.ID, state string, attrs ...any) {
 		if q := s.Queue(id); q != nil {

@@ -18,11 +18,11 @@ import (
 const (
 	// rebalanceInterval is how often a leader checks whether another node should lead.
 	rebalanceInterval = 3 * time.Second
-	// movingPause is the delay before retrying a rebalance that was blocked by another group's leadership transfer.
+	// movingPause is the retry delay when another group's leadership transfer blocks a rebalance.
 	movingPause = 100 * time.Millisecond
 	// settleTime is the minimum time that a node stays leader before rebalancing.
 	settleTime = 5 * time.Second
-	// freshTime is how recently a follower must have responded to count as healthy.
+	// freshTime is the maximum age of a healthy follower's last response.
 	freshTime = time.Second
 	// caughtUp is the maximum lag, in entries, at which a follower counts as caught up.
 	caughtUp = 64
@@ -61,7 +61,7 @@ func (g *Group) rebalance(ctx context.Context) {
 	}
 }
 
-// Rebalance transfers this node's leadership to the preferred nodes now, without waiting for the next check.
+// Rebalance hands each locally led group to its preferred leader, without waiting for the next periodic check.
 func (h *Host) Rebalance() {
 	for _, g := range h.Groups() {
 		g.requestTransfer("")
@@ -84,8 +84,9 @@ func (g *Group) requestTransfer(to string) {
 	}
 }
 
-// transferCandidates returns the nodes to try when moving leadership to the preferred node, normally just that node. If a transfer to it
-// has timed out, the result is the caught-up followers, any of which can retry the transfer as the next leader.
+// transferCandidates returns the transfer targets for moving leadership toward the preferred node. Normally the only target is the
+// preferred node. If a direct transfer has timed out, the targets are the caught-up followers. The follower that takes over can then retry
+// the transfer.
 func (g *Group) transferCandidates(preferred string) []string {
 	term := g.raft.CurrentTerm()
 	if g.transfers.mayTry(term, preferred) || g.transfers.refused(term, preferred) {
@@ -108,13 +109,13 @@ func (g *Group) isVoter(id string) bool {
 // ErrMoving means that a membership change is not finished, and that Move must be called again.
 var ErrMoving = errors.New("replicas are being moved")
 
-// learners records when the leader first saw each non-voter. Only the caller of Move uses it.
+// learners records when the leader first saw each non-voter. It is owned by the goroutine that calls Move.
 type learners struct {
 	term  uint64
 	since map[string]time.Time
 }
 
-// seen records the current non-voters of a term and forgets former ones.
+// seen records the current non-voters in the given term, and forgets all other members.
 func (l *learners) seen(term uint64, now []string) {
 	if l.term != term || l.since == nil {
 		l.term, l.since = term, make(map[string]time.Time)
@@ -127,19 +128,19 @@ func (l *learners) seen(term uint64, now []string) {
 	}
 }
 
-// learned reports whether a non-voter has caught up. Only its responses as a non-voter count, because it may have lost
-// its log since it responded as a voter.
+// learned reports whether a non-voter has caught up. It ignores responses from before the member became a non-voter, because the member may
+// have lost its log since then.
 func (g *Group) learned(id string) bool {
 	since, known := g.learners.since[id]
 	_, at := g.transport.LastIndex(id)
 	return known && at.After(since) && g.follows(id)
 }
 
-// Move takes one step toward making target the group's replicas. It acts only on the leader, and returns ErrMoving
-// while steps remain. It must not be called concurrently.
+// Move changes the group's membership by one step toward the target replica set. It acts only on the leader, and returns ErrMoving while
+// steps remain. It must not be called concurrently.
 //
-// First it removes the members in gone. Then it adds missing members as non-voters, and promotes them when they have
-// caught up. Finally it removes the members that are not in target, provided that a majority of the rest is responsive.
+// First, Move removes the members listed in "gone". Next, it adds missing members as non-voters, and promotes them once they have caught
+// up. Finally, it removes members outside the target set, but only while a majority of the remaining voters is responsive.
 func (g *Group) Move(ctx context.Context, target, gone []string) error {
 	if len(target) == 0 || g.raft.State() != raft.Leader {
 		return nil
@@ -191,16 +192,17 @@ func (g *Group) responsive(id string) bool {
 	return id == g.host.cfg.Self || time.Since(at) < freshTime
 }
 
-// voterRemoval records which voter is pending removal and when the wait began. It is owned by the caller of Move.
+// voterRemoval records the next voter to remove, and the time when that removal became pending. It is owned by the goroutine that calls
+// Move.
 type voterRemoval struct {
 	id    string
 	term  uint64
 	since time.Time
 }
 
-// hasMajorityWithout reports whether a majority of the voters other than id have responded both recently and since id's removal became
-// pending. A voter loses its vote as soon as its removal is appended, so removing it without such a majority would leave the group unable
-// to elect a leader.
+// hasMajorityWithout reports whether a majority of the voters other than id is responsive. Each response must be recent, and must be from
+// after id's removal became pending. A voter loses its vote as soon as the removal entry is appended. Without such a majority, the removal
+// would leave the group unable to elect a leader.
 func (g *Group) hasMajorityWithout(id string, s *Status) bool {
 	if g.pendingRemoval.id != id || g.pendingRemoval.term != s.Term {
 		g.pendingRemoval = voterRemoval{id, s.Term, time.Now()}
@@ -229,8 +231,7 @@ func (g *Group) change(what, id string, how func(raft.ServerID) raft.Future) err
 	return ErrMoving
 }
 
-// Members returns the group's voters, and a term and index at which that configuration is committed. This node must be
-// the leader.
+// Members returns the group's committed voter set as of the returned term and index. This node must be the leader.
 func (g *Group) Members() (voters []string, term, index uint64, err error) {
 	s := g.Status()
 	index = g.raft.LastIndex()

@@ -29,7 +29,7 @@ func TestFollowerWithoutSpaceKeepsItsLog(t *testing.T) {
 	})
 }
 
-// A partitioned leader has uncommitted entries that extend beyond the snapshot that it later receives.
+// A partitioned leader accumulates uncommitted entries. It later receives a snapshot that ends before the last of those entries.
 func TestDeposedLeaderWithLongUncommittedTailCatchesUp(t *testing.T) {
 	reopens := 0
 	for range 4 {
@@ -44,8 +44,8 @@ func TestDeposedLeaderWithLongUncommittedTailCatchesUp(t *testing.T) {
 	}
 }
 
-// deposed reconnects a partitioned leader that has a long uncommitted log tail. It reports whether the replica was reopened,
-// which happens if the snapshot arrives before any entry truncates the tail.
+// deposed reconnects a partitioned leader with a long tail of uncommitted entries. It reports whether that replica was reopened. A reopen
+// happens if the snapshot arrives before AppendEntries has truncated the tail.
 func deposed(t *testing.T) (wasReopened bool) {
 	t.Helper()
 	w := frequentSnapshots(newWorld(t))

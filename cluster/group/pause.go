@@ -7,11 +7,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// MaxPause is the longest time for which a backup can delay a group's decisions or proposals.
+// MaxPause limits how long a backup can delay a group's proposals or transaction commit decisions.
 const MaxPause = 3 * time.Second
 
-// Pauses lets backups pause a group's leader. A pause is not replicated and can end early, so a backup must verify with
-// Capture.UnchangedThrough that the pause held. To clients, a pause looks like one slow disk write.
+// Pauses lets a backup pause a group's leader. A pause is not replicated and can end early, so the backup must verify its copy with
+// Capture.UnchangedThrough. To clients, a pause looks like one slow disk write.
 type Pauses struct {
 	group *Group
 
@@ -21,10 +21,10 @@ type Pauses struct {
 	suspended            int               // number of leadership transfers in progress
 }
 
-// pause is shared by concurrent backups. The first backup sets the deadline, so later ones cannot extend the pause.
+// pause is one pause, shared by concurrent backups. The first backup sets the deadline, so later backups cannot extend the pause.
 type pause struct {
 	backups map[uint64]struct{}
-	ended   chan struct{} // nil if there is no pause
+	ended   chan struct{} // closed when the pause ends; nil while not paused
 	expiry  *time.Timer
 }
 
@@ -97,7 +97,7 @@ func (ps *Pauses) Resume(backup uint64) {
 	}
 }
 
-// suspend ends all pauses, and prevents new ones until allow is called.
+// suspend ends all pauses. It refuses new pauses until the returned function is called.
 func (ps *Pauses) suspend() (allow func()) {
 	ps.group.proposing.Lock()
 	defer ps.group.proposing.Unlock()
@@ -147,8 +147,8 @@ func (ps *Pauses) submitLocked(p *proposal, batch []byte) raft.ApplyFuture {
 	return pending
 }
 
-// endIfFullLocked ends the pause if the proposal queue is full. The next proposal would otherwise block while holding the
-// lock that is needed to end the pause.
+// endIfFullLocked ends the pause if the proposal channel is full. This avoids a deadlock: the next proposal would block while holding the
+// lock, and ending the pause needs the same lock.
 func (ps *Pauses) endIfFullLocked() {
 	if len(ps.group.proposals) == cap(ps.group.proposals) {
 		ps.endLocked(&ps.proposals)

@@ -66,7 +66,7 @@ func TestAFollowerNoticesThatAPauseHasEndedEarly(t *testing.T) {
 			time.Sleep(time.Duration(n) * 2 * time.Second)
 			index := catchUp()
 			leader.group.Pauses().Resume(1)
-			catchUp() // applies entries after index, which UnchangedThrough must ignore
+			catchUp() // apply further entries; UnchangedThrough must ignore entries after index
 			if err := c.UnchangedThrough(index); !errors.Is(err, want) {
 				t.Errorf("after %d s: %v, want %v", 2*n, err, want)
 			}

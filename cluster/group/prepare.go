@@ -55,7 +55,7 @@ func (g *Group) prepare(snapshots raft.SnapshotStore, initial []string) error {
 	case first > newest.Index+1:
 		return fmt.Errorf("%w: entries are missing: the log starts at entry %d but the snapshot ends at entry %d", errCorruptReplica, first, newest.Index)
 	case last < newest.Index:
-		// The process stopped after it installed a leader's snapshot, but before it deleted the replaced log.
+		// The process installed a leader's snapshot, but stopped before deleting the obsolete log.
 		return g.entries.DeleteRange(first, last)
 	case first > newest.Index:
 		return nil
@@ -64,13 +64,13 @@ func (g *Group) prepare(snapshots raft.SnapshotStore, initial []string) error {
 	if err := g.entries.GetLog(newest.Index, &entry); err != nil {
 		return wrapCorruption(err)
 	}
-	if entry.Term != newest.Term { // as above, but the log conflicts with the leader's
+	if entry.Term != newest.Term { // another interrupted snapshot install: the old log conflicts with the snapshot
 		return g.entries.DeleteRange(first, last)
 	}
 	return nil
 }
 
-// wrapCorruption marks the log and snapshot errors that a resynchronization can repair.
+// wrapCorruption wraps err in errCorruptReplica if resynchronizing the replica would fix the error.
 func wrapCorruption(err error) error {
 	if errors.Is(err, log.ErrCorrupt) {
 		return fmt.Errorf("%w: %w", errCorruptReplica, err)

@@ -12,20 +12,20 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// raftLog wraps a group's log for Raft. Raft panics if it cannot read a committed entry, which would stop all groups on the
-// node, so raftLog substitutes a no-op for a corrupt entry that is not applied yet. It first isolates the replica, which
-// stops applying entries and communicating. The replica is then closed and resynchronized, like any corrupt replica.
+// raftLog wraps a group's log for hashicorp/raft. Raft panics if it cannot read a committed entry, and a panic would stop all groups on the
+// node. If an unapplied entry is corrupt, raftLog therefore returns a no-op entry instead. Before doing so, it isolates the replica: the
+// replica stops applying entries and stops communicating. The replica is then closed and resynchronized, like any corrupt replica.
 type raftLog struct {
 	Entries
 	group *Group
 	times entryTimes
 	raft  atomic.Pointer[raft.Raft] // nil while Raft starts
-	lost  atomic.Pointer[error]     // why the replica was cut off
+	lost  atomic.Pointer[error]     // error that caused the replica's isolation
 	cut   sync.Once                 // makes readers wait until the replica is isolated, so that no peer gets the fake no-op
 }
 
-// readPause delays a failed read. During a leadership transfer, Raft would otherwise retry in a busy loop until the
-// election timeout.
+// readPause is the delay after a failed read. Without it, Raft would retry in a busy loop during a leadership transfer, until the election
+// timeout.
 const readPause = 10 * time.Millisecond
 
 // GetLog reads an entry that Raft has not released.
@@ -53,8 +53,8 @@ func (l *raftLog) GetLog(index uint64, entry *raft.Log) error {
 	return nil
 }
 
-// readRepaired waits for a corrupt record to be repaired and reads its entry. If Raft requires the entry and the repair takes
-// too long, the replica is reopened. Reopening waits for the repair and keeps the replica's data.
+// readRepaired waits for the repair of a corrupt record, then reads the entry. If Raft requires the entry and the repair takes too long,
+// the replica is reopened. The reopened replica keeps its data and waits for the repair.
 func (l *raftLog) readRepaired(index uint64, entry *raft.Log, err error) error {
 	g, r := l.group, l.raft.Load()
 	applied := func() bool { return r != nil && index <= r.AppliedIndex() }
@@ -83,8 +83,9 @@ func (l *raftLog) readRepaired(index uint64, entry *raft.Log, err error) error {
 	return nil
 }
 
-// retryRead retries a read until a file descriptor is available, if Raft would panic without the entry. If the replica is stopping, or is a
-// leader that has waited too long, it is isolated and Raft gets a no-op instead. A leader is then reopened.
+// retryRead handles a read that failed for lack of file descriptors. If Raft would panic without the entry, retryRead keeps retrying. It
+// gives up if the replica is stopping, or if a leader has waited too long. It then isolates the replica and returns a no-op entry. An
+// isolated leader is reopened afterward.
 func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 	r := l.raft.Load()
 	if r == nil {
@@ -101,7 +102,7 @@ func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 			g.isCutOff.Store(true)
 			g.closeTransport() // the substitute no-op must not reach another node
 			g.fsm.stop(err)
-			if leads { // this leader's heartbeats would keep the followers from electing another
+			if leads { // a stuck leader's heartbeats would prevent a new election
 				go g.host.reopen(g, "no file descriptor is available to read the log")
 			}
 			*entry = raft.Log{Index: index, Type: raft.LogNoop}
@@ -115,9 +116,11 @@ func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 	return nil
 }
 
-// DeleteRange releases a prefix of the log or truncates a suffix. After installing a snapshot that ends before the log does, Raft asks to
-// delete the whole log, yet still expects the entries after the snapshot. In that case DeleteRange deletes nothing and reopens the replica.
-// Group.prepare then keeps the entries that are consistent with the snapshot.
+// DeleteRange releases a prefix of the log or truncates a suffix.
+//
+// An installed snapshot may end before the last log entry. Raft then asks to delete the whole log, yet still expects to read the entries
+// after the snapshot. In that case, DeleteRange deletes nothing and reopens the replica. Group.prepare then keeps the entries that are
+// consistent with the snapshot.
 func (l *raftLog) DeleteRange(first, last uint64) error {
 	if r := l.raft.Load(); r != nil && first <= r.AppliedIndex() && r.AppliedIndex() < last {
 		l.group.closeTransport()
@@ -133,7 +136,7 @@ func (l *raftLog) IsMonotonic() bool {
 	return ok && m.IsMonotonic()
 }
 
-// closeTransport ends all communication with the other replicas. A leader steps down within its lease.
+// closeTransport ends all communication with the other replicas. A leader then steps down by the end of its Raft lease.
 func (g *Group) closeTransport() {
 	if c, ok := g.transport.(raft.WithClose); ok {
 		c.Close()
@@ -145,5 +148,5 @@ func (g *Group) cutOff(cause error) {
 	g.isCutOff.Store(true)
 	g.closeTransport()
 	g.fsm.stop(fmt.Errorf("%w: %w", errCorruptReplica, cause))
-	go g.host.reportCorrupt(g, cause) // asynchronous: it stops Raft, which is waiting for this call
+	go g.host.reportCorrupt(g, cause) // asynchronous: reportCorrupt stops Raft, which is waiting for this call
 }

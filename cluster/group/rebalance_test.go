@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Groups that elect leaders together also become due for rebalancing together. Each waits only for the previous
-// transfer to finish, not for its own next periodic check.
+// If groups elect leaders at the same time, they also become due for rebalancing at the same time. Each group must start its transfer as
+// soon as the previous group finishes, without waiting for the next periodic check.
 func TestRebalancingProceedsRightAfterAnotherGroupsTransfer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

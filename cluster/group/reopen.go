@@ -8,9 +8,9 @@ func (h *Host) reopen(g *Group, why string) {
 	}
 	if h.groups[g.id] != g || h.stopping() {
 		h.mu.Unlock()
-		return // it is already being closed
+		return // the replica is already being closed
 	}
-	h.opening[g.id] = g // prevents another open until it is closed
+	h.opening[g.id] = g // block other opens until g is closed
 	h.mu.Unlock()
 	g.logger.Warn("reopening replica", "reason", why)
 	err := h.Retire(g.id)

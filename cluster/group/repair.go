@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	repairRetry = time.Second     // between attempts to repair a record
-	repairWait  = 3 * time.Second // how long a reader waits for the first attempt
+	repairRetry = time.Second     // delay between attempts to repair a record
+	repairWait  = 3 * time.Second // maximum time that a reader waits for the first repair attempt
 )
 
 // recordLog is the part of log.Group that lists corrupt records.
@@ -28,29 +28,29 @@ type recordLog interface {
 	CorruptionFound() <-chan struct{}
 }
 
-// repairer handles the corrupt records of one replica. It takes the first of these steps that is possible:
+// repairer handles the corrupt records of one replica. It tries these remedies in order:
 //
-//  1. It restores the record from an identical copy on another node.
-//  2. If the entry is applied, it takes a snapshot, so that only the entry's live messages are still needed. If there
-//     are any, it replaces the record with a copy that another node has compacted differently.
-//  3. If a copy may exist but cannot be used, it resynchronizes the replica, provided that the group can spare it.
-//     Until then, the replica avoids leadership.
-//  4. If every other replica has responded that it has no copy, the leader removes the entry's messages (loss.go).
+//  1. Restore the record from an identical copy on another node.
+//  2. If the entry is applied, take a snapshot. After that, only the entry's live messages are needed. If the entry has live
+//     messages, replace the record with a differently compacted copy from another node.
+//  3. If a copy may exist but is unusable, resynchronize the whole replica. This has to wait until the group can run without
+//     the replica. The replica avoids leadership while it waits.
+//  4. If all other replicas confirm that they have no copy, the leader removes the entry's messages (loss.go).
 //
-// Otherwise it tries again later.
+// If no remedy applies, the repairer tries again later.
 type repairer struct {
 	group   *Group
 	records recordLog
 	losses  chan loss // received by Group.serve
 
-	ineligible bool // the replica refuses leadership transfers; guarded by Host.mu
+	ineligible bool // whether the replica refuses incoming leadership transfers; guarded by Host.mu
 
 	mu            sync.Mutex
-	failed        map[*log.CorruptRecord]string // why each record's last repair failed; readers do not wait for these records
-	reconstructed map[uint64]raft.Log           // stand-ins for corrupt entries, by index, kept until applied; see prepareEntry
+	failed        map[*log.CorruptRecord]string // last repair error of each record; readers do not wait for these records
+	reconstructed map[uint64]raft.Log           // best guesses for corrupt entries, by log index; kept until applied (see prepareEntry)
 }
 
-// newRepairer returns nil if the host or the log is not set up for repairs.
+// newRepairer returns a repairer for g, or nil if the host or the log does not support repairs.
 func newRepairer(g *Group) *repairer {
 	records, ok := g.entries.(recordLog)
 	if !ok || g.host.cfg.Conn == nil {
@@ -92,8 +92,8 @@ func (r *repairer) run(ctx context.Context) {
 	}
 }
 
-// avoidLeadership sets whether this replica yields leadership to another voter, which can read the corrupt entry from its own
-// copy and send it to new replicas.
+// avoidLeadership sets whether this replica gives up leadership. A voter with an intact copy of the corrupt entry is a better leader,
+// because it can read the entry and send it to new replicas.
 func (r *repairer) avoidLeadership(ctx context.Context, avoid bool) {
 	g := r.group
 	g.host.mu.Lock()
@@ -111,7 +111,7 @@ func (r *repairer) avoidLeadership(ctx context.Context, avoid bool) {
 	}
 }
 
-// fail releases the readers that wait for a record, and logs the cause if it has changed.
+// fail records a failed repair and unblocks the readers waiting for the record. It logs the cause unless the cause is unchanged.
 func (r *repairer) fail(record *log.CorruptRecord, cause error) {
 	r.mu.Lock()
 	changed := r.failed[record] != cause.Error()
@@ -187,7 +187,7 @@ func (r *repairer) repair(ctx context.Context, record *log.CorruptRecord) error 
 		return found.waiting()
 	}
 	r.fail(record, errNoCopy)
-	if g.raft.State() != raft.Leader { // the leader handles the loss: asking it for a copy made it detect its own corruption
+	if g.raft.State() != raft.Leader { // leave the loss to the leader, which found its own corrupt copy when asked for the entry
 		return nil
 	}
 	return r.requestLoss(ctx, record)
@@ -196,12 +196,12 @@ func (r *repairer) repair(ctx context.Context, record *log.CorruptRecord) error 
 // search is the result of asking the other replicas for an entry.
 type search struct {
 	restored    bool
-	different   []entryCopy // the same entry, compacted differently
-	unusable    error       // a copy may exist, but cannot repair the record
+	different   []entryCopy // copies of the same entry that were compacted differently
+	unusable    error       // non-nil if a copy may exist but cannot be used for the repair
 	unreachable []string
 	responded   []string
-	corrupt     int  // nodes whose copy is corrupt too, or whose log ends before the entry
-	leader      bool // one of the nodes leads the group
+	corrupt     int  // number of nodes with a corrupt copy, or with a log that ends before the entry
+	leader      bool // whether the group's leader responded
 }
 
 func (s search) waiting() error {
@@ -209,7 +209,7 @@ func (s search) waiting() error {
 	return fmt.Errorf("waiting for unreachable nodes %v, which may have an intact copy; start them or remove them from the cluster", s.unreachable)
 }
 
-// restore requests an entry from the given members and the group's assigned nodes, until it gets an identical copy.
+// restore tries to repair a record from an identical copy. It asks the given members and the nodes assigned to the group.
 func (r *repairer) restore(ctx context.Context, record *log.CorruptRecord, members []string) (s search) {
 	h, id := r.group.host, r.group.id
 	nodes := slices.Compact(slices.Sorted(slices.Values(slices.Concat(members, h.cfg.Replicas(id)))))
@@ -268,8 +268,8 @@ func (r *repairer) release(index uint64) error {
 	return g.entries.DeleteRange(first, index)
 }
 
-// replace overwrites a corrupt record with a copy that contains the live messages. The copy always fits once it is compacted
-// to just those messages.
+// replace overwrites a corrupt record with a copy that contains the live messages. If the copy is too large for the record, replace strips
+// it down to the live messages, which always fit.
 func (r *repairer) replace(record *log.CorruptRecord, live []uint32, found search) error {
 	for _, c := range found.different {
 		missing, err := queue.Thinned(c.payload, live)
@@ -291,7 +291,7 @@ func (r *repairer) replace(record *log.CorruptRecord, live []uint32, found searc
 	return errCopyAhead
 }
 
-// resynchronize discards the whole replica, if the responding nodes can run the group without it. The returned error wraps
+// resynchronize discards the whole local replica, provided that the responding nodes can run the group alone. The returned error wraps
 // cause.
 func (r *repairer) resynchronize(found search, cause error) error {
 	if log.NoDescriptor(cause) {
@@ -299,7 +299,7 @@ func (r *repairer) resynchronize(found search, cause error) error {
 	}
 	g := r.group
 	responded := func(node string) bool { return slices.Contains(found.responded, node) }
-	// Never discard one of two voters: the other could not win an election alone, and resynchronizing requires a leader.
+	// Never discard a replica of a two-voter group. Resynchronizing needs a leader, and the other voter cannot win an election alone.
 	if len(g.Status().Replicas) <= 2 || !g.host.Spares(g.id, responded) {
 		return fmt.Errorf("%w; %w", cause, errAwaitsResync)
 	}
@@ -307,7 +307,7 @@ func (r *repairer) resynchronize(found search, cause error) error {
 	return cause
 }
 
-// payload reads an entry's data, and waits briefly if it has to be repaired first.
+// payload reads an entry's data. If the entry is corrupt, payload waits briefly for a repair.
 func (g *Group) payload(index uint64) (payload []byte, fromDisk bool, err error) {
 	payload, fromDisk, err = g.entries.Payload(index)
 	if g.repairer.await(index, err) {

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// eraseRecordHeader zeroes the bytes before the first message of an entry, so that the record cannot be overwritten.
+// eraseRecordHeader zeroes the bytes before an entry's first message, so that the record cannot be repaired in place.
 func eraseRecordHeader(p *process, n uint64) {
 	const name, length = "log/0000000000000001.seg", 80
 	fs := p.w.disks[p.id].fs

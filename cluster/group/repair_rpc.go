@@ -23,7 +23,7 @@ const (
 	copyTimeout    = 5 * time.Second // for each chunk
 )
 
-// Register adds the gRPC service from which other nodes fetch log entries to repair their own copies.
+// Register adds the Repair gRPC service. Other nodes use it to fetch intact copies of their corrupt log entries.
 func (h *Host) Register(r grpc.ServiceRegistrar) { pb.RegisterRepairServer(r, repairServer{host: h}) }
 
 type repairServer struct {
@@ -37,7 +37,7 @@ func (s repairServer) Entry(request *pb.RepairEntryRequest, stream pb.Repair_Ent
 		return err
 	}
 	var e raft.Log
-	if entries.GetLog(request.Index, &e) != nil { // prefer Raft's entry, because it is never compacted
+	if entries.GetLog(request.Index, &e) != nil { // try GetLog first, because an entry still in the Raft log is never compacted
 		e.Term, e.Data, err = entries.Body(request.Index)
 	}
 	corrupt := errors.Is(err, log.ErrCorrupt)
@@ -46,7 +46,7 @@ func (s repairServer) Entry(request *pb.RepairEntryRequest, stream pb.Repair_Ent
 	}
 	leader, _ := s.host.Leader(request.Group)
 	if errors.Is(err, raft.ErrLogNotFound) && leader == "" {
-		// Report a log that ends before the entry as a corrupt copy. Do not report an empty log: a snapshot may cover the entry.
+		// If the log ends before the entry, report the copy as corrupt. An empty log is an exception: a snapshot may cover the entry.
 		last, err := entries.LastIndex()
 		if err != nil {
 			return err
@@ -67,11 +67,11 @@ func (s repairServer) Entry(request *pb.RepairEntryRequest, stream pb.Repair_Ent
 // entryCopy is another node's response to a request for an entry.
 type entryCopy struct {
 	node    string
-	term    uint64 // 0 if the node has no intact copy
+	term    uint64 // the entry's term, or 0 if the node has no intact copy
 	payload []byte
 	corrupt bool
 	leader  bool
-	err     error // the request failed, so the node may still have a copy
+	err     error // request error; if non-nil, the node may still have a copy
 }
 
 // tooOld reports whether the node runs a release that cannot send single entries.

@@ -11,11 +11,11 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// errAwaitsCopy means that a replica stays closed, with its data, until another node can send it an entry.
+// errAwaitsCopy means that a replica cannot open until a peer supplies an intact copy of an entry. The replica keeps its data.
 var errAwaitsCopy = errors.New("a corrupt log entry must be repaired first")
 
-// prepareReplay repairs the entries that Raft replays at startup, from the newest snapshot onward. If forced is set, this
-// replica is the source of a forced recovery, and the log is truncated at any entry that cannot be repaired.
+// prepareReplay repairs the entries that Raft will replay at startup, from the newest snapshot onward. The "forced" flag marks this replica
+// as the source of a forced recovery. In that case, the log is truncated at the first unrepairable entry.
 func (r *repairer) prepareReplay(ctx context.Context, snapshots raft.SnapshotStore, forced bool) error {
 	g := r.group
 	snapshot, first, last, err := replayRange(g.entries, snapshots)
@@ -46,7 +46,7 @@ func (r *repairer) prepareReplay(ctx context.Context, snapshots raft.SnapshotSto
 	return nil
 }
 
-// replayRange returns the newest snapshot, which is zero if there is none, and the entries from its index on.
+// replayRange returns the newest snapshot (or the zero value), and the range of log indexes from that snapshot onward.
 func replayRange(entries Entries, snapshots raft.SnapshotStore) (snapshot raft.SnapshotMeta, first, last uint64, err error) {
 	taken, errList := snapshots.List()
 	if len(taken) > 0 {
@@ -57,10 +57,12 @@ func replayRange(entries Entries, snapshots raft.SnapshotStore) (snapshot raft.S
 	return snapshot, max(first, snapshot.Index, 1), last, errors.Join(errList, errFirst, errLast)
 }
 
-// prepareEntry makes a corrupt entry available to Raft. Skipping it would shift the sequence numbers that later entries refer to. If all
-// copies are corrupt, Raft gets a best guess (CorruptRecord.Reconstruct). The stored record stays corrupt, so its messages are not served,
-// and are removed once the group has a leader. There is one exception: Raft may send the guess to a follower that lacks the entry, and the
-// other replicas then repair their records from that follower's copy.
+// prepareEntry makes a corrupt entry available to Raft. The entry cannot be skipped, because later entries would then refer to the wrong
+// message sequence numbers.
+//
+// If all copies are corrupt, Raft gets a best guess (CorruptRecord.Reconstruct). The stored record stays corrupt, so its messages are not
+// served, and the next leader removes them. There is one exception. Raft may send the guess to a follower that lacks the entry. The other
+// replicas then repair their records from that follower's copy.
 func (r *repairer) prepareEntry(ctx context.Context, record *log.CorruptRecord, forced bool) error {
 	found := r.restore(ctx, record, nil)
 	switch {
@@ -90,7 +92,7 @@ func reconstruct(record *log.CorruptRecord) (raft.Log, error) {
 	return entry, err
 }
 
-// reconstruction returns the entry that stands in for a corrupt one until it is applied.
+// reconstruction returns the best guess for a corrupt entry. The guess is available only until the entry is applied.
 func (r *repairer) reconstruction(index uint64) (raft.Log, bool) {
 	record := r.find(index)
 	r.mu.Lock()

@@ -21,7 +21,7 @@ func markedBody(n uint64) []byte {
 	return fmt.Appendf(binary.BigEndian.AppendUint64(nil, n), "marked body %100d", n)
 }
 
-// repairWorld starts replicas with the messages 1 to 10, two in each entry.
+// repairWorld starts the replicas and publishes messages 1 to 10, two per log entry.
 func repairWorld(t *testing.T, w *world, ids ...string) (ps []*process, l *process) {
 	w.repairs, w.replicas = true, ids
 	for _, id := range ids {
@@ -64,7 +64,7 @@ func readSeq(p *process, seq uint64) error {
 	return err
 }
 
-// wantAllBut checks that every replica has all messages except those in gone, and that no replica was discarded.
+// wantAllBut checks that every replica lacks only the given messages, and that no replica was discarded.
 func wantAllBut(t *testing.T, ps []*process, gone ...uint64) {
 	t.Helper()
 	time.Sleep(20 * time.Second)

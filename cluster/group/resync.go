@@ -14,22 +14,22 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// A replica with a corrupt log must not vote, because it may have lost entries that it acknowledged. It is
-// discarded in steps, each of which is durable before the next starts:
+// A replica with a corrupt log must not vote, because it may have lost acknowledged entries. The replica is
+// discarded in three steps. Each step is made durable before the next step starts:
 //
 //  1. The replica is closed.
-//  2. The group's leader removes it from the voters, with an entry that commits without it.
-//  3. Its data is deleted.
+//  2. The group's leader removes the replica from the configuration. The other voters commit that change.
+//  3. The replica's data is deleted.
 //
-// It is then opened without a configuration, and the leader adds and resynchronizes it like any new server. A
-// replica that is no longer placed on this node is discarded in the same way.
+// The replica is then reopened without a Raft configuration. The leader adds and resynchronizes it like any new member.
+// The same three steps discard a replica that is no longer assigned to this node.
 const (
 	stepMarked  = 1 // the replica must not be opened
 	stepRemoved = 2 // the replica is no longer a voter, and its data must be wiped
-	stepWiped   = 3 // its data is deleted, and it starts empty
+	stepWiped   = 3 // the data is deleted, so the replica starts empty
 )
 
-// keyDiscardStep stores the last discard step that a replica has completed.
+// keyDiscardStep is the stable store key for a replica's last completed discard step.
 var keyDiscardStep = []byte("Leaving")
 
 var (
@@ -47,31 +47,31 @@ const (
 
 // discardState tracks a replica that is being discarded.
 type discardState struct {
-	cause  error // nil if the replica is simply no longer wanted
+	cause  error // reason for the rebuild; nil if the replica is merely no longer needed
 	reopen bool
-	closed bool // the replica is closed or was never open; the discard steps wait for this
+	closed bool // whether the replica is closed (or was never open); the discard proceeds only then
 	runs   bool
 }
 
-// Rebuild discards this node's corrupt replica of a group. Once the replica is no longer a voter, it is reopened empty and
-// resynchronizes from the others. Rebuild returns when the corrupt replica is closed for good.
+// Rebuild discards this node's corrupt replica of a group. Once the replica is no longer a voter, it is reopened empty and resynchronized.
+// Rebuild waits only until the corrupt replica is permanently closed.
 func (h *Host) Rebuild(id uint64, cause error) error {
 	return h.beginDiscard(id, nil, &discardState{cause: cause, reopen: true})
 }
 
-// Corrupt is a nonblocking Rebuild that the shared log calls on finding a corrupt entry. It affects only the replica that
-// exists at the time of the call, not a replacement that is opened before the asynchronous close runs.
+// Corrupt is an asynchronous version of Rebuild. The shared log calls it on finding a corrupt entry. Corrupt affects only the current
+// replica. A replacement opened after the call is left alone.
 func (h *Host) Corrupt(id uint64, cause error) {
 	h.mu.Lock()
 	g := cmp.Or(h.groups[id], h.opening[id])
 	h.mu.Unlock()
-	if g != nil { // otherwise the next open finds the corruption
+	if g != nil { // if no replica is open, the next open will find the corruption
 		go h.reportCorrupt(g, cause)
 	}
 }
 
-// Spares reports whether a group stays available while this node's replica resynchronizes. That requires a majority made up
-// of other replicas that are alive and not known to lag.
+// Spares reports whether a group would stay available while the local replica resynchronizes. The other replicas must form a majority on
+// their own. A replica counts only if it is alive and not known to lag.
 func (h *Host) Spares(id uint64, alive func(serverID string) bool) bool {
 	g, ok := h.Group(id)
 	if !ok {
@@ -91,16 +91,16 @@ func (h *Host) Spares(id uint64, alive func(serverID string) bool) bool {
 	return s.Leader != "" && well > others/2
 }
 
-// reportCorrupt is like Rebuild, but for the specific replica g. It does nothing if g is already closed, because the report
-// does not apply to a replica opened since.
+// reportCorrupt is like Rebuild, but for the specific replica g. It does nothing if g is already closed, because the corruption report does
+// not apply to g's replacement.
 func (h *Host) reportCorrupt(g *Group, cause error) {
 	if err := h.beginDiscard(g.id, g, &discardState{cause: cause, reopen: true}); err != nil {
 		g.logger.Error("corrupt replica did not stop cleanly", "error", err)
 	}
 }
 
-// Discard removes this node's replica of a group, if it has one, because the replica is no longer placed here. It
-// returns quickly and may be called again at any time. A later Ensure opens an empty replica.
+// Discard removes the local replica, if any, of a group that is no longer assigned to this node. It returns quickly and may be called again
+// at any time. A later Ensure opens an empty replica.
 func (h *Host) Discard(id uint64) error {
 	h.mu.Lock()
 	if l := h.discarding[id]; l != nil {
@@ -131,7 +131,7 @@ func (h *Host) Discard(id uint64) error {
 	return h.beginDiscard(id, nil, &discardState{})
 }
 
-// empty reports whether this node has no stored data that would let it vote in or serve the group.
+// empty reports whether this node has no stored data for a group. Without data, the node can neither vote nor serve the group.
 func (h *Host) empty(id uint64) (bool, error) {
 	stable, err := h.cfg.Stable(id)
 	if err != nil {
@@ -202,8 +202,8 @@ func (h *Host) beginDiscard(id uint64, only *Group, l *discardState) error {
 	return err
 }
 
-// isOnlyReplica reports whether this node has a group's only replica. A corrupt sole replica cannot be resynchronized and
-// cannot harm other replicas, so the node tries to read it again at the next start.
+// isOnlyReplica reports whether this node has a group's only replica. If such a replica is corrupt, there are no peers to copy from and no
+// peers to harm. The node therefore keeps the data and tries to read it again at the next start.
 func (h *Host) isOnlyReplica(id uint64) bool {
 	return slices.Equal(h.cfg.Replicas(id), []string{h.cfg.Self})
 }
@@ -311,7 +311,7 @@ func (h *Host) retryStep(ctx context.Context, id uint64, notYet string, step fun
 	}
 }
 
-// requestRemoval asks each of the other replicas, once, to remove this node from the group.
+// requestRemoval asks the other replicas to remove this node from the group. It tries each replica once.
 func (h *Host) requestRemoval(ctx context.Context, id uint64) error {
 	err := errNoOtherReplica
 	for _, other := range h.cfg.Replicas(id) {
@@ -328,7 +328,7 @@ func (h *Host) requestRemoval(ctx context.Context, id uint64) error {
 	return err
 }
 
-// Damaged lists the replicas on this node that are closed because they are corrupt.
+// Damaged lists the local replicas that were closed because of corruption.
 func (h *Host) Damaged() map[uint64]error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -341,8 +341,7 @@ func (h *Host) Damaged() map[uint64]error {
 	return list
 }
 
-// removeReplica removes a replica from the group, which this node leads. It returns when a configuration without
-// that replica is committed.
+// removeReplica removes a replica from the group and waits for the new configuration to commit. This node must be the leader.
 func (g *Group) removeReplica(serverID string) error {
 	s := g.Status()
 	switch {

@@ -15,7 +15,7 @@ import (
 
 var errFlipped = errors.New("a bit is flipped")
 
-// reopened returns the replica that is open now, which changes after a rebuild.
+// reopened returns the currently open replica. After a rebuild, that is a new Group.
 func (p *process) reopened() *Group {
 	g, _ := p.host.Group(theGroup)
 	return g
@@ -132,7 +132,7 @@ func TestRebuildResumesWhenDiskSpaceIsFreed(t *testing.T) {
 	})
 }
 
-// A replica that has lost its votes is resynchronized from the others. A sole voter continues with its data.
+// A replica that has lost its Raft hard state is resynchronized from its peers. A sole voter continues with its own data.
 func TestReplicaRecoversFromLostVotes(t *testing.T) {
 	for name, replicas := range map[string][]string{"three": three, "alone": three[:1]} {
 		t.Run(name, func(t *testing.T) {
@@ -188,8 +188,8 @@ type unreadable struct{ Entries }
 
 func (unreadable) FirstIndex() (uint64, error) { return 0, log.ErrCorrupt }
 
-// A former recovery source must keep its recovery epoch when it loses its data. Otherwise the recovery would appear not to
-// have started, and the other replicas could not resynchronize the source.
+// A former recovery source must keep its recovery epoch even if it loses its data. Otherwise the recovery would look as if it had never
+// started, and the other replicas could not resynchronize the source.
 func TestRecoveryEpochSurvivesTheLossOfVotesAndLog(t *testing.T) {
 	snapshots, stable := raft.NewInmemSnapshotStore(), raft.NewInmemStore()
 	if _, err := snapshots.Create(raft.SnapshotVersionMax, 9, peer.FirstTerm(2)+3, raft.Configuration{}, 1, nil); err != nil {
@@ -203,8 +203,8 @@ func TestRecoveryEpochSurvivesTheLossOfVotesAndLog(t *testing.T) {
 	}
 }
 
-// A corrupt replica does not vote, even while there is no leader to remove it. It has lost entries that it
-// acknowledged, which in this test the third replica never received.
+// A corrupt replica does not vote, even while there is no leader to remove it. In this test, the corrupt replica has lost acknowledged
+// entries, and the third replica never received those entries.
 func TestCorruptReplicaDoesNotVote(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -319,7 +319,7 @@ func TestReplicaWithOnlyIngestedBodiesIsNotEmpty(t *testing.T) {
 	})
 }
 
-// A log and snapshots that are inconsistent with each other are detected before Raft starts.
+// An inconsistency between the log and the snapshots is detected before Raft starts.
 func TestUnusableDataIsRebuilt(t *testing.T) {
 	ways := map[string]func(d *disk){
 		"no snapshot":     func(d *disk) { d.snapshots.clear() },

@@ -12,11 +12,11 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A replica that was closed as corrupt must not vote, but most of its data may be readable. It can still be the source of a forced
-// recovery, because votes from before the new recovery epoch do not matter. The recovery uses the replica's snapshot, and its log up to the
-// first entry that cannot be applied.
+// A corrupt replica must not vote, but most of its data may still be readable. The replica can therefore be the source of a forced
+// recovery. This is safe because votes from earlier recovery epochs do not matter. The recovery uses the replica's snapshot, plus the log
+// up to the first unusable entry.
 
-// ClosedReplica asks a node, possibly this one, how much of its corrupt replica of a group is still readable.
+// ClosedReplica asks a node how much of its corrupt replica is still readable. The node may be local or remote.
 func (h *Host) ClosedReplica(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error) {
 	if serverID == h.cfg.Self {
 		return h.inspectClosed(group)
@@ -98,8 +98,8 @@ func readOrReconstruct(entries Entries, index uint64) (e raft.Log, err error) {
 	return e, err
 }
 
-// salvage allows a corrupt replica to be opened as the recovery source. It gets one attempt, so that a replica that
-// fails again is not chosen by every later recovery.
+// salvage allows a corrupt replica to be opened as the recovery source. The replica gets only one attempt. Otherwise every later recovery
+// could choose the same failing replica.
 func (h *Host) salvage(id uint64, stable raft.StableStore) error {
 	c, err := h.inspectClosed(id)
 	if err != nil {

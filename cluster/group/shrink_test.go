@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// configurationHook calls hook before and after it stores a configuration.
+// configurationHook is a log that calls a hook before and after storing a Raft configuration.
 type configurationHook struct {
 	Entries
 	hook func(stored bool)
@@ -24,8 +24,8 @@ func (c configurationHook) StoreLogs(entries []*raft.Log) error {
 	return c.Entries.StoreLogs(entries)
 }
 
-// A node is forgotten only after Members no longer lists it as a voter. No matter when both nodes crash, the remaining
-// replica must either continue alone or depend only on a node that is still allowed to return.
+// A node is forgotten only after Group.Members stops listing it as a voter. Both nodes may crash at any point during the shrink. Afterward,
+// the remaining replica must either work alone, or depend only on a node that has not been forgotten.
 func TestGroupRecoversFromCrashWhileShrinkingToOneReplica(t *testing.T) {
 	for _, step := range []string{"transferred", "removal not stored", "removal stored", "reported"} {
 		for _, both := range []bool{false, true} {

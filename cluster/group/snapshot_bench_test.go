@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// BenchmarkSnapshot measures how long a snapshot blocks the state machine. The state has ten million messages, in
-// batches of 64, in either one queue or 20,000.
+// BenchmarkSnapshot measures how long a snapshot blocks the state machine. The state has ten million messages, published in batches of 64.
+// The messages are either all in one queue or spread over 20,000 queues.
 func BenchmarkSnapshot(b *testing.B) {
 	const messages, batch = 10_000_000, 64
 	for _, queues := range []int{1, 20_000} {

@@ -12,8 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// ingestSyncBytes is how much payload is ingested between two syncs. An interrupted transfer resumes after the
-// last sync.
+// ingestSyncBytes is the number of payload bytes to ingest between syncs. An interrupted transfer resumes from the last sync.
 const ingestSyncBytes = 4 << 20
 
 var errSuperseded = errors.New("snapshot transfer was superseded by a newer transfer")
@@ -26,18 +25,20 @@ type snapshotPayload struct {
 	mu       sync.Mutex
 	number   int    // identifies the incoming transfer
 	term     uint64 // term of the sending leader
-	received uint64 // transfers in that term have stored all bodies up to this index
+	received uint64 // index up to which all bodies are stored; valid only for the sender's term
 }
 
-// liveEntry is an entry and the ordinals of its unsettled messages.
+// liveEntry identifies a log entry and lists the ordinals of its unsettled messages.
 type liveEntry struct {
 	index    uint64
 	ordinals []uint32
 }
 
-// Send sends the bodies of the entries that currently have unsettled messages. Omitting messages settled since the snapshot is safe,
-// because the receiver cannot read messages until it has applied those settlements. Send also skips compacted bodies whose settlement is
-// not applied here yet. Waiting for it could deadlock, because the commit may need the receiver.
+// Send sends the bodies of the currently unsettled messages. It is safe to omit messages settled after the snapshot, because the receiver
+// reads no messages until it has applied those settlements.
+//
+// Send also skips an already compacted body, even if this replica has not applied the settlement yet. Waiting for the settlement could
+// deadlock, because committing it may need the receiver's acknowledgement.
 func (b *snapshotPayload) Send(serverID string, have, through uint64, to func(index, term uint64, payload []byte) error) (settledBy uint64, err error) {
 	g := b.group
 	g.holds.begin(serverID, through)
@@ -62,7 +63,7 @@ func (b *snapshotPayload) send(e liveEntry, to func(index, term uint64, payload 
 		if b.group.fsm.needs(e.index) {
 			return err
 		}
-		return nil // compacted: settled since the lookup, or by an entry that is not applied yet
+		return nil // already compacted: the messages were settled after the lookup, or by an unapplied entry
 	}
 	if err != nil {
 		return err
@@ -70,8 +71,8 @@ func (b *snapshotPayload) send(e liveEntry, to func(index, term uint64, payload 
 	return to(e.index, term, queue.Thin(payload, e.ordinals))
 }
 
-// Receive starts to ingest a snapshot payload. It resumes an interrupted transfer only in the same term. The old leader skipped the
-// messages that it knew were settled, but a new leader may still count them as unsettled and have to send them.
+// Receive starts to ingest a snapshot payload. It resumes an interrupted transfer only within the same term. The old leader skipped settled
+// messages, but a new leader may still consider those messages unsettled and need to send them.
 func (b *snapshotPayload) Receive(term uint64) peer.BodySink {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -90,8 +91,7 @@ type payloadSink struct {
 	pending int // bytes
 }
 
-// Have returns the index up to which this replica has all bodies, because it has applied the entries or received
-// them in an earlier transfer.
+// Have returns the index up to which this replica has all bodies. The bodies come from applied entries or an earlier transfer.
 func (s *payloadSink) Have() uint64 {
 	s.payload.mu.Lock()
 	defer s.payload.mu.Unlock()
@@ -153,8 +153,8 @@ func (s *payloadSink) Finish(settledBy uint64) error {
 	return s.payload.group.awaitSettlement(settledBy)
 }
 
-// keySettledBy stores the log index by which every message omitted from a snapshot payload is settled. Until that index is
-// applied, the state may still count those messages as unsettled.
+// keySettledBy is the stable store key for a log index. All messages omitted from a snapshot payload are settled at or before that index.
+// Until the index is applied, the state may still list those messages as unsettled.
 var keySettledBy = []byte("SettledBy")
 
 // awaitSettlement stores settledBy durably, before Raft installs the snapshot.
@@ -188,7 +188,7 @@ func (f *fsm) position() uint64 {
 	return f.last
 }
 
-// settledBy returns the index by which every message that has no body on this node is settled.
+// settledBy returns the log index by which all messages without a local body are settled.
 func (f *fsm) settledBy() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -221,7 +221,7 @@ type window struct {
 
 const (
 	leastWindow  = 64
-	windowWeight = 32 << 10 // approximate number of messages plus entries per chunk
+	windowWeight = 32 << 10 // target chunk size; each message and each entry counts as 1
 )
 
 func (w *window) more() bool { return w.next <= w.last && w.next > 0 }

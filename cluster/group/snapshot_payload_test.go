@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A snapshot transfer resumes only from the same leader. A new leader may have to send bodies that the previous leader
-// skipped as settled.
+// A snapshot transfer resumes only with the same leader. The old leader skipped settled messages, but a new leader may need to send their
+// bodies.
 func TestSnapshotTransferRestartsAfterLeaderChange(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
@@ -21,14 +21,14 @@ func TestSnapshotTransferRestartsAfterLeaderChange(t *testing.T) {
 		}
 		must(t, again.Adopt(200, 2, make([]byte, 1)))
 		other := c.Receive(4)
-		must(t, again.(*payloadSink).sync()) // a write of the old transfer that was still in flight
+		must(t, again.(*payloadSink).sync()) // simulate a late write from the old transfer
 		if have := other.Have(); have != p.group.fsm.position() {
 			t.Errorf("another leader resumes after %d", have)
 		}
 	})
 }
 
-// After a power failure, the only up-to-date replica cannot commit until a follower has caught up from a snapshot. The leader
+// After a power failure, the only up-to-date replica becomes leader. It cannot commit until a follower has caught up from a snapshot. It
 // must therefore send the snapshot before applying its own log.
 func TestRestartedLeaderSendsASnapshotBeforeItCanCommit(t *testing.T) {
 	bubble(t, func(t *testing.T) {

@@ -17,12 +17,12 @@ import (
 // fields select the defaults.
 type SnapshotLimits struct {
 	Bytes    int64  // log bytes between snapshots; default 32 MiB
-	Entries  uint64 // entries between snapshots, which a restart replays; default 16,384
-	Trailing int64  // bytes of log that Raft keeps; default 16 MiB
-	// TrailingEmpty limits the log bytes that an idle group without messages keeps. The default is 256 KiB.
+	Entries  uint64 // entries between snapshots; limits the replay after a restart; default 16,384
+	Trailing int64  // log bytes kept after a snapshot; default 16 MiB
+	// TrailingEmpty limits the log bytes kept by an idle, empty group. The default is 256 KiB.
 	TrailingEmpty int64
-	// TrailingHeld limits the log bytes that are kept for a follower that is receiving a snapshot and will need the
-	// entries after it. The default is 1 GiB.
+	// TrailingHeld limits the log bytes kept during a snapshot transfer. The receiving follower will need the entries that follow the
+	// snapshot. The default is 1 GiB.
 	TrailingHeld int64
 }
 
@@ -36,15 +36,16 @@ func (l SnapshotLimits) withDefaults() SnapshotLimits {
 }
 
 const (
-	// never is an interval long enough to disable Raft's own snapshot timer, which considers only the entry count and wakes
+	// never is an interval long enough to disable Raft's own snapshot timer. That timer considers only the entry count, and would wake
 	// every group periodically.
 	never = 100 * 365 * 24 * time.Hour
-	// snapshotPause is how long a group waits after a snapshot that failed.
+	// snapshotPause is the retry delay after a failed snapshot.
 	snapshotPause = time.Second
-	// holdTime is how long the entries after a snapshot are kept for a follower that received the snapshot but went silent
-	// before catching up.
+	// holdTime is the grace period for a follower that receives a snapshot and then stops responding. During this period, the leader keeps
+	// the entries that follow the snapshot.
 	holdTime = 30 * time.Second
-	// holdSlack is how many extra entries are kept. Raft counts retention from the end of the log, which grows in the meantime.
+	// holdSlack is the number of extra entries to keep for a snapshot receiver. Raft counts retained entries from the end of the log, and
+	// the log may grow before Raft truncates it.
 	holdSlack = 256
 )
 
@@ -81,8 +82,8 @@ func (g *Group) lastSnapshot() {
 	}
 }
 
-// trail sets how many entries Raft keeps: those after index, plus any that followers receiving a snapshot need. Entries
-// up to atLeast are never kept.
+// trail configures Raft to keep the entries after index. Earlier entries are also kept if a snapshot receiver needs them, but entries up to
+// atLeast are always dropped.
 func (g *Group) trail(index, atLeast uint64) {
 	last := g.raft.LastIndex()
 	index = max(atLeast, g.holds.lowest(index, g.transport.LastIndex))
@@ -97,7 +98,7 @@ func (g *Group) trail(index, atLeast uint64) {
 	}
 }
 
-// holds tracks the snapshots that are being sent to followers, so that the entries after them are kept.
+// holds tracks snapshot transfers to followers, so that the log keeps the entries that follow each snapshot.
 type holds struct {
 	mu       sync.Mutex
 	byServer map[string]hold
@@ -129,7 +130,7 @@ func (h *holds) end(serverID string, sent bool) {
 	h.byServer[serverID] = s
 }
 
-// lowest returns the index up to which the log may be truncated: at most the given index, less if a snapshot receiver needs it.
+// lowest returns the index up to which the log may be truncated. It lowers the given index if a snapshot receiver needs earlier entries.
 func (h *holds) lowest(natural uint64, progress func(string) (uint64, time.Time)) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -61,7 +61,7 @@ func firstIndex(t testing.TB, p *process) uint64 {
 	return first
 }
 
-// Raft releases the entries before a snapshot, except for the trailing bytes. Unsettled messages stay readable.
+// Raft truncates the entries before a snapshot, except for SnapshotLimits.Trailing bytes. Unsettled messages stay readable.
 func TestSnapshotsReleaseTheLog(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
@@ -89,7 +89,7 @@ func TestSnapshotsReleaseTheLog(t *testing.T) {
 	})
 }
 
-// Publishers may be blocked until a large log is released, so releasing it must not depend on further growth.
+// A large log can block publishers by filling the disk. Truncating the log must therefore not depend on further publishes.
 func TestIdleGroupReleasesItsLog(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -124,8 +124,8 @@ func TestIdleGroupTakesNoSnapshots(t *testing.T) {
 	})
 }
 
-// A follower returns after the entries that it needs were released. It receives the state and the bodies, including
-// those of dead-lettered messages.
+// A follower returns after the leader has truncated the missed entries. The follower receives a snapshot and all message bodies, including
+// the bodies of dead letters.
 func TestFollowerThatLagsGetsSnapshotAndBodies(t *testing.T) {
 	for _, wiped := range []bool{false, true} {
 		t.Run(fmt.Sprintf("wiped %v", wiped), func(t *testing.T) {
@@ -204,8 +204,8 @@ func (r *compactingLog) first() uint64 {
 	return first
 }
 
-// A message that is live in a snapshot may be settled and compacted before its body is sent. The body is omitted, and
-// the receiver does not serve until it has applied the settlement.
+// A message in a snapshot may be settled and compacted before the leader sends the body. The leader then omits the body. The receiver
+// serves no clients until it has applied the settlement.
 func TestBodyCompactedAfterTheSnapshotIsOmitted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
@@ -252,8 +252,7 @@ func TestBodyCompactedAfterTheSnapshotIsOmitted(t *testing.T) {
 	})
 }
 
-// Before a crash, messages that are live in the last snapshot may have been settled and compacted. The entries after
-// the snapshot account for them.
+// Messages in the last snapshot may be settled and compacted before a crash. At restart, replaying the log settles them again.
 func TestRestartAfterCompactingMessagesLiveInTheSnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
@@ -283,7 +282,7 @@ func TestRestartAfterCompactingMessagesLiveInTheSnapshot(t *testing.T) {
 	})
 }
 
-// A leader that lacks the body of an unsettled message does not serve. Its replica is rebuilt.
+// If a leader lacks the body of an unsettled message, it serves no clients, and its replica is rebuilt.
 func TestLeaderMissingAMessageBodyIsRebuilt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
@@ -354,7 +353,7 @@ func TestSnapshotWithoutMessageBodiesIsRefused(t *testing.T) {
 	})
 }
 
-// An I/O error while writing a snapshot stops the node, as it does for the log. On a full disk the snapshot is retried.
+// An I/O error in a snapshot write stops the node, like an I/O error in a log write. If the disk is merely full, the write is retried.
 func TestAFailingDiskStopsTheHost(t *testing.T) {
 	for _, broken := range []error{syscall.EIO, syscall.ENOSPC} {
 		bubble(t, func(t *testing.T) {

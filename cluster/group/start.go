@@ -75,14 +75,14 @@ func (h *Host) raftConfig(g *Group) *raft.Config {
 	conf.HeartbeatTimeout = h.cfg.HeartbeatTimeout
 	conf.ElectionTimeout = h.cfg.HeartbeatTimeout
 	conf.LeaderLeaseTimeout = h.cfg.HeartbeatTimeout
-	// CommitTimeout is how often an idle leader sends the commit index, which otherwise travels with new entries. Followers do not need it
-	// urgently, and a shorter timeout would make every idle group send more messages.
+	// CommitTimeout is the interval at which an idle leader sends the commit index. A busy leader sends the index with new entries.
+	// Followers do not need the index urgently, and a shorter interval would add Raft traffic for every idle group.
 	conf.CommitTimeout = 2 * h.cfg.HeartbeatTimeout
-	conf.MaxAppendEntries = maxAppendEntries // each is a batch of up to 256 KiB
+	conf.MaxAppendEntries = maxAppendEntries // each entry is a batch of up to 256 KiB
 	conf.BatchApplyCh = true
 	conf.SnapshotInterval = never // the group triggers its own snapshots
 	conf.SnapshotThreshold = math.MaxUint64
-	conf.TrailingLogs = math.MaxUint64 // keep the whole log; each snapshot then sets the limit
+	conf.TrailingLogs = math.MaxUint64 // keep the whole log at first; each snapshot updates this setting
 	conf.ShutdownOnRemove = false      // only the Host shuts Raft down
 	conf.NoLegacyTelemetry = true
 	conf.NotifyCh = g.changes
@@ -90,8 +90,8 @@ func (h *Host) raftConfig(g *Group) *raft.Config {
 	return conf
 }
 
-// firstConfiguration writes the initial configuration of a group that has no state. It replaces raft.BootstrapCluster,
-// which fails permanently after a crash between its two writes (the term, then the entry).
+// firstConfiguration writes the initial Raft configuration of a new group. It replaces raft.BootstrapCluster, which writes the term and
+// then the entry. After a crash between those writes, BootstrapCluster would fail permanently.
 func (g *Group) firstConfiguration(snapshots raft.SnapshotStore, initial []string) error {
 	last, err := g.entries.LastIndex()
 	if err != nil || last > 0 {

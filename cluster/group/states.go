@@ -8,7 +8,7 @@ type Digest struct {
 	Last    uint64 `json:"last"` // last applied index
 	Level   uint64 `json:"level"`
 	Hash    uint64 `json:"hash,string"`
-	Batches uint64 `json:"batches"` // published batches; those from before the cluster level that added this counter are omitted
+	Batches uint64 `json:"batches"` // publish batches applied since the cluster level that introduced this counter
 }
 
 // Digest hashes the whole state. No entry is applied meanwhile.

@@ -15,15 +15,15 @@ type Figures struct {
 	Leading   bool
 	Leader    string // ServerID; empty if unknown
 	Term      uint64
-	Elections uint64 // terms that have begun since the replica was opened here
-	Lately    uint64 // elections of the last hour, as this replica has seen them
+	Elections uint64 // number of new terms since the replica was opened
+	Lately    uint64 // number of elections seen by this replica in the last hour
 	Last      uint64 // last log index
 	Committed uint64
 	Applied   uint64
 	LedSince  time.Time     // when this node became leader; zero on a follower
-	Contact   time.Time     // last contact with the leader; zero on the leader, or if there was none
-	Pending   int           // batches proposed on this node that await their result
-	Latency   time.Duration // time from proposal to apply of the last completed batch; 0 if none
+	Contact   time.Time     // time of the last contact with the leader; zero on the leader or before any contact
+	Pending   int           // number of local proposals awaiting a result
+	Latency   time.Duration // propose-to-apply time of the last completed batch, or 0
 
 	Snapshot      uint64 // index of the newest snapshot; 0 if there is none
 	SnapshotBytes int
@@ -36,9 +36,9 @@ type Figures struct {
 type Follower struct {
 	ServerID string
 	Voter    bool
-	Last     uint64    // last log index that it reported
-	Behind   int64     // estimated bytes of the entries that it lacks
-	Heard    time.Time // time of its last report; zero if there was none
+	Last     uint64    // last log index reported by the follower
+	Behind   int64     // estimated size of the follower's missing entries, in bytes
+	Heard    time.Time // time of the follower's last response, or zero
 }
 
 // Figures returns the statistics of this replica.
@@ -72,8 +72,8 @@ func (g *Group) Figures() Figures {
 	return f
 }
 
-// Lacks returns the lag of a follower whose log ends at index last: the estimated bytes that it lacks, and when the
-// first missing entry was appended (zero if unknown). It may read from disk.
+// Lacks returns a follower's lag, given the follower's last log index. The results are the estimated size of the missing entries and the
+// append time of the first missing entry (zero if unknown). Lacks may read from disk.
 func (g *Group) Lacks(last uint64) (bytes int64, since time.Time) {
 	if last >= g.raft.LastIndex() {
 		return 0, since
@@ -91,8 +91,8 @@ func (g *Group) Lacks(last uint64) (bytes int64, since time.Time) {
 
 // HostFigures are the combined statistics of all replicas on a node.
 type HostFigures struct {
-	Damaged int           // corrupt replicas that are closed until they can resynchronize
-	Rebuilt uint64        // replicas reopened to resynchronize since the process started
+	Damaged int           // number of corrupt replicas, closed and awaiting resynchronization
+	Rebuilt uint64        // number of replicas rebuilt since the process started
 	Answers log.Histogram // time from proposal to apply, for batches proposed on this node
 	Applied log.Histogram // time that local replicas took to apply each batch of committed entries
 }

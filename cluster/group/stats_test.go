@@ -43,14 +43,14 @@ func TestStatisticsTrackLeaderAndProgress(t *testing.T) {
 		before := rest[0].group.Figures()
 		l.kill()
 		awaitLeading(t, rest)
-		time.Sleep(5 * time.Second) // wait until both know the new leader
+		time.Sleep(5 * time.Second) // wait until both surviving nodes know the new leader
 		if after := rest[0].group.Figures(); after.Elections <= before.Elections || after.Lately <= before.Lately {
 			t.Errorf("%d elections, %d in the last hour; before the leader died %d and %d", after.Elections, after.Lately, before.Elections, before.Lately)
 		}
 	})
 }
 
-// The leader reports that a stopped follower lacks everything written since it stopped.
+// A stopped follower's reported lag covers everything written after the stop.
 func TestFollowerLagIsReported(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps := newWorld(t).startThree()

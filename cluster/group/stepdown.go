@@ -6,9 +6,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A disk stall blocks Raft's main loop, so the transport steps down on Raft's behalf. The group then stops serving
-// immediately. If the engine kept running, it would see its consumers move to the new leader and would delete their queues as
-// unused.
+// A disk stall blocks Raft's main loop, so the transport steps down on Raft's behalf. The group must then stop its engine immediately.
+// Otherwise the engine would see its consumers leave for the new leader, and would wrongly delete their queues as unused.
 
 // maxAppendEntries is Raft's batch size, and also the capacity of its queue of proposals.
 const maxAppendEntries = 64
@@ -20,7 +19,7 @@ type leadership struct {
 	end   context.CancelFunc
 }
 
-// stepDown is called by the transport when it has given up the leadership of term.
+// stepDown is called after the transport has given up leadership in the given term.
 func (g *Group) stepDown(term uint64) {
 	g.steppedDownIn.Store(term)
 	if l := g.leadership.Load(); l != nil && l.term == term {
@@ -34,10 +33,10 @@ func (g *Group) steppedDown() bool {
 	return term != 0 && term == g.raft.CurrentTerm()
 }
 
-// submit passes a batch to Raft, blocking while Raft's queue is full. If the transport steps down during that wait, submit
-// returns so that the caller can switch to the new leader. The caller holds proposing.
+// submit passes a batch to Raft, blocking while Raft's queue is full. If the transport steps down during that wait, submit returns so that
+// the caller can switch to the new leader. The caller holds g.proposing.
 func (g *Group) submit(batch []byte) raft.ApplyFuture {
-	if len(g.proposals) < maxAppendEntries/2 { // cannot block: Raft's queue has room, even if barriers fill the other half
+	if len(g.proposals) < maxAppendEntries/2 { // ApplyLog cannot block: proposals fill under half of Raft's queue, leaving the rest for barriers
 		return g.raft.ApplyLog(raft.Log{Data: batch}, proposeTimeout)
 	}
 	var ended <-chan struct{}

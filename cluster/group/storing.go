@@ -14,9 +14,9 @@ var errCutOff = errors.New("the replica is being closed and stores no more entri
 // StoreLog is StoreLogs for one entry.
 func (l *raftLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs appends entries. If a failure leaves Raft's in-memory state inconsistent with the disk, the replica is isolated
-// before Raft continues, and then reopened from disk. It stores nothing in the meantime, so it can neither commit an entry
-// nor snapshot the wrong configuration.
+// StoreLogs appends entries. A failed append can leave Raft's in-memory state inconsistent with the disk. In that case, StoreLogs isolates
+// the replica before returning, and the host reopens the replica from disk. An isolated replica stores nothing, so it can neither commit an
+// entry nor snapshot the wrong configuration.
 func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	g := l.group
 	if g.isCutOff.Load() {
@@ -32,7 +32,7 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 			if r := l.raft.Load(); r != nil && (stored > 0 || divergesFromDisk(r, entries)) {
 				g.isCutOff.Store(true)
 				g.closeTransport()
-				go g.host.reopen(g, "failed to store entries that Raft depends on: "+err.Error()) // stops Raft, which waits for this call
+				go g.host.reopen(g, "failed to store entries that Raft depends on: "+err.Error()) // asynchronous: reopen stops Raft, which is waiting for this call
 			}
 			return err
 		}
@@ -41,8 +41,8 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	return nil
 }
 
-// firstAppend returns the longest prefix of entries that fits in one log append, but at least one entry. A leader stores all
-// waiting proposals at once, and a few maximum-size messages together exceed the append limit.
+// firstAppend returns as many leading entries as fit in one log append, and always at least one entry. Splitting is needed because a leader
+// stores all waiting proposals at once. A few maximum-size messages are enough to exceed the append limit.
 func firstAppend(entries []*raft.Log) []*raft.Log {
 	size := 0
 	for i, e := range entries {
@@ -54,9 +54,9 @@ func firstAppend(entries []*raft.Log) []*raft.Log {
 	return entries
 }
 
-// divergesFromDisk reports whether hashicorp/raft continues with wrong state after it failed to store
-// entries. A leader adopts a new configuration whether or not the entry was stored. A follower that has
-// truncated a conflict still believes that its log ends where it did before.
+// divergesFromDisk reports whether a failure to store these entries leaves hashicorp/raft with incorrect state. There are two cases. A
+// leader adopts a new configuration even if the entry was not stored. A follower keeps its old last index even though it has truncated
+// conflicting entries.
 func divergesFromDisk(r *raft.Raft, entries []*raft.Log) bool {
 	if r.State() == raft.Leader {
 		return slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type == raft.LogConfiguration })

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// rejecting is a log that fails the appends that a test selects.
+// rejecting is a log that fails selected appends.
 type rejecting struct {
 	Entries
 	rejects func(*raft.Log) bool
@@ -29,7 +29,7 @@ func (r rejecting) StoreLogs(entries []*raft.Log) error {
 	return r.Entries.StoreLogs(entries)
 }
 
-// rejectOnce makes one append of that entry type fail. The test selects the node through the returned value.
+// rejectOnce makes one append of the given entry type fail. To select the node, store it in the returned pointer.
 func (w *world) rejectOnce(kind raft.LogType) *atomic.Pointer[process] {
 	full := new(atomic.Pointer[process])
 	w.wrap = func(id string, e Entries) Entries {
@@ -41,7 +41,7 @@ func (w *world) rejectOnce(kind raft.LogType) *atomic.Pointer[process] {
 	return full
 }
 
-// awaitOpen points p at its current replica, which may have been reopened.
+// awaitOpen waits for p's replica to be open and updates p.group, because the replica may have been reopened.
 func awaitOpen(t *testing.T, p *process) {
 	t.Helper()
 	synctest.Wait()
@@ -85,7 +85,8 @@ func TestMembershipChangeThatWasNotStoredHasNoEffect(t *testing.T) {
 	}
 }
 
-// Raft acts on a voter's removal even if storing it fails. The leader of a two-node group must not then commit alone.
+// Raft applies a voter's removal even if the configuration entry could not be stored. In a two-node group, this must not let the leader
+// commit alone.
 func TestFailedVoterRemovalDoesNotLetLeaderCommitAlone(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -129,7 +130,7 @@ func TestFollowerAppliesMembershipChangeOnlyOnceStored(t *testing.T) {
 	})
 }
 
-// If Raft truncates conflicting entries and then fails to store the new ones, its in-memory last index is wrong.
+// If Raft truncates conflicting entries and then fails to store their replacements, Raft's cached last index is wrong.
 func TestFailedAppendAfterTruncationReopensTheReplica(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -160,7 +161,7 @@ func TestFailedAppendAfterTruncationReopensTheReplica(t *testing.T) {
 	})
 }
 
-// counting is a log that records the sizes of its appends, and fails after some of them.
+// counting is a log that records the size of each append. It fails after failAfter successful appends.
 type counting struct {
 	Entries
 	sizes     []int

@@ -18,25 +18,24 @@ const (
 	maxRetryPause = time.Minute
 )
 
-// transfers records the leadership transfers that failed in the current term.
+// transfers records the failed leadership transfers of the current term.
 //
-// A follower that refused is retried after a pause. A follower that timed out must not be retried until it
-// has caught up: hashicorp/raft leaves the abandoned request in the follower's channel, which holds one
-// request, until replication makes progress. A second transfer would block on that channel while the
-// leader refuses all proposals (raft.go, leadershipTransfer).
+// A refused transfer is retried after a pause. A timed-out transfer must not be retried until the follower has caught up. The reason is in
+// hashicorp/raft (raft.go, leadershipTransfer): the abandoned request stays in a per-follower channel of capacity 1 until replication makes
+// progress. A second transfer would block on that channel, and the leader would refuse all proposals meanwhile.
 type transfers struct {
 	running atomic.Bool // a transfer is in progress
 
 	mu       sync.Mutex
 	term     uint64
-	failed   map[string]time.Time // retry time by follower; zero means wait until the follower catches up
+	failed   map[string]time.Time // earliest retry time for each follower; zero means wait until the follower catches up
 	timeouts map[string]timeout
 }
 
 // timeout tracks the timed-out leadership transfers to one follower.
 type timeout struct {
 	index uint64        // the leader's last index at the latest timeout
-	pause time.Duration // before the next attempt; doubles with each timeout
+	pause time.Duration // delay before the next attempt; doubles with each timeout
 }
 
 func (t *transfers) mayTry(term uint64, to string) bool {
@@ -62,7 +61,7 @@ func (t *transfers) fail(term uint64, to string, until time.Time) {
 	t.failed[to] = until
 }
 
-// timedOut records a transfer that timed out while the leader's log ended at index.
+// timedOut records a timed-out transfer. The index argument is the leader's last log index.
 func (t *transfers) timedOut(term uint64, to string, index uint64) {
 	t.fail(term, to, time.Time{})
 	t.mu.Lock()
@@ -70,8 +69,8 @@ func (t *transfers) timedOut(term uint64, to string, index uint64) {
 	t.timeouts[to] = timeout{index, min(max(2*t.timeouts[to].pause, refusedPause), maxRetryPause)}
 }
 
-// progressed schedules a retry of a timed-out transfer once the follower has the entries that the transfer waited for. The
-// retry delay also gives Raft's replication goroutine time to drain the abandoned request from its channel.
+// progressed schedules the retry of a timed-out transfer once the follower has reached the index recorded by timedOut. The retry delay
+// gives Raft's replication goroutine time to drain the abandoned request from its channel.
 func (t *transfers) progressed(term uint64, to string, index uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -82,8 +81,8 @@ func (t *transfers) progressed(term uint64, to string, index uint64) {
 
 var errNoTransferTarget = errors.New("no replica is eligible for leadership transfer")
 
-// transfer transfers leadership to the first candidate that is healthy and eligible, and to which no transfer has
-// failed. It takes at most one election timeout.
+// transfer hands leadership to the first healthy, eligible candidate. It skips candidates with a recent failed transfer. It takes at most
+// one election timeout.
 func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 	if g.isCutOff.Load() {
 		return errNoTransferTarget // Raft would busy-loop trying to send entries that it cannot read
@@ -116,8 +115,8 @@ func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 	return errNoTransferTarget
 }
 
-// transferTo attempts one leadership transfer and records any failure. Another transfer may have failed since the caller
-// chose this follower, so transferTo excludes concurrent transfers and then rechecks the choice.
+// transferTo attempts one leadership transfer and records any failure. A concurrent transfer to the same follower may have just failed. So
+// transferTo first locks out other transfers, then checks again that the follower may be tried.
 func (g *Group) transferTo(to string) error {
 	if !g.transfers.running.CompareAndSwap(false, true) {
 		return raft.ErrLeadershipTransferInProgress

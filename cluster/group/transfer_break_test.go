@@ -8,11 +8,11 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// An interrupted transfer resumes where it ended. The group keeps its leader and term and commits meanwhile.
+// An interrupted snapshot transfer resumes where it stopped. Meanwhile, the group keeps committing under the same leader and term.
 func TestInterruptedSnapshotTransferResumes(t *testing.T) {
 	interruptTransfer(t, []int{200, 400}, func(w *world, follower, _ *process) {
-		cut(w.network, follower)    // isolate it fully, or the other follower would relay the transfer
-		time.Sleep(8 * time.Second) // until the silent connection times out
+		cut(w.network, follower)    // cut all of the follower's links, or the third node would relay the transfer
+		time.Sleep(8 * time.Second) // wait for the silent connection to time out
 		w.network.HealAll()
 	})
 }
@@ -24,8 +24,7 @@ func TestBrokenTransferResumesThroughARelay(t *testing.T) {
 	})
 }
 
-// interruptTransfer sends a backlog to a follower, and calls interrupt each time the number of messages
-// received passes one of the thresholds.
+// interruptTransfer sends a backlog to a follower. It calls interrupt whenever the follower's message count passes a threshold.
 func interruptTransfer(t *testing.T, thresholds []int, interrupt func(w *world, follower, leader *process)) {
 	t.Helper()
 	bubble(t, func(t *testing.T) {
@@ -34,7 +33,7 @@ func interruptTransfer(t *testing.T, thresholds []int, interrupt func(w *world, 
 		ps, l := w.startWithQueue()
 		away := without(ps, l)[0]
 		away.kill()
-		const backlog = 600 // 64 KiB messages: 10 s at the transfer rate
+		const backlog = 600 // number of 64 KiB messages; sending them takes 10 s
 		for i := uint64(1); i <= backlog; i++ {
 			mustPropose(t, l, large(i))
 		}
@@ -82,12 +81,12 @@ func interruptTransfer(t *testing.T, thresholds []int, interrupt func(w *world, 
 	})
 }
 
-// A transfer lasts as long as its size and the rate limit imply. Time is virtual, so nothing else adds to it.
+// A transfer's duration is its size divided by the rate limit. Time is virtual, so there is no other overhead.
 func TestSnapshotTransferObeysItsRateLimit(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const (
 			rate    = 1 << 20
-			backlog = 320 // 64 KiB messages: 20 s at the transfer rate
+			backlog = 320 // number of 64 KiB messages; sending them takes 20 s
 		)
 		w := frequentSnapshots(newWorld(t))
 		w.segments, w.rate = 16<<20, rate
@@ -105,7 +104,7 @@ func TestSnapshotTransferObeysItsRateLimit(t *testing.T) {
 			defer entries.mu.Unlock()
 			return entries.bytes
 		}
-		// Measure from the first bodies, to exclude the time that the leader takes to notice the follower.
+		// Start timing when the first bodies arrive. This excludes the leader's delay in noticing the follower.
 		await(t, "the first bodies", time.Minute, func() bool { return ingested() > 0 })
 		start, before := time.Now(), ingested()
 		await(t, "the snapshot", 5*time.Minute, func() bool { return back.group.fsm.position() >= backlog })
@@ -119,7 +118,7 @@ func TestSnapshotTransferObeysItsRateLimit(t *testing.T) {
 	})
 }
 
-// large is a publish batch of one message of 64 KiB.
+// large returns a publish batch with one 64 KiB message.
 func large(n uint64) []byte {
 	var b queue.Builder
 	body := make([]byte, 64<<10)

@@ -21,7 +21,7 @@ func TestOverlappingTransfersDoNotBlockProposals(t *testing.T) {
 		var calls atomic.Int32
 		leader.host.cfg.Resign = func(context.Context, uint64) func() {
 			if calls.Add(1) == 1 {
-				time.Sleep(1500 * time.Millisecond) // the other transfer times out meanwhile
+				time.Sleep(1500 * time.Millisecond) // wait for the other transfer to time out
 			}
 			return func() {}
 		}

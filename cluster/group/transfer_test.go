@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A follower whose transfer timed out is not retried in that term while it makes no progress.
+// After a transfer times out, the leader does not try the same follower again in that term, unless the follower makes progress.
 func TestATransferThatFailedIsNotTriedAgainInItsTerm(t *testing.T) {
 	var tried transfers
 	may := func(term uint64, to string, want bool) {

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// lostLog is a group's log that becomes unreadable once it stores an entry whose index is >= from.
+// lostLog is a group's log that becomes unreadable once its last index reaches lostLog.from.
 type lostLog struct {
 	Entries
 	from atomic.Uint64 // 0 disables the fault
@@ -62,8 +62,8 @@ func (l *lostLog) LastIndex() (uint64, error) {
 
 func (l *lostLog) IsMonotonic() bool { return true }
 
-// A leader that cannot read its log stays in contact with its followers but cannot replicate, so its proposals never
-// complete. It must still stop, and another node must take over.
+// A leader with an unreadable log still sends heartbeats but cannot replicate, so its proposals never complete. The replica must be able to
+// stop anyway, and another node must take over.
 func TestALeaderThatCannotReadItsLogStops(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -92,7 +92,7 @@ func TestALeaderThatCannotReadItsLogStops(t *testing.T) {
 				t.Errorf("rebuild: %v", err)
 			}
 		case <-time.After(30 * time.Second):
-			own.lost.Store(false) // otherwise the test would hang too
+			own.lost.Store(false) // unblock the replica, so that the test fails instead of hanging
 			t.Error("the replica does not stop")
 			<-rebuilding
 		}
@@ -108,8 +108,8 @@ func TestALeaderThatCannotReadItsLogStops(t *testing.T) {
 	})
 }
 
-// A late corruption report refers to a replica that no longer exists. It must not affect the replacement, even one that
-// is still opening.
+// A corruption report may arrive after the affected replica was discarded. The report must not affect the replacement replica, even while
+// the replacement is still opening.
 func TestLateReportsOfCorruptionAreIgnored(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -147,7 +147,7 @@ func TestLateReportsOfCorruptionAreIgnored(t *testing.T) {
 	})
 }
 
-// Host.Run resumes pending discards. A replica is neither wiped nor reopened before it is closed.
+// When Host.Run resumes a pending discard, it must wait for the replica to close before wiping or reopening it.
 func TestAReplicaIsClosedBeforeItIsWiped(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// BenchmarkAppend stores entries one at a time from each group, on the disk that holds the temporary directory.
+// BenchmarkAppend has each group store one entry at a time. It writes to the real disk, in a temporary directory.
 func BenchmarkAppend(b *testing.B) {
 	for _, size := range []int{1 << 10, 64 << 10} {
 		for _, groups := range []int{1, 4, 12} {

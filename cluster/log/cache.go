@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// entryCost is the memory overhead of an entry: its slot and its map element. It dominates for small entries.
+	// entryCost is the per-entry memory overhead of one slot and one map element. For small entries, the overhead dominates.
 	entryCost = 208
 	// blockSlots is the number of slots that are allocated together.
 	blockSlots = 256
@@ -19,9 +19,9 @@ type cache struct {
 
 	mu     sync.Mutex
 	used   int64
-	slots  map[cacheKey]uint64 // slot numbers, assigned in insertion order
-	blocks []*[blockSlots]slot // starts with the block of the oldest slot
-	first  uint64              // number of the first slot in blocks
+	slots  map[cacheKey]uint64 // each entry's slot number; numbers are assigned in insertion order
+	blocks []*[blockSlots]slot // slot storage; the first block holds the oldest slot
+	first  uint64              // slot number of blocks[0][0]
 	head   uint64              // number of the oldest slot
 	tail   uint64              // number of the next slot to fill
 	seen   uint64              // value of tail at the last call to rest() or age()
@@ -32,7 +32,7 @@ type cacheKey struct {
 	ingested     bool
 }
 
-// slot holds an entry. Removing the entry leaves an empty slot, which is freed once it is the oldest.
+// slot holds a cached entry. Removing the entry only empties the slot. Slots are freed in FIFO order.
 type slot struct {
 	key  cacheKey
 	log  raft.Log

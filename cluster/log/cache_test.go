@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The cache stays near its memory budget, whatever the size of the entries and even if some are removed.
+// The cache stays near its memory budget for any entry size, even if some entries are removed.
 func TestCacheMemoryMatchesItsBudget(t *testing.T) {
 	const budget = 16 << 20
 	heap := func() int64 {
@@ -69,7 +69,7 @@ func TestIdleCacheIsEmptied(t *testing.T) {
 	}
 }
 
-// A trickle of entries does not fill the cache: two calls to cache.age evict an entry even if new ones keep arriving.
+// A trickle of entries does not fill the cache. Two calls to cache.age evict an entry, even if newer entries keep arriving.
 func TestOldEntriesAreEvictedFromActiveCache(t *testing.T) {
 	c := newCache(1 << 20)
 	const entries = blockSlots + 10

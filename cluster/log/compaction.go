@@ -29,12 +29,12 @@ type compaction struct {
 
 // move describes how a compaction changes a group's extents.
 type move struct {
-	spanned uint64 // entries up to this index may now have gaps (spans); later ones are unchanged
+	spanned uint64 // entries up to this index may now have gaps (spans); later entries are unchanged
 	gone    uint64 // all entries up to this index were removed
 }
 
-// compact copies the live data of consecutive segments to a new segment, which replaces them. If it returns ErrNoSpace,
-// errPinned or ErrCorrupt, the log is unchanged.
+// compact replaces consecutive segments with one new segment that holds their live data. After ErrNoSpace, errPinned or ErrCorrupt, the log
+// is unchanged.
 func (r *compactor) compact(ctx context.Context, from []candidate) (*segment, error) {
 	w := &compaction{r: r, moved: map[uint64]move{}}
 	defer func() {
@@ -91,7 +91,7 @@ func (w *compaction) abandon(err error) error {
 	if failed != nil {
 		return fmt.Errorf("clean up after failed compaction: %w", errors.Join(failed, err))
 	}
-	if again := r.prepare(); !NoDescriptor(again) { // a descriptor shortage is retried later and must not mask err
+	if again := r.prepare(); !NoDescriptor(again) { // a descriptor shortage must not mask err; prepare is retried later
 		err = errors.Join(err, again)
 	}
 	return err
@@ -115,7 +115,7 @@ func (w *compaction) write(ctx context.Context) error {
 	w.out.end = w.pos
 	w.out.lost = w.segs[0].lost // a segment with lost data is always compacted alone
 	w.out.left, w.out.sealed = w.out.lost, !w.out.lost
-	if w.out.sealed { // a segment with lost data gets no footer, so that every start rescans it and finds the loss
+	if w.out.sealed { // omit the footer if data was lost, so that every startup rescans the segment and finds the loss
 		record, trailer := w.out.footer(w.out.index, w.pos)
 		w.buf = append(append(w.buf, record...), trailer...)
 		w.pos += int64(len(record) + len(trailer))
@@ -190,7 +190,7 @@ func (w *compaction) group(ctx context.Context, id uint64) error {
 	return nil
 }
 
-// span writes the records for one span step. Released entries may be omitted; the others are copied unchanged.
+// span writes a group's records for the index range in s. Entries released by Raft may be omitted. All other entries are copied unchanged.
 func (w *compaction) span(ctx context.Context, g *Group, s step, released uint64, left []survivor) error {
 	next := s.first
 	gap := func(last uint64) {
@@ -257,8 +257,7 @@ func (w *compaction) control(h head) {
 	w.pos += headBytes
 }
 
-// flush writes the buffer if it holds more than atLeast bytes. It syncs in small steps, because a large sync would
-// delay the writer's syncs.
+// flush writes the buffer if its size exceeds atLeast. It syncs in small steps, because a large sync would delay log appends.
 func (w *compaction) flush(atLeast int) error {
 	if len(w.buf) <= atLeast {
 		return nil
@@ -276,7 +275,7 @@ func (w *compaction) flush(atLeast int) error {
 	return w.r.pulse.Each(w.file.Sync)
 }
 
-// name durably renames the file to its final name. From then on it replaces the source segments.
+// name durably renames the output file to its final name. After the rename, that file supersedes the source segments.
 func (w *compaction) name() error {
 	l := w.r.l
 	err := w.r.pulse.Each(

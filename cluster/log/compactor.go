@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// compactDelay is how long the compactor waits after a change before computing liveness, so that new entries are applied
-	// first. compactRecheck is how long it waits before computing it once more if nothing else changes.
+	// compactDelay is the delay between a change and the next liveness computation. It allows time to apply the new entries. If nothing
+	// else changes, the compactor computes liveness once more after compactRecheck.
 	compactDelay    = 500 * time.Millisecond
 	compactRecheck  = 10 * time.Second
 	livenessShare   = 50              // the compactor spends about 1/50 of its time computing liveness
-	compactMaxPause = 2 * time.Second // caps the pause that livenessShare imposes, so that compaction keeps up with writes
+	compactMaxPause = 2 * time.Second // caps the pause derived from livenessShare, so that compaction keeps up with writes
 
-	// A segment is compacted when its live fraction is below mostlyDead. Compaction is postponed while the live data is still
-	// shrinking, because there may soon be nothing to copy. When less than half of the entire log is live, the threshold is
-	// somewhatDead and compaction is not postponed.
+	// Normally, a segment is compacted when its live fraction is below mostlyDead. Compaction waits while the live data is still shrinking,
+	// because there may soon be nothing to copy. If less than half of the entire log is live, the threshold rises to somewhatDead and
+	// compaction does not wait.
 	mostlyDead     = 0.3
 	somewhatDead   = 0.85
 	shrinkingDelay = 3 * time.Second
@@ -31,16 +31,15 @@ const (
 	reserveBytes    = 64 << 10  // disk space reserved for one small compacted segment
 )
 
-// compactor frees space in segments that are no longer written to. It copies the live data of one segment, or of
-// several adjacent ones, to a new segment that replaces them.
+// compactor frees space in inactive segments. It replaces one or more adjacent segments with a new segment holding their live data.
 type compactor struct {
 	l        *Log
 	pulse    *watchdog.Pulse
 	pace     pace
 	spare    File // output file for the next compaction, preallocated in case the disk fills up; may be nil
-	diskFull bool // only compactions that need no free space are run
-	deferred bool // this pass skipped a segment whose live data is still shrinking
-	swept    int  // position at which the next pass resumes recounting segments
+	diskFull bool // if set, run only compactions that need no free space
+	deferred bool // whether this pass skipped a segment because its live data was still shrinking
+	swept    int  // position in the segment list at which the next pass continues recounting live entries
 }
 
 // wakeCompactor signals that there may be something to compact.
@@ -150,7 +149,7 @@ func (r *compactor) pass(ctx context.Context) (livenessTime time.Duration, err e
 	return livenessTime, nil
 }
 
-// candidate is a segment and its liveness in the current pass.
+// candidate is a segment with its live data estimate for the current pass.
 type candidate struct {
 	*segment
 	count
@@ -206,7 +205,7 @@ func (r *compactor) computeLiveness() []candidate {
 	return candidates
 }
 
-// selectForCount returns the segments whose live entries are counted in this pass.
+// selectForCount chooses the segments in which this pass will count live entries.
 func (r *compactor) selectForCount(segments []*segment, counts counts) map[*segment]bool {
 	asked, left := map[*segment]bool{}, int64(sweepMax)
 	from := r.swept
@@ -225,7 +224,7 @@ func (r *compactor) selectForCount(segments []*segment, counts counts) map[*segm
 	return asked
 }
 
-// measureAll measures the candidates whose live count has dropped since their last measurement.
+// measureAll measures the live bytes of each candidate whose live count has dropped since the last measurement.
 func (r *compactor) measureAll(ctx context.Context, candidates []candidate) ([]candidate, error) {
 	measured := 0
 	for i := range candidates {
@@ -267,8 +266,8 @@ func (r *compactor) measureAll(ctx context.Context, candidates []candidate) ([]c
 	return candidates, nil
 }
 
-// choose returns the candidates to compact into one segment: the one with the largest dead share (the oldest, in a
-// tie), and its neighbors if they are mostly dead or small.
+// choose returns the range of candidates to compact into one segment. It starts with the segment that has the largest dead fraction,
+// preferring the oldest in a tie. It then adds neighbors that are mostly dead or small.
 func (r *compactor) choose(all []candidate) (from, to int) {
 	segment := r.l.cfg.SegmentBytes
 	least := min(reserveBytes, segment/8) // a smaller gain is not worth a new file

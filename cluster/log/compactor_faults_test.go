@@ -197,8 +197,8 @@ func TestCorruptionInCompactedSegmentsIsDetected(t *testing.T) {
 	})
 }
 
-// When the compactor finds corruption, it marks the group corrupt only once the local replica can be rebuilt from the other
-// replicas. Until then, all intact entries stay readable.
+// When the compactor finds corruption, it waits to mark the group corrupt until the other replicas can rebuild the local replica. All
+// intact entries stay readable during that wait.
 func TestCompactorDoesNotMarkAnIndispensableReplicaCorrupt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := writeGroups(t, 150, 700)

@@ -123,7 +123,7 @@ func (s *liveSet) settle(rng *rand.Rand) {
 	}
 }
 
-// check verifies that reading a released entry returns all its live messages and only data that was stored in it.
+// check reads a released entry. The result must contain all of the entry's live messages, and nothing that the entry never held.
 func (s *liveSet) check(g *log.Group, e *raft.Log) error {
 	s.mu.Lock()
 	ordinals := s.live[e.Index]
@@ -149,7 +149,8 @@ func (s *liveSet) check(g *log.Group, e *raft.Log) error {
 	return nil
 }
 
-// only keeps the given entries in the set and drops the truncated rest, which a real state machine would never have applied.
+// only removes all entries from the set except the given entries. The removed entries were truncated, so a real state machine would never
+// have applied them.
 func (s *liveSet) only(acked []*raft.Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -164,8 +165,8 @@ func (s *liveSet) only(acked []*raft.Log) {
 	}
 }
 
-// install simulates a snapshot from another node: it ingests the bodies, restores the state and empties the Raft log. A
-// crash at any point must leave the group as if the installation had never begun.
+// install simulates installing a snapshot from another node. It ingests the bodies, restores the state and empties the Raft log. A crash at
+// any point must leave the group as if the installation had never begun.
 func (m *model) install(g *log.Group) error {
 	last := m.last() + 1 + m.rng.Uint64N(6)
 	bodies := newLiveSet().store(m.rng, entries(m.id, m.last()+1, last, m.term, m.rng.IntN(1<<(4+m.rng.IntN(10)))))
@@ -195,7 +196,7 @@ func (m *model) install(g *log.Group) error {
 	return nil
 }
 
-// again substitutes entries in es: if a snapshot has already committed an entry at the same index, that entry is used.
+// again makes es consistent with earlier snapshots. If an index is already committed, again substitutes the committed entry.
 func (m *model) again(es []*raft.Log) {
 	for i, e := range es {
 		if c := m.committed[e.Index]; c != nil {
@@ -361,7 +362,7 @@ func TestStuckMessageDoesNotBlockCompaction(t *testing.T) {
 	})
 }
 
-// An entry reported live with nil ordinals stays unchanged, while settled messages are removed from its neighbors.
+// Nil ordinals mark a whole entry as live. Compaction leaves such an entry unchanged, but strips settled messages from other entries.
 func TestFullyLiveEntriesAreNotThinned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
@@ -400,7 +401,7 @@ func TestFullyLiveEntriesAreNotThinned(t *testing.T) {
 	})
 }
 
-// Entries that Raft has not released are kept, settled or not, even if the rest of their segment is dead.
+// An entry is kept until Raft releases it, even if its messages are settled and the rest of the segment is dead.
 func TestUnreleasedEntriesAreKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)

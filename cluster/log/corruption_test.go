@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-// written holds the disk of a stopped log and the content that the log is expected to have.
+// written holds a stopped log's disk and expected content.
 type written struct {
 	disk     *memfs.FS
 	segments []string // segments that hold records
@@ -53,8 +53,8 @@ func writeGroups(t *testing.T, count uint64, size int) *written {
 	return w
 }
 
-// check opens a corrupted disk and returns the number of corrupt groups. Each group must be unchanged, fail entirely,
-// or fail to read only its corrupt entries.
+// check opens the log on a corrupted disk and returns the number of corrupt groups. For each group, three outcomes are valid: all reads are
+// correct, all reads fail, or only reads of corrupt entries fail.
 func (w *written) check(t *testing.T, disk *memfs.FS, what string, at int64) int {
 	t.Helper()
 	l, err := log.Open(disk, dir, log.Config{SegmentBytes: small.SegmentBytes, Logger: quiet})
@@ -225,7 +225,7 @@ func TestCorruptionFoundWhileReadingIsReported(t *testing.T) {
 		t.Fatalf("sealed segments were read: %v", c)
 	}
 	var e raft.Log
-	for i := uint64(1); i < 9; i++ { // in order, so that read-ahead reaches the corrupt entry
+	for i := uint64(1); i < 9; i++ { // read in order, so that read-ahead reaches the corrupt entry
 		if err := l.Group(2).GetLog(i, &e); err != nil || !same(&e, w.want[2][i-1]) {
 			t.Fatalf("entry %d: %v", i, err)
 		}
@@ -253,7 +253,7 @@ func TestUnreadableSectorIsCorruption(t *testing.T) {
 	cfg.OnCorrupt = func(group uint64, err error) { reported = append(reported, group) }
 	l := start(t, w.disk, dir, cfg)
 	var e raft.Log
-	for i := uint64(1); i < 9; i++ { // in order, so that every read-ahead window includes the sector
+	for i := uint64(1); i < 9; i++ { // read in order, so that every read-ahead window includes the bad sector
 		if err := l.Group(2).GetLog(i, &e); err != nil || !same(&e, w.want[2][i-1]) {
 			t.Fatalf("entry %d: %v", i, err)
 		}
@@ -280,7 +280,8 @@ func TestNewerFormatIsRefused(t *testing.T) {
 	}
 }
 
-// Stale records after a torn tail must not reappear when new records end exactly where the stale ones begin.
+// A torn write can leave stale records beyond the end of the log. They must not reappear, even if new records later end exactly at the
+// first stale record.
 func TestTornTailIsWiped(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
@@ -306,7 +307,7 @@ func TestTornTailIsWiped(t *testing.T) {
 	r.Close()
 }
 
-// The next segment's begin record proves that the previous segment was synced to its end.
+// A segment's "begin" record proves that the previous segment was fully synced.
 func TestCorruptionAtTheEndOfASegmentThatIsNotYetSealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)

@@ -18,14 +18,14 @@ import (
 
 var seed = flag.Uint64("seed", 0, "replay one schedule of TestAcknowledgedEntriesSurviveCrashes")
 
-// model describes the valid states of a group's log after a crash: all acknowledged operations, with or without the one
-// that was in flight.
+// model describes the valid states of a group's log after a crash. All acknowledged operations must be present. The operation in flight may
+// or may not be present.
 type model struct {
 	id      uint64
 	rng     *rand.Rand
 	term    uint64
 	first   uint64      // first index that Raft sees
-	acked   []*raft.Log // includes released entries; starts at index 1 or after a gap
+	acked   []*raft.Log // acknowledged entries, including released entries; starts at index 1 or after a gap
 	pending *operation
 	live    *liveSet // nil if the group has no Live
 
@@ -35,7 +35,7 @@ type model struct {
 type operation struct {
 	name  string
 	apply func(m *model)             // called when the operation is acknowledged
-	part  func(m *model) []*raft.Log // entries of which any prefix may have reached the disk
+	part  func(m *model) []*raft.Log // returns the entries being written; any prefix of them may have reached the disk
 }
 
 func (m *model) last() uint64 {
@@ -223,7 +223,7 @@ func corruption(l *log.Log) error {
 	return errors.Join(errs...)
 }
 
-// live appends to all groups until a simulated crash, usually during a sync, or occasionally until a clean stop.
+// live appends to all groups until the log stops. Most runs end in a simulated crash, usually during a sync. A few end cleanly.
 func live(l *log.Log, disk *memfs.FS, models []*model, rng *rand.Rand) (*memfs.FS, error) {
 	r := run(l)
 	disk.Slow(time.Duration(1+rng.IntN(3)) * time.Millisecond)

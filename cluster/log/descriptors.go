@@ -20,8 +20,7 @@ func NoDescriptor(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-// retryOpen retries an operation that opens a file or directory until a file descriptor is available. It returns
-// ErrStopped if ctx ends first.
+// retryOpen runs an open operation, retrying for as long as no file descriptor is available. It returns ErrStopped if ctx ends first.
 func (l *Log) retryOpen(ctx context.Context, do func() error) error {
 	for {
 		err := do()

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-// Without a free file descriptor, a segment cannot be opened. Only that read fails, and it can be retried.
+// A read fails if there is no file descriptor for opening the segment. The log keeps running, and the read can be retried.
 func TestDescriptorShortageFailsOnlyTheRead(t *testing.T) {
 	w := writeGroups(t, 150, 700)
 	cfg := small
@@ -38,7 +38,7 @@ func TestDescriptorShortageFailsOnlyTheRead(t *testing.T) {
 	l.mustEnd(t)
 }
 
-// When descriptors run out, the log first closes the files that it keeps open for fast reads.
+// When file descriptors run out, the log first closes the segment files cached for reading.
 func TestDescriptorShortageClosesCachedFilesFirst(t *testing.T) {
 	w := writeGroups(t, 150, 700)
 	cfg := small

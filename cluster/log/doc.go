@@ -2,30 +2,30 @@
 // share. One writer goroutine batches the appends of all groups into one write and one sync. StoreLogs
 // returns after that sync.
 //
-// The log knows groups and indexes, but nothing about queues. It asks a Live which released entries are
-// still needed, and which of their messages. It guarantees that:
+// The log knows groups and indexes, but nothing about queues. Raft "releases" an entry once a snapshot covers it. The Live
+// interface tells the log which messages in the released entries are still needed. The log guarantees that:
 //
 //   - Acknowledged data that is still needed survives a crash.
 //   - Data that was voided or compacted does not come back.
 //   - Corrupt data is reported and never served.
 //
-// Run returns an error when a write or a sync fails or exceeds the stall timeout. Nothing is retried, and
-// the process must stop. Running out of file descriptors is the one exception, because it is not a disk
-// failure: the log waits for a descriptor, and a read fails.
+// Run returns an error if a write or sync fails, or takes longer than the stall timeout. Nothing is retried, and the process must
+// stop. The only exception is a shortage of file descriptors, which is not a disk failure. Writes then wait for a descriptor, and
+// reads fail.
 //
 // Some exported names use older terms. Adopt ingests a snapshot payload, Reclaim and Rewritten refer to
 // compaction, Thin compacts a batch, and Damage means corruption.
 //
 // # Files
 //
-// The directory holds a lock file and the segments. A segment is named by a consecutive hexadecimal number:
-// 0000000000000001.seg. A compacted segment replaces a range of segments. It is named by the first number
-// in that range and its generation: 0000000000000001-00000002.seg.
+// The log directory holds a lock file and the segments. Segments are numbered consecutively in hexadecimal: 0000000000000001.seg.
+// A compacted segment replaces a range of segments. Its name consists of the first number in that range and a generation number:
+// 0000000000000001-00000002.seg.
 //
-// A new segment is preallocated or reuses the file of a removed segment, so unwritten space reads as zeros
-// or as records of the removed segment. Each write is padded with zeros to the end of its page, and a small
-// write to a preallocated segment sometimes further (zeroAhead). spare.tmp and rewrite.tmp are segments under
-// construction, and *.used files belong to removed segments. Open deletes all of these.
+// A new segment either gets a preallocated file or reuses the file of a removed segment. Unwritten space therefore holds either
+// zeros or old records. Each write is padded with zeros to the end of the page. A small write to a preallocated segment is
+// sometimes padded further (zeroAhead). The files spare.tmp and rewrite.tmp are segments under construction, and *.used files are
+// removed segments. Open deletes all three kinds of file.
 //
 // All numbers are little-endian, all checksums are CRC32C, and every record starts at a multiple of 8.
 //
@@ -40,13 +40,13 @@
 //	12  8  segment number
 //	20  8  random nonce
 //	28  4  allocated bytes; the file is at least this long until it is sealed
-//	32  8  last segment number that it replaces; its own number unless it is compacted
+//	32  8  number of the last replaced segment; the segment's own number if not compacted
 //	40  4  generation: 0, or one more than the highest generation of the segments it replaces
 //	44  4  checksum of bytes 0 to 44
 //
-// A record is a 56-byte head, the body, and zero padding to a multiple of 8. The checksum of the head is
-// seeded with the checksum of the segment's number and nonce. Two different seeds never give the same
-// checksum for the same bytes, so neither bytes of another segment nor bytes from a client look like a record.
+// A record consists of a 56-byte head, the body, and zero padding to a multiple of 8. The checksum of the head has a per-segment
+// seed: the checksum of the segment's number and nonce. Different seeds never give the same checksum for the same bytes. Leftovers
+// from another segment, or data from a client, therefore cannot pass as a record.
 //
 //	0   4  checksum of bytes 4 to 56; never zero
 //	4   4  size of the body
@@ -67,23 +67,23 @@
 //	2 truncate  The group's entries from index on are void (a Raft conflict).
 //	3 release   Raft no longer needs the entries up to index, because a snapshot covers them.
 //	            Their bodies stay readable. The Raft log continues at index + 1 or higher.
-//	4 drop      Everything of the group before this record is void.
+//	4 drop      All of the group's earlier records are void.
 //	5 mark      Carries only its synced field. Written without a sync, at most 20 ms after the last sync.
 //	6 begin     The first record of a segment. index is the number of the previous segment. term is
 //	            the offset up to which that segment was synced; records beyond it do not count.
 //	7 footer    The body holds the entry offsets and the directory; see below.
-//	8 span      In compacted segments only. The group's entries in the range from the index field to
-//	            the term field were here. Only those that follow in this segment remain.
+//	8 span      In compacted segments only. Stands for a range of the group's entries, from the index field
+//	            to the term field. Entries that survived compaction follow in this segment.
 //	9 ingested  A body from a snapshot payload, laid out like an entry. Raft does not see it.
 //	            Inspect calls this kind "adopted".
 //
-// A segment is sealed in the background after the writer has moved on. The footer is written and synced,
-// then the trailer after it, and then the file is truncated to its end.
+// A segment is sealed in the background after the writer has moved to the next segment. Sealing writes and syncs the footer, does
+// the same for the trailer, and truncates the file after the trailer.
 //
-// The body of the footer starts with the locations of the entries. Each run of consecutive entries of a group
-// has a list of offsets, 4 bytes each. Spans and ingested bodies have 16-byte pairs instead: the index, the
-// offset, and a checksum of both, seeded like that of a head. A plain offset needs no checksum, because the
-// record that it points to identifies its entry.
+// The body of the footer starts with the locations of the entries. A "run" is a sequence of consecutive entries of one group, and
+// has a list of 4-byte offsets. Spans and ingested bodies use 16-byte pairs instead. A pair holds an index, an offset and their
+// checksum, with the same seed as a record head. A plain offset needs no checksum, because the record at that offset identifies
+// the entry.
 //
 // The directory follows, in unsigned varints:
 //
@@ -106,105 +106,102 @@
 //
 // # Recovery
 //
-// Open reads the directories of the sealed segments, and the records of the unsealed ones, which are the last
-// one or two. At most one write is not known to be synced. Its records all have the same synced field, which
-// is at or below the offset where the write begins. Let S be the highest synced value in a segment, or the
-// end that the next segment's begin record gives.
+// Open reads the footer directory of each sealed segment, and all records of each unsealed segment. Only the last one or two
+// segments are unsealed. At most one write may be unsynced. All records of that write have the same "synced" field, which is at or
+// below the write's start offset. Let S be the highest "synced" value in a segment, or the end offset stored in the next segment's
+// begin record.
 //
-//   - A bad record at or above S is the torn tail of a write that was never acknowledged. This holds even if
-//     valid records follow it, because blocks reach the disk in any order. The segment ends there, and the
-//     rest is zeroed.
-//   - A bad record below S is corruption. Its group returns ErrCorrupt until DropGroup. If the record's head
-//     is unreadable, every group does.
-//   - A file that is shorter than its allocated size is also corruption.
+//   - A bad record at or above S is the torn tail of an unacknowledged write. This holds even if valid records follow, because
+//     blocks reach the disk in any order. The segment ends at the bad record, and the rest is zeroed.
+//   - A bad record below S is corruption. The record's group returns ErrCorrupt until DropGroup is called. If the record's head is
+//     unreadable, all groups return ErrCorrupt.
+//   - A file shorter than its allocated size is also corrupt.
 //
 // A corrupt segment is not sealed, so every start finds the corruption again. Data above S is written again
 // and synced before it is served, because it may have been only in the page cache.
 //
-// A page that the disk cannot read is treated differently from a bad record. A crash rarely causes one, and
-// the page may have held the evidence that it was synced. It therefore counts as corruption above S too:
+// An unreadable page is treated differently from a bad record. A crash rarely makes a page unreadable, and the page itself may
+// have held the only evidence of a sync. An unreadable page therefore counts as corruption even above S:
 //
-//   - If the page lies in the body of a record whose head is readable, only that record's group is corrupt.
-//   - If records may have begun in the page, they could belong to any group, so all groups are corrupt. The
-//     exception is a page that comes after records that end in zeros: no acknowledged record can follow those.
+//   - If the page lies inside a record's body and the record's head is readable, only that record's group is corrupt.
+//   - If a record may begin in the page, all groups are corrupt, because the record could belong to any group. There is one
+//     exception: if the earlier records are followed by zeros, the page cannot hold an acknowledged record.
 //
 // A segment with an unreadable page is never written to again. A segment with an unreadable header is
 // entirely corrupt, and only its number is known.
 //
-// The segment numbers, including the ranges that compacted segments replace, start at 1 and have no gaps. A
-// gap means that a file is lost, and all groups are corrupt. A group's entries and spans have no gaps either,
-// and no span extends beyond what Raft has released. Entries in sealed segments are verified on every read. An
-// entry in an unreadable sector is corrupt, like one with a wrong checksum.
+// Segment numbers start at 1 and have no gaps. A compacted segment accounts for its whole range of numbers. A gap means that a
+// file is lost, and makes all groups corrupt. A group's entries and spans have no gaps either, and no span extends beyond the last
+// released index. Entries in sealed segments are verified on every read. An entry is corrupt if it has a wrong checksum or lies in
+// an unreadable sector.
 //
 // # Compaction
 //
-// Data becomes dead as Raft releases entries and messages are settled. The compactor is a goroutine that
-// computes how much of each sealed segment is live. It runs soon after each change, and not at all while
-// nothing changes. Live data is the entries that Raft needs and the released entries with live messages. If
-// Config.Thin is set, only the live messages of a released entry count. The compactor counts entries first.
-// Where the count has dropped, it measures bytes, with sizes from the footer and Config.Thin on a sample.
+// Data becomes dead as Raft releases entries and messages are settled. The compactor goroutine computes how much of each sealed
+// segment is live. It runs soon after each change, and sleeps while nothing changes. An entry is live if Raft still needs it or if
+// it has live messages. If Config.Thin is set, only the live messages of a released entry count. The compactor first counts the
+// live entries in a segment. If the count has dropped, it estimates the live bytes. For that estimate, it takes entry sizes from
+// the footer and runs Config.Thin on a sample.
 //
-// A mostly dead segment is compacted: its live data is copied to a new file, at a limited rate. Entries that
-// Raft needs are copied unchanged. To keep the number of files low, the same file also takes in neighbors that
-// are mostly dead, or small and already compacted. A segment whose live data is still shrinking is left alone,
-// because there will soon be nothing to copy. Deleting a segment is a compaction with no live data: one file of
-// a few hundred bytes replaces all segments that were ever deleted.
+// To compact a mostly dead segment, the compactor copies the live data to a new file at a limited rate. Unreleased entries are
+// copied unchanged. To keep the number of files low, the new file also absorbs mostly dead neighbors and small, already compacted
+// neighbors. A segment is skipped while its live data is still shrinking, because there will soon be nothing to copy. Deleting a
+// segment is just a compaction without live data. One file of a few hundred bytes stands in for all deleted segments.
 //
-// Control records keep their meaning, because a compacted segment takes the position of its sources and has
-// the same effect on each group. It holds the same truncates, releases and drops, in the same order among the
-// same spans, except for those that cancel out (mergedSteps). A truncate therefore stays, at a cost of 56
-// bytes, because the entries that it voids may be in an older segment that remains. Likewise, a later record
-// that voids entries of this segment does so on every replay, whether those entries were copied or were left
-// out as already void.
+// Compaction preserves the meaning of control records (truncate, release and drop). A compacted segment takes the position of its
+// source segments and has the same effect on each group. It keeps the control records and spans in their original order, omitting
+// only records that cancel out (mergedSteps). A truncate record costs 56 bytes and must stay, because it may void entries in an
+// older segment. Likewise, a record in a later segment may void entries in the compacted segment. Replaying that record has the
+// same result whether compaction copied those entries or omitted them.
 //
-// Drops and truncates are removed only at the front of the log, where no older data is left for them to affect.
-// There, a released range with no remaining entries becomes a release record. Spans keep the sequence of
-// indexes complete, so that lost entries can still be distinguished from compacted ones.
+// Drop and truncate records are removed only at the front of the log, where they have no older data to affect. Also at the front,
+// a released range with no remaining entries becomes a release record. Spans keep the sequence of indexes complete, so that lost
+// entries can be distinguished from compacted entries.
 //
-// A corrupt segment is compacted like any other once the affected groups have been dropped. If the affected
-// groups are unknown, it is compacted when no group has data in it any more, and without its neighbors. The new
-// segment then has no footer, so that every start still detects the loss.
+// A corrupt segment is compacted normally once the affected groups have been dropped. If the affected groups are unknown,
+// compaction waits until no group has data in the segment. The segment is then compacted alone. Its replacement gets no footer, so
+// that every startup still detects the loss.
 //
-// The new file is written with its footer and synced under a temporary name. It is then renamed, and the
-// directory is synced. The old files are removed, or kept for a few seconds for reuse as new segments if no
-// reader has them open. At any moment, either all the old files exist or the new one is complete. Open ignores
-// and removes the files that a segment of a higher generation replaces.
+// The new file, including the footer, is written and synced under a temporary name. The file is then renamed, and the log
+// directory is synced. The old files are removed. An old file without open readers may instead be kept for a few seconds, for
+// reuse as a new segment. At any moment, either all the old files exist or the new file is complete. Open ignores and removes any
+// file superseded by a segment of a higher generation.
 //
-// Readers switch to the new file at one instant. A reader that has an old file open finishes its read there, and
-// a reader that comes too late repeats its lookup. A full disk can still be emptied, because space is reserved
-// for one small compacted segment, and entries leave room for control records in each segment.
+// Readers switch to the new file atomically. A reader that already has an old file open finishes its read there. A reader that
+// finds the old file gone repeats its lookup. Compaction can free space even on a full disk, for two reasons. Space is reserved
+// for one small compacted segment, and each segment keeps room for control records.
 //
-// A Live must never report data as live after it has reported it as dead. A state machine that restarts from an
-// older snapshot does so temporarily. That data may already be compacted, and entries that the state machine has
-// yet to apply will settle it.
+// Once a Live has reported data as dead, it must never report that data as live. A state machine breaks this rule temporarily when
+// it restarts from an older snapshot. The data may already be compacted by then, but the state machine will settle it again while
+// replaying the log.
 //
 // # Scrubbing
 //
-// Every read is verified. Data that is not being read, such as a backlog, is read once a day by the scrubber, at
-// no more than Config.ScrubBytes per second. A flipped bit is therefore found while the other replicas are still
-// intact. Corruption in live data marks its group corrupt, as any other read would, provided that the group can
-// do without this replica (Config.Spare). Otherwise, and for dead data, the corruption is only logged.
+// Every read is verified. Idle data, such as a backlog, is read once a day by the scrubber, at no more than Config.ScrubBytes per
+// second. A flipped bit is therefore found while the other replicas are still intact. If the corrupt data is live and the group
+// can run without this replica (Config.Spare), the scrubber marks the group corrupt. In all other cases, the scrubber only logs
+// the corruption.
 //
 // # Repair
 //
-// With Config.RepairRecords, the rules above mark a group corrupt only if none of these applies:
+// If Config.RepairRecords is set, the log marks a group corrupt only when none of these repairs applies:
 //
-//   - A head with one wrong byte is corrected from its checksum.
-//   - A footer is computed again from the records.
-//   - Any other entry that fails verification becomes a CorruptRecord. Only reads of that entry fail, until the
-//     caller overwrites it with a copy from another replica. Open does this for bodies with a wrong checksum.
+//   - A record head with one wrong byte is corrected by using its checksum.
+//   - A corrupt footer is rebuilt from the records.
+//   - Any other entry that fails verification becomes a CorruptRecord. Reads of that entry fail until the caller overwrites it
+//     with a copy from another replica. Other entries stay readable. Open also creates a CorruptRecord for a body with a wrong
+//     checksum.
 //
 // The list of corrupt records is not stored, because every read verifies its record.
 //
 // # Snapshot payloads
 //
-// A group's snapshot comes with a payload: the bodies of its live messages. The log ingests them, which means
-// that it stores them alongside the Raft entries and independently of them. A body is looked up among the
-// ingested ones first.
+// A group's snapshot comes with a payload: the bodies of the live messages. The log "ingests" these bodies. It stores them
+// alongside the Raft entries, but tracks them separately. A body lookup checks the ingested bodies first.
 //
-// If the group already has an entry with the same index and term, the content is the same and nothing is
-// ingested. An entry with a different term was never committed. Only Raft may see it, until Raft truncates it.
-// An entry that is stored later with the index of an ingested body is the same entry again, because a replica
-// that received the snapshot can no longer follow a leader that lacks the entry. The ingested body may hold
-// fewer messages than that entry, but it is valid for every state that has reached the snapshot.
+// If the group already has an entry with the same index and term, the content is the same and nothing is ingested. An existing
+// entry with a different term was never committed. That entry stays visible only to Raft, until Raft truncates it. Raft may also
+// store an entry later at the index of an ingested body. This must be the same entry, because a replica with the snapshot can no
+// longer follow a leader without that entry. The ingested body may hold fewer messages than the entry, but it is sufficient for
+// every state at or after the snapshot.
 package log

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// failing is a file system that injects errors from its fail function into segment reads.
+// failing is a file system that injects errors into segment reads. The fail callback supplies the errors.
 type failing struct {
 	log.FS
 	fail func(name string) error
@@ -34,7 +34,7 @@ func (f failingFile) ReadAt(b []byte, off int64) (int, error) {
 	return f.File.ReadAt(b, off)
 }
 
-// A read that fails while its group is being dropped does not mark the new, empty group corrupt.
+// A read may fail while DropGroup is running. That failure must not mark the new, empty group corrupt.
 func TestCorruptionInDroppedDataIsIgnored(t *testing.T) {
 	w := writeGroups(t, 150, 700)
 	var l *running

@@ -140,7 +140,8 @@ func TestFullDiskRejectsAppendsUntilSpaceIsFreed(t *testing.T) {
 	})
 }
 
-// The log must stop if it cannot store the replacements for conflicting entries, or Raft's last index would be wrong.
+// After truncating conflicting entries, the log must stop if it cannot store the replacements. Otherwise Raft would continue with a wrong
+// last index.
 func TestFullDiskAfterAConflictStopsTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
@@ -159,8 +160,8 @@ func TestFullDiskAfterAConflictStopsTheLog(t *testing.T) {
 	})
 }
 
-// A follower with a full disk installs a snapshot and cannot store the next entries. Raft does not rely on any deleted entry,
-// so the log keeps running and accepts the new entries once there is space.
+// A follower with a full disk installs a snapshot, then fails to store the next entries. Raft no longer relies on the deleted entries, so
+// the failure is not fatal. The log accepts the new entries once there is space.
 func TestFullDiskAfterSnapshotRejectsAppendsUntilSpaceIsFreed(t *testing.T) {
 	for _, first := range []uint64{51, 60} {
 		synctest.Test(t, func(t *testing.T) {
@@ -189,7 +190,8 @@ func TestFullDiskAfterSnapshotRejectsAppendsUntilSpaceIsFreed(t *testing.T) {
 	}
 }
 
-// A conflict at the first entry deletes the whole log, as a snapshot does. Here, though, failing to store the next entries is fatal.
+// A conflict at the first entry deletes the whole log, just as a snapshot does. After a conflict, however, a failure to store the next
+// entries is fatal.
 func TestFullDiskAfterAConflictWithTheFirstEntryStopsTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
@@ -220,7 +222,7 @@ func TestRestartOnAFullDisk(t *testing.T) {
 	l.mustEnd(t)
 }
 
-// A process whose sync failed may find unsynced entries in the page cache when it starts again.
+// After a failed sync, the restarted process may find unsynced entries in the page cache.
 func TestRecoveredTailIsSyncedBeforeItIsServed(t *testing.T) {
 	for s := range uint64(40) {
 		synctest.Test(t, func(t *testing.T) {

@@ -6,11 +6,11 @@ import (
 	"sync"
 )
 
-// errGone means that compaction replaced a segment after it was looked up.
+// errGone means that compaction replaced a segment between the lookup and the read.
 var errGone = errors.New("segment was replaced by compaction")
 
-// files caches open segment files. It keeps at most files.max of them open, not counting files in use. The active segment is
-// always in use by the writer.
+// files is a cache of open segment files. Above files.max open files, it closes files that are not in use. The active segment is never
+// closed, because the writer is always using it.
 type files struct {
 	fs  FS
 	max int
@@ -30,7 +30,7 @@ type handle struct {
 
 func newFiles(fs FS, max int) *files { return &files{fs: fs, max: max, open: map[*segment]*handle{}} }
 
-// acquire returns the segment's file, which stays open until release.
+// acquire returns the segment's file. The file stays open until the caller calls f.release.
 func (f *files) acquire(s *segment) (File, error) {
 	f.mu.Lock()
 	switch {
@@ -57,8 +57,8 @@ func (f *files) acquire(s *segment) (File, error) {
 	return f.add(s, file)
 }
 
-// retire makes acquire fail for a compacted segment, so that readers repeat their lookup. Readers that already hold the
-// file continue, and the last one closes it.
+// retire marks a segment as replaced by compaction. Later calls to acquire fail, so those readers repeat their lookup. Current readers keep
+// the file, and the last reader closes it.
 func (f *files) retire(s *segment) {
 	f.mu.Lock()
 	s.gone = true
@@ -76,7 +76,7 @@ func (f *files) alone(s *segment) bool {
 	return s.gone && s.handle != nil && s.handle.refs == 1
 }
 
-// idleLocked removes and returns the file of a retired segment if it is not in use.
+// idleLocked removes a retired segment's file from the cache and returns the file. It returns nil if the file is in use.
 func (f *files) idleLocked(s *segment) File {
 	if !s.gone || s.handle == nil || s.handle.refs > 0 {
 		return nil
@@ -87,7 +87,7 @@ func (f *files) idleLocked(s *segment) File {
 	return file
 }
 
-// add registers an open file and acquires it. If another goroutine registered one first, add uses that file instead.
+// add caches and acquires an open file. If another goroutine has already cached the segment's file, add uses that file instead.
 func (f *files) add(s *segment, file File) (File, error) {
 	f.mu.Lock()
 	if f.closed || s.gone {
@@ -118,7 +118,7 @@ func (f *files) add(s *segment, file File) (File, error) {
 
 func (f *files) release(s *segment) {
 	f.mu.Lock()
-	if s.handle != nil { // nil if it was closed in the meantime
+	if s.handle != nil { // the handle is nil if the file was closed in the meantime
 		s.handle.refs--
 	}
 	file := f.idleLocked(s)
@@ -155,7 +155,7 @@ func (f *files) evictLocked() File {
 	return file
 }
 
-// closeIdle closes all files that are not in use, to free their descriptors. It reports whether there were any.
+// closeIdle closes all unused files to free their descriptors. It reports whether it closed any file.
 func (f *files) closeIdle() bool {
 	f.mu.Lock()
 	var idle []File

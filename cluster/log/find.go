@@ -17,7 +17,7 @@ type found struct {
 	prev, prevEnd uint64 // the previous segment's number and synced length, if the begin record is intact
 }
 
-// find loads the segments in order. It reads the footers of sealed segments and the records of the others.
+// find loads the segments in order. It reads the footer of a sealed segment, and scans the records of an unsealed segment.
 func (l *Log) find() ([]found, error) {
 	names, err := l.fs.ReadDir(l.dir)
 	if err != nil {
@@ -58,7 +58,7 @@ func (l *Log) find() ([]found, error) {
 	return all, nil
 }
 
-// loadRepaired is like load, but first repairs the segment's structure if it has no usable footer.
+// loadRepaired is like load. If the segment has no usable footer, loadRepaired first repairs the segment's structure.
 func (l *Log) loadRepaired(s *segment) (found, error) {
 	f, err := load(l.fs, l.dir, s.number, s.generation)
 	if err != nil || f.scan == nil || !l.cfg.RepairRecords {
@@ -72,8 +72,8 @@ func (l *Log) loadRepaired(s *segment) (found, error) {
 	return load(l.fs, l.dir, s.number, s.generation)
 }
 
-// blank reports whether a segment was preallocated but never written to, that is, whether the page after its header is all zeros. If the
-// header is all zeros too, the result is false, because the disk has probably lost both pages.
+// blank reports whether a segment was preallocated but never used. In a blank segment, the page after the header is all zeros. If the
+// header is all zeros too, blank returns false, because the disk has probably lost both pages.
 func (l *Log) blank(s *segment) bool {
 	zeros := func(from, to int64) bool {
 		return l.walk(s, from, min(to, s.size), func(_ File, b []byte, _ int64) error {
@@ -86,8 +86,8 @@ func (l *Log) blank(s *segment) bool {
 	return s.size >= 2*blockBytes && !zeros(0, blockBytes) && zeros(blockBytes, 2*blockBytes)
 }
 
-// survey returns the current segments in order, and the names of the files replaced by compaction. The replaced files are no
-// longer needed, because a compacted segment gets its final name only when it is complete.
+// survey returns the current segments in order, and the names of the files replaced by compaction. The replaced files are safe to delete,
+// because a replacement gets its final name only when it is complete.
 func survey(fs FS, dir string, names []string) (current []*segment, old []string, err error) {
 	for _, name := range names {
 		number, generation, ok := segmentNumber(name)
@@ -142,7 +142,7 @@ func loadHeader(f File, dir string, size int64) (*segment, error) {
 	return parseHeaderBlock(dir, block)
 }
 
-// load reads a segment's footer or, failing that, its records. If even the header is invalid, it returns ErrCorrupt along
+// load reads a segment's footer, or scans the records if there is no valid footer. If the header is invalid, load returns ErrCorrupt along
 // with a segment marked as entirely lost.
 func load(fs FS, dir string, number uint64, generation uint32) (out found, err error) {
 	name := path.Join(dir, segmentName(number, generation))
@@ -190,7 +190,7 @@ func load(fs FS, dir string, number uint64, generation uint32) (out found, err e
 			last := out.scan.items[n-1]
 			out.scan.synced = max(out.scan.synced, last.at+last.size)
 		}
-		out.scan.short = true // the footer is missing, and records may be too
+		out.scan.short = true // the footer is missing, so records may be missing too
 	}
 	return out, nil
 }

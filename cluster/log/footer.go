@@ -14,8 +14,8 @@ const trailerBytes = 40
 
 var trailerMagic = []byte("WARRENFT")
 
-// footer encodes the last bytes of a sealed segment: the footer record, which starts at offset end, and the trailer. It
-// records the offset of each section in the index.
+// footer encodes the footer record and trailer that seal a segment. The argument "end" is the file offset for the footer record. As a side
+// effect, footer stores each section's offset in x.
 func (s *segment) footer(x index, end int64) (record, trailer []byte) {
 	record = make([]byte, headBytes)
 	ids := slices.Sorted(maps.Keys(x))
@@ -48,7 +48,7 @@ func (s *segment) footer(x index, end int64) (record, trailer []byte) {
 	return record, trailer
 }
 
-// appendSection appends the locations of the event's entries, and records the offset of that section.
+// appendSection appends a footer section with the locations of e's entries. It stores the section's file offset in e.
 func (e *event) appendSection(record []byte, end int64, seed uint32) []byte {
 	e.section = uint32(end) + uint32(len(record))
 	if e.offsets != nil {
@@ -130,7 +130,7 @@ func (r *directoryReader) uvarint() uint64 {
 	return v
 }
 
-// count reads an element count. It fails if the remaining input cannot hold that many elements of size bytes.
+// count reads an element count. It fails if the remaining input is too short for that many elements of the given size.
 func (r *directoryReader) count(size int) int {
 	n := r.uvarint()
 	if n > uint64(len(r.b)/size) {
@@ -140,7 +140,7 @@ func (r *directoryReader) count(size int) int {
 	return int(n)
 }
 
-// parseDirectory decodes a footer's directory. The sections that it refers to must lie in [from, to) of the file.
+// parseDirectory decodes a footer's directory. Every listed section must lie within the file offsets [from, to).
 func parseDirectory(b []byte, from, to int64) (index, error) {
 	r := directoryReader{b: b}
 	groups := r.count(3)
@@ -214,7 +214,7 @@ func (s *segment) loadFooter(f File, size int64) (bool, error) {
 	}
 	b := make([]byte, min(size-blockBytes, directoryGuess))
 	err := readFull(f, b, size-int64(len(b)))
-	if unreadable(err) { // retry with only the trailer, because the bad sector may be outside the footer's directory
+	if unreadable(err) { // read just the trailer, because the bad sector may not affect the trailer or directory
 		b = b[len(b)-trailerBytes:]
 		err = readFull(f, b, size-trailerBytes)
 	}

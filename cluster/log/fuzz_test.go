@@ -24,7 +24,7 @@ func (m memory) Truncate(int64) error                    { return nil }
 func (m memory) Allocate(int64) error                    { return nil }
 func (m memory) Sync() error                             { return nil }
 
-// image makes a segment of entries, with a footer if it is sealed.
+// image returns the bytes of a segment with entries of the given sizes. A sealed segment also gets a footer.
 func image(sealed bool, sizes ...int) []byte {
 	s := newSegment("d", 3, 77, minSegment)
 	b := s.headerBlock()
@@ -151,8 +151,8 @@ func FuzzDirectory(f *testing.F) {
 	})
 }
 
-// FuzzPairs looks up entries in a corrupted footer section. A lookup must return only index/offset pairs that were written,
-// and must not mistake a corrupt pair for a compacted entry.
+// FuzzPairs looks up entries in a corrupted footer section. A lookup must never invent an index/offset pair, and must not mistake a corrupt
+// pair for a compacted entry.
 func FuzzPairs(f *testing.F) {
 	f.Add(uint16(600), uint64(300), uint32(77), byte(4))
 	f.Add(uint16(1), uint64(0), uint32(3), byte(1))

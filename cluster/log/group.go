@@ -22,15 +22,15 @@ type Group struct {
 	log *Log
 	id  uint64
 
-	tail         bounds // owned by the writer: the index range, including writes that are not synced yet
-	short        bool   // owned by the writer: the log was truncated, and nothing was appended since
-	possibleLoss error  // recovery only: corruption that may have destroyed all the group's entries; nil after a drop
+	tail         bounds // index range including unsynced writes; owned by the writer
+	short        bool   // whether the log was truncated with no append since then; owned by the writer
+	possibleLoss error  // corruption that may have destroyed all of the group's entries; used by recovery; a drop clears it
 
 	mu       sync.RWMutex
 	bounds            // the durable entries
-	extents  []extent // locations of all entries, including released ones; ascending and disjoint
+	extents  []extent // locations of all entries, released or not; ascending and disjoint
 	ingested []extent // locations of snapshot payloads, in record order
-	held     bool     // compaction is paused: a snapshot payload was ingested, and Raft has not written since
+	held     bool     // whether compaction is paused; true from a snapshot payload ingest until Raft's next write
 	corrupt  error
 	changed  uint64 // counts truncates and drops
 	live     Live   // nil until SetLive
@@ -51,8 +51,7 @@ type Group struct {
 // readersMax is the number of sequential readers that are tracked per group.
 const readersMax = 8
 
-// bounds is the range of entries that Raft sees: released+1 to last. It is empty if the two are equal. The next entry
-// has index last+1.
+// bounds is the index range visible to Raft: (released, last]. The range is empty if released == last. The next entry has index last+1.
 type bounds struct{ released, last uint64 }
 
 func (b *bounds) apply(k kind, index uint64) {
@@ -69,11 +68,11 @@ func (b *bounds) apply(k kind, index uint64) {
 	}
 }
 
-// extent records that a segment holds the entries in [first, last], except those removed by compaction.
+// extent maps the index range [first, last] to a segment. Compaction may have removed some entries in the range.
 type extent struct {
 	seg         *segment
 	first, last uint64
-	span        bool // compaction may have removed entries within the range
+	span        bool // whether compaction may have left gaps in the range
 }
 
 // IsMonotonic tells Raft that entries follow each other without gaps.
@@ -115,7 +114,7 @@ func (g *Group) GetLog(index uint64, entry *raft.Log) error {
 	return err
 }
 
-// retryIfCompacted retries the callback while it returns errGone, which means that compaction replaced a segment.
+// retryIfCompacted calls the given function, and retries whenever compaction has replaced a segment (errGone).
 func (g *Group) retryIfCompacted(do func() error) error {
 	for {
 		if err := do(); !errors.Is(err, errGone) {
@@ -124,11 +123,11 @@ func (g *Group) retryIfCompacted(do func() error) error {
 	}
 }
 
-// Payload returns the Data of an entry, even a released or ingested one. The caller must not modify it. For a thinned
-// entry it is the output of Config.Thin. fromDisk reports that the entry had to be read from disk.
+// Payload returns the Data of an entry, including a released or ingested entry. The caller must not modify the result. If compaction has
+// removed some of the entry's messages, the result is the output of Config.Thin. On a cache miss, fromDisk is true.
 //
-// raft.ErrLogNotFound means that the entry was compacted or never stored here. If such an entry has live messages, the
-// group will be found corrupt.
+// The error raft.ErrLogNotFound means that the entry was compacted away or never stored on this node. If such an entry has live messages,
+// the group will be found corrupt.
 func (g *Group) Payload(index uint64) (payload []byte, fromDisk bool, err error) {
 	e, fromDisk, err := g.bodyAgain(index, g.log.fetch)
 	return e.Data, fromDisk, err
@@ -137,8 +136,8 @@ func (g *Group) Payload(index uint64) (payload []byte, fromDisk bool, err error)
 // StoreLog is StoreLogs for one entry.
 func (g *Group) StoreLog(entry *raft.Log) error { return g.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs appends entries and returns when they are durable. The log keeps their Data and
-// Extensions, which must not be changed any more. Run must be running.
+// StoreLogs appends entries and returns when they are durable. The log retains each entry's Data and Extensions, so the caller must not
+// modify those slices afterward. StoreLogs works only while Log.Run is active.
 func (g *Group) StoreLogs(logs []*raft.Log) error {
 	if err := g.check(); err != nil || len(logs) == 0 {
 		return err
@@ -151,8 +150,7 @@ func (g *Group) StoreLogs(logs []*raft.Log) error {
 	return g.log.submit(r)
 }
 
-// DeleteRange durably truncates the end of the group's log or releases its beginning. Deleting the whole log counts as
-// a release.
+// DeleteRange durably truncates a suffix of the group's log, or releases a prefix. Deleting the whole log counts as a release.
 func (g *Group) DeleteRange(min, max uint64) error {
 	if err := g.check(); err != nil {
 		return err
@@ -180,13 +178,13 @@ type location struct {
 	group    *Group
 	index    uint64
 	seg      *segment
-	last     uint64 // last index of the valid entries that follow in the same segment
+	last     uint64 // last index of the valid range that contains this entry in seg
 	changed  uint64
 	ingested bool
 }
 
-// hasLocked reports whether the group still has data at p. If p has no index, any entry in the segment counts. If p has
-// no segment, the result is always true.
+// hasLocked reports whether the group still has data at p. An index of 0 matches any entry in the segment. If p.seg is nil, the result is
+// always true.
 func (g *Group) hasLocked(p *location) bool {
 	if p.seg == nil {
 		return true

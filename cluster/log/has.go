@@ -8,18 +8,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Has reports whether Body would find an entry, without reading the body. For a range with gaps it reads the segment's
-// footer, and waits for a file descriptor if necessary. An unreadable entry counts as missing.
+// Has reports whether Body would find an entry. It does not read the body. If compaction has left gaps in the entry's range, Has reads the
+// segment's footer and may wait for a file descriptor. An unreadable entry counts as missing.
 func (g *Group) Has(index uint64) bool {
 	for {
 		err := g.retryIfCompacted(func() error { return g.find(index) })
 		if !NoDescriptor(err) {
 			return err == nil
 		}
-		g.log.warnNoDescriptor(err) // keep trying: false would tell the caller that the entry is lost
+		g.log.warnNoDescriptor(err) // keep trying, because returning false would report the entry as lost
 		select {
 		case <-g.log.ended:
-			return true // the log is stopping, and false would wrongly report the entry as lost
+			return true // the log is stopping; returning false would wrongly report the entry as lost
 		case <-time.After(descriptorRetry):
 		}
 	}
@@ -60,7 +60,7 @@ func (g *Group) inGaplessExtentLocked(index uint64) bool {
 	return i < len(g.extents) && g.extents[i].first <= index && !g.extents[i].span
 }
 
-// holds looks for an entry in the index of its segment.
+// holds checks that the segment's index lists the entry at p.
 func (l *Log) holds(p location) error {
 	f, err := l.files.acquire(p.seg)
 	if err != nil {

@@ -143,8 +143,8 @@ func wantLog(t testing.TB, l *log.Log, group uint64, want []*raft.Log) {
 	}
 }
 
-// churn stores 1 KB entries in group 1 and soon releases most of them, so that segments are removed while others are
-// written. It takes 20 ms of virtual time per entry.
+// churn stores 1 KB entries in group 1 and soon releases most of them. Old segments are thus removed while new segments are written. Each
+// entry takes 20 ms of virtual time.
 func churn(t testing.TB, l *log.Log, count uint64) {
 	t.Helper()
 	for i := range count {

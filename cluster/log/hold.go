@@ -12,25 +12,25 @@ import (
 const (
 	// holdWindowMax is the maximum size of a Hold's read window. Further read-ahead is left to the kernel.
 	holdWindowMax = 128 << 10
-	// holdBodyBytes is the size up to which a Hold reads entries without allocating.
+	// holdBodyBytes is the largest entry size that a Hold can read without allocating.
 	holdBodyBytes = 2 << 20
 )
 
-// Hold keeps a group's entries readable after their messages are settled, and reads them without filling the log's caches. It
-// pins whole segments, which are neither freed nor compacted until Release.
+// A Hold keeps a group's entries readable even after their messages are settled. It pins whole segments, so that they are neither freed nor
+// compacted until Release. Reads through a Hold do not fill the log's caches.
 //
-// Any entry that is live at some point after Group.Hold returns stays readable until Release.
+// If an entry is live at any time after Group.Hold returns, the entry stays readable until Release.
 type Hold struct {
 	group   *Group
-	through uint64 // the last entry that is held; guarded by group.mu
+	through uint64 // index of the last pinned entry; guarded by group.mu
 
-	// The window is the part of a segment that was read last. Only Payload uses these fields.
+	// These fields describe the read window, the most recently read part of a segment. Only Payload uses them.
 	at     location
 	places []pair
 	limit  int64 // end of the segment's records
 	base   int64 // offset of window
 	window []byte
-	// Buffers for a Raft entry and an ingested body. Group.body needs both at once if an index has both.
+	// Separate buffers for a Raft entry and an ingested body. One index can have both, and Group.body then needs them together.
 	own, ingested []byte
 }
 
@@ -59,7 +59,7 @@ func (h *Hold) Release() {
 	g.log.wakeCompactor()
 }
 
-// heldThroughLocked returns the last entry that a Hold protects, or 0.
+// heldThroughLocked returns the highest index pinned by any Hold, or 0.
 func (g *Group) heldThroughLocked() (index uint64) {
 	for _, h := range g.holds {
 		index = max(index, h.through)
@@ -74,8 +74,8 @@ func (g *Group) isHeld(s survivor) bool {
 	return s.index <= g.heldThroughLocked()
 }
 
-// Payload is like Group.Payload, for a committed entry. The result is valid until the next call. Payload is fastest
-// for ascending indexes, and is not safe for concurrent use.
+// Payload is like Group.Payload, but the entry must be committed, and the result is valid only until the next call. Payload is fastest for
+// ascending indexes. It is not safe for concurrent use.
 func (h *Hold) Payload(index uint64) ([]byte, error) {
 	e, _, err := h.group.bodyAgain(index, h.fetch)
 	return e.Data, err
@@ -89,7 +89,7 @@ func (h *Hold) fetch(p location) (e raft.Log, fromDisk bool, err error) {
 	if offset, ok := h.find(p); ok && h.covers(offset) {
 		if e, err := p.seg.entryInto(h.buffer(p), nil, h.window[offset-h.base:], offset, p, h.limit); err == nil {
 			return e, true, nil
-		} // the entry extends past the window, or is corrupt, which h.read will report
+		} // the entry extends past the window or is corrupt; h.read handles both cases
 	}
 	l.activity.reads.Begin()
 	e, err = h.read(p)
@@ -114,7 +114,7 @@ func (h *Hold) buffer(p location) []byte {
 	return *buf
 }
 
-// find returns the offset of an entry if the lookup of an earlier entry has already cached it.
+// find returns an entry's file offset, if an earlier lookup has cached that offset.
 func (h *Hold) find(p location) (offset int64, ok bool) {
 	if p.seg != h.at.seg || p.ingested != h.at.ingested || p.changed != h.at.changed {
 		return 0, false
@@ -130,7 +130,7 @@ func (h *Hold) covers(offset int64) bool {
 	return h.base <= offset && offset < h.base+int64(len(h.window))
 }
 
-// read moves the window to an entry and returns that entry. The window grows while the entries are close together.
+// read moves the window to an entry and returns that entry. The window grows as long as successive reads are close together.
 func (h *Hold) read(p location) (raft.Log, error) {
 	l := h.group.log
 	f, err := l.files.acquire(p.seg)

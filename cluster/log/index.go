@@ -8,8 +8,8 @@ import (
 	"sort"
 )
 
-// index describes the content of one segment, by group. For a sealed segment it omits the offsets of runs, which are
-// read from the footer.
+// index describes the content of one segment, by group. A sealed segment's entry offsets are not kept in memory. They are read from the
+// footer on demand.
 type index map[uint64]*groupIndex
 
 // groupIndex describes one group's records in a segment.
@@ -19,16 +19,16 @@ type groupIndex struct {
 	bytes    uint64 // size of the group's entries, including record heads
 }
 
-// event is one item in a group's index of a segment: a run of consecutive entries, a span (a range with gaps from compaction), a truncate,
-// release or drop record, or all of the ingested bodies. A later event overrides an earlier one.
+// event is one item in a groupIndex. It describes a run (consecutive entries), a span (a range with gaps from compaction), a control record
+// (truncate, release or drop), or all ingested bodies. Later events override earlier events.
 type event struct {
 	kind    kind // kindEntry means a run
 	first   uint64
 	last    uint64   // last index of a run, a span or the ingested bodies
 	count   uint32   // number of entries present
-	section uint32   // file offset of the offsets or pairs, once the segment is sealed
-	offsets *offsets // only for a run in an unsealed segment
-	pairs   []pair   // ascending; only for a span or ingested bodies in an unsealed segment
+	section uint32   // file position of this event's footer section; set once the segment is sealed
+	offsets *offsets // file offsets of a run's entries; only in an unsealed segment
+	pairs   []pair   // sorted locations for a span or ingested bodies; only in an unsealed segment
 }
 
 // pair maps an entry's index to its file offset.
@@ -74,12 +74,12 @@ func (g *groupIndex) entry(index uint64, offset uint32, bytes int64) {
 	g.events = append(g.events, e)
 }
 
-// span starts a span covering [first, last]. The caller then adds the entries in that range that survived compaction.
+// span starts a span covering [first, last]. The caller then adds the span's surviving entries.
 func (g *groupIndex) span(first, last uint64) {
 	g.events = append(g.events, event{kind: kindSpan, first: first, last: last})
 }
 
-// ingest records a body of a snapshot payload. A later body with the same index replaces it.
+// ingest records the location of a body from a snapshot payload. It replaces any earlier body with the same index.
 func (g *groupIndex) ingest(index uint64, offset uint32, bytes int64) {
 	g.bytes += uint64(bytes)
 	e := &g.ingested
@@ -99,7 +99,7 @@ func (e *event) search(index uint64) (int, bool) {
 	return slices.BinarySearchFunc(e.pairs, index, func(p pair, index uint64) int { return cmp.Compare(p.index, index) })
 }
 
-// control adds a truncate, release or drop to the index.
+// control adds a control record (truncate, release or drop) to the index.
 func (g *groupIndex) control(k kind, index uint64) {
 	switch k {
 	case kindDrop:
@@ -136,7 +136,7 @@ func (e *event) cut(index uint64) {
 	e.count = uint32(at)
 }
 
-// find returns the event that contains an entry, and the first index at which a later event overrides that event.
+// find returns the event that contains an entry. The event is valid below the index "next", where it ends or is overridden.
 func (x index) find(group, index uint64) (e event, next uint64, ok bool) {
 	g := x[group]
 	if g == nil {
@@ -155,7 +155,7 @@ func (x index) find(group, index uint64) (e event, next uint64, ok bool) {
 	return event{}, 0, false
 }
 
-// content returns the number and total size of a group's entries in the segment, including void ones.
+// content returns the number and total size of a group's entries in the segment, including truncated and dropped entries.
 func (x index) content(group uint64) (entries, bytes uint64) {
 	g := x[group]
 	if g == nil {
@@ -167,8 +167,7 @@ func (x index) content(group uint64) (entries, bytes uint64) {
 	return entries + uint64(g.ingested.count), g.bytes
 }
 
-// places returns the locations of up to n of the event's entries in [index, next). For a sealed segment it reads them
-// from f.
+// places returns up to n entry locations from the range [index, next). For a sealed segment, it reads the locations from f.
 func (e *event) places(f File, seed uint32, index, next uint64, n int) ([]pair, error) {
 	if e.kind == kindEntry {
 		return e.runPlaces(f, index, next, n)

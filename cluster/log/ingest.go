@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Body returns the Data and the term of an entry, which Adopt needs on the node that receives a snapshot. It
-// returns raft.ErrLogNotFound if the entry was compacted or never stored.
+// Body returns an entry's term and Data. The receiver of a snapshot passes both to Adopt. Body returns raft.ErrLogNotFound if the entry was
+// compacted or never stored.
 func (g *Group) Body(index uint64) (term uint64, payload []byte, err error) {
 	e, _, err := g.bodyAgain(index, g.log.fetch)
 	return e.Term, e.Data, err
@@ -32,9 +32,9 @@ func (g *Group) bodyAgain(index uint64, fetch fetchFunc) (e raft.Log, fromDisk b
 // epochShift is the bit position of the recovery epoch within a Raft term. Each forced recovery of a group starts a new epoch.
 const epochShift = 32
 
-// body reads the newest body that a snapshot payload supplied for index, or else the Raft entry. Preferring the payload is safe: a Raft
-// entry with the same term has the same content, and one with another term was never committed. However, an entry from a later recovery
-// epoch wins, because the body is then left over from a snapshot that was never restored.
+// body reads the newest ingested body for an index, and falls back to the Raft entry. Preferring the ingested body is safe: a Raft entry
+// with the same term has the same content, and an entry with another term was never committed. However, a Raft entry from a later recovery
+// epoch wins. In that case, the ingested body is left over from a snapshot that was never restored.
 func (g *Group) body(index uint64, fetch fetchFunc) (e raft.Log, fromDisk bool, err error) {
 	ingested, ingestedDisk, err := g.ingestedBody(index, fetch)
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
@@ -109,14 +109,15 @@ const (
 	ingestBatchEntries = 1024
 )
 
-// Adopt ingests one body of a snapshot payload. The snapshot need not be restored yet. The body is stored as a released
-// entry, which Raft does not see. The log keeps payload, so the caller must not modify it. If the group already has the entry
-// with the same term, nothing changes. An entry with a different term was never committed, and Payload then returns the
-// ingested body. The body is durable when SyncAdopted returns. Run must be running.
+// Adopt ingests one body of a snapshot payload, possibly before the snapshot is restored. The body is stored as a released entry, invisible
+// to Raft, and is durable once SyncAdopted returns. The log retains the payload slice, so the caller must not modify it. Adopt works only
+// while Log.Run is active.
 //
-// Compaction skips the group until Raft writes to it again, because the state machine does not reference the ingested bodies
-// until the snapshot is restored. After a restart, the entire payload must be ingested again, unless the snapshot itself is
-// durable.
+// If the group already has an entry with this index and term, nothing changes. An existing entry with a different term was never committed,
+// so Payload returns the ingested body instead.
+//
+// Ingested bodies look dead until the snapshot is restored, so compaction skips the group until Raft's next write. After a restart, the
+// entire payload must be ingested again, unless the snapshot itself is durable.
 func (g *Group) Adopt(index, term uint64, payload []byte) error {
 	g.mu.Lock()
 	g.held = true
@@ -172,7 +173,7 @@ func (g *Group) storeIngestedLocked() error {
 // Appended returns the on-disk size of the entries that the group has stored since Open, excluding ingested bodies.
 func (g *Group) Appended() uint64 { return g.appended.Load() }
 
-// Bytes estimates the on-disk size of the entries in [first, last], excluding those that compaction has removed.
+// Bytes estimates the on-disk size of the entries in [first, last]. Entries removed by compaction do not count.
 func (g *Group) Bytes(first, last uint64) int64 {
 	g.mu.RLock()
 	defer g.mu.RUnlock()

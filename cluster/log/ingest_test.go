@@ -148,8 +148,8 @@ func TestIngestedBodiesAreDurableAfterSync(t *testing.T) {
 	}
 }
 
-// When Raft deletes a whole log, even its uncommitted indexes become eligible for compaction. Snapshot bodies ingested at those indexes
-// look dead until the state machine is restored, so they must be kept until Raft appends again.
+// When Raft deletes a whole log, even the uncommitted indexes become eligible for compaction. Bodies ingested at those indexes look dead
+// until the snapshot is restored. The log must therefore keep those bodies until Raft appends again.
 func TestIngestedBodiesStayUntilRaftAppendsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1), dir, small)
@@ -182,8 +182,8 @@ func TestIngestedBodiesStayUntilRaftAppendsAgain(t *testing.T) {
 	})
 }
 
-// A replica is force-recovered in the middle of a snapshot transfer. The bodies that it ingested must not shadow the
-// entries that it stores in the new recovery epoch.
+// A replica is force-recovered in the middle of a snapshot transfer. The already ingested bodies must not shadow entries from the new
+// recovery epoch.
 func TestIngestedBodiesDoNotShadowALaterRecoveryEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1), dir, small)

@@ -11,25 +11,25 @@ import (
 type Report struct {
 	Segments []SegmentReport
 	Groups   []GroupReport
-	Removed  []string // replaced or unfinished files, which the next start removes
-	Damage   []string // what is corrupt or missing
+	Removed  []string // replaced or unfinished files; Open will remove them
+	Damage   []string // descriptions of corrupt or missing data
 }
 
 // SegmentReport describes one segment file.
 type SegmentReport struct {
 	Name           string
-	First, Through uint64 // the range of segments that it replaces
-	Generation     uint32 // number of times that its content was compacted
+	First, Through uint64 // range of segment numbers covered by this file
+	Generation     uint32 // number of times that the segment's content has been compacted
 	Bytes          int64
 	Sealed         bool // it has a footer
-	Torn           bool // its records are followed by a torn tail, which the next start removes
+	Torn           bool // whether the segment ends in a torn write; Open will remove the torn part
 	Ranges         []RangeReport
 }
 
 // RangeReport describes a range of a group's entries in a segment, or a control record.
 type RangeReport struct {
 	Group       uint64
-	Kind        string // entries, span, adopted, truncate, release, drop
+	Kind        string // "entries", "span", "adopted", "truncate", "release" or "drop"
 	First, Last uint64
 	Count       uint32 // number of entries present
 }
@@ -38,8 +38,8 @@ type RangeReport struct {
 type GroupReport struct {
 	ID             uint64
 	Released, Last uint64 // Raft sees the entries in (Released, Last]
-	Kept           uint64 // entries that Raft has released but that are still on disk
-	Bytes          uint64 // size of its entries in all segments, including void ones
+	Kept           uint64 // number of released entries still on disk
+	Bytes          uint64 // total size of the group's entries, including truncated and dropped entries
 	Adopted        uint64 // number of bodies ingested from snapshots
 	Corrupt        string
 }
@@ -188,7 +188,7 @@ func (r *Report) groups(l *Log) {
 	}
 }
 
-// verify reads all entries of a segment, except those that were voided later.
+// verify reads all entries of a segment, except for truncated and dropped entries.
 func (r *Report) verify(l *Log, f found) error {
 	if f.scan != nil {
 		return nil // the scan has already read every record

@@ -16,19 +16,19 @@ const (
 	queryMaxOrdinals = 16 << 10
 	queryMaxEntries  = 4 << 10
 
-	// sweepMax limits how many live entries one compactor pass counts in segments that were counted before. The next pass continues with
-	// the remaining segments. Segments with newly released entries are always counted.
+	// sweepMax limits the number of live entries that one compactor pass recounts. The next pass continues with the remaining segments. The
+	// limit does not apply to new segments, or to segments with newly released entries.
 	sweepMax = 64 << 10
 
-	measuresMax = 64 // segments measured in one pass
-	samplesMax  = 16 // entries per group and segment passed to Config.Thin to estimate the savings
+	measuresMax = 64 // maximum number of segments measured in one pass
+	samplesMax  = 16 // sample size for estimating the savings from Config.Thin, in entries per group and segment
 )
 
-// liveness is what the compactor knows about the live data in a segment that is no longer written to.
+// liveness holds the compactor's estimates of the live data in an inactive segment.
 type liveness struct {
 	known bool
 	need  int64 // estimated live bytes
-	live  count // live entries and messages when the bytes were estimated
+	live  count // the count at the time of the byte estimate
 
 	counted bool
 	last    count     // the most recent count
@@ -38,13 +38,13 @@ type liveness struct {
 // count measures the live data of a segment in entries and messages, not bytes.
 type count struct {
 	entries  uint64 // entries with live messages
-	ordinals uint64 // live messages in those entries
+	ordinals uint64 // number of live messages
 	kept     uint64 // entries that Raft needs
-	used     bool   // some group has data in the segment, live or not
-	pinned   bool   // contains data protected by a Hold, or data whose liveness cannot be computed now
+	used     bool   // whether any group has live or dead data in the segment
+	pinned   bool   // whether compaction is blocked, by a Hold or because liveness cannot be computed now
 }
 
-// total returns the sum of the counters, which decreases whenever the live data shrinks.
+// total returns the sum of the counters. The sum decreases whenever the live data shrinks.
 func (c count) total() uint64 { return c.entries + c.ordinals + c.kept }
 
 // fewer reports whether the given count is far enough below c to justify measuring the segment again.
@@ -102,7 +102,7 @@ func (cs counts) of(s *segment) *count {
 	return c
 }
 
-// outline adds the entries that Raft needs to each segment's count, and marks the segments that are pinned.
+// outline counts the group's unreleased entries in each segment, and marks the pinned segments.
 func (v *view) outline(cs counts) {
 	for _, x := range v.extents {
 		c := cs.of(x.seg)
@@ -159,12 +159,12 @@ type survivor struct {
 	pair
 	seg      *segment
 	ingested bool
-	keepAll  bool     // copied unchanged: Raft needs it, or all its messages are live
-	ordinals []uint32 // identifies its live messages, unless keepAll is set
+	keepAll  bool     // whether to copy the entry unchanged, because Raft needs it or all its messages are live
+	ordinals []uint32 // the entry's live messages; unused if keepAll is set
 }
 
-// catalog returns the locations of a group's entries, including void ones, in a segment that is no longer written to.
-// Entries of a later event override those of an earlier one.
+// catalog returns the locations of a group's entries in an inactive segment, including truncated and dropped entries. If two events contain
+// the same index, the later event wins.
 func (s *segment) catalog(f File, group uint64) (own, ingested []pair, err error) {
 	s.mu.RLock()
 	var events []event
@@ -222,8 +222,8 @@ func within(pairs []pair, first, last uint64) []pair {
 
 var errPinned = errors.New("cannot determine yet which log entries are still needed")
 
-// survivors returns the group's entries in segs that compaction must keep, sorted by index, with the ingested bodies
-// last. files[i] is the file of segs[i].
+// survivors returns the entries that compaction must keep from segs. Raft entries come first, sorted by index, and ingested bodies follow.
+// files[i] is the file of segs[i].
 func (v *view) survivors(segs []*segment, files []File) ([]survivor, error) {
 	var own, bodies []survivor
 	for i, s := range segs {
@@ -272,7 +272,7 @@ func collect(to []survivor, s *segment, extents []extent, pairs []pair, ingested
 	return to
 }
 
-// filterLive removes the dead entries from candidates, which are in ascending order.
+// filterLive removes the dead entries from the list. The list must be sorted by index.
 func (v *view) filterLive(candidates []survivor) []survivor {
 	if len(candidates) == 0 {
 		return nil
@@ -364,7 +364,7 @@ func (r *compactor) measure(s *segment) (int64, error) {
 	return need, nil
 }
 
-// sample estimates the share of the entries' bytes that remains after Config.Thin removes the dead messages.
+// sample estimates the fraction of bytes left after Config.Thin removes the dead messages from the given entries.
 func (r *compactor) sample(f File, g *Group, live []survivor) (float64, error) {
 	if r.l.cfg.Thin == nil {
 		return 1, nil
@@ -395,7 +395,7 @@ func (r *compactor) read(f File, g *Group, c *survivor) (raft.Log, error) {
 	return e, nil
 }
 
-// try reads the entry of p at offset. A failed read does not mark the group corrupt.
+// try reads the entry p from the given file offset. A failed read does not mark the group corrupt.
 func (r *compactor) try(f File, p location, offset uint32) (raft.Log, error) {
 	p.seg.mu.RLock()
 	limit := p.seg.end

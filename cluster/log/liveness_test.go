@@ -2,7 +2,7 @@ package log
 
 import "testing"
 
-// A pass counts all new segments, and a bounded number of the others in rotation.
+// A compactor pass counts the live entries of all new segments. It recounts a limited number of older segments, in rotation.
 func TestCompactorRecountsSegmentsRoundRobin(t *testing.T) {
 	const size = 12
 	var segments []*segment

@@ -22,27 +22,27 @@ type Config struct {
 	SegmentBytes   int64         // preallocated size of a segment; default 32 MiB
 	CacheBytes     int64         // memory for recent and read-ahead entries; default 48 MiB
 	ReadAheadBytes int           // read size for sequential readers; default 1 MiB
-	OpenFiles      int           // sealed segments kept open for reading; default 128
-	StallTimeout   time.Duration // Run fails if a write or sync takes longer; default 60 s
+	OpenFiles      int           // maximum number of sealed segments kept open for reading; default 128
+	StallTimeout   time.Duration // time limit for a write or sync, after which Run fails; default 60 s
 	ReclaimBytes   int64         // approximate bytes per second that compaction reads and writes; default 64 MiB
-	ScrubBytes     int64         // approximate bytes per second that the scrubber reads; default 4 MiB; negative: off
+	ScrubBytes     int64         // approximate scrubber read rate in bytes/s; default 4 MiB; negative disables scrubbing
 	Logger         *slog.Logger
 
-	// Thin compacts a batch. It returns a payload that retains the messages with the given ordinals, which are in ascending
-	// order, without renumbering them. If Thin is nil, compaction keeps or removes entire entries.
+	// Thin compacts a batch down to the messages with the given ordinals. The ordinals are in ascending order, and each retained message
+	// must keep its ordinal. If Thin is nil, compaction keeps or removes entire entries.
 	Thin func(payload []byte, ordinals []uint32) []byte
 
-	// OnCorrupt is called once when a read finds that a group is corrupt. It must not block. Corruption that Open finds
-	// is reported by Log.Corrupt instead.
+	// OnCorrupt is called the first time a read reveals that a group is corrupt. It must not block. For corruption found during Open, use
+	// Log.Corrupt instead.
 	OnCorrupt func(group uint64, err error)
 
-	// Spare reports whether a group can tolerate losing the local replica while that replica resynchronizes. If not,
-	// corruption found by the scrubber or the compactor does not mark the group corrupt. A nil Spare counts as true for every
-	// group.
+	// Spare reports whether a group can keep running while the local replica resynchronizes. The scrubber and the compactor mark a group
+	// corrupt only if Spare returns true. A nil Spare counts as true for every group.
 	Spare func(group uint64) bool
 
-	// RepairRecords confines corruption to single records where possible. Reading such a record fails with ErrCorruptRecord,
-	// and the caller must handle Group.CorruptRecords. If false, the whole group is marked corrupt.
+	// RepairRecords confines corruption to single records where possible. Reading a corrupt record then fails with ErrCorruptRecord, and
+	// the caller must repair the records listed by Group.CorruptRecords. If RepairRecords is false, any corrupt record marks its whole
+	// group corrupt.
 	RepairRecords bool
 }
 
@@ -124,9 +124,9 @@ type Log struct {
 
 	wake        chan struct{} // signals that the queue is not empty
 	ended       chan struct{} // closed when err is set
-	offers      chan offer    // from the preallocator: the next segment
-	sealing     chan *segment // to the preallocator: finished segments to seal
-	used        chan used     // to the preallocator: files of removed segments
+	offers      chan offer    // carries the next segment from the preallocator to the writer
+	sealing     chan *segment // carries full segments to the preallocator for sealing
+	used        chan used     // carries the files of removed segments to the preallocator for reuse
 	compactWake chan struct{} // signals that there may be something to compact
 	running     atomic.Bool
 	warned      atomic.Int64 // time of the last warning about file descriptors
@@ -135,8 +135,8 @@ type Log struct {
 	fresh bool
 }
 
-// Open locks the directory and recovers the log in it. Corrupt groups are reported by Log.Corrupt. An error means that
-// the whole log is unusable: ErrLocked, ErrNewer or an I/O error.
+// Open locks the directory and recovers the log from it. Corrupt groups do not make Open fail; see Log.Corrupt. An error (ErrLocked,
+// ErrNewer or an I/O error) means that the whole log is unusable.
 func Open(fs FS, dir string, cfg Config) (*Log, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("log configuration: %w", err)
@@ -176,11 +176,11 @@ func Open(fs FS, dir string, cfg Config) (*Log, error) {
 	return l, nil
 }
 
-// Fresh reports whether the log has never been used, that is, whether Open found no segment.
+// Fresh reports whether the log is new, meaning that Open found no segments.
 func (l *Log) Fresh() bool { return l.fresh }
 
-// Close fails all calls with ErrStopped, closes the files and releases the lock. Run must have returned. After a stall, Close
-// does not touch the disk, so the files and the lock are released only when the process exits.
+// Close closes the files and releases the directory lock. All pending and later calls fail with ErrStopped. Call Close only after Run has
+// returned. After a disk stall, Close does not touch the disk, so the files and the lock stay held until the process exits.
 func (l *Log) Close() error {
 	l.end(ErrStopped)
 	if errors.Is(l.err, ErrStalled) {
@@ -189,8 +189,8 @@ func (l *Log) Close() error {
 	return errors.Join(l.files.close(), l.lock.Close())
 }
 
-// Group returns the log of one group, which is empty if the group has stored nothing. While Damaged returns an error, an
-// unknown group counts as corrupt until DropGroup, because all its entries may have been lost.
+// Group returns the log of one group. An unknown group normally starts empty. If Damaged returns an error, however, an unknown group may
+// have lost all its entries. Such a group counts as corrupt until DropGroup is called.
 func (l *Log) Group(id uint64) *Group {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -244,15 +244,15 @@ func (l *Log) Corrupt() map[uint64]error {
 	return corrupt
 }
 
-// Damaged returns an error if the log has corruption that cannot be attributed to a group. All groups that were
-// not dropped since are then corrupt.
+// Damaged returns an error if the log has corruption that cannot be attributed to a group. Every group is then corrupt, unless DropGroup
+// was called for it after the corruption.
 func (l *Log) Damaged() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.unattributed
 }
 
-// DropGroup durably voids all data of a group and clears its corruption. The group is then empty and can be reused.
+// DropGroup durably discards all data of a group and clears its corruption mark. The group is then empty and can be reused.
 func (l *Log) DropGroup(id uint64) error {
 	r := l.request(l.Group(id))
 	r.kind = requestDrop
@@ -280,7 +280,7 @@ func (l *Log) submit(r *request) error {
 	}
 }
 
-// end fails all waiting and future calls with err. Only the first call has an effect.
+// end makes all pending and future log operations fail with err. Calling end again has no effect.
 func (l *Log) end(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -34,7 +34,7 @@ func TestEntriesSurviveARestart(t *testing.T) {
 				wantLog(t, l.Log, g, es)
 			}
 			l.mustEnd(t)
-			for range 2 { // in the second round, the unsealed segments have been sealed
+			for range 2 { // the second round reads the segments after they have been sealed
 				l = start(t, fs.fs, fs.dir, small)
 				for g, es := range want {
 					wantLog(t, l.Log, g, es)
@@ -87,13 +87,13 @@ func TestRangesAreDeleted(t *testing.T) {
 	del(200, 300)
 	del(5, 4)
 	check(a[20:])
-	del(1, 70) // the whole log, as after installing a snapshot
+	del(1, 70) // delete the whole log, as after installing a snapshot
 	check(nil)
 	c := entries(7, 201, 210, 3, 500)
 	store(t, l.Log, 7, c) // continues after the snapshot
 	check(c)
 	del(201, 210)
-	d := entries(7, 190, 195, 4, 500) // lower indexes, as if the deleted log had conflicted with the leader's
+	d := entries(7, 190, 195, 4, 500) // restart at lower indexes, as if the deleted entries had conflicted with the leader's log
 	store(t, l.Log, 7, d)
 	check(d)
 	if p, _, err := l.Group(7).Payload(201); err != raft.ErrLogNotFound {
@@ -129,7 +129,7 @@ func TestEntriesOfAnySize(t *testing.T) {
 		want = append(want, e)
 		store(t, l.Log, 1, want[i:])
 	}
-	many := entries(1, uint64(len(want))+1, uint64(len(want))+5000, 2, 30) // more than a segment at once
+	many := entries(1, uint64(len(want))+1, uint64(len(want))+5000, 2, 30) // one append that is larger than a segment
 	store(t, l.Log, 1, many)
 	want = append(want, many...)
 	wantLog(t, l.Log, 1, want)

@@ -8,8 +8,8 @@ type step struct {
 	first, last uint64 // last is set only for a span
 }
 
-// mergedSteps are a group's spans and control records from consecutive segments, without those that cancel out.
-// Replaying them must have the same effect as replaying the originals, whatever was replayed before.
+// mergedSteps lists a group's spans and control records from consecutive segments. Records that cancel out are omitted. From any starting
+// state, replaying the list must have the same effect as replaying the original records.
 type mergedSteps []step
 
 func (p *mergedSteps) add(e event) {
@@ -25,8 +25,8 @@ func (p *mergedSteps) add(e event) {
 	}
 }
 
-// tail returns the last step, and the span that new entries may extend, or nil. That span is either the last step, or is followed only by a
-// release that ends at or before the span's end. Extending the span does not affect such a release.
+// tail returns the last step, and the span that new entries may extend (nil if there is none). A span can be extended if it is the last
+// step. It can also be extended if only a release step follows, and that release does not reach beyond the span.
 func (p mergedSteps) tail() (last, span *step) {
 	n := len(p)
 	if n == 0 {
@@ -74,7 +74,7 @@ func (p *mergedSteps) truncate(index uint64) {
 		case index > s.first:
 			s.last = index - 1
 			return
-		default: // the whole span is void
+		default: // the whole span is truncated
 			at := len(*p) - 1
 			if s != last {
 				at--
@@ -87,8 +87,8 @@ func (p *mergedSteps) truncate(index uint64) {
 	}
 }
 
-// head simplifies the steps at the front of the log. It removes leading drops and truncates, which have no effect
-// there, and turns the released spans before the first surviving entry into one release.
+// head simplifies the steps for a segment at the front of the log. It removes leading drop and truncate steps, which have no older data to
+// affect. All released spans before the first surviving entry become a single release step.
 func (p *mergedSteps) head(released, firstLeft uint64) {
 	for len(*p) > 0 && ((*p)[0].kind == kindDrop || (*p)[0].kind == kindTruncate) {
 		*p = (*p)[1:]
@@ -115,7 +115,7 @@ func (p *mergedSteps) head(released, firstLeft uint64) {
 	}
 }
 
-// survivors filters a sorted slice, returning the entries that belong to step i and are not truncated by a later step.
+// survivors returns the entries of step i, except for entries truncated by a later step. The input slice must be sorted.
 func (p mergedSteps) survivors(i int, all []survivor) []survivor {
 	s := p[i]
 	last := s.last

@@ -44,7 +44,7 @@ func history(rng *rand.Rand, n int) []event {
 	return events
 }
 
-// replica is the result of a replay. It maps each valid entry to the part of the history that wrote it.
+// replica is the result of replaying a history. For each valid entry, it records which part of the history wrote the entry.
 type replica struct {
 	bounds
 	from map[uint64]string
@@ -108,7 +108,7 @@ func checkMergedSteps(seed uint64) error {
 		}
 		return p
 	}
-	once := before + rng.IntN(to-before+1)*rng.IntN(2) // the end of the part that was already compacted separately
+	once := before + rng.IntN(to-before+1)*rng.IntN(2) // events[before:once] go through an extra, earlier compaction
 	var parts []event
 	for _, s := range rewrite(events[before:once]) {
 		parts = append(parts, event{kind: s.kind, first: s.first, last: s.last})
@@ -126,7 +126,7 @@ func checkMergedSteps(seed uint64) error {
 	if err := done.all("2", events[to:]); err != nil {
 		return fmt.Errorf("%v of %v: %w", p, events[before:to], err)
 	}
-	if before == 0 { // at the front, entries that did not survive may be forgotten
+	if before == 0 { // at the front of the log, compaction may remove all traces of dead entries
 		for i, part := range raw.from {
 			if part == "1" && i < left && i <= raw.released {
 				delete(raw.from, i)

@@ -40,7 +40,7 @@ func TestOffsets(t *testing.T) {
 	}
 }
 
-// BenchmarkIndexEntry indexes a segment full of one group's small entries.
+// BenchmarkIndexEntry indexes a segment filled with small entries from one group.
 func BenchmarkIndexEntry(b *testing.B) {
 	const count = 500_000
 	b.ReportAllocs()

@@ -105,7 +105,7 @@ func (f *osFile) Size() (int64, error) {
 	return info.Size(), nil
 }
 
-// extend is the fallback for systems without fallocate. It reserves no blocks and never shrinks the file.
+// extend sets the file size on systems without fallocate. It reserves no blocks and never shrinks the file.
 func (f *osFile) extend(size int64) error {
 	has, err := f.Size()
 	if err != nil || has >= size {
@@ -114,8 +114,8 @@ func (f *osFile) extend(size int64) error {
 	return f.Truncate(size)
 }
 
-// Reserve allocates disk blocks for a file that other code writes, such as a database. It covers the whole file, and at
-// least size bytes. That range stays writable when the disk is full.
+// Reserve allocates disk blocks for a file outside the log, such as a database. The reservation covers the file's current length or the
+// given size, whichever is larger. That range stays writable when the disk is full.
 func Reserve(name string, size int64) (err error) {
 	f, err := openFile(name, os.O_RDWR)
 	if err != nil {

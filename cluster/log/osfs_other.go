@@ -2,7 +2,7 @@
 
 package log
 
-// Sync is promoted from os.File, which uses F_FULLFSYNC on macOS and so flushes the drive's cache.
+// osFile gets its Sync method from the embedded os.File. On macOS, that method uses F_FULLFSYNC, which flushes the drive's cache.
 
 func (f *osFile) WriteV(bufs [][]byte, off int64) error {
 	for _, b := range bufs {

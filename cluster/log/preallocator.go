@@ -24,8 +24,8 @@ type preallocator struct {
 	l     *Log
 	pulse *watchdog.Pulse
 	next  uint64     // number of the next segment
-	spare *segment   // an empty segment found by Open, which is offered first
-	queue []*segment // segments to seal; they wait while disk space or descriptors are lacking
+	spare *segment   // empty segment found by Open; the writer gets it before any new segment
+	queue []*segment // segments to seal; a lack of disk space or file descriptors keeps them queued
 }
 
 // offer holds the next segment for the writer, or the error that prevented its creation.
@@ -65,8 +65,8 @@ func (k *preallocator) run(ctx context.Context) error {
 	return err
 }
 
-// make creates the next segment, waiting for a file descriptor if necessary. A disk-full error is reported in the offer; any
-// other error is returned.
+// make creates the next segment, waiting for a file descriptor if necessary. If the disk is full, the returned offer carries the error. Any
+// other error is returned directly.
 func (k *preallocator) make(ctx context.Context) (offer, error) {
 	seg := k.spare
 	k.spare = nil
@@ -120,7 +120,7 @@ func (k *preallocator) create(number uint64) (*segment, error) {
 	return s, nil
 }
 
-// sealAll seals the queued segments. A segment stays queued if the disk is full or its file cannot be opened now.
+// sealAll seals the queued segments. A segment stays queued if the disk is full or no file descriptor is available.
 func (k *preallocator) sealAll() error {
 	for len(k.queue) > 0 {
 		err := k.seal(k.queue[0])
@@ -140,8 +140,8 @@ func (k *preallocator) sealAll() error {
 	return nil
 }
 
-// seal writes the footer of a segment whose records are all synced. Each step is synced before the next, so a trailer
-// implies a complete footer, and a truncated file implies a complete trailer.
+// seal finishes a fully synced segment in three steps: write the footer, write the trailer and truncate the file. Each step is synced
+// before the next. A trailer therefore implies a complete footer, and a truncated file implies a complete trailer.
 func (k *preallocator) seal(s *segment) error {
 	f, err := k.l.files.acquire(s)
 	if err != nil {
@@ -181,7 +181,7 @@ func (k *preallocator) seal(s *segment) error {
 	return nil
 }
 
-// sealed returns a copy of x. The offsets of runs are shared with x, not copied.
+// sealed returns a copy of x. The copy shares the offset lists with x.
 func (x index) sealed() index {
 	c := make(index, len(x))
 	for id, g := range x {
@@ -190,7 +190,7 @@ func (x index) sealed() index {
 	return c
 }
 
-// dropOffsets frees the offsets, which are read from the footer from now on.
+// dropOffsets frees the in-memory offsets. Later lookups read the offsets from the footer.
 func (x index) dropOffsets() {
 	for _, g := range x {
 		for i := range g.events {

@@ -7,11 +7,10 @@ import (
 	"github.com/warrenmq/warren/cluster/log/stall"
 )
 
-// activity tracks the disk operations that callers wait for. It excludes compaction and scrubbing, which can be slow
-// without delaying a caller.
+// activity tracks foreground disk operations. It excludes compaction and scrubbing, which can be slow without delaying a caller.
 type activity struct {
 	writer, preallocator watchdog.Pulse
-	awaitsSegment        atomic.Bool // the writer waits for the preallocator
+	awaitsSegment        atomic.Bool // whether the writer is waiting for the preallocator
 	reads                stall.Tracker
 }
 

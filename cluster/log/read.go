@@ -93,7 +93,7 @@ func (l *Log) read(p location, inOrder bool) (raft.Log, error) {
 		q.index = next.index
 		e, err := p.seg.entry(nil, buf[at:], int64(next.offset), q, limit)
 		if err != nil {
-			break // extends past the window or is corrupt; a later read handles it
+			break // this entry extends past the window or is corrupt; leave it for a later read
 		}
 		logs = append(logs, &e)
 	}
@@ -101,7 +101,7 @@ func (l *Log) read(p location, inOrder bool) (raft.Log, error) {
 	return first, nil
 }
 
-// readWritten reads previously written data at off into b. Data that the disk cannot return counts as corrupt.
+// readWritten fills b from the given offset. The range must have been written, so missing or unreadable data counts as corruption.
 func readWritten(f File, b []byte, off int64) error {
 	err := readFull(f, b, off)
 	if unreadable(err) || errors.Is(err, io.ErrUnexpectedEOF) {
@@ -110,8 +110,8 @@ func readWritten(f File, b []byte, off int64) error {
 	return err
 }
 
-// readStart fills b from offset off. If that fails, it reads only the record's head, because the bad sector may belong
-// to another record.
+// readStart fills b, starting at a record's offset. If the read fails, readStart retries with only the record's head, because the bad
+// sector may belong to another record.
 func readStart(f File, b []byte, off int64) ([]byte, error) {
 	if err := readFull(f, b, off); err == nil {
 		return b, nil
@@ -120,7 +120,7 @@ func readStart(f File, b []byte, off int64) ([]byte, error) {
 	return b, readWritten(f, b, off)
 }
 
-// keep caches entries that were read, unless a concurrent truncate may have voided them.
+// keep caches entries read from disk, unless a concurrent truncation may have invalidated them.
 func (g *Group) keep(p location, logs []*raft.Log) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -129,7 +129,7 @@ func (g *Group) keep(p location, logs []*raft.Log) {
 	}
 }
 
-// places returns the locations of 1 to n entries starting at p, and an upper bound for the end offset of any record.
+// places returns between 1 and n entry locations, starting at p. It also returns a file offset that no record extends past.
 func (s *segment) places(f File, p location, n int) ([]pair, int64, error) {
 	s.mu.RLock()
 	limit, sealed := s.end, s.sealed
@@ -155,7 +155,7 @@ func (s *segment) places(f File, p location, n int) ([]pair, int64, error) {
 	return places, limit, nil
 }
 
-// event returns the event that contains the entry of p. The caller holds s.mu.
+// event returns the index event that contains the entry at p. The caller holds s.mu.
 func (s *segment) event(p location) (e event, next uint64, ok bool) {
 	if !p.ingested {
 		return s.index.find(p.group.id, p.index)
@@ -173,12 +173,12 @@ func checkOffset(offset uint32, limit int64) error {
 	return nil
 }
 
-// entry decodes the entry of p, whose first bytes are in b. It reads the rest from f, unless f is nil.
+// entry decodes the entry at p. The start of the record is in b. Any remainder is read from f, unless f is nil.
 func (s *segment) entry(f File, b []byte, offset int64, p location, limit int64) (raft.Log, error) {
 	return s.entryInto(nil, f, b, offset, p, limit)
 }
 
-// entryInto is like entry, but stores the body in buf if it fits.
+// entryInto is like entry, but uses buf for the body if buf is large enough.
 func (s *segment) entryInto(buf []byte, f File, b []byte, offset int64, p location, limit int64) (raft.Log, error) {
 	h, ok := parseHead(b, s.seed)
 	want := kindEntry
@@ -211,8 +211,9 @@ func (s *segment) entryInto(buf []byte, f File, b []byte, offset int64, p locati
 	return h.entry(body), nil
 }
 
-// reportCorruption marks the group of p corrupt if err is corruption that cannot be isolated. If the entry at p was
-// voided or moved since the lookup, the group is intact, and errGone tells the caller to look it up again.
+// reportCorruption handles a read error at p. If the error is corruption and cannot be confined to one record, the group is marked corrupt.
+// However, the entry may have been removed or moved since the lookup. The group is then intact, and the result errGone tells the caller to
+// repeat the lookup.
 func (l *Log) reportCorruption(p location, err error) error {
 	if !errors.Is(err, ErrCorrupt) {
 		return err
@@ -235,9 +236,9 @@ func (l *Log) reportCorruption(p location, err error) error {
 	return err
 }
 
-// reportBackgroundCorruption is like reportCorruption, for the scrubber and the compactor. It marks the group corrupt only if the group can
-// tolerate losing this replica. Otherwise the replica keeps serving its intact entries, and compaction of the segment is postponed. The
-// group is then marked later, when a reader needs the corrupt entry or when the corruption is found again while the other replicas are
+// reportBackgroundCorruption is like reportCorruption, but for the scrubber and the compactor. It marks the group corrupt only if the group
+// can run without this replica. Otherwise the replica keeps serving its intact entries, and compaction of the segment is postponed. Two
+// later events can still mark the group: a reader needs the corrupt entry, or the corruption is found again while the other replicas are
 // healthy.
 func (l *Log) reportBackgroundCorruption(p location, err error) error {
 	if !errors.Is(err, ErrCorrupt) || p.group.check() != nil || l.cfg.Spare(p.group.id) {

@@ -11,7 +11,7 @@ import (
 
 const (
 	headBytes  = 56
-	blockBytes = 4096 // a segment's header block; records follow it
+	blockBytes = 4096 // size of a segment's header block; the first record starts here
 
 	// Limits for one StoreLogs call. They exist because record offsets have 32 bits.
 	maxBodyBytes    = 1 << 30
@@ -59,7 +59,7 @@ type head struct {
 // size returns the record's size on disk, including padding.
 func (h *head) size() int64 { return align(headBytes + int64(h.bodyBytes)) }
 
-// put encodes all fields except synced and the checksum, which stamp adds.
+// put encodes the head, except for the synced offset and the checksum. The stamp function fills in those two fields.
 func (h *head) put(b []byte) {
 	le := binary.LittleEndian
 	_ = b[headBytes-1]
@@ -73,13 +73,13 @@ func (h *head) put(b []byte) {
 	le.PutUint64(b[48:], uint64(h.appendedAt))
 }
 
-// stamp completes an encoded head with the synced offset and the checksum, which is seeded for the segment.
+// stamp fills in the synced offset and the checksum of an encoded head. The checksum uses the segment's seed.
 func stamp(b []byte, seed uint32, synced int64) {
 	binary.LittleEndian.PutUint32(b[12:], uint32(synced))
 	binary.LittleEndian.PutUint32(b, headCRC(b, seed))
 }
 
-// headCRC never returns zero, so that zeroed space never looks like a record.
+// headCRC returns the checksum of a record head. The result is never zero, so that zeroed space cannot look like a record.
 func headCRC(b []byte, seed uint32) uint32 {
 	return max(1, crc32.Update(seed, castagnoli, b[4:headBytes]))
 }

@@ -9,8 +9,8 @@ import (
 // recovered is the result of recovery: the initial state of the writer and the preallocator.
 type recovered struct {
 	tail  *segment   // the last segment with records
-	end   int64      // offset at which the records of tail end
-	open  bool       // the writer can keep appending to the tail segment
+	end   int64      // end offset of the tail segment's records
+	open  bool       // whether the writer can keep appending to the tail segment
 	next  uint64     // number for a new segment
 	spare *segment   // an empty preallocated segment
 	seal  []*segment // finished segments that still need sealing
@@ -24,7 +24,7 @@ func (r *recovered) initialize(w *writer, k *preallocator) {
 	}
 }
 
-// recover reads the directory and rebuilds the state of the groups and of the tail.
+// recover reads the log directory, rebuilds each group's state and finds the end of the log.
 func (l *Log) recover() error {
 	all, err := l.find()
 	if err != nil {
@@ -57,9 +57,8 @@ func (l *Log) recover() error {
 	return nil
 }
 
-// sealRepaired queues a corrupt segment for sealing if all groups with corrupt entries in it were dropped since.
-// The corrupt entries are then void, and the rest of the segment can be trusted. Isolated corrupt records do not
-// prevent sealing, because every read finds them again.
+// sealRepaired queues a corrupt segment for sealing once all affected groups have been dropped. The corrupt entries no longer matter then,
+// and the rest of the segment can be trusted. A CorruptRecord does not prevent sealing, because every read detects that corruption again.
 func (l *Log) sealRepaired(all []found) {
 	for _, f := range all {
 		if f.scan == nil || f.seg == l.start.tail || f.seg.lost || !f.scan.corrupt() || len(f.scan.unread) > 0 {
@@ -78,7 +77,7 @@ func (l *Log) sealRepaired(all []found) {
 	}
 }
 
-// checkComplete marks the group corrupt if entries that Raft needs are missing.
+// checkComplete marks the group corrupt if any unreleased entries are missing.
 func (g *Group) checkComplete() {
 	if g.possibleLoss != nil && !g.used() {
 		g.markCorrupt(g.possibleLoss)
@@ -92,7 +91,7 @@ func (g *Group) checkComplete() {
 	}
 }
 
-// spares removes trailing empty segments from the list. It zeroes one of them and keeps it as the spare.
+// spares removes trailing empty segments from the list. One of these segments is zeroed and kept as the writer's next segment.
 func (l *Log) spares(all []found) ([]found, error) {
 	var stray bool
 	for len(all) > 0 {
@@ -150,8 +149,8 @@ func (l *Log) settle(all []found, i int) error {
 	return nil
 }
 
-// precedes takes the end of f's valid records from the begin record of the next segment. Unreadable pages beyond that end hold no valid
-// records, so they do not count as corruption.
+// precedes updates f from the next segment's "begin" record, which says where f's valid records end. Unreadable pages beyond that offset
+// hold no valid records, so they do not count as corruption.
 func (f *found) precedes(next *found) {
 	if next.prev == f.seg.number {
 		f.scan.synced = max(f.scan.synced, int64(min(next.prevEnd, maxFileBytes)))
@@ -159,10 +158,10 @@ func (f *found) precedes(next *found) {
 	}
 }
 
-// settleTail syncs the valid records of the last segment, zeroes the rest, and prepares the segment for the writer.
+// settleTail syncs the valid records of the last segment, zeroes the rest of the file, and prepares the segment for the writer.
 //
-// A segment that is corrupt or has unreadable pages is left unchanged; a write could fail or hide the corruption. The writer
-// starts a new segment, whose begin record gives the highest offset that the old records may have reached.
+// A corrupt or partly unreadable segment is left unchanged, because a write could fail or hide the corruption. The writer then starts a new
+// segment. The new segment's "begin" record holds the highest possible end offset of the old records.
 func (l *Log) settleTail(seg *segment, sc *scan, proven int64) error {
 	for _, part := range sc.readable(proven, sc.end) {
 		if err := l.rewrite(seg, part.from, part.to); err != nil {
@@ -199,7 +198,7 @@ func (l *Log) rewrite(seg *segment, from, to int64) error {
 	})
 }
 
-// clean zeroes the file from offset end onward, and syncs it.
+// clean zeroes the file from the given offset onward, then syncs the file.
 func (l *Log) clean(seg *segment, end int64) error {
 	zeros := make([]byte, min(scanWindow, max(0, seg.size-end)))
 	return l.walk(seg, end, seg.size, func(f File, b []byte, at int64) error {
@@ -285,7 +284,7 @@ func (l *Log) replay(f found) {
 	}
 }
 
-// replay applies an event. A run that does not directly follow the last entry means that entries are lost.
+// replay applies an index event to the group. A gap between the group's last entry and a new run means that entries are lost.
 func (g *Group) replay(seg *segment, k kind, first, last uint64) {
 	startsLog := first == 1 && (k == kindEntry || k == kindSpan || k == kindTruncate)
 	if g.possibleLoss != nil && !g.used() && k != kindDrop && !startsLog {
@@ -317,8 +316,8 @@ func (g *Group) replay(seg *segment, k kind, first, last uint64) {
 	g.appendedLocked(seg, first, last-first+1)
 }
 
-// markAllCorrupt handles lost records whose group is unknown, by marking every group that has data as corrupt. A group that is empty after
-// a drop may also have had new entries among those records. Replay marks it corrupt later, unless its next record starts at index 1 or is
+// markAllCorrupt handles lost records whose group is unknown. It marks every nonempty group corrupt. A dropped, empty group may also have
+// had new entries among the lost records. Group.replay marks such a group later, unless the group's next record starts at index 1 or is
 // another drop.
 func (l *Log) markAllCorrupt(err error) {
 	l.unattributed = errors.Join(l.unattributed, err)

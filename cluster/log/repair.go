@@ -11,18 +11,18 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// corruptRecordsMax limits a group's list of corrupt records. A record that does not fit is added by a later read.
+// corruptRecordsMax limits a group's list of corrupt records. If the list is full, a record is left for a later read to rediscover.
 const corruptRecordsMax = 1024
 
 var (
-	// ErrCorruptRecord means that one entry is corrupt, and the rest of its group is usable. See Config.RepairRecords.
+	// ErrCorruptRecord means that one entry is corrupt but the group's other entries are usable. See Config.RepairRecords.
 	ErrCorruptRecord = fmt.Errorf("%w in one record", ErrCorrupt)
 	// ErrCopyDiffers means that a payload cannot take the place of a corrupt record.
 	ErrCopyDiffers = errors.New("the copy does not match the corrupt record")
 )
 
-// CorruptRecord is a stored entry that failed verification. Repairs overwrite it in place, so they need neither free
-// space nor a new file format.
+// CorruptRecord is a stored entry that failed verification. A repair overwrites the record in place, and so needs neither free space nor a
+// new file format.
 type CorruptRecord struct {
 	at     location
 	offset int64
@@ -35,7 +35,7 @@ func (r *CorruptRecord) Index() uint64 { return r.at.index }
 // Term returns the term of the entry, or 0 if the record is beyond repair.
 func (r *CorruptRecord) Term() uint64 { return r.head.term }
 
-// CorruptRecords returns the known corrupt records that are still part of the group's log.
+// CorruptRecords returns the group's known corrupt records. It omits records that are no longer part of the log.
 func (g *Group) CorruptRecords() []*CorruptRecord {
 	g.mu.RLock()
 	records := slices.Clone(g.corruptRecords)
@@ -54,7 +54,7 @@ func (g *Group) CorruptRecords() []*CorruptRecord {
 // CorruptionFound returns a channel that receives a value after a record was added to CorruptRecords.
 func (g *Group) CorruptionFound() <-chan struct{} { return g.corruptionFound }
 
-// obsolete reports whether the entry was voided, replaced or compacted away.
+// obsolete reports whether the entry was truncated, dropped, replaced or compacted away.
 func (r *CorruptRecord) obsolete() bool {
 	if !r.at.current() {
 		return true
@@ -76,7 +76,7 @@ func (p *location) current() bool {
 	return p.group.hasLocked(p)
 }
 
-// Forget removes a record that is no longer needed from CorruptRecords.
+// Forget removes r from Group.CorruptRecords. Call it when the record is no longer needed.
 func (r *CorruptRecord) Forget() {
 	g := r.at.group
 	g.mu.Lock()
@@ -85,7 +85,7 @@ func (r *CorruptRecord) Forget() {
 	g.log.wakeCompactor()
 }
 
-// Restore durably writes the record's original body back. It returns ErrCopyDiffers for any other body.
+// Restore durably overwrites the corrupt body with an intact copy. It returns ErrCopyDiffers unless the copy equals the original.
 func (r *CorruptRecord) Restore(body []byte) error {
 	if r.head.kind == 0 || len(body) != int(r.head.bodyBytes) || checksum(body) != r.head.bodyCRC {
 		return ErrCopyDiffers
@@ -93,9 +93,9 @@ func (r *CorruptRecord) Restore(body []byte) error {
 	return r.overwrite(patch{r.offset + headBytes, body})
 }
 
-// Replace durably overwrites the record with a differently compacted copy, which must contain all live messages. It returns
-// ErrCopyDiffers if the copy is larger than the record, or if Raft has not released the entry. The Extensions field, which
-// only Raft reads, is used to pad the record to its original size.
+// Replace durably overwrites the record with a differently compacted copy. The copy must contain all live messages. Replace returns
+// ErrCopyDiffers if the copy is larger than the record, or if Raft has not released the entry. A smaller copy is padded through the
+// Extensions field, which only Raft reads.
 func (r *CorruptRecord) Replace(payload []byte) error {
 	h := r.head
 	if h.kind == 0 || len(payload) > int(h.bodyBytes) || (!r.at.ingested && r.at.index > r.at.group.view().released) {
@@ -125,9 +125,9 @@ func (r *CorruptRecord) overwrite(patches ...patch) error {
 	return nil
 }
 
-// Reconstruct looks for a single flipped bit that explains the checksum mismatch, and returns the corrected entry or
-// ErrCorruptRecord. In a 1 MiB entry, multi-bit corruption gives a false match 1 time in 512. The result is therefore not
-// stored, and its message bodies must not be served.
+// Reconstruct looks for a single flipped bit that explains the checksum mismatch. It returns the corrected entry, or ErrCorruptRecord. The
+// result is only a guess: in a 1 MiB entry, multi-bit corruption has a 1 in 512 chance of a false match. The guess is therefore not stored,
+// and its message bodies must not be served.
 func (r *CorruptRecord) Reconstruct() (raft.Log, error) {
 	files := r.at.group.log.files
 	f, err := files.acquire(r.at.seg)
@@ -151,8 +151,8 @@ func (r *CorruptRecord) Reconstruct() (raft.Log, error) {
 	return raft.Log{}, ErrCorruptRecord
 }
 
-// isolate tries to confine the corruption that a read of p has found. It returns ErrCorruptRecord if one record is
-// affected, errGone if the read should be repeated, and nil if the whole group has to be marked corrupt.
+// isolate tries to confine the corruption at p to a single record. On success, it returns ErrCorruptRecord. It returns errGone if the read
+// should be repeated, and nil if the whole group must be marked corrupt.
 func (l *Log) isolate(p location, cause error) error {
 	if !l.cfg.RepairRecords || p.seg == nil || !errors.Is(cause, ErrCorrupt) || p.group.check() != nil {
 		return nil
@@ -183,7 +183,8 @@ func (l *Log) isolate(p location, cause error) error {
 	return fmt.Errorf("segment %d at offset %d: %w", p.seg.number, r.offset, ErrCorruptRecord)
 }
 
-// diagnose rereads the record at p and returns it if it is corrupt. An error means that the footer is unusable.
+// diagnose rereads the record at p. It returns a CorruptRecord, or nil if it finds no corruption. An error means that the footer is
+// unusable.
 func diagnose(f File, p location) (*CorruptRecord, error) {
 	if p.index == 0 {
 		_, _, err := p.seg.catalog(f, p.group.id)
@@ -235,7 +236,7 @@ func (r *CorruptRecord) list(cause error) {
 	wait.Signal(g.corruptionFound)
 }
 
-// isolateScanned lists the corrupt bodies that Open has found in unsealed segments.
+// isolateScanned creates a CorruptRecord for each corrupt body that Open found in an unsealed segment.
 func (l *Log) isolateScanned(all []found) {
 	for _, f := range all {
 		if f.scan == nil {
@@ -250,7 +251,7 @@ func (l *Log) isolateScanned(all []found) {
 	}
 }
 
-// isolates reports whether a scanned item is a corrupt record that leaves its group usable.
+// isolates reports whether a scanned item's corruption can be confined to that one record.
 func (l *Log) isolates(it item) bool {
 	return l.cfg.RepairRecords && it.state == badBody && !it.unread && (it.kind == kindEntry || it.kind == kindIngested)
 }

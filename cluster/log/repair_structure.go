@@ -14,8 +14,8 @@ type patch struct {
 	data   []byte
 }
 
-// repairStructure corrects a segment's record heads and, if withFooter is set, its footer, using only local data. It reports
-// whether it changed the file. Any remaining corruption is detected by the next read.
+// repairStructure corrects a segment's record heads, using only local data. If withFooter is set, it also corrects the footer. It reports
+// whether the file changed. The next read detects any remaining corruption.
 func (l *Log) repairStructure(seg *segment, withFooter bool) (changed bool) {
 	f, err := l.files.acquire(seg)
 	var patches []patch
@@ -38,7 +38,7 @@ func (l *Log) repairStructure(seg *segment, withFooter bool) (changed bool) {
 	return false
 }
 
-// structurePatches returns the patches for a segment. It walks the records until a head cannot be corrected.
+// structurePatches computes the patches that repair a segment's structure. It stops at the first uncorrectable record head.
 func (s *segment) structurePatches(f File, withFooter bool) (patches []patch, err error) {
 	size, err := f.Size()
 	if err != nil {
@@ -79,8 +79,8 @@ func (s *segment) structurePatches(f File, withFooter bool) (patches []patch, er
 	}
 }
 
-// footerPatches recomputes the footer from the records, and returns patches for the parts that differ on disk. It returns none unless the
-// recomputed footer matches the checksum in the stored record head.
+// footerPatches recomputes the footer from the records, and returns patches for the parts that differ on disk. If the recomputed footer
+// does not match the checksum in the stored footer's head, there are no patches.
 func (s *segment) footerPatches(f File, x index, end int64, stored head) (patches []patch, err error) {
 	record, trailer := s.footer(x, end)
 	if h, _ := parseHead(record, s.seed); h != stored {
@@ -98,8 +98,8 @@ func (s *segment) footerPatches(f File, x index, end int64, stored head) (patche
 	return patches, nil
 }
 
-// correctHead tries to turn b into a valid head by changing a single byte. Multi-byte corruption gives a false match 3 times
-// in a million, so the caller must also verify the record's body.
+// correctHead tries to turn b into a valid head by changing a single byte. Multi-byte corruption has a 3 in a million chance of a false
+// match, so the caller must also verify the record's body.
 func correctHead(b []byte, seed uint32) (head, bool) {
 	for i, stored := range b {
 		for value := range 256 {
@@ -113,7 +113,7 @@ func correctHead(b []byte, seed uint32) (head, bool) {
 	return head{}, false
 }
 
-// hasBody reports whether the body that h describes can be read after the head at pos.
+// hasBody reports whether the record at pos has a readable body that matches the head h.
 func (s *scanner) hasBody(pos int64, h *head) bool {
 	var sum uint32
 	for at, left := pos+headBytes, int64(h.bodyBytes); left > 0; {
@@ -127,8 +127,9 @@ func (s *scanner) hasBody(pos int64, h *head) bool {
 	return sum == h.bodyCRC
 }
 
-// overwrite writes and syncs patches in order. The caller has acquired the segment, so its file is not reused. It uses a
-// separate descriptor, because a sync error is reported once per descriptor and the writer must not miss it.
+// overwrite writes and syncs patches in order. The caller must have acquired the segment, which keeps the file from being reused. The
+// patches go through a separate file descriptor. The kernel reports a sync error only once per descriptor, so a shared descriptor could
+// hide an error from the log's writer.
 func (l *Log) overwrite(seg *segment, patches ...patch) error {
 	seg.faulty.Store(true)
 	f, err := l.fs.Open(seg.name)

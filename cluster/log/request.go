@@ -7,10 +7,10 @@ import (
 )
 
 const (
-	// directBytes is the smallest body that is written without copying. A smaller body is copied after its head, which
-	// is cheaper than another buffer in the vectored write.
+	// directBytes is the minimum body size for a zero-copy write. A smaller body is copied into the same buffer as its head. That copy is
+	// cheaper than an extra buffer in the vectored write.
 	directBytes = 4 << 10
-	// keptBytes is the largest buffer that a recycled request keeps.
+	// keptBytes is the maximum buffer size retained when a request is recycled.
 	keptBytes = 1 << 20
 	keptMax   = 64 // maximum number of recycled requests
 )
@@ -38,7 +38,8 @@ type request struct {
 	done   chan error
 }
 
-// frame is one record of a request. Its bytes are buf[head:cut], then frame.direct, then the bytes after cut in buf.
+// frame is one record of a request. On disk, the record is buf[head:cut], followed by frame.direct, followed by the padding that starts at
+// buf[cut].
 type frame struct {
 	head, cut int
 	direct    []byte
@@ -76,7 +77,7 @@ func (l *Log) recycle(r *request) {
 
 var padding [blockBytes]byte
 
-// encode encodes logs as records. They must be either consecutive Raft entries or ingested bodies.
+// encode encodes the given entries as records. The entries must be either consecutive Raft entries or ingested bodies.
 func (r *request) encode(kind requestKind, logs []*raft.Log) error {
 	r.kind, r.logs = kind, logs
 	for i, e := range logs {

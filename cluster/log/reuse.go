@@ -8,28 +8,26 @@ import (
 	"time"
 )
 
-// The files of removed segments are reused for new segments, without being erased. A sync takes half as long when the file
-// system has no allocation metadata to update. Reuse also avoids waiting for freed blocks to be trimmed on file systems
-// mounted with "discard".
+// New segments reuse the files of removed segments, without erasing the old content. This halves the sync time, because the file system has
+// no allocation metadata to update. On a file system mounted with "discard", reuse also avoids waiting for TRIM.
 const (
 	usedMax    = 2               // maximum number of files kept for reuse
 	usedFor    = 5 * time.Second // how long a file is kept before it is deleted
 	usedSuffix = ".used"         // appended to the segment's name
 )
 
-// used is the file of a removed segment that has no readers left.
+// used is a removed segment's file, kept for reuse. The file has no readers.
 type used struct {
 	name  string
 	since time.Time
 }
 
-// unfinished reports whether name is a temporary or retired file, which Open removes.
+// unfinished reports whether name is a temporary file or a file kept for reuse. Open removes both kinds.
 func unfinished(name string) bool {
 	return name == spareName || name == compactionName || strings.HasSuffix(name, usedSuffix)
 }
 
-// remove deletes the files of compacted segments, or keeps them for reuse. If the machine crashes before that is
-// durable, the next start deletes them.
+// remove deletes the source files of a compaction, or keeps them for reuse. If a crash undoes the removal, Open deletes the files.
 func (r *compactor) remove(segs []*segment, files []File) error {
 	l := r.l
 	var kept []used
@@ -53,7 +51,7 @@ func (r *compactor) remove(segs []*segment, files []File) error {
 	if len(kept)+len(large) == 0 {
 		return nil
 	}
-	if err := r.syncNames(); err != nil { // sync first, or a crash could restore a segment's name to a truncated or reused file
+	if err := r.syncNames(); err != nil { // sync first, or after a crash a truncated or reused file could reappear under its old name
 		return fmt.Errorf("remove segments: %w", err)
 	}
 	for _, u := range kept {
@@ -67,13 +65,13 @@ func (r *compactor) remove(segs []*segment, files []File) error {
 	return nil
 }
 
-// reusable reports whether a segment's file is about the size of a new one and has no known corruption.
+// reusable reports whether a segment's file has roughly the standard segment size and no known corruption.
 func (r *compactor) reusable(s *segment) bool {
 	segment := r.l.cfg.SegmentBytes
 	return s.size >= segment/2 && s.size <= segment+r.shrinkStep() && s.sealed && !s.lost && !s.faulty.Load()
 }
 
-// removeExpired deletes the files that were kept for reuse but not reused in time.
+// removeExpired deletes the files that have waited too long for reuse.
 func (r *compactor) removeExpired() error {
 	for range len(r.l.used) {
 		select {
@@ -93,7 +91,7 @@ func (r *compactor) removeExpired() error {
 
 func (r *compactor) discard(name string) error {
 	f, err := r.l.fs.Open(name)
-	if err != nil { // no descriptor available: the file is freed in one step
+	if err != nil { // without a descriptor, the file cannot be shrunk gradually and is freed all at once
 		return r.l.fs.Remove(name)
 	}
 	size, err := f.Size()
@@ -103,11 +101,11 @@ func (r *compactor) discard(name string) error {
 	return errors.Join(err, f.Close())
 }
 
-// shrinkStep returns how many bytes of a removed file are freed at a time. Freeing a whole segment can block a disk for
-// tens of milliseconds.
+// shrinkStep returns the number of bytes to free in each step of shrinking a removed file. Freeing a whole segment at once can block a disk
+// for tens of milliseconds.
 func (r *compactor) shrinkStep() int64 { return min(4<<20, r.l.cfg.SegmentBytes/16) }
 
-// shrink truncates a removed file in steps. If that fails, the rest is freed when the file is closed.
+// shrink truncates a removed file in steps. If a step fails, closing the file frees the remaining space.
 func (r *compactor) shrink(f File, name string, size int64) {
 	step := r.shrinkStep()
 	for size -= step; size > 0 && r.pace.ctx.Err() == nil; size -= step {
@@ -124,7 +122,7 @@ func (r *compactor) syncNames() error {
 	})
 }
 
-// nextFile returns a file for the next segment: a recycled one with its old contents, or a new one.
+// nextFile returns a new or recycled file for the next segment. A recycled file still has its old contents.
 func (k *preallocator) nextFile(size int64) (name string, f File, err error) {
 	fs := k.l.fs
 	select {
@@ -136,7 +134,7 @@ func (k *preallocator) nextFile(size int64) (name string, f File, err error) {
 			}
 			f.Close() // the content is not needed, so ignore errors
 		}
-		if err := fs.Remove(u.name); err != nil { // whatever the problem with this file, a new one may work
+		if err := fs.Remove(u.name); err != nil { // give up on the recycled file and try a new file
 			return "", nil, err
 		}
 	default:

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// cacheAge is the minimum time that a written entry stays cached, space permitting. Followers and consumers that
-	// keep up have read it by then. Without aging, a trickle of small entries would fill the cache for no benefit.
+	// cacheAge is the minimum time that a newly written entry stays cached, unless the cache is full. Caught-up followers and consumers
+	// read the entry within this time. Without aging, a trickle of small entries would fill the cache for no benefit.
 	cacheAge = 10 * time.Second
-	// cacheRest is how long the read-ahead cache must be idle before it is emptied.
+	// cacheRest is the idle time after which the read-ahead cache is emptied.
 	cacheRest = 30 * time.Second
 )
 
@@ -31,9 +31,9 @@ func (l *Log) dropBuffers() {
 	l.buffers, l.free = nil, nil
 }
 
-// Run writes appended entries until ctx is canceled, and then returns nil. An error means that the state of the disk is
-// unknown. All callers get that error, and the process must stop. If the disk hangs, Run returns ErrStalled and
-// abandons the blocked goroutine.
+// Run writes appended entries until ctx is canceled, then returns nil. An error means that the state of the disk is unknown. All pending
+// and future writes then fail with that error, and the process must stop. If the disk hangs, Run returns ErrStalled and abandons the
+// blocked goroutine.
 func (l *Log) Run(ctx context.Context) error {
 	if l.running.Swap(true) {
 		return errors.New("log is already running")
@@ -92,8 +92,8 @@ func (l *Log) run(ctx context.Context) error {
 			l.ahead.rest()
 			l.dropBuffers()
 		case <-tick.C:
-			// A slow preallocator counts as a stall only while the writer waits for it or the log is stopping. The compactor
-			// and the scrubber count only while the log is stopping.
+			// While the log is stopping, any blocked background goroutine counts as a stall. At other times, the compactor and the scrubber
+			// never count, and the preallocator counts only if the writer is waiting for it.
 			stopping := ctx.Err() != nil
 			preallocStalled, compactStalled, scrubStalled := preallocating.Stalled(), compacting.Stalled(), scrubbing.Stalled()
 			writerStalled := writing.Stalled() || (preallocStalled && l.activity.awaitsSegment.Load())

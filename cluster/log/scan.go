@@ -14,16 +14,16 @@ import (
 
 const scanWindow = 1 << 20
 
-// scan is the raw result of reading a segment's records. It may still include an unsynced tail.
+// scan is the raw result of reading a segment's records. The result may include an unsynced tail.
 type scan struct {
 	items  []item
 	synced int64 // highest synced offset in any intact record
 	end    int64 // offset after the last record
-	stray  bool  // fragments of this segment's records follow the end offset
+	stray  bool  // whether fragments of this segment's records lie beyond the end offset
 	short  bool  // the file is truncated
 
 	unread []int64 // pages that the disk cannot read, ascending
-	blind  int64   // below this offset, unreadable pages may have held synced records of any group
+	blind  int64   // offset below which unreadable pages may hide synced records of any group
 }
 
 // item is a record, or a range of bytes that is not a valid record.
@@ -34,14 +34,14 @@ type item struct {
 	index    uint64
 	last     uint64 // last index of a span
 	state    itemState
-	unread   bool // part of the body is unreadable; the record may have been synced, whatever its offset
+	unread   bool // whether part of the body is unreadable; such a record never counts as a torn write
 }
 
 type itemState uint8
 
 const (
 	intact  itemState = iota
-	badBody           // the head can be trusted
+	badBody           // the body is corrupt, but the head is intact
 	noHead            // the content is unknown
 )
 
@@ -117,7 +117,7 @@ func (s *scanner) missed(from, to int64) (end int64) {
 	return end
 }
 
-// unreadable reports whether err means that the disk responds but has lost the data.
+// unreadable reports whether err is a media error: the disk responds but has lost the data.
 func unreadable(err error) bool { return errors.Is(err, syscall.EIO) }
 
 // record returns the head at pos, and whether the head and the body are intact.
@@ -142,8 +142,8 @@ func (s *scanner) record(pos int64) (h head, headOK, bodyOK bool, err error) {
 	return h, true, sum == h.bodyCRC && !s.misses(pos+headBytes, pos+headBytes+int64(h.bodyBytes)), nil
 }
 
-// next returns the offset of the first intact record at or after pos, or the file size if there is none. stray reports
-// whether it skipped valid heads with corrupt bodies.
+// next returns the offset of the first intact record at or after pos, or the file size if there is no such record. The result "stray" is
+// true if the search skipped a valid head with a corrupt body.
 func (s *scanner) next(pos int64) (at int64, stray bool, err error) {
 	for ; pos < s.size; pos += 8 {
 		b, err := s.window(pos, headBytes)
@@ -151,7 +151,7 @@ func (s *scanner) next(pos int64) (at int64, stray bool, err error) {
 			return 0, false, err
 		}
 		if len(b) >= 8 && binary.LittleEndian.Uint64(b) == 0 {
-			continue // no checksum is zero, so no record begins here
+			continue // a valid checksum is never zero, so no record begins here
 		}
 		if _, ok := parseHead(b, s.seed); !ok {
 			continue
@@ -188,7 +188,7 @@ func scanSegment(f File, seed uint32, size int64) (*scan, error) {
 			}
 			out.items = append(out.items, item{at: pos, size: at - pos, state: noHead})
 			pos = at
-		case h.kind == kindFooter: // intact or not, the footer can be derived from the records before it
+		case h.kind == kindFooter: // even a corrupt footer is harmless, because it can be rebuilt from the preceding records
 			out.stray = true
 			return out, nil
 		default:
@@ -199,9 +199,9 @@ func scanSegment(f File, seed uint32, size int64) (*scan, error) {
 	return out, nil
 }
 
-// checkUnreadableGap sets out.blind if unreadable pages may hide synced records in [pos, at), a range in which no intact record starts.
-// Readable zeros at pos rule that out: records are contiguous, so the next record would have started at pos and overwritten those zeros
-// before it was synced.
+// checkUnreadableGap examines [pos, at), a range without intact records. It sets out.blind if unreadable pages in that range may hide
+// synced records. Readable zeros at pos prove that nothing is hidden. Records are contiguous, so a synced record would have overwritten
+// those zeros.
 func (s *scanner) checkUnreadableGap(out *scan, pos, at int64) error {
 	end := s.missed(pos, at)
 	if end == 0 {
@@ -232,7 +232,7 @@ func (s *scan) add(pos int64, h *head, bodyOK, unread bool) {
 	s.synced = max(s.synced, int64(h.synced))
 }
 
-// bound returns the offset up to which data may have been synced. Data missing below it counts as corruption.
+// bound returns the offset up to which data may have been synced. Any missing data below that offset counts as corruption.
 func (s *scan) bound() int64 { return max(s.synced, s.blind) }
 
 // cut drops the torn tail and reports whether there was one. The tail starts at the first bad item at or above the synced offset. An
@@ -247,7 +247,7 @@ func (s *scan) cut() bool {
 	return false
 }
 
-// corrupt reports whether the remaining items include bad ones, or part of the segment is missing.
+// corrupt reports whether the scan still has a bad item, or part of the segment is missing.
 func (s *scan) corrupt() bool {
 	for _, it := range s.items {
 		if it.state != intact {
@@ -260,7 +260,7 @@ func (s *scan) corrupt() bool {
 // stretch is a byte range of a file.
 type stretch struct{ from, to int64 }
 
-// readable returns the parts of [from, to) that the disk can read; the last one may be empty.
+// readable returns the readable parts of [from, to). The last part may be empty.
 func (s *scan) readable(from, to int64) (parts []stretch) {
 	for _, page := range s.unread {
 		if from < min(page, to) {

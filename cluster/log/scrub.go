@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	// scrubEvery is the interval at which each segment is verified. Corruption is rare, but it must be found before
-	// both other replicas are affected too.
+	// scrubEvery is the interval at which each segment is verified. Corruption is rare, but it must be found while another replica still
+	// has an intact copy.
 	scrubEvery = 24 * time.Hour
 	// scrubPollInterval is how often the scrubber checks whether a segment is due.
 	scrubPollInterval = time.Minute
 )
 
-// scrubber slowly reads the sealed segments in turn. It finds corruption while other replicas can still repair it,
-// before the data is needed.
+// scrubber slowly reads the sealed segments in turn. The goal is to find corruption before the data is needed, while other replicas still
+// have intact copies.
 type scrubber struct {
 	l     *Log
 	pulse *watchdog.Pulse
@@ -98,7 +98,7 @@ func (s *scrubber) check(ctx context.Context, seg *segment) {
 	}
 }
 
-// isIntact reports whether all records of a segment, including the footer, are as they were written.
+// isIntact reports whether all records of a segment, including the footer, pass verification.
 func (s *scrubber) isIntact(ctx context.Context, f File, seg *segment) bool {
 	seg.mu.RLock()
 	end, size := seg.end, seg.size
@@ -121,8 +121,7 @@ func (s *scrubber) isIntact(ctx context.Context, f File, seg *segment) bool {
 	return true
 }
 
-// examine reads the entries that a group needs from a corrupt segment, and passes the failures to
-// reportBackgroundCorruption.
+// examine reads g's live entries in a corrupt segment. It passes each read error to reportBackgroundCorruption.
 func (s *scrubber) examine(f File, seg *segment, g *Group) {
 	if g.check() != nil {
 		return // the corruption is already known

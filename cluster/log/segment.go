@@ -24,7 +24,7 @@ const (
 	minSegment     = 64 << 10
 	maxSegment     = 1 << 30
 	maxFileBytes   = 1<<32 - 1 // offsets have 32 bits
-	directoryGuess = 16 << 10  // bytes read from the end of a file, usually enough for the footer's directory
+	directoryGuess = 16 << 10  // size of the first read from the end of a file; usually covers the footer's directory
 )
 
 var segmentMagic = []byte("WARRENLG")
@@ -39,31 +39,31 @@ var ErrCorrupt = errors.New("log is corrupt")
 type segment struct {
 	number     uint64
 	through    uint64 // number of the last segment that this segment replaces
-	generation uint32 // number of times that its oldest content was compacted
+	generation uint32 // number of times that the segment's oldest content has been compacted
 
 	nonce uint64
 	seed  uint32 // checksum of number and nonce; seeds the checksums of the heads
 	name  string
 	// allocated is the initial size of the file.
 	allocated int64
-	recycled  bool // the file is reused, so its blocks have been written before
+	recycled  bool // whether the file is reused, and so consists of previously written blocks
 
-	lost bool // has corruption that cannot be attributed to a group; compaction preserves this
-	left bool // corrupt or partly unreadable, so it is never written to or sealed
+	lost bool // whether data of an unknown group was lost here; compaction preserves this flag
+	left bool // whether the segment is corrupt or partly unreadable; if so, it is never written or sealed
 
 	mu        sync.RWMutex
 	index     index
-	end       int64     // no record extends beyond this offset
+	end       int64     // upper bound on the end offset of the records
 	size      int64     // file size
-	sealed    bool      // nothing is written to it any more
-	checked   time.Time // when it was last fully read or written; zero if not since Open
-	corruptAt time.Time // when corruption was last found but the affected group could not be marked corrupt
+	sealed    bool      // whether the segment is closed to further writes
+	checked   time.Time // time of the last complete read or write; zero if there was none since Open
+	corruptAt time.Time // last time that corruption was found but marking the group was postponed
 	liveness  liveness
 
-	faulty atomic.Bool // corruption was found, so the file is not reused
+	faulty atomic.Bool // whether corruption was found; if so, the file is not reused
 
 	handle *handle // guarded by files.mu
-	gone   bool    // compacted and removed; guarded by files.mu
+	gone   bool    // whether compaction has replaced the segment; guarded by files.mu
 }
 
 func newSegment(dir string, number, nonce uint64, allocated int64) *segment {
@@ -94,7 +94,7 @@ func segmentName(number uint64, generation uint32) string {
 	return fmt.Sprintf("%016x-%08x%s", number, generation, segmentSuffix)
 }
 
-// segmentNumber parses the file name of a segment. ok is false for any other name.
+// segmentNumber parses a segment's file name. It returns false if the name does not belong to a segment.
 func segmentNumber(name string) (number uint64, generation uint32, ok bool) {
 	digits, ok := strings.CutSuffix(name, segmentSuffix)
 	if !ok {

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-// freeing is a file system that records a removed file's size at its last Close, when the space is freed.
+// freeing is a file system that records the size of each removed file at the last Close. That Close frees the file's space.
 type freeing struct {
 	log.FS
 	mu      sync.Mutex
@@ -52,7 +52,7 @@ func (f freeingFile) Close() error {
 	return errors.Join(err, f.File.Close())
 }
 
-// Freeing 64 MiB in one step would block all syncs on the disk until it finished.
+// Freeing 64 MiB in one step would block all syncs on the disk for the duration of that step.
 func TestRemovedFilesAreFreedInSteps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &freeing{FS: memfs.New(1), removed: map[string]bool{}}
@@ -72,7 +72,7 @@ func TestRemovedFilesAreFreedInSteps(t *testing.T) {
 	})
 }
 
-// While the log is being written, the files of removed segments are reused. An idle log keeps none of them.
+// A busy log reuses the files of removed segments. An idle log deletes those files.
 func TestRemovedSegmentFilesAreReused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)

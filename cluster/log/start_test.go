@@ -32,7 +32,7 @@ func (f meteredFile) ReadAt(b []byte, off int64) (int, error) {
 	return f.File.ReadAt(b, off)
 }
 
-// Open reads the footer of each segment, and entries only from the active one. A long backlog does not slow it down.
+// Open reads only the segment footers and the active segment's entries, so a long backlog does not slow down startup.
 func TestOpenDoesNotReadTheBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const segments, size = 40, 256 << 10

@@ -8,30 +8,30 @@ import (
 
 // Stats holds the log's statistics since Open.
 type Stats struct {
-	Syncs       uint64 // batched writes, each with one sync
+	Syncs       uint64 // number of syncs, one per batched write
 	Entries     uint64
 	Bytes       uint64        // bytes written, including record heads
 	CommitP50   time.Duration // median duration of a write and its sync, accurate to 20%
 	CommitP99   time.Duration
-	Commits     Histogram // durations of all writes with their syncs
+	Commits     Histogram // histogram of write-plus-sync durations
 	Segments    int
 	CacheBytes  int64
 	CacheHits   uint64
 	CacheMisses uint64
 	Reclaimed   uint64        // segments that compaction deleted or replaced
 	Rewritten   uint64        // bytes written by compaction
-	Reused      uint64        // files of removed segments that were reused
-	Judging     time.Duration // how long the last liveness computation took
+	Reused      uint64        // number of segment files reused
+	Judging     time.Duration // duration of the compactor's last liveness computation
 	Scrubbed    uint64        // bytes read by the scrubber
 	Damages     uint64        // corrupt records and groups, found during Open or later
-	Full        bool          // no space for a new segment; entries are accepted until the active segment is full
+	Full        bool          // whether the disk is too full for a new segment; appends succeed until the active segment fills
 }
 
-// spareSegments is the free disk space that the log needs, in segments: one to preallocate, one for the output of a compaction, and four
-// for messages that arrive before publishers are blocked.
+// spareSegments is the free disk space that the log needs, measured in segments. Preallocation takes one segment, and compaction output
+// takes another. The other four absorb the messages that arrive before publishers are blocked.
 const spareSegments = 6
 
-// Needs returns the free disk space below which the log may be unable to continue.
+// Needs returns the minimum free disk space, in bytes, for the log to keep running reliably.
 func (l *Log) Needs() int64 { return spareSegments * l.cfg.SegmentBytes }
 
 // Stats returns the log's statistics.

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Times is a histogram of durations, with four buckets per power of two of microseconds. It is safe for concurrent use,
-// and its zero value is empty.
+// Times is a histogram of durations in microseconds. It has four buckets per power of two. It is safe for concurrent use, and its zero
+// value is empty.
 type Times struct {
 	classes [4 * 32]atomic.Uint64
 	sum     atomic.Int64
@@ -16,7 +16,7 @@ type Times struct {
 // Add records a duration.
 func (t *Times) Add(d time.Duration) {
 	us := uint64(max(4, d.Microseconds()))
-	shift := bits.Len64(us) - 3 // us>>shift is the three most significant bits of us
+	shift := bits.Len64(us) - 3 // shifting by this amount keeps the three most significant bits
 	class := 4*shift + int(us>>shift&3)
 	t.classes[min(class, len(t.classes)-1)].Add(1)
 	t.sum.Add(int64(d))
@@ -41,7 +41,7 @@ func (t *Times) Quantile(q float64) time.Duration {
 
 // Histogram is a snapshot of Times in the form that monitoring systems expect.
 type Histogram struct {
-	Buckets []Bucket // ascending; longer durations appear only in Count
+	Buckets []Bucket // sorted by bound; durations above the last bound appear only in Count
 	Count   uint64
 	Sum     time.Duration
 }

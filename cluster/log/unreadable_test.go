@@ -34,8 +34,8 @@ func spoil(t *testing.T, disk *memfs.FS, at int64) {
 	must(t, disk.Spoil(tailName, at))
 }
 
-// An unreadable sector inside one entry of the active segment marks only that entry's group corrupt. It does so at
-// every start, until the group is dropped.
+// If an unreadable sector lies inside one entry of the active segment, only that entry's group is marked corrupt. Every startup marks the
+// group again, until the group is dropped.
 func TestUnreadableSectorInTheTailAffectsOnlyItsGroup(t *testing.T) {
 	for _, name := range []string{"in the middle", "in the last record", "in the last record, without a mark"} {
 		t.Run(name, func(t *testing.T) {
@@ -80,8 +80,7 @@ func TestUnreadableSectorInTheTailAffectsOnlyItsGroup(t *testing.T) {
 	}
 }
 
-// Whichever sector is unreadable, the node starts and no group loses data silently. The sector may hide synced records of any
-// group.
+// An unreadable sector may hide synced records of any group. Wherever the sector is, the node starts and no data is lost silently.
 func TestUnreadableTailSectorCausesNoSilentLoss(t *testing.T) {
 	w := writeGroups(t, 40, 300)
 	for at := int64(0); at < w.end; at += 512 {
@@ -98,7 +97,7 @@ func TestUnreadableTailSectorCausesNoSilentLoss(t *testing.T) {
 			l.mustEnd(t)
 			w.check(t, disk, "unreadable sector", at)
 		}
-		for _, first := range []uint64{1, 500} { // 1: resynchronize from the start of the log; 500: from a snapshot
+		for _, first := range []uint64{1, 500} { // index 1 simulates a resync from the start of the log, and 500 a resync from a snapshot
 			l := start(t, disk, dir, small)
 			for g := range w.want {
 				must(t, l.DropGroup(g))
@@ -117,8 +116,8 @@ func TestUnreadableTailSectorCausesNoSilentLoss(t *testing.T) {
 	}
 }
 
-// An unreadable sector causes no silent loss even after a crash during a write, when there may be no record yet to prove that
-// the previous write was synced.
+// After a crash during a write, there may be no record to prove that the previous write was synced. Even then, an unreadable sector causes
+// no silent loss.
 func TestUnreadableSectorAfterACrashCausesNoSilentLoss(t *testing.T) {
 	corrupt, well := 0, 0
 	for seed := range uint64(200) {
@@ -179,7 +178,7 @@ func TestUnreadableSectorAfterACrashCausesNoSilentLoss(t *testing.T) {
 	}
 }
 
-// A group is dropped and then stores new entries. Their loss must be detected even if one unreadable sector holds all of them.
+// A group is dropped and then stores new entries. The log must detect the loss even if one unreadable sector hides all those entries.
 func TestLossIsDetectedIfUnreadableSectorHidesEntireGroup(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
@@ -309,7 +308,7 @@ func TestUnreadableSectorInStaleDataOfAReusedFileIsHarmless(t *testing.T) {
 	}
 }
 
-// If a group had entries in a lost segment, a later release record does not make its log look complete.
+// If a group had entries in a lost segment, a later release record must not hide the loss.
 func TestReleaseDoesNotHideALostSegment(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
@@ -327,7 +326,7 @@ func TestReleaseDoesNotHideALostSegment(t *testing.T) {
 	l.mustEnd(t)
 }
 
-// A corrupt segment is removed once all groups with data in it have been dropped. Later starts still detect the loss.
+// A corrupt segment is removed once every group in the segment has been dropped. Later calls to Open still detect the loss.
 func TestCorruptSegmentIsEventuallyRemoved(t *testing.T) {
 	for what, at := range map[string]int64{"header": 0, "a record head": 8 << 10, "the body of one": -1} {
 		t.Run(what, func(t *testing.T) {
@@ -370,9 +369,9 @@ func TestCorruptSegmentIsEventuallyRemoved(t *testing.T) {
 	}
 }
 
-// Every start reads the end of each sealed segment. That read also covers the entry just before the footer.
+// Open reads the end of each sealed segment to get the footer. That read also covers the last entry before the footer.
 func TestUnreadableSectorBeforeAFooterAffectsOnlyItsGroup(t *testing.T) {
-	const size = 1200 // a 512-byte sector that starts in the entry's first half lies entirely within the entry
+	const size = 1200 // large enough to contain any 512-byte sector that starts in the entry's first half
 	w := writeGroups(t, 150, size)
 	b := peek(t, w.disk, tailName)
 	last := uint64(150)

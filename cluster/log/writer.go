@@ -11,36 +11,37 @@ import (
 	"github.com/warrenmq/warren/cluster/log/internal/watchdog"
 )
 
-// writeMax is the maximum number of bytes written between syncs, so that a slow disk still shows progress and is not reported
-// as stalled. A larger request is synced in parts.
+// writeMax is the maximum number of bytes written between syncs. A larger request is synced in parts. This lets a slow disk show progress,
+// so that it is not reported as stalled.
 const writeMax = 4 << 20
 
 const (
-	// markDelay is the maximum delay before a sync is recorded on disk (see writer.mark), and the minimum interval between such records.
+	// markDelay is the maximum delay between a sync and its mark record (see writer.mark). It is also the minimum interval between mark
+	// records.
 	markDelay = 20 * time.Millisecond
 
-	// The first write to a preallocated block is slow to sync, because the file system must also update its metadata. So when a write of up
-	// to smallWrite bytes reaches such a block, the writer fills the next zeroAhead bytes with zeros. The following writes then only
-	// overwrite blocks.
+	// The first write to a preallocated block is slow to sync, because the file system must also update metadata. When a write of up to
+	// smallWrite bytes reaches such a block, the writer therefore also zeroes the next zeroAhead bytes. The next few writes then overwrite
+	// existing blocks and sync faster.
 	smallWrite = 16 << 10
 	zeroAhead  = 256 << 10
 )
 
 var zeros [zeroAhead + blockBytes]byte
 
-// writer is the only goroutine that appends. It batches requests into one write, syncs, makes the records visible and
-// responds. Only the writer accesses Group.tail.
+// writer is the only goroutine that appends to the log. It combines requests into one write and one sync. It then makes the records visible
+// to readers and responds to the requests. Only the writer accesses Group.tail.
 type writer struct {
 	l     *Log
 	pulse *watchdog.Pulse
 
-	seg    *segment // the active segment; nil before the first
+	seg    *segment // the active segment; nil until the first segment is started
 	file   File
 	pos    int64    // offset of the next record
-	synced int64    // all data below this offset is synced
-	marked bool     // the offset in the synced field has been recorded on disk
-	filled int64    // every block below this offset was written, at least with zeros
-	ready  *segment // the next segment from the preallocator; kept here if extending it fails
+	synced int64    // offset below which all data is synced
+	marked bool     // whether a record on disk holds the current value of w.synced
+	filled int64    // offset below which every block has been written, with records or zeros
+	ready  *segment // next segment from the preallocator; kept for a retry if the file cannot be extended
 
 	start   int64 // offset of the pending write
 	gather  [][]byte
@@ -49,7 +50,7 @@ type writer struct {
 	batch   []*request
 }
 
-// effect is the change that a staged record makes once it is durable.
+// effect is the in-memory update to apply once a staged record is durable.
 type effect struct {
 	group *Group
 	kind  kind
@@ -113,7 +114,7 @@ func (l *Log) take(batch []*request) []*request {
 	return batch
 }
 
-// stage adds a request to the pending write, or responds at once if it changes nothing. An error is fatal.
+// stage adds a request to the pending write. A no-op request gets its response at once. An error is fatal.
 func (w *writer) stage(ctx context.Context, r *request) error {
 	g := r.group
 	k, index, err := r.plan()
@@ -128,8 +129,8 @@ func (w *writer) stage(ctx context.Context, r *request) error {
 		r.done <- err
 		return nil
 	case err != nil:
-		// A full disk is fatal right after a truncation, because Raft assumes that the truncated entries still exist until new entries
-		// replace them (raft.appendEntries).
+		// A full disk is fatal right after a truncation. Until the replacement entries are stored, Raft assumes that the truncated entries
+		// still exist (raft.appendEntries).
 		return err
 	}
 	if k != 0 {
@@ -154,8 +155,8 @@ func (w *writer) stage(ctx context.Context, r *request) error {
 	return nil
 }
 
-// replaces reports whether the request's entries may replace truncated entries. It returns false if the whole log was deleted
-// and the new entries follow the deleted range, which means that a snapshot covers that range.
+// replaces reports whether the request's entries may be replacements for truncated entries. It returns false if the whole log was deleted
+// and the new entries come after the deleted range. In that case, a snapshot covers the deleted range.
 func (r *request) replaces() bool {
 	t := r.group.tail
 	return r.kind == requestAppend && (t.released != t.last || r.logs[0].Index <= t.last)
@@ -198,7 +199,7 @@ func (r *request) plan() (kind, uint64, error) {
 // entries were released, because compaction depends on those records to free space.
 func controlRoom(size int64) int64 { return min(64<<10, size/16) }
 
-// room ensures that the active segment has space for the given size, switching to the next segment if necessary.
+// room ensures that the active segment has space for the given number of bytes. It switches to the next segment if necessary.
 func (w *writer) room(ctx context.Context, bytes int64, stores bool) error {
 	if w.file != nil {
 		free := w.seg.size - w.pos
@@ -259,7 +260,7 @@ func (w *writer) enter(ctx context.Context, next *segment, file File) error {
 		old.mu.Lock()
 		old.end = w.pos
 		old.mu.Unlock()
-		if w.file != nil { // nil if Open found the segment already sealed or corrupt
+		if w.file != nil { // w.file is nil if Open found the segment already sealed or corrupt
 			w.l.files.release(old)
 			select {
 			case w.l.sealing <- old:
@@ -307,7 +308,7 @@ func (w *writer) append(r *request) {
 	}
 }
 
-// commit writes and syncs the staged records, makes them visible and responds. An error is fatal.
+// commit writes and syncs the staged records, makes them visible to readers, and responds to the requests. An error is fatal.
 func (w *writer) commit() error {
 	if len(w.gather) > 0 {
 		began := time.Now()
@@ -351,7 +352,7 @@ func (w *writer) padded() [][]byte {
 	return append(w.gather, zeros[:end-w.pos])
 }
 
-// flush writes and syncs, in parts of up to writeMax bytes.
+// flush writes and syncs the staged buffers, at most writeMax bytes at a time.
 func (w *writer) flush() error {
 	off := w.start
 	for bufs := w.padded(); len(bufs) > 0; {
@@ -361,7 +362,7 @@ func (w *writer) flush() error {
 			n++
 		}
 		part := bufs[:n]
-		if n == 0 { // one buffer is too large by itself
+		if n == 0 { // the first buffer alone exceeds writeMax
 			part, bytes = [][]byte{bufs[0][:writeMax]}, writeMax
 			bufs[0] = bufs[0][writeMax:]
 		}
@@ -428,8 +429,8 @@ func (e *effect) show(seg *segment) {
 	}
 }
 
-// mark writes, without a sync, a record stating that all earlier records are synced. Without this record, the next start would mistake
-// corruption in the last write for a torn write.
+// mark writes a record stating that all earlier records are synced. The mark record itself is not synced. Without it, recovery would
+// mistake corruption in the last write for a torn write.
 func (w *writer) mark() error {
 	if w.marked || !w.canMark() {
 		return nil
@@ -445,7 +446,7 @@ func (w *writer) mark() error {
 
 func (w *writer) canMark() bool { return w.file != nil && w.pos+headBytes <= w.seg.size }
 
-// finish writes a final mark, so that the next start knows that all records were synced.
+// finish writes a final mark record, which tells the next Open that all records were synced.
 func (w *writer) finish() error {
 	if err := w.mark(); err != nil || w.file == nil {
 		return err

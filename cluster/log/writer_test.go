@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-// writeCounter counts all writes to opened files, and separately the writes that reach a new highest offset.
+// writeCounter counts the writes to opened files. A second counter tracks the writes that reach a new highest offset.
 type writeCounter struct {
 	log.FS
 	writes, extending, end atomic.Int64

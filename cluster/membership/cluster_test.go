@@ -36,7 +36,7 @@ type node struct {
 	*Membership
 	t         testing.TB
 	transport *memnet.Transport
-	stop      func() // leaves gracefully and waits for Run
+	stop      func() // leaves the cluster gracefully and waits for Run to return
 	log       *testkit.Log
 
 	mu      sync.Mutex
@@ -142,7 +142,7 @@ func (n *node) heard() []string {
 	return slices.Clone(n.events)
 }
 
-// within waits in virtual time until the condition holds, and returns how long that took.
+// within waits for the condition to hold, and returns the elapsed virtual time.
 func within(t testing.TB, limit time.Duration, what string, holds func() bool) time.Duration {
 	t.Helper()
 	from := time.Now()
@@ -186,7 +186,7 @@ func trio(t testing.TB, net *memnet.Network) (a, b, c *node) {
 func bubble(t *testing.T, test func(t *testing.T, net *memnet.Network)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		// Probes and streams outlive memberlist's shutdown. Let them time out before the test ends and virtual time stops.
+		// memberlist's probes and TCP streams outlive its shutdown. Let them time out while virtual time is still running.
 		t.Cleanup(func() { time.Sleep(2 * streamTimeout) })
 		net := memnet.New(1)
 		net.SetDelay(200*time.Microsecond, time.Millisecond)

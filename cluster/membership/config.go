@@ -15,15 +15,15 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// label is the memberlist label on Warren's gossip. Traffic without it is dropped, so another program's memberlist on the same port does no
-// harm.
+// label is the memberlist label for Warren's gossip. Traffic without this label is dropped, so gossip from another memberlist-based program
+// does no harm.
 const label = "warren"
 
 const (
-	// rejoinInterval is how often seeds and last known peers are contacted while any of them is missing. memberlist
-	// does not heal a partition by itself once it has forgotten the other side.
+	// rejoinInterval is the interval between attempts to contact the seeds and last known peers. It applies while any of them is missing.
+	// These attempts are needed because memberlist cannot heal a partition after it has forgotten the other side.
 	rejoinInterval = 5 * time.Second
-	// calmInterval is how often seeds are resolved when no member is missing.
+	// calmInterval is the interval between seed lookups while no member is missing.
 	calmInterval = 30 * time.Second
 	// leaveTimeout limits how long Run waits to leave the gossip cluster at shutdown.
 	leaveTimeout = time.Second
@@ -41,15 +41,15 @@ type Config struct {
 	Incarnation string // 16 lower-case hex digits, created with the data directory
 	Epoch       uint64 // increases with each start of the process
 
-	// ClusterID returns the ID of the node's cluster, or "" if the node has not joined one yet. It is called by New, Run and
-	// UpdateClusterID. A nil function is treated as returning "".
+	// ClusterID returns the ID of the node's cluster, or "" if the node has not joined a cluster yet. New, Run and UpdateClusterID call
+	// this function. If it is nil, the ID is "".
 	ClusterID func() string
 
-	// Superseded, if set, is called when gossip shows a running process of this node with a higher
-	// epoch. It may be called repeatedly and must not block.
+	// Superseded, if set, is called when gossip reveals another running process of this node with a higher process epoch. The function may
+	// be called repeatedly and must not block.
 	Superseded func(reason string)
 
-	BindAddr      string // host:port to listen on, UDP and TCP; port 0 picks one
+	BindAddr      string // host:port to listen on for UDP and TCP; port 0 picks a free port
 	AdvertiseAddr string // host or host:port that other nodes dial; derived from BindAddr if empty
 
 	// These fields are announced to the other nodes. An empty or unspecified host (0.0.0.0) is replaced with the host
@@ -59,8 +59,9 @@ type Config struct {
 	Zone     string
 	Version  string
 
-	// Seeds lists where to look for other nodes: host:port, host (with the port of BindAddr), or file:/path with one address
-	// per line. A DNS name expands to all its IPs. Names and files are looked up again in every rejoin round.
+	// Seeds lists addresses for discovering other nodes. A seed has the form host:port, host or file:/path. A bare host uses the port of
+	// BindAddr. A file lists one address per line. A DNS name expands to all its IPs. Names and files are looked up again in every rejoin
+	// round.
 	Seeds []string
 
 	Key []byte // 32-byte gossip encryption key; if empty, only loopback is allowed
@@ -86,7 +87,7 @@ func (c *Config) Validate() error {
 		}
 	}
 	self := c.self()
-	self.ClusterID = strings.Repeat("0", clusterIDBytes) // check that the metadata still fits once the node has a cluster ID
+	self.ClusterID = strings.Repeat("0", clusterIDBytes) // use a placeholder ID to check that the metadata will still fit after joining a cluster
 	if _, err := encodeMeta(self); err != nil {
 		return err
 	}
@@ -144,12 +145,12 @@ func (c *Config) nodeName() string {
 	return nodeName(c.Name+"@"+c.Incarnation, c.Epoch)
 }
 
-// gossip returns memberlist's configuration. It detects failures on a LAN with about one small packet per second.
+// gossip returns the memberlist configuration. The settings detect failures on a LAN using about one small packet per second.
 //
 //   - A dead node is probed within about a second, suspected one ProbeInterval later, and declared dead after
-//     SuspicionMult more intervals: 3 to 6 s in total. A small cluster yields few confirmations, so the
-//     suspicion timeout is not extended to wait for them. AwarenessMaxMultiplier at most doubles the interval.
-//   - The state is small, so compression would cost more than it saves.
+//     SuspicionMult more intervals: 3 to 6 s in total. A small cluster has few nodes to confirm a suspicion, so the
+//     timeout is not extended to wait for confirmations. AwarenessMaxMultiplier at most doubles the probe interval.
+//   - The gossip state is small, so compression would cost more than it saves.
 //   - DeadNodeReclaimTime matters only if a running process changes its address. A restarted process has a
 //     new epoch, and therefore a new gossip name.
 func (c *Config) gossip() *memberlist.Config {

@@ -8,7 +8,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// delegate implements memberlist's callbacks. Most run under memberlist's lock, so they use only the table and the log.
+// delegate implements memberlist's callbacks. Most of the callbacks run under memberlist's lock, so they use only the member table and the
+// logger.
 type delegate struct {
 	table      *table
 	log        *throttledLog
@@ -39,7 +40,7 @@ func read(n *memberlist.Node) (Member, error) {
 	return m, nil
 }
 
-// examine decodes and validates a node. If the node is refused, it logs the reason.
+// examine decodes and validates a node's metadata, and logs the reason for any refusal.
 func (d *delegate) examine(n *memberlist.Node) (Member, error) {
 	m, err := read(n)
 	if err != nil {
@@ -57,23 +58,23 @@ func (d *delegate) examine(n *memberlist.Node) (Member, error) {
 	return m, nil
 }
 
-// NotifyAlive admits or refuses a node each time that it is announced.
+// NotifyAlive admits or refuses a node. It is called for every "alive" message about that node.
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	m, err := d.examine(n)
 	if why, ok := err.(*refusal); ok && why.reason == otherCluster {
-		d.table.drop(m.ID) // the member was admitted while it or this node still had no cluster ID
+		d.table.drop(m.ID) // the member may have been admitted earlier, before both sides had a cluster ID
 	}
 	return err
 }
 
-// NotifyMerge decides whether to exchange state with a node, given the members that it knows. NotifyAlive
+// NotifyMerge decides whether to exchange state with a remote node, given that node's member list. NotifyAlive
 // filters individual members, so NotifyMerge refuses only in these cases:
 //
-//   - None of the other side's members is acceptable.
-//   - The other side has members of another cluster and none of this one. Any nodes that it lists without a
-//     cluster ID are joining that other cluster.
-//   - This node is new and a live member has its name. Refusing keeps it from partly joining the cluster.
-//   - The other side knows a newer process of this node.
+//   - The list has no acceptable member.
+//   - The list has members of another cluster but no members of this cluster. Any listed node without a
+//     cluster ID is then joining the other cluster.
+//   - This node is new, and a live member has the same name. The refusal keeps this node from partly joining the cluster.
+//   - The list has a newer process of this node.
 func (d *delegate) NotifyMerge(peers []*memberlist.Node) error {
 	self := d.table.me()
 	accepted, related := false, false
@@ -143,7 +144,7 @@ func (d *delegate) NotifyPingComplete(n *memberlist.Node, took time.Duration, _ 
 // AckPayload returns nil, because probe responses need no payload.
 func (d *delegate) AckPayload() []byte { return nil }
 
-// NodeMeta returns this node's metadata. Validate has checked that it fits.
+// NodeMeta returns this node's metadata. Validate has already checked the size limit.
 func (d *delegate) NodeMeta(limit int) []byte {
 	b, err := encodeMeta(d.table.me())
 	if err != nil || len(b) > limit {

@@ -14,8 +14,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// socketTransport wraps memberlist's transport and closes its streams when a context is canceled, so that shutdown does not
-// wait for an unresponsive peer.
+// socketTransport wraps memberlist's transport. It closes the TCP connections when a context is canceled, so that shutdown does not wait
+// for an unresponsive peer.
 type socketTransport struct {
 	*memberlist.NetTransport
 	dial    dialFunc
@@ -28,7 +28,7 @@ func (t *socketTransport) StreamCh() <-chan net.Conn { return t.streams }
 
 // Shutdown implements memberlist.Transport.
 func (t *socketTransport) Shutdown() error {
-	defer t.end() // keep admitting streams for now: NetTransport.Shutdown blocks until they are all taken
+	defer t.end() // deferred, because NetTransport.Shutdown blocks until all incoming connections are consumed
 	return t.NetTransport.Shutdown()
 }
 
@@ -50,8 +50,7 @@ func (m *Membership) listen(ctx context.Context, g *memberlist.Config, logger *l
 	if err != nil {
 		return err
 	}
-	// TCP and UDP must use the same port. A port that the kernel picks for TCP may already be in use for UDP, so retry in
-	// that case.
+	// TCP and UDP must use the same port. If the kernel picks the TCP port, the same UDP port may be taken, so allow retries.
 	attempts := 1
 	if port == 0 {
 		attempts = 10
@@ -159,7 +158,7 @@ func (m *Membership) advertise(ctx context.Context, bound netip.Addr, port int) 
 	return ip.String(), port, nil
 }
 
-// oneAddr resolves a host to one IP address. If the host has both kinds, it prefers IPv4, which peers are more likely to support.
+// oneAddr resolves a host to one IP address. It prefers IPv4 to IPv6, because peers are more likely to support IPv4.
 func (m *Membership) oneAddr(ctx context.Context, host string) (netip.Addr, error) {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return ip.Unmap(), nil

@@ -10,8 +10,8 @@ import (
 // Lines that matter to an operator become rate-limited warnings.
 type logBridge struct{ log *throttledLog }
 
-// notOurs lists substrings of memberlist's messages about gossip that is unencrypted or uses another key. memberlist
-// has no error values for these cases.
+// notOurs lists substrings of memberlist's log lines about unencrypted gossip or a wrong key. Matching on text is necessary because
+// memberlist has no error values for these cases.
 var notOurs = [...]string{
 	"no installed keys could decrypt",
 	"encryption is configured but remote state is not encrypted",

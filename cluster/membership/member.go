@@ -15,13 +15,13 @@ import (
 type Member struct {
 	ID         string // ServerID: name@incarnation
 	Name       string
-	Epoch      uint64 // increases with each start of its process
+	Epoch      uint64 // process epoch; increases each time the node starts
 	GossipAddr string // host:port
 	PeerAddr   string // gRPC between nodes, host:port
 	AMQPAddr   string
 	Zone       string
 	Version    string
-	ClusterID  string // empty until it joins a cluster
+	ClusterID  string // empty until the node joins a cluster
 	Alive      bool   // false for a previously seen node that is gone
 }
 
@@ -35,8 +35,8 @@ const (
 
 var errNodeName = errors.New("invalid node name")
 
-// nodeName returns a process's gossip name, ServerID#epoch. A restarted process is therefore a new gossip member. Peers see it immediately,
-// even at a new address, and it does not respond to pings meant for the previous process.
+// nodeName returns a process's gossip name, ServerID#epoch. The epoch makes a restarted process a new gossip member. Peers therefore see
+// the new process immediately, even at a new address. The new process also ignores pings meant for its predecessor.
 func nodeName(id string, epoch uint64) string {
 	return id + "#" + strconv.FormatUint(epoch, 10)
 }
@@ -75,7 +75,7 @@ func checkName(name string) error {
 	return nil
 }
 
-// complete fills in host if addr has an empty or unspecified host.
+// complete replaces an empty or unspecified host in addr with the given IP address.
 func complete(addr string, host net.IP) string {
 	h, port, err := net.SplitHostPort(addr)
 	if err != nil {

@@ -1,19 +1,18 @@
-// Package membership uses gossip to track which nodes are alive, their addresses and their metadata.
+// Package membership uses gossip to track each node's liveness, addresses and metadata.
 //
-// It only reports, and makes no decisions. Its view of liveness is a hint. The meta group alone decides where
-// data is stored and which nodes vote, so a false failure report costs time but never a message.
+// The package makes no decisions, and its view of liveness is only a hint. The meta group alone decides where data is stored and which
+// nodes vote. A false failure report can therefore cause a delay, but cannot lose a message.
 //
 // The package adds the following to hashicorp/memberlist:
 //
-//   - It refuses and logs a node that belongs to another cluster, has another secret, or has the name of a
-//     running node.
+//   - It refuses a node that belongs to another cluster, uses a different secret, or has the name of a
+//     running node. Refusals are logged.
 //   - It keeps contacting seeds and lost peers, so the cluster merges again when a partition heals.
-//   - It treats each start of a process as a separate member (ServerID#epoch), so a node that restarts at
-//     another address is seen immediately.
+//   - It treats each process as a separate member (ServerID#epoch), so peers immediately see a node that
+//     restarts at another address.
 //
-// The package runs in a testing/synctest bubble if it is given a memberlist.Transport such as those in
-// cluster/membership/memnet. The bubble must allow for memberlist's probes and streams in flight, which time
-// out up to 3 s after Run returns.
+// To run the package in a testing/synctest bubble, supply an in-memory memberlist.Transport (see cluster/membership/memnet). The bubble
+// must outlast Run by up to 3 s, so that memberlist's pending probes and streams can time out.
 package membership
 
 import (
@@ -39,7 +38,7 @@ type Membership struct {
 	started  chan struct{}
 	announce chan struct{} // signals that this node's metadata has changed; capacity 1
 	list     atomic.Pointer[memberlist.Memberlist]
-	silent   atomic.Bool // send no leave notice; see SkipFarewell
+	silent   atomic.Bool // whether to skip the leave notice; see SkipFarewell
 
 	mu       sync.Mutex
 	watchers []*watcher // never changed in place
@@ -65,8 +64,7 @@ func New(cfg Config) (*Membership, error) {
 	}, nil
 }
 
-// Run takes part in gossip until ctx ends. It then sends a leave notice, which takes at most a second. Call it
-// only once.
+// Run takes part in gossip until ctx ends. It then spends up to a second sending a leave notice. Call Run only once.
 func (m *Membership) Run(ctx context.Context) error {
 	streams, hangUp := context.WithCancel(context.WithoutCancel(ctx))
 	defer hangUp()
@@ -145,8 +143,8 @@ func (m *Membership) announcements(ctx context.Context, list *memberlist.Memberl
 	}
 }
 
-// SkipFarewell makes Run return without sending a leave notice. Use it when another process has the same name and epoch,
-// because peers would apply the notice to that process.
+// SkipFarewell makes Run return without sending a leave notice. Use it when another process has the same name and epoch. Peers would
+// otherwise conclude that the other process has left.
 func (m *Membership) SkipFarewell() { m.silent.Store(true) }
 
 // leave sends a leave notice to every live member and then leaves the gossip cluster.
@@ -173,7 +171,7 @@ func (m *Membership) logEvent(e Event) {
 // Started returns a channel that is closed once the node is listening on its gossip address.
 func (m *Membership) Started() <-chan struct{} { return m.started }
 
-// UpdateClusterID rereads Config.ClusterID and announces it. Members of a different cluster are removed.
+// UpdateClusterID calls Config.ClusterID again and announces the result. It removes any members of a different cluster.
 func (m *Membership) UpdateClusterID() {
 	id := ""
 	if m.cfg.ClusterID != nil {
@@ -196,11 +194,11 @@ func (m *Membership) Members() []Member { return m.table.list() }
 // Member returns one node by its ServerID.
 func (m *Membership) Member(id string) (Member, bool) { return m.table.member(id) }
 
-// RoundTrip returns the round-trip time of the last successful probe of a member, or 0 if there was none.
+// RoundTrip returns the round-trip time of the last successful probe of a member, or 0 if no probe has succeeded.
 func (m *Membership) RoundTrip(id string) time.Duration { return m.table.roundTrip(id) }
 
-// Health returns memberlist's health score for this node. 0 is healthy, and the score rises when probes time out.
-// started is false before Run.
+// Health returns memberlist's health score for this node. A healthy node has score 0, and the score rises when probes time out. The result
+// "started" is false until Run has started gossip.
 func (m *Membership) Health() (score int, started bool) {
 	list := m.list.Load()
 	if list == nil {

@@ -133,7 +133,7 @@ func TestALongPartitionMergesThroughLastKnownPeers(t *testing.T) {
 	})
 }
 
-// A node that restarts during a partition knows only its seeds, while the others still remember it.
+// A node restarted during a partition knows only its seeds, but the other nodes still remember it.
 func TestNodeRestartedDuringPartitionRejoinsThroughSeeds(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, b, c := trio(t, net)
@@ -165,7 +165,7 @@ func TestARestartAtAnotherAddressIsSeenAtOnce(t *testing.T) {
 		if got := a.heard(); !slices.Equal(got[len(got)-2:], want) {
 			t.Errorf("alpha heard %q, want %q last", got, want)
 		}
-		time.Sleep(time.Minute) // no further event may follow when gossip expires gamma's old process
+		time.Sleep(time.Minute) // gossip expires gamma's old process, which must not cause another event
 		if got := a.heard(); !slices.Equal(got[len(got)-2:], want) {
 			t.Errorf("later alpha heard %q", got)
 		}
@@ -216,7 +216,7 @@ func TestDuplicateNodeNameIsRefusedWhileOriginalIsAlive(t *testing.T) {
 	})
 }
 
-// A node that lost its disk restarts at its old address before gossip has declared the old process dead.
+// A node loses its disk and restarts at its old address. Gossip has not yet declared the old process dead.
 func TestAWipedNodeReturnsAtItsAddress(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, b, c := trio(t, net)
@@ -309,7 +309,7 @@ func TestTwoOfFiveDieAtOnce(t *testing.T) {
 	})
 }
 
-// A headless service lists pods only as they become ready, and a seed file may be written late.
+// Seeds can appear late: a Kubernetes headless service lists only ready pods, and a seed file may not exist at startup.
 func TestSeedsAddedAfterStartupAreDiscovered(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		var ready atomic.Bool

@@ -10,13 +10,11 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// A node's metadata travels in every announcement of it, at most
-// memberlist.MetaMaxSize (512) bytes:
+// Every gossip announcement of a node carries the node's metadata, in at most memberlist.MetaMaxSize (512) bytes. The encoding starts with
+// a version byte. Each field follows as a tag byte, a length byte and a UTF-8 value of that length.
 //
-//	version byte 1, then fields: tag byte, length byte, that many bytes of UTF-8
-//
-// A tag appears at most once. A reader skips tags that it does not know, so that
-// newer nodes may add some; the version changes only when skipping would be wrong.
+// A tag appears at most once. Readers skip unknown tags, so newer nodes may add tags. The version changes only if it would be wrong to skip
+// a new tag.
 const metaVersion = 1
 
 const (

@@ -14,10 +14,9 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Before v0.7.0, memberlist panics or allocates without a limit on three kinds of input: compressed messages, user messages
-// on a stream, and node states with a short version list. Warren sends none of them. With a cluster secret, memberlist
-// decodes only input encrypted by another node. Without a secret, any local process can reach the decoder, so the code in
-// this file validates the input first.
+// Before v0.7.0, three kinds of input can make memberlist panic or allocate unbounded memory: compressed messages, user messages on a
+// stream, and node states with a short version list. Warren sends none of them. With a cluster secret, memberlist decodes only input
+// encrypted by another node. Without a secret, any local process can reach the decoder, so the code in this file validates the input first.
 
 // memberlist's message types.
 const (
@@ -36,7 +35,7 @@ const (
 
 var errInvalidGossip = errors.New("invalid gossip message")
 
-// pushPullHeader and pushPullNode mirror memberlist's full state exchange structs, including the field order.
+// pushPullHeader and pushPullNode mirror the structs that memberlist sends in a full state exchange. The field order must match.
 type pushPullHeader struct {
 	Nodes, UserStateLen int
 	Join                bool
@@ -92,7 +91,7 @@ func readMessageType(r *bufio.Reader) (byte, error) {
 	return r.ReadByte()
 }
 
-// plaintextConn runs checkStream at the first read, under memberlist's deadline, and then replays the input.
+// plaintextConn runs checkStream during the first Read, so memberlist's deadline applies. It then replays the checked bytes to the reader.
 type plaintextConn struct {
 	net.Conn
 	checked io.Reader
@@ -126,7 +125,7 @@ func checkResponses(dial dialFunc) dialFunc {
 func isCompressedPacket(packet []byte) bool {
 	message, _, err := memberlist.RemoveLabelHeaderFromPacket(packet)
 	if err != nil {
-		return false // memberlist logs and drops it
+		return false // memberlist logs and drops this message
 	}
 	if len(message) > checksumBytes && message[0] == typeChecksum {
 		message = message[1+checksumBytes:]
@@ -151,7 +150,7 @@ func isCompressed(message []byte) bool {
 	return false
 }
 
-// plaintextTransport checks the incoming streams and packets of a node without a cluster secret.
+// plaintextTransport validates incoming streams and packets. It is used if the node has no cluster secret.
 type plaintextTransport struct {
 	memberlist.NodeAwareTransport
 	log     *throttledLog

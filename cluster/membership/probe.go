@@ -17,13 +17,13 @@ import (
 // Sight is the result of a probe: the probed node's view of its cluster.
 type Sight struct {
 	Seed      string   // the host:port that was probed
-	Name      string   // the node's name; empty if no member advertises that address
-	ClusterID string   // empty if it has no cluster yet
+	Name      string   // the probed node's name; empty if no member advertises the probed address
+	ClusterID string   // empty if the probed node has no cluster yet
 	Members   []Member // the live members, including the node itself
 }
 
-// Probe asks the node at seed (host or host:port) for its members. Neither node becomes a member of the other's
-// cluster. The errors are written for operators.
+// Probe asks the node at seed (host or host:port) for its member list. Neither node joins the other's cluster. The error messages are
+// suitable for showing to operators.
 func (m *Membership) Probe(ctx context.Context, seed string) (Sight, error) {
 	port, _ := m.cfg.bindPort() // if this fails and the seed has no port, resolveSeed reports an error
 	addrs, err := m.resolveSeed(ctx, seed)
@@ -62,8 +62,8 @@ func probeResult(seed, addr string, members []Member) Sight {
 	return s
 }
 
-// probe exchanges the full state with one address. It uses a temporary memberlist whose only member is marked as having left, so that the
-// remote node does not treat the probe as a join.
+// probe performs a full state exchange with addr through a temporary memberlist. The only member of that list is marked as having left, so
+// the remote node does not treat the probe as a join.
 func (m *Membership) probe(ctx context.Context, addr string) ([]Member, error) {
 	if security.RequireLoopback(addr) != nil {
 		if len(m.cfg.Key) == 0 {
@@ -95,7 +95,7 @@ func (m *Membership) probe(ctx context.Context, addr string) ([]Member, error) {
 	return nil, fmt.Errorf("no node responds at %s (a node without a cluster secret listens only on loopback): %w", addr, plain(err))
 }
 
-// memberCollector records the members that the other side knows, without merging them.
+// memberCollector records the probed node's member list without merging it into the local list.
 type memberCollector struct{ members []Member }
 
 // NotifyMerge implements memberlist.MergeDelegate. It always returns an error, which aborts the join.

@@ -11,23 +11,23 @@ import (
 type reason int
 
 const (
-	otherCluster reason = iota + 1 // it belongs to another cluster
-	nameTaken                      // another live node has its name
-	ownName                        // it has this node's name
-	ownIdentity                    // it is a later process of this node
-	predecessor                    // it is an earlier process of a known node; logged only at debug level
+	otherCluster reason = iota + 1 // the peer belongs to another cluster
+	nameTaken                      // another live node has the peer's name
+	ownName                        // the peer has this node's name
+	ownIdentity                    // the peer is a later process of this node
+	predecessor                    // the peer is an earlier process of a known node; logged only at debug level
 	tooMany                        // the table is full
 )
 
-// refusalMark prefixes every refusal message. memberlist preserves only an error's text, so callers use the prefix to
-// recognize join failures that have already been logged.
+// refusalMark is the prefix of every refusal message. It tells callers that a join failure has already been logged. They cannot check the
+// error type, because memberlist preserves only an error's text.
 const refusalMark = "refused: "
 
 // refusal is the error that table.check returns.
 type refusal struct {
 	reason reason
 	node   Member // the refused node
-	known  Member // the member that it conflicts with
+	known  Member // the existing member that conflicts with the refused peer
 }
 
 func (r *refusal) Error() string {
@@ -54,10 +54,10 @@ func (r *refusal) Error() string {
 const (
 	repeatAfter      = time.Minute // minimum interval between identical messages
 	maxThrottledKeys = 256         // maximum number of keys tracked
-	overflowNote     = "overflow"  // key shared by all messages beyond maxThrottledKeys
+	overflowNote     = "overflow"  // key shared by all new messages once maxThrottledKeys is reached
 )
 
-// throttledLog logs each warning at most once a minute, because gossip repeats an event with every packet.
+// throttledLog logs each warning at most once a minute. Otherwise every gossip packet could repeat the same warning.
 type throttledLog struct {
 	logger *slog.Logger
 

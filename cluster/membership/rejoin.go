@@ -14,13 +14,13 @@ import (
 type rejoiner struct {
 	m         *Membership
 	list      *memberlist.Memberlist
-	lastFull  time.Time            // when seeds were last looked up
-	complete  bool                 // no member was missing at the time lastFull
-	contacted map[string]time.Time // addresses that responded but that no member advertises
+	lastFull  time.Time            // time of the last seed lookup
+	complete  bool                 // whether all members were present at the last seed lookup
+	contacted map[string]time.Time // addresses that responded but belong to no member
 	alone     int                  // consecutive rounds that ended with no other live member
 }
 
-// run contacts the seeds, and then any missing members every rejoinInterval.
+// run contacts the seeds at startup. It then tries to reach missing members every rejoinInterval.
 func (r *rejoiner) run(ctx context.Context) {
 	ticker := time.NewTicker(rejoinInterval)
 	defer ticker.Stop()
@@ -34,7 +34,7 @@ func (r *rejoiner) run(ctx context.Context) {
 	}
 }
 
-// round contacts every seed and last known peer that is not a live member.
+// round contacts the seeds and the previously known peers, skipping live members.
 func (r *rejoiner) round(ctx context.Context) {
 	lost, living := r.peers()
 	if r.complete && len(lost) == 0 && time.Since(r.lastFull) < calmInterval {
@@ -62,7 +62,7 @@ func (r *rejoiner) round(ctx context.Context) {
 	}
 }
 
-// peers returns the gossip addresses of the lost members and of the live ones, including this node.
+// peers returns the gossip addresses of the lost members and of the live members. This node counts as live.
 func (r *rejoiner) peers() (lost []string, living map[string]bool) {
 	living = map[string]bool{r.m.table.me().GossipAddr: true}
 	for _, e := range r.m.table.others() {
@@ -76,8 +76,8 @@ func (r *rejoiner) peers() (lost []string, living map[string]bool) {
 	return lost, living
 }
 
-// skipAliases removes addresses that responded recently but belong to no member, such as a load balancer or
-// another address of this node.
+// skipAliases removes aliases from targets. An alias is an address that responded recently but belongs to no member. Examples are a load
+// balancer and a second address of this node.
 func (r *rejoiner) skipAliases(targets map[string]bool) {
 	for addr, at := range r.contacted {
 		if !targets[addr] || time.Since(at) >= repeatAfter {
@@ -120,7 +120,7 @@ func (r *rejoiner) contact(ctx context.Context, targets map[string]bool) error {
 	return errors.Join(errs...)
 }
 
-// plain unwraps a memberlist error list with a single element, which would otherwise print on several lines.
+// plain returns the only error in a single-element memberlist error list. The list itself would print on several lines.
 func plain(err error) error {
 	if list, ok := err.(interface{ WrappedErrors() []error }); ok && len(list.WrappedErrors()) == 1 {
 		return list.WrappedErrors()[0]
@@ -134,7 +134,7 @@ func (r *rejoiner) explain(err error) {
 	case err == nil:
 	case wrongSecret(err.Error()):
 		r.m.log.warn("own secret", "refused to join a seed node that has a different cluster secret; check that all nodes have the same secret", "error", err)
-	case r.alone < 2: // a first failed round is normal when nodes start together
+	case r.alone < 2: // the first round often fails when nodes start together
 	case strings.Contains(err.Error(), refusalMark):
 	default:
 		r.m.log.warn("seeds", "no seed node has responded yet; still trying", "error", err)

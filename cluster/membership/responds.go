@@ -16,8 +16,8 @@ type gossipAddr string
 func (gossipAddr) Network() string  { return "udp" }
 func (a gossipAddr) String() string { return string(a) }
 
-// Responds pings a member and reports whether its process answers and is not leaving. It takes at most
-// 700 ms. The pings do not affect the member's state in gossip.
+// Responds pings a member and reports whether it answers. The result is false if the member is leaving. The call takes at most 700 ms and
+// does not affect the member's state in gossip.
 func (m *Membership) Responds(ctx context.Context, id string) bool {
 	list := m.list.Load()
 	member, known := m.table.member(id)

@@ -107,7 +107,7 @@ func (m *Membership) resolveSeed(ctx context.Context, seed string) ([]string, er
 	return addrs, nil
 }
 
-// readSeedFile reads one seed per line. # starts a comment.
+// readSeedFile reads one seed per line. A "#" starts a comment.
 func readSeedFile(path string) ([]string, error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -29,7 +29,7 @@ func socketNode(tb testing.TB, name string, digit byte, seeds ...string) (m *Mem
 	return m, stop
 }
 
-// await waits until m's members satisfy cond, which it checks after every change.
+// await waits until m's members satisfy cond. It calls cond after every membership change.
 func await(tb testing.TB, m *Membership, what string, cond func(alive map[string]Member) bool) {
 	tb.Helper()
 	ctx, cancel := context.WithTimeout(tb.Context(), 20*time.Second)

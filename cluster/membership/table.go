@@ -15,10 +15,10 @@ const (
 	maxGone    = 256  // limit on departed members; the oldest is evicted
 )
 
-// table is this node's view of the members, by ServerID. memberlist may hold several processes of one node, but the
-// table holds only the latest.
+// table is this node's view of the members, keyed by ServerID. After a node restarts, memberlist may list both its old and new processes.
+// The table holds only the latest process.
 type table struct {
-	changed chan struct{} // signals a change; capacity 1
+	changed chan struct{} // signals a change to the table; capacity 1
 
 	mu      sync.Mutex
 	self    Member
@@ -36,7 +36,7 @@ func newTable(self Member) *table {
 	return &table{changed: make(chan struct{}, 1), self: self, members: make(map[string]*entry)}
 }
 
-// check returns nil if a node may be a member, and otherwise the reason for refusing it.
+// check returns the reason for refusing m as a member, or nil if m is acceptable.
 func (t *table) check(m Member) *refusal {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -99,7 +99,7 @@ func (t *table) alive(m Member) {
 	}
 	for id, e := range t.members {
 		if e.member.Name == m.Name && id != m.ID && !e.member.Alive {
-			delete(t.members, id) // m has taken the dead member's name, so the dead member will not return
+			delete(t.members, id) // the dead member will not come back, because m has taken its name
 		}
 	}
 	m.Alive = true
@@ -143,8 +143,8 @@ func (t *table) gone(id string, epoch uint64) {
 	t.notify()
 }
 
-// markLeaving records a process's leave notice. The notice takes effect only once gossip reports the process as
-// gone, so it cannot remove a live member.
+// markLeaving records a process's leave notice. The notice alone cannot remove a live member: it has no effect until gossip reports the
+// process as gone.
 func (t *table) markLeaving(id string, epoch uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -227,7 +227,7 @@ func (t *table) member(id string) (Member, bool) {
 	return Member{}, false
 }
 
-// others returns the other members by ServerID, including whether each left gracefully.
+// others returns the entries of the other members, keyed by ServerID. An entry also shows whether the member left gracefully.
 func (t *table) others() map[string]entry {
 	t.mu.Lock()
 	defer t.mu.Unlock()

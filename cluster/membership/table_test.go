@@ -136,7 +136,7 @@ func TestMemberlistOutputIsLoggedAtDebugLevel(t *testing.T) {
 	}
 }
 
-// Undecodable announcements may come from future versions, or from any other program that has the key.
+// An undecodable announcement may come from a future version of Warren, or from another program with the gossip key.
 func TestNodesWithUndecodableAnnouncementsAreRefused(t *testing.T) {
 	log := &testkit.Log{}
 	d := &delegate{table: newTable(member("alpha", 'a', 1, "")), log: newThrottledLog(slog.New(slog.NewTextHandler(log, nil)))}
@@ -157,8 +157,8 @@ func TestNodesWithUndecodableAnnouncementsAreRefused(t *testing.T) {
 	}
 }
 
-// A seed in another cluster may list joining nodes that have no cluster ID yet. Admitting them would pull them into
-// this cluster.
+// A seed in another cluster may list nodes that are still joining it. Those nodes have no cluster ID yet, so admitting them would pull them
+// into the wrong cluster.
 func TestNodesJoiningAnotherClusterAreNotAdmitted(t *testing.T) {
 	node := func(m Member) *memberlist.Node {
 		m.PeerAddr, m.AMQPAddr = "10.0.0.9:7947", "10.0.0.9:5672"

@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// A peer is authenticated only after its whole message has been read, so any client can make this node buffer data. These limits bound that
-// memory, and are just high enough for a large cluster.
+// A peer is authenticated only after its whole message has been read, so any client can make this node buffer data. The following limits
+// cap the buffered data. They are just high enough for a large cluster.
 const (
 	maxUnauthenticated      = 64
 	maxUnauthenticatedBytes = 1 << 20
@@ -15,8 +15,8 @@ const (
 
 var errTooLong = errors.New("gossip stream exceeds the size limit")
 
-// admit forwards incoming streams until done is closed, allowing at most maxUnauthenticated to be open at a time. It closes
-// excess streams, and their senders retry later.
+// admit forwards incoming streams until done is closed. At most maxUnauthenticated streams may be open at a time. admit closes any further
+// streams, and their senders retry later.
 func admit(in <-chan net.Conn, out chan<- net.Conn, done <-chan struct{}) {
 	slots := make(chan struct{}, maxUnauthenticated)
 	for {

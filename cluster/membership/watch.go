@@ -12,8 +12,8 @@ type EventKind uint8
 const (
 	Joined  EventKind = iota + 1 // the member is new or has returned
 	Updated                      // the member is alive and its metadata has changed
-	Left                         // it sent a leave notice and is gone
-	Dead                         // it is gone, or cannot be reached
+	Left                         // the member sent a leave notice and is gone
+	Dead                         // the member has exited or is unreachable
 )
 
 // String returns the kind's name for logs.
@@ -31,23 +31,23 @@ func (k EventKind) String() string {
 	return "unknown"
 }
 
-// Event describes a change to another member, with its state after the change. When a node restarts, Dead for the old
-// process comes before Joined for the new one.
+// Event describes a change to another member and carries the member's new state. A node restart produces a Dead event for the old process,
+// followed by a Joined event for the new process.
 type Event struct {
 	Kind   EventKind
 	Member Member
 }
 
-// watcher receives the differences between the state that it last saw and the current state. A slow watcher misses
-// intermediate states but never the final one, and no events queue up.
+// watcher is one subscriber to membership changes. Events are not queued, but computed by comparing the current state with the last
+// reported state. A slow watcher can therefore miss intermediate states, but it always sees the final state.
 type watcher struct {
 	listener func(Event)
-	seen     map[string]Member // live members; owned by the dispatching goroutine
+	seen     map[string]Member // live members as last reported; owned by the dispatching goroutine
 }
 
-// Watch calls listener for each live member except this node, and then for every change. Calls are made one at a time and
-// only while Run is running. listener may call Membership methods. After stop returns, a call in progress may still finish,
-// but no new call starts.
+// Watch calls listener once for each live member other than this node. After that, it calls listener for every change. The calls never
+// overlap and happen only while Run is running. The listener may call Membership methods. After stop returns, no new call starts, but an
+// earlier call may still be in progress.
 func (m *Membership) Watch(listener func(Event)) (stop func()) {
 	w := &watcher{listener: listener, seen: make(map[string]Member)}
 	m.mu.Lock()

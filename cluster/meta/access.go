@@ -173,8 +173,8 @@ func (m *Meta) SetUserLimits(ctx context.Context, user string, limits map[string
 		SetUserLimits: &pb.MetaUserLimits{User: user, Limits: limits}}})
 }
 
-// checkExpressions validates regular expressions before they are proposed. Stored expressions are compiled again on use, and
-// an expression that fails to compile then grants no access.
+// checkExpressions validates regular expressions before they are proposed. A stored expression is compiled again when it is used. If that
+// compilation fails, the expression grants no access.
 func checkExpressions(expressions ...string) error {
 	for _, e := range expressions {
 		if err := auth.CheckExpression(e); err != nil {
@@ -184,8 +184,8 @@ func checkExpressions(expressions ...string) error {
 	return nil
 }
 
-// change carries out a command and returns when it is visible on every node (AwaitVisible),
-// so that a revoked permission is gone everywhere.
+// change executes a command and waits until the result is visible on every node (see AwaitVisible). The wait ensures that no node still
+// grants a revoked permission.
 func (m *Meta) change(ctx context.Context, c *pb.MetaCommand) error {
 	out := m.propose(ctx, c)
 	return cmp.Or(m.AwaitVisible(ctx, out.index), out.err)
@@ -221,7 +221,7 @@ func (m *Meta) TopicPermission(user, vhost, exchange string) (p auth.TopicPermis
 	return p, ok
 }
 
-// TopicPermissions lists the topic permissions by user, vhost and exchange.
+// TopicPermissions returns the topic permissions, sorted by user, vhost and exchange.
 func (m *Meta) TopicPermissions() (list []auth.TopicPermission) {
 	m.fsm.view(func(s *state) { list = s.sortedTopics() })
 	return list
@@ -233,8 +233,8 @@ func (m *Meta) UserLimits(user string) (limits map[string]int64) {
 	return limits
 }
 
-// WatchPermissions calls w with the name of each user who may have lost a permission or a topic permission, or with "" if any
-// user may be affected. w must not block and must not call WatchPermissions.
+// WatchPermissions calls w whenever a user may have lost a permission or a topic permission. The argument is the user's name, or "" if all
+// users may be affected. w must not block and must not call WatchPermissions.
 func (m *Meta) WatchPermissions(w func(user string)) { m.fsm.watchPermissions(w) }
 
 func (s *state) sortedUsers() []auth.User {

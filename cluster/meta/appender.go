@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	appendQueue    = 256 // batches queued at the leader; further senders block
+	appendQueue    = 256 // maximum number of batches queued at the leader; further senders block
 	entryBatches   = 64
 	entryBytes     = 256 << 10
 	enqueueTimeout = time.Second
@@ -21,8 +21,7 @@ const (
 // errNotLeader guarantees that nothing was appended.
 var errNotLeader = errors.New("this node is not the meta group leader")
 
-// appender builds log entries on the leader. Batches that arrive while one entry is being committed go into the next.
-// See gather.go.
+// appender builds log entries on the leader. While one entry is being committed, it collects new batches for the next entry. See gather.go.
 type appender struct {
 	self  string
 	calls *calls
@@ -38,8 +37,8 @@ func newAppender(self string, c *calls) *appender {
 	return &appender{self: self, calls: c, queue: make(chan appendRequest, appendQueue)}
 }
 
-// append returns nil once the batch is committed and applied on this node. errNotLeader means that this call has
-// certainly not appended it. After any other error the outcome is unknown.
+// append returns nil once the batch is committed and applied on this node. If it returns errNotLeader, this call did not append the batch.
+// After any other error the outcome is unknown.
 func (a *appender) append(ctx context.Context, b *pb.MetaBatch) error {
 	if err := checkBatch(b); err != nil {
 		return err
@@ -58,7 +57,7 @@ func (a *appender) append(ctx context.Context, b *pb.MetaBatch) error {
 	}
 }
 
-// checkBatch rejects a batch that replicas could not apply. It must run before the batch is appended.
+// checkBatch rejects a batch if replicas would be unable to apply it. Call checkBatch before appending the batch.
 func checkBatch(b *pb.MetaBatch) error {
 	if b.GetOrigin() == "" || len(b.GetCommands()) == 0 || len(b.GetCommands()) > maxBatchLength {
 		return fmt.Errorf("invalid batch of %d commands from node %q", len(b.GetCommands()), b.GetOrigin())

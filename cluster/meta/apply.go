@@ -16,8 +16,8 @@ import (
 
 const leaderPollInterval = 100 * time.Millisecond
 
-// Apply executes a topology command and returns when its outcome is visible on every node (AwaitVisible). A rejected
-// command returns a broker/topology error. After ErrUnavailable or ErrNoQuorum, the command may or may not take effect.
+// Apply executes a topology command and waits until the outcome is visible on every node (see AwaitVisible). If the command is rejected,
+// Apply returns an error from package topology. After ErrUnavailable or ErrNoQuorum, the command may or may not take effect.
 func (m *Meta) Apply(ctx context.Context, c topology.Command) (topology.Result, error) {
 	result, index, err := m.Propose(ctx, c)
 	return result, cmp.Or(m.AwaitVisible(ctx, index), err)
@@ -29,8 +29,8 @@ func (m *Meta) Propose(ctx context.Context, c topology.Command) (topology.Result
 	return out.result, out.index, out.err
 }
 
-// SetReplicas records a group's current replicas. The group's leader calls it, passing a term and index in the group's log at
-// which this Raft configuration is in effect.
+// SetReplicas records a group's current replicas. It is called by the group's leader. term and index identify a position in the group's
+// log, and replicas is the Raft configuration at that position.
 func (m *Meta) SetReplicas(ctx context.Context, group uint64, replicas []string, term, index uint64) error {
 	return m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetReplicas{
 		SetReplicas: &pb.MetaSetReplicas{Group: group, Replicas: replicas, Term: term, Index: index}}}).err
@@ -47,7 +47,7 @@ func (m *Meta) propose(ctx context.Context, c *pb.MetaCommand) outcome {
 	return m.await(ctx, prop)
 }
 
-// await waits for the outcome of a proposal, and abandons the proposal when ctx ends.
+// await waits for the outcome of a proposal. It abandons the proposal if ctx ends first.
 func (m *Meta) await(ctx context.Context, prop *proposal) outcome {
 	select {
 	case out := <-prop.done:
@@ -89,8 +89,7 @@ func (m *Meta) send(ctx context.Context, b *pb.MetaBatch) error {
 	return err
 }
 
-// cancelWhenDeposed cancels a hung call to the leader as soon as another leader is known. It returns when the call
-// ends.
+// cancelWhenDeposed cancels a pending call to the leader as soon as this node learns of a new leader. It blocks until the call ends.
 func (m *Meta) cancelWhenDeposed(ctx context.Context, cancel context.CancelFunc, leader string) {
 	tick := time.NewTicker(leaderPollInterval)
 	defer tick.Stop()
@@ -106,7 +105,8 @@ func (m *Meta) cancelWhenDeposed(ctx context.Context, cancel context.CancelFunc,
 	}
 }
 
-// leads returns the Raft instance, or an error if this node is not the leader or has stepped down after a disk stall.
+// leads returns the Raft instance if this node is the leader. It fails on any other node, and on a leader that has stepped down after a
+// disk stall.
 func (m *Meta) leads() (*raft.Raft, error) {
 	r := m.raft.Load()
 	if r == nil || r.State() != raft.Leader || m.Leader() != m.cfg.Self.ID {

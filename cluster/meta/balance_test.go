@@ -21,7 +21,7 @@ func (m *Meta) declare(t *testing.T, name string, group uint64) {
 	}
 }
 
-// New nodes take over leadership for a share of the existing queues, and then the placement is stable.
+// New nodes take over the leadership of some existing queues. After that, the placement is stable.
 func TestNodesThatJoinLeadTheirShareOfTheQueues(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
@@ -62,7 +62,7 @@ func TestNodesThatJoinLeadTheirShareOfTheQueues(t *testing.T) {
 	})
 }
 
-// A leader that an operator has chosen stays until Rebalance is called.
+// A leader chosen by an operator remains the leader until Rebalance is called.
 func TestPinnedLeaderStaysUntilRebalance(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
@@ -97,12 +97,13 @@ func TestPinnedLeaderStaysUntilRebalance(t *testing.T) {
 	})
 }
 
-// When many groups lack replicas, only a few move at a time, even if moves are slow. A stuck move does not count toward the limit.
+// Only a few groups get new replicas at a time, even if many groups need them and the moves are slow. A stuck move does not count toward
+// the limit.
 func TestConcurrentReplicaMovesAreLimited(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
 		var filled atomic.Bool              // if set, the new replicas stop making progress
-		var began atomic.Pointer[time.Time] // start time of the receiving process
+		var began atomic.Pointer[time.Time] // start time of the process that receives the replicas
 		start := func() { now := time.Now(); began.Store(&now) }
 		start()
 		c.addAll(func(cfg *Config) {
@@ -136,7 +137,7 @@ func TestConcurrentReplicaMovesAreLimited(t *testing.T) {
 			if count := moving(); count != movesAtOnce {
 				t.Errorf("%d groups get new replicas while %d are catching up, want no more", count, movesAtOnce)
 			}
-			start() // after a restart, the transfer begins from zero
+			start() // simulate a restart, which resets the transfer's progress to zero
 		}
 		filled.Store(true)
 		time.Sleep(moveTime + 2*movePollInterval)
@@ -148,7 +149,7 @@ func TestConcurrentReplicaMovesAreLimited(t *testing.T) {
 	})
 }
 
-// A group has as many replicas as its queues' policies request, up to the number of nodes.
+// The policies of a group's queues set the group's replica count. The count is capped at the number of nodes.
 func TestReplicaCountFollowsQueuePolicies(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)

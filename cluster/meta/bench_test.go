@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// BenchmarkDeclare declares through a follower and waits until all three nodes see the result. BoltDB and its fsyncs
-// are real, and the network is in memory.
+// BenchmarkDeclare sends declarations to a follower and waits until all three nodes see each result. It uses a real BoltDB with fsync, and
+// an in-memory network.
 func BenchmarkDeclare(b *testing.B) {
 	for _, clients := range []int{1, 16, 128} {
 		b.Run(fmt.Sprintf("clients=%d", clients), func(b *testing.B) {

@@ -58,8 +58,8 @@ func newClusterID() string {
 	return hex.EncodeToString(id[:])
 }
 
-// bindOnce joins an existing cluster if any surveyed node belongs to one. Otherwise, if this node is the bootstrap candidate,
-// it tries to form a new cluster.
+// bindOnce makes one attempt to join or form a cluster. If a node in seen belongs to a cluster, this node joins that cluster. Otherwise
+// this node tries to form a cluster, but only if it is the bootstrap candidate.
 func (m *Meta) bindOnce(ctx context.Context, seen []*pb.MetaStatusResponse) (bool, error) {
 	if id, err := formedCluster(seen); id != "" || err != nil {
 		if err != nil {
@@ -141,8 +141,8 @@ func formedCluster(seen []*pb.MetaStatusResponse) (string, error) {
 	return id, nil
 }
 
-// candidacy reports whether this node should form the cluster, because it has the smallest name among the expected new
-// nodes. It also returns the other nodes.
+// candidacy reports whether this node is the bootstrap candidate, which forms the cluster. The candidate is the node with the smallest name
+// among the expected new nodes. candidacy also returns the ServerIDs of the other expected nodes.
 func (m *Meta) candidacy(seen []*pb.MetaStatusResponse) ([]string, bool) {
 	expect, late := m.cfg.Expect, false
 	if expect == 1 && m.cfg.Seeded {
@@ -159,7 +159,7 @@ func (m *Meta) candidacy(seen []*pb.MetaStatusResponse) ([]string, bool) {
 	})
 	var others []string
 	for _, s := range seen[:expect-1] {
-		if s.GetName() < m.cfg.Self.Name && !late { // yield to a smaller name, but not forever: that node may be configured only to join
+		if s.GetName() < m.cfg.Self.Name && !late { // defer to that node only for a while, since it may be configured only to join
 			return nil, false
 		}
 		others = append(others, s.GetServerId())

@@ -16,21 +16,19 @@ import (
 // bootstrapStateKey is stored next to Raft's own keys in the stable store.
 const bootstrapStateKey = "warren-ledger"
 
-// bootstrapState is the persistent state that a node keeps outside the log: the cluster that it belongs to, or
-// the candidate that it has promised to let form one. Everything except the running attempt is on disk before
-// another node learns of it.
+// bootstrapState is a node's persistent state outside the log. It records either the node's cluster or a promise. A promise permits another
+// node, the candidate, to form a cluster. Apart from the running attempt, all state reaches the disk before it is reported to another node.
 //
 // These rules ensure that only one cluster ID is ever created:
 //
-//   - A node forms a cluster only if every other expected node has given a promise for its current attempt.
-//   - A node gives no promise while it holds one for another candidate, while it is a candidate itself, or once
-//     it belongs to a cluster. It does not become a candidate while it holds a promise. So if the expected
-//     nodes of two candidates overlap, a shared node stops one of them.
-//   - A promise is released when its candidate reports that the attempt is over. An attempt that is over never
-//     forms a cluster. Attempt numbers only grow, even across restarts, because they start with the process
-//     epoch.
-//   - A promise is also released when the candidate's name returns with a new data directory, because the
-//     attempt was lost with the old one.
+//   - A candidate forms a cluster only if every other expected node has given a promise for the current attempt.
+//   - A node refuses to promise if it has promised another candidate, is a candidate itself, or belongs to a cluster.
+//     A node bound by a promise does not become a candidate. So if two candidates expect the same node, that node
+//     blocks one of them.
+//   - A promise is released when the candidate reports the end of its attempt. An ended attempt never forms a
+//     cluster. Attempt numbers are prefixed with the process epoch, so they increase even across restarts.
+//   - A promise is also released when a node with the candidate's name appears with a new data directory. In that
+//     case, the attempt was lost with the old directory.
 type bootstrapState struct {
 	stable raft.StableStore
 	epoch  uint64
@@ -40,7 +38,7 @@ type bootstrapState struct {
 	mu      sync.Mutex
 	stored  *pb.MetaLedger
 	attempt uint64 // number of the latest attempt in this process epoch
-	running bool   // the attempt is in progress or has succeeded
+	running bool   // whether the latest attempt is in progress or has succeeded
 }
 
 func openBootstrapState(stable raft.StableStore, epoch, known uint64) (*bootstrapState, error) {
@@ -72,8 +70,7 @@ func readBootstrapState(store raft.StableStore) (*pb.MetaLedger, error) {
 	return kept, nil
 }
 
-// store writes the next state. The caller holds lockWrites. A failed write leaves the state in memory
-// unchanged.
+// store persists next. If the write fails, the in-memory state is unchanged. The caller must hold the write lock.
 func (l *bootstrapState) store(next *pb.MetaLedger) error {
 	if proto.Equal(next, l.stored) {
 		return nil
@@ -97,7 +94,7 @@ func (l *bootstrapState) lockWrites() (unlock func()) {
 	return func() { <-l.writing }
 }
 
-// setRunning sets the attempt number and whether the attempt is running. The caller holds lockWrites.
+// setRunning sets l.attempt and l.running. The caller must hold the write lock.
 func (l *bootstrapState) setRunning(attempt uint64, running bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -110,7 +107,7 @@ func (l *bootstrapState) clusterID() string {
 	return l.stored.GetClusterId()
 }
 
-// forming reports whether this node is forming or has formed the cluster, rather than joining it.
+// forming reports whether this node is forming or has formed the cluster. It is false on a node that joins.
 func (l *bootstrapState) forming() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -167,7 +164,7 @@ func (l *bootstrapState) release(s *pb.MetaStatusResponse) error {
 	return l.store(&pb.MetaLedger{})
 }
 
-// try begins an attempt to form a cluster, unless the node is already committed to a cluster or to an attempt.
+// try begins an attempt to form a cluster. It fails if the node has a cluster, a promise or a running attempt, or has lost its metadata.
 func (l *bootstrapState) try() (*pb.MetaAttempt, bool) {
 	defer l.lockWrites()()
 	if l.running || l.stored.GetClusterId() != "" || l.stored.GetLost() || l.stored.GetPromisedTo() != "" {
@@ -199,7 +196,7 @@ func (l *bootstrapState) join(clusterID string) error {
 		return fmt.Errorf("this node belongs to cluster %s and cannot join cluster %s", have, clusterID)
 	}
 	next := &pb.MetaLedger{ClusterId: clusterID, Forming: l.stored.GetForming(), Level: l.stored.GetLevel(), Lost: l.stored.GetLost()}
-	if next.Lost { // after metadata loss, this may be the wrong cluster; clearLost persists the ID later
+	if next.Lost { // after metadata loss, the node may join the wrong cluster, so only clearLost persists the ID
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.stored = next
@@ -219,8 +216,8 @@ func (l *bootstrapState) storeLevel(n uint64) error {
 	return l.store(next)
 }
 
-// beginStandalone starts a forced recovery as a single-node cluster. The cluster gets a new ID, so former members that come
-// back with the old ID are refused.
+// beginStandalone starts a forced recovery that turns this node into a single-node cluster. The cluster gets a new ID. Former members still
+// have the old ID, so they are refused if they come back.
 func (l *bootstrapState) beginStandalone(clusterID string) error {
 	defer l.lockWrites()()
 	next := proto.CloneOf(l.stored)
@@ -228,7 +225,7 @@ func (l *bootstrapState) beginStandalone(clusterID string) error {
 	return l.store(next)
 }
 
-// standalonePending reports whether a forced recovery has yet to be recorded in the log.
+// standalonePending reports whether a forced recovery has started but is not yet recorded in the log.
 func (l *bootstrapState) standalonePending() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -250,7 +247,7 @@ func (l *bootstrapState) lost() bool {
 	return l.stored.GetLost()
 }
 
-// clearLost notes that the node has been demoted to a non-voter.
+// clearLost clears the Lost flag after the node has been demoted to a non-voter.
 func (l *bootstrapState) clearLost() error {
 	defer l.lockWrites()()
 	next := proto.CloneOf(l.stored)

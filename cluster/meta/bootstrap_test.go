@@ -28,8 +28,8 @@ func forSeeds(t *testing.T, f func(t *testing.T, c *simCluster, rng *rand.Rand))
 	}
 }
 
-// Nodes start in any order, links fail and heal, and nodes are killed and restarted. When the faults end, all nodes are
-// in one cluster, and no other cluster has ever existed.
+// Nodes start in any order, links fail and heal, and nodes are killed and restarted. When the faults end, all nodes must be in one cluster.
+// No second cluster may form at any time.
 func TestExactlyOneClusterFormsUnderRandomFaults(t *testing.T) {
 	forSeeds(t, func(t *testing.T, c *simCluster, rng *rand.Rand) {
 		names := []string{"a", "b", "c", "d", "e"}[:3+rng.IntN(3)] // Bootstrap needs 3 nodes. With at most 5 nodes, any two sets of 3 overlap.
@@ -100,7 +100,7 @@ func TestOneExpectedNodeFormsAloneAndOthersJoin(t *testing.T) {
 	})
 }
 
-// Each node could form a cluster alone, but has seeds and so looks for other nodes first.
+// Each node is allowed to form a cluster alone. Because seeds are configured, it looks for other nodes first.
 func TestSeededNodesSearchBeforeFormingAlone(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		change := func(cfg *Config) { cfg.Expect, cfg.Seeded = 1, true }
@@ -127,8 +127,7 @@ func TestSeededNodesSearchBeforeFormingAlone(t *testing.T) {
 	})
 }
 
-// A crash between the writes of the first term and the first entry does not keep a
-// node from forming its cluster.
+// A node crashes after storing the first term but before storing the first entry. It must still form its cluster.
 func TestClusterBootstrapSurvivesACrash(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		a := c.add("a", func(cfg *Config) { cfg.Expect = 1 })

@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// calls tracks the requests to Raft that are in flight. When hashicorp/raft shuts down, it never completes requests that are
-// committed but not applied. So Raft is shut down only after all requests have completed. The wait is bounded: the leader
-// either commits the requests or, lacking a majority, steps down when its lease ends.
+// calls tracks in-flight Raft requests, so that shutdown can wait for them before stopping Raft. A stopped hashicorp/raft never completes a
+// request that is committed but not yet applied. The wait is bounded. A leader with a majority commits the requests, and a leader without a
+// majority steps down when its lease ends.
 type calls struct {
 	mu    sync.Mutex
 	ended bool
@@ -28,7 +28,7 @@ func (c *calls) do(request func() raft.Future) error {
 	return request().Error()
 }
 
-// end refuses further requests and waits for those in flight.
+// end rejects new requests and waits for the in-flight requests to complete.
 func (c *calls) end() {
 	c.mu.Lock()
 	c.ended = true

@@ -38,7 +38,7 @@ type simCluster struct {
 	mu       sync.Mutex
 	nodes    map[string]*simNode // by ServerID
 	cut      map[[2]string]bool
-	clusters map[string]bool // every cluster id that any node ever wrote
+	clusters map[string]bool // set of all cluster IDs ever stored by any node
 	latency  time.Duration   // maximum delay of a request, a response or a bootstrap state write
 	lazy     atomic.Bool     // pauses simulateMoves
 	unaware  atomic.Bool     // if set, gossip reports every node as alive
@@ -58,7 +58,7 @@ type simNode struct {
 	conns     map[string]*grpc.ClientConn
 	cancel    context.CancelFunc
 	ended     chan error
-	seen      uint64 // epoch of the process whose exit the others have observed
+	seen      uint64 // process epoch of the last exit observed by the other nodes
 }
 
 // sawEnd makes the other nodes observe the exit of the current process.
@@ -105,8 +105,7 @@ func (d *simDisk) DeleteRange(first, last uint64) error {
 	return d.write(func() error { return d.InmemStore.DeleteRange(first, last) })
 }
 
-// Set never fails, because Raft panics if it cannot store a term or a vote. A write during a crash counts as having
-// completed just before it.
+// Set never fails, because Raft panics if it cannot store a term or a vote. A write that overlaps a crash is treated as complete.
 func (d *simDisk) Set(key, value []byte) error {
 	d.delay()
 	d.written(key, value)
@@ -119,7 +118,7 @@ func (d *simDisk) setCrashed(crashed bool) {
 	d.crashed = crashed
 }
 
-// simSnapshots lists a snapshot only once it is complete, unlike raft.InmemSnapshotStore.
+// simSnapshots is a snapshot store. Unlike raft.InmemSnapshotStore, it does not list incomplete snapshots.
 type simSnapshots struct {
 	mu   sync.Mutex
 	last *simSnapshot
@@ -208,7 +207,7 @@ func (c *simCluster) addAll(change func(*Config), names ...string) (nodes []*sim
 	return nodes
 }
 
-// startThreeVoters starts the nodes a, b and c, and waits until all of them vote.
+// startThreeVoters starts the nodes "a", "b" and "c", and waits until all three are voters.
 func (c *simCluster) startThreeVoters(change func(*Config)) []*simNode {
 	c.t.Helper()
 	nodes := c.addAll(change, "a", "b", "c")

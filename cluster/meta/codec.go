@@ -66,7 +66,7 @@ func (s *state) snapshot() ([]byte, error) {
 	return encode(p)
 }
 
-// restoreState decodes a snapshot. It rejects an unsupported cluster level, to avoid misinterpreting the content.
+// restoreState decodes a snapshot. It rejects a snapshot with an unsupported cluster level, because it might misread the content.
 func restoreState(b []byte, known uint64) (*state, error) {
 	var p pb.MetaSnapshot
 	if err := decode(b, &p); err != nil {

@@ -23,7 +23,7 @@ import (
 // ErrUnavailable means that a command timed out. It may have been applied, or may be applied later.
 var ErrUnavailable = errors.New("cluster metadata is not available")
 
-// ErrNoQuorum wraps ErrUnavailable. It means that the node knows no meta leader, because too few nodes are reachable.
+// ErrNoQuorum wraps ErrUnavailable. It means that too few nodes are reachable, so the meta group has no known leader.
 var ErrNoQuorum = fmt.Errorf("%w: no majority of nodes is reachable", ErrUnavailable)
 
 // ErrNotFound means that a command refers to an object that does not exist.
@@ -35,10 +35,10 @@ type Member struct {
 	Name  string
 	Epoch uint64
 	Alive bool
-	Ended bool // the process is known to have exited, not just to be unresponsive
+	Ended bool // whether the process is known to have exited; false if it is merely unresponsive
 }
 
-// Conns provides connections to nodes by ServerID. It must also reach nodes that have no cluster yet, for bootstrap.
+// Conns provides connections to nodes by ServerID. Bootstrap also needs connections to nodes that have no cluster yet.
 type Conns interface {
 	Conn(serverID string) (*grpc.ClientConn, error)
 }
@@ -54,26 +54,25 @@ type Stores struct {
 type Config struct {
 	Self Node // this node's registration; Joined is ignored, and Level defaults to level.Known
 
-	// Expect is the number of new nodes that form a cluster together. With 1, this node forms a cluster alone unless it
-	// finds an existing one. With 0, it only joins.
+	// Expect is the number of new nodes that form a cluster together. If it is 1, this node forms a cluster alone unless it finds an
+	// existing cluster. If it is 0, this node can only join a cluster.
 	Expect int
-	// Seeded means that seed nodes are configured. Instead of forming a cluster alone, the node then waits for gossip and
-	// forms the cluster together with any new nodes that it discovers.
+	// Seeded means that seed nodes are configured. A seeded node does not form a cluster alone right away. It first waits for gossip to
+	// discover other new nodes, and includes them in the cluster.
 	Seeded bool
 
 	Stores    Stores
 	Transport raft.Transport // Raft addresses are ServerIDs
 	Conns     Conns
 	Members   func() []Member // may include this node
-	// Replica queries a node for the status of its replica of a queue group. If it is nil, no group can be
-	// recovered by force.
+	// Replica queries the status of a queue group's replica on the given node. If Replica is nil, forced recovery is unavailable.
 	Replica func(ctx context.Context, serverID string, group uint64) (peer.Replica, error)
 	// ClosedReplica asks a node how much of its corrupt replica is still readable. If ClosedReplica is nil, corrupt replicas
 	// are never used as a recovery source.
 	ClosedReplica func(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error)
 
-	// Definitions, Users and Permissions are created with the cluster. If Users is nil, the user guest is created
-	// with full permissions in the virtual host "/".
+	// Definitions, Users and Permissions are the initial contents of a new cluster. If Users is nil, the user "guest" is created with full
+	// permissions in the virtual host "/".
 	Definitions []topology.Command
 	Users       []auth.User
 	Permissions []auth.Permission
@@ -83,13 +82,13 @@ type Config struct {
 	Limits     topology.Limits  // limits for definitions created through this node; the same on all nodes
 	MQTTLimits mqttstate.Limits // limits for the MQTT commands that this node proposes; the same on all nodes
 
-	GroupsPerNode int // queue groups of the default size per node; default 4
+	GroupsPerNode int // queue groups per node, counting only groups with the default replica count; default 4
 	Replicas      int // replicas per queue group; default 3
 	MaxVoters     int // maximum voters in the meta group; default 5
 
-	ApplyTimeout    time.Duration // command timeout; default 4.5 s, within the 5 s promised to clients
+	ApplyTimeout    time.Duration // command timeout; default 4.5 s, because clients are promised a response within 5 s
 	VisibleTimeout  time.Duration // maximum wait for other nodes to apply a change; default and minimum 1 s (leaseBound)
-	StallTimeout    time.Duration // Run fails if a disk operation takes longer; default 60 s
+	StallTimeout    time.Duration // time limit for a disk operation, after which Run fails; default 60 s
 	DropAfter       time.Duration // delay before a silent node's transient queues are dropped; default 10 s
 	ReplaceAfter    time.Duration // delay before a dead voter is replaced; default 30 s
 	RebuildAfter    time.Duration // delay before a dead node's replicas are rebuilt elsewhere; default 10 min, never if negative
@@ -97,14 +96,15 @@ type Config struct {
 	SnapshotBytes   int           // log growth that triggers a snapshot; default 4 MiB
 	TrailingEntries uint64        // entries kept after taking a snapshot; default 2048
 
-	// Events, if set, receives the events of the changes that this node proposes.
+	// Events, if set, receives events for the changes proposed by this node.
 	Events events.Publisher
 
 	Logger *slog.Logger // default slog.Default()
 
 	Clock leader.TimeSource // nil: the system clock
 
-	// ClockReady is closed once Clock can be trusted. No MQTT state expires before then. Nil means always trusted.
+	// ClockReady is closed once Clock can be trusted. No MQTT state expires while the channel is open. If it is nil, Clock is always
+	// trusted.
 	ClockReady <-chan struct{}
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/stable"
 )
 
-// database is hashicorp/raft-boltdb's store, with its read errors translated to Warren's.
+// database wraps the hashicorp/raft-boltdb store and translates its read errors into Warren's errors.
 type database struct{ *raftboltdb.BoltStore }
 
 func newDatabase(path string, options *bbolt.Options) (*database, error) {

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// bbolt walks the page tree in a separate goroutine, where a panic would crash the process on every start.
+// bbolt walks the page tree in its own goroutine. A panic there cannot be recovered and would crash the process on every start.
 func TestACorruptPageTreeIsReportedWithoutACrash(t *testing.T) {
 	dir := t.TempDir()
 	stores, closer, err := OpenStores(dir)

@@ -18,7 +18,7 @@ func TestVoteIsOneWrite(t *testing.T) {
 	term, candidate := []byte("LastVoteTerm"), []byte("LastVoteCand")
 	if err := errors.Join(
 		st.Stable.SetUint64(term, 4), st.Stable.Set(candidate, []byte("a")),
-		st.Stable.SetUint64(term, 5), closer.Close(), // simulate a crash after the vote's term is stored, but before its candidate
+		st.Stable.SetUint64(term, 5), closer.Close(), // simulate a crash that stores a vote's term but not its candidate
 	); err != nil {
 		t.Fatal(err)
 	}

@@ -14,8 +14,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// simulateMoves simulates the queue groups' leaders until the test ends: it reports each group's target as its replicas. It
-// skips groups without a majority, and does nothing while c.lazy is set.
+// simulateMoves stands in for the queue groups' leaders until the test ends. It completes each move by setting the group's replicas to the
+// target replicas. It skips groups without a majority, and does nothing while c.lazy is set.
 func (c *simCluster) simulateMoves(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -42,8 +42,8 @@ func (c *simCluster) simulateMoves(t *testing.T) {
 	}()
 }
 
-// placementProblem describes the first placement problem that m sees. It returns "" if the named nodes share all groups evenly and
-// no trace of other nodes remains.
+// placementProblem describes the first placement problem in m's state. It returns "" if the groups are spread evenly over the named nodes
+// and the state mentions no other node.
 func placementProblem(m *Meta, groups int, names ...string) string {
 	nodes := m.Nodes()
 	ids := make(map[string]string)
@@ -142,7 +142,7 @@ func TestNodesComeAndGo(t *testing.T) {
 	})
 }
 
-// endsForgotten waits until a node stops because the cluster has forgotten it.
+// endsForgotten waits for the node to stop after its removal from the cluster.
 func (n *simNode) endsForgotten(t *testing.T) {
 	t.Helper()
 	select {
@@ -174,7 +174,7 @@ func TestForgottenNodeCannotComeBack(t *testing.T) {
 	})
 }
 
-// A node that is forgotten while it is partitioned finds out when the partition heals.
+// A node is forgotten during a partition. It learns of its removal when the partition heals.
 func TestNodeForgottenDuringAPartitionStops(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
@@ -195,7 +195,7 @@ func TestNodeForgottenDuringAPartitionStops(t *testing.T) {
 	})
 }
 
-// A node that returns with an empty disk is a new server, and the old server is removed completely.
+// A node restarted with an empty disk gets a new ServerID. Its old ServerID is removed completely.
 func TestOldServerOfAWipedNodeIsRemoved(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
@@ -257,7 +257,7 @@ func TestReplicasOfALostNodeAreRebuiltElsewhere(t *testing.T) {
 	}
 }
 
-// With three nodes there is no spare node, so the lost node keeps its replicas.
+// A three-node cluster has no spare node, so the replicas stay assigned to the lost node.
 func TestReplicasStayOnALostNodeWithoutASpare(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
@@ -342,7 +342,7 @@ func TestReportsFromEarlierLeadersAreIgnored(t *testing.T) {
 	}
 }
 
-// A node whose removal would make messages unavailable can be forgotten only by force.
+// Forget requires force if removing the node would make messages unavailable.
 func TestForgetRefusesNodeNeededForQuorum(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)

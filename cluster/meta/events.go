@@ -9,17 +9,17 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// eventSource publishes events for the commands that this process proposed. Events are never duplicated by other replicas or
-// by log replay, because each command has one origin and is applied once, and a restart begins a new process epoch. Only
-// Raft's apply goroutine uses an eventSource.
+// eventSource publishes events only for the commands proposed by this process. Each command has one proposer and is applied once, so other
+// replicas do not duplicate the events. Log replay does not duplicate them either, because a restarted node has a new process epoch. Only
+// Raft's FSM goroutine uses an eventSource.
 type eventSource struct {
 	to        events.Publisher // nil if events are disabled
 	proposals *proposals
 	recorder  events.Recorder
 }
 
-// begin is called before a command is applied to s, and does not modify s. It returns a function to call after the command is
-// applied, or nil if the command causes no events on this node.
+// begin is called before a command is applied to s, and does not modify s. The caller must call end after applying the command. end is nil
+// if the command causes no events on this node.
 func (e *eventSource) begin(s *state, b *pb.MetaBatch, c *pb.MetaCommand) (end func(outcome)) {
 	if e == nil || e.to == nil || b.GetOrigin() != e.proposals.origin || b.GetEpoch() != e.proposals.epoch || !e.to.Wanted() {
 		return nil
@@ -34,14 +34,14 @@ func (e *eventSource) begin(s *state, b *pb.MetaBatch, c *pb.MetaCommand) (end f
 	}
 }
 
-// flush publishes an entry's events. It runs after the watchers, so routing uses any bindings that the entry added.
+// flush publishes an entry's events. It runs after the watchers, so any bindings added by the entry apply to the events.
 func (e *eventSource) flush() {
 	if e != nil {
 		e.recorder.Flush(e.to)
 	}
 }
 
-// prepare reads the state that a command will replace, and returns the function that records its events.
+// prepare reads the old state before a command replaces it. The returned function records the command's events.
 func (e *eventSource) prepare(s *state, c *pb.MetaCommand) (applied func()) {
 	r := &e.recorder
 	switch body := c.GetBody().(type) {
@@ -93,7 +93,7 @@ func (e *eventSource) prepareDefinition(s *state, c topology.Command) (applied f
 	}
 }
 
-// prepareRevocation finds the permissions that are deleted with a user or a virtual host.
+// prepareRevocation finds the permissions that will be deleted together with a user or a virtual host.
 func (e *eventSource) prepareRevocation(s *state, deleted func(permissionKey) bool) (applied func()) {
 	var permissions []permissionKey
 	for k := range s.permissions {
@@ -136,7 +136,7 @@ func (n eventNodes) names(ids ...string) (names []string) {
 	return names
 }
 
-// actor returns the user for whom a command was proposed, or "" if there is none or the caller has stopped waiting.
+// actor returns the user who requested a command. It returns "" if there is no such user or the proposer has stopped waiting.
 func (p *proposals) actor(number uint64) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()

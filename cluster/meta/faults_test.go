@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// history counts how many times one node saw each queue being added.
+// history counts how often each queue was added, as observed on one node.
 type history struct {
 	mu    sync.Mutex
 	added map[string]int
@@ -27,15 +27,15 @@ func (h *history) watch(changes []topology.Change) {
 	for _, c := range changes {
 		switch c.Kind {
 		case topology.Reset:
-			clear(h.added) // after a restart or a snapshot, entries are replayed or skipped
+			clear(h.added) // reset the counts, because a restart replays entries and a snapshot skips them
 		case topology.QueueAdded:
 			h.added[c.Queue.Name]++
 		}
 	}
 }
 
-// Despite lost responses, partitions, kills and snapshots, each command takes effect at most once, acknowledged changes
-// persist, and all nodes converge.
+// The test injects lost responses, partitions, node kills and snapshots. Each command must take effect at most once, acknowledged changes
+// must persist, and all nodes must converge.
 func TestCommandsTakeEffectOnceUnderFaults(t *testing.T) {
 	forSeeds(t, func(t *testing.T, c *simCluster, rng *rand.Rand) {
 		nodes := c.addAll(func(cfg *Config) { cfg.SnapshotBytes, cfg.TrailingEntries = 2000, 5 }, "a", "b", "c")
@@ -107,8 +107,8 @@ func TestCommandsTakeEffectOnceUnderFaults(t *testing.T) {
 	})
 }
 
-// declareAndDelete declares queues with unique names and deletes every second one, until ctx is canceled. It returns
-// the names that must exist and those that must not.
+// declareAndDelete declares uniquely named queues and deletes half of them, until ctx is canceled. It returns two lists of names: queues
+// that must exist, and queues that must not exist.
 func declareAndDelete(t *testing.T, ctx context.Context, nodes []*simNode, client int, rng *rand.Rand) (kept, gone []string) {
 	for i := 0; ctx.Err() == nil; i++ {
 		time.Sleep(time.Duration(rng.IntN(40)+1) * time.Millisecond) // without a sleep, virtual time might never advance
@@ -151,7 +151,7 @@ func snapshotOf(t *testing.T, n *simNode) (b []byte) {
 	return b
 }
 
-// noSnapshots is a store that fails every snapshot and reports the time of each attempt.
+// noSnapshots is a snapshot store in which every snapshot attempt fails. It reports the time of each attempt.
 type noSnapshots struct {
 	simSnapshots
 	asked chan time.Time
@@ -243,7 +243,7 @@ func (r *recordingTransport) AppendEntries(_ raft.ServerID, _ raft.ServerAddress
 	return nil
 }
 
-// A commit notice advances the commit index to the entry that it refers to, and no further.
+// A commit notice names one entry. The commit index must advance to that entry and no further.
 func TestCommitNoticeDoesNotCommitLaterEntries(t *testing.T) {
 	_, inmem := raft.NewInmemTransport("a@1")
 	trans := &recordingTransport{Transport: inmem}

@@ -11,18 +11,18 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// ErrForgotten means that a node was permanently removed from the cluster. It can join again only with an empty
-// data directory, which gives it a new ServerID.
+// ErrForgotten means that a node was permanently removed from the cluster. To join again, the node needs a new ServerID, so it must start
+// with an empty data directory.
 var ErrForgotten = errors.New("the node was removed from the cluster")
 
 // ErrAlive means that the node is still running.
 var ErrAlive = errors.New("the node is running")
 
-// ErrNeeded means that some queue groups have no majority without the node. Their messages become available again only if the
-// node comes back.
+// ErrNeeded means that some queue groups need the node for a majority. The messages in those groups are unavailable unless the node comes
+// back.
 var ErrNeeded = errors.New("removing the node would leave queue groups without a majority of their replicas")
 
-// needed returns the groups that have a replica on the given server and no live majority without that server.
+// needed returns the groups that need the given server's replica for a live majority.
 func needed(groups []GroupInfo, id string, alive map[string]bool) (ids []uint64) {
 	for _, g := range groups {
 		if !slices.Contains(g.Replicas, id) {
@@ -47,8 +47,7 @@ func (m *Meta) Forgotten() (ids []string) {
 	return ids
 }
 
-// maxForgotten limits the list of forgotten servers. A server that has dropped off the list would be treated as a new
-// node if it returned.
+// maxForgotten is the maximum length of the list of forgotten servers. A server evicted from the list can come back as a new node.
 const maxForgotten = 4096
 
 // forget permanently removes a server and its transient definitions. Queue groups continue to list the server until its
@@ -69,8 +68,8 @@ func (s *state) forget(id string) (topology.Result, error) {
 	return s.dropEnded(id, math.MaxUint64)
 }
 
-// dropEnded drops the transient queues of a node's processes older than the given epoch. It also drops non-durable exchanges
-// whose lifetime has ended.
+// dropEnded drops a node's transient queues if their process epoch is less than the given epoch. It also drops non-durable exchanges whose
+// lifetime has ended.
 func (s *state) dropEnded(node string, before uint64) (topology.Result, error) {
 	r, err := s.topology.Apply(topology.DropTransient{Home: node, BeforeEpoch: before})
 	if err != nil {
@@ -81,7 +80,7 @@ func (s *state) dropEnded(node string, before uint64) (topology.Result, error) {
 	return r, err
 }
 
-// maintain puts a process into maintenance mode or takes it out.
+// maintain turns maintenance mode on or off for a process.
 func (s *state) maintain(c *pb.MetaMaintain) error {
 	n, known := s.nodes[c.GetProcess().GetId()]
 	if !known || n.Epoch != c.GetProcess().GetEpoch() {
@@ -92,10 +91,10 @@ func (s *state) maintain(c *pb.MetaMaintain) error {
 	return nil
 }
 
-// Forget permanently removes a node from the meta group and from all queue groups, which replace its replicas.
+// Forget permanently removes a node from the meta group and from all queue groups. The queue groups then replace the node's replicas.
 //
-// Unless force is set, it returns ErrAlive if the node is running, and ErrNeeded if messages could be lost. It returns
-// ErrNotFound if no node has the name.
+// Unless force is set, Forget returns ErrAlive if the node is running, and ErrNeeded if messages could be lost. It returns ErrNotFound if
+// the name is unknown.
 func (m *Meta) Forget(ctx context.Context, name string, force bool) error {
 	alive := m.living()
 	found := false
@@ -124,8 +123,8 @@ func (m *Meta) forget(ctx context.Context, id string) error {
 	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Forget{Forget: id}})
 }
 
-// Maintain puts this process into maintenance mode, or takes it out. The mode also ends when the process exits.
-// A node in maintenance mode gets no new replicas and is not chosen as a leader.
+// Maintain turns maintenance mode on or off for this process. The mode does not survive a restart. A node in maintenance mode gets no new
+// replicas and is not chosen as a leader.
 func (m *Meta) Maintain(ctx context.Context, drained bool) error {
 	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Maintain{Maintain: &pb.MetaMaintain{
 		Process: &pb.MetaProcess{Id: m.cfg.Self.ID, Epoch: m.cfg.Self.Epoch}, Drained: drained}}})
@@ -146,8 +145,8 @@ func (m *Meta) HandOver() error {
 	if len(m.Status().Voters) < 2 {
 		return nil
 	}
-	// Request at most one leadership transfer per term. If a follower did not respond to the first transfer, a second one
-	// would hang in hashicorp/raft forever and block all proposals.
+	// Request at most one leadership transfer per term. If a follower leaves the first transfer unanswered, a second transfer hangs forever
+	// in hashicorp/raft and blocks all proposals.
 	if term := r.CurrentTerm(); m.transferTerm.Swap(term) == term {
 		return nil
 	}

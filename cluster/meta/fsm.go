@@ -23,10 +23,10 @@ const maxSnapshotBytes = 4 << 30
 type fsm struct {
 	committed func(e *pb.MetaEntry, index, term uint64) // called before the entry is applied
 	finish    func(results []commandResult)             // called after the watchers have seen the entry
-	restored  func(applied sessions)                    // called after a snapshot is restored, with its deduplication table
-	reached   func(level uint64) error                  // called with the cluster level, which may be unchanged
-	refused   func(error)                               // called when applying halts; must not block
-	self      mqttstate.Process                         // this process; watchers are notified only of evictions of its MQTT connections
+	restored  func(applied sessions)                    // called with the deduplication table of a restored snapshot
+	reached   func(level uint64) error                  // called with the current cluster level, even if it has not changed
+	refused   func(error)                               // called when the FSM stops applying entries; must not block
+	self      mqttstate.Process                         // this process; MQTT evictions on other processes are not reported to watchers
 	events    *eventSource
 	progress  progress
 	changed   atomic.Uint64 // index of the last applied command entry
@@ -44,12 +44,12 @@ type fsm struct {
 
 	mu     sync.RWMutex
 	state  *state
-	shrunk time.Time // when a node was last removed; that node's lease may not have expired yet
+	shrunk time.Time // time of the last node removal; the removed node may still hold a lease
 	halted error     // accessed only by Raft's FSM goroutine
 }
 
-// Apply is called by Raft for each committed entry. An entry that cannot be read
-// stops the node: skipping it would let this replica diverge.
+// Apply is called by Raft for each committed entry. An unreadable entry stops the node, because skipping the entry would make this replica
+// diverge.
 func (f *fsm) Apply(l *raft.Log) any {
 	var e pb.MetaEntry
 	if err := decode(l.Data, &e); err != nil {
@@ -96,8 +96,8 @@ func lastForgotten(s *state) string {
 	return s.forgotten[len(s.forgotten)-1]
 }
 
-// halt permanently stops applying entries if err is not nil. Once an entry requires a newer version, the entries that follow
-// cannot be interpreted either.
+// halt permanently stops the FSM if err is not nil. If one entry requires a newer Warren version, this node cannot interpret later entries
+// either.
 func (f *fsm) halt(err error) bool {
 	if err == nil {
 		return false
@@ -148,8 +148,7 @@ func (f *fsm) notify(eff effects) {
 	}
 }
 
-// StoreConfiguration is called for a committed change of the group's membership. Implementing it lets Raft
-// count such an entry as applied.
+// StoreConfiguration is called for each committed configuration entry. Without this method, such entries would not count as applied.
 func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 	if f.halted != nil {
 		return
@@ -160,8 +159,8 @@ func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 	f.progress.reach(index)
 }
 
-// Snapshot encodes the state synchronously. The only messages in the state are MQTT retained messages and wills, whose size
-// is limited.
+// Snapshot encodes the state synchronously. The state holds no messages other than MQTT retained and Last Will messages, and their size is
+// limited.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.halted != nil {
 		return nil, f.halted // Raft would label the snapshot with an index that was never applied

@@ -6,17 +6,18 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A log entry costs two fsyncs and several requests on every node, however few commands it holds. Clients that send one command at a time
-// tend to drift apart, until every command gets its own entry. To keep them batched, the next entry waits briefly for as many commands as
-// were in flight during the last commit, like PostgreSQL's commit_delay. It does not wait if there were fewer than gatherClients.
+// Even a log entry with a single command costs two fsyncs and several requests on every node. Clients that send one command at a time tend
+// to fall out of step, until every command gets its own entry. To preserve batching, the leader delays the next entry briefly, like
+// PostgreSQL's commit_delay. If n commands were in flight during the last commit, the leader waits for n commands. It does not wait if n is
+// less than gatherClients.
 const (
-	// gatherWindow is how long after a commit the next entry may wait for more commands.
+	// gatherWindow is the maximum wait for more commands, measured from the last commit.
 	gatherWindow = 5 * time.Millisecond
-	// gatherClients is the minimum number of concurrent commands that makes waiting worthwhile.
+	// gatherClients is the threshold for waiting. With fewer concurrent commands, the wait is not worthwhile.
 	gatherClients = 4
 )
 
-// forecast is how many commands the next entry waits for, and until when. The zero value does not wait.
+// forecast holds the number of commands expected for the next entry, and a deadline. The zero value means no wait.
 type forecast struct {
 	commands int
 	until    time.Time
@@ -34,8 +35,8 @@ func forecastAfter(committed []appendRequest, queued int) forecast {
 	return forecast{commands, time.Now().Add(gatherWindow)}
 }
 
-// gather collects the requests for one entry. It takes the first request and any queued requests, and waits for more until
-// the forecast's count or deadline is reached.
+// gather collects the requests for one entry, starting with the first request and any queued requests. It then waits until the expected
+// number of commands has arrived or the deadline has passed.
 func (a *appender) gather(first appendRequest, expected forecast) (reqs []appendRequest) {
 	commands, size := 0, 0
 	batches := make(map[string]int) // number of batches from each node
@@ -49,7 +50,7 @@ func (a *appender) gather(first appendRequest, expected forecast) (reqs []append
 		origin := next.batch.GetOrigin()
 		batches[origin]++
 		if batches[origin] >= maxSending || commands >= expected.commands {
-			expected = forecast{} // a node at its in-flight limit sends nothing more until this entry is committed
+			expected = forecast{} // stop waiting: the sender is at its in-flight limit until this entry is committed
 		}
 		var ok bool
 		if next, ok = a.next(expected.until); !ok {
@@ -58,7 +59,7 @@ func (a *appender) gather(first appendRequest, expected forecast) (reqs []append
 	}
 }
 
-// next returns a request that is queued or arrives before the deadline.
+// next returns the next request. If the queue is empty, it waits until the deadline at most.
 func (a *appender) next(deadline time.Time) (req appendRequest, ok bool) {
 	if len(a.queue) > 0 { // the receive cannot block, because no other goroutine reads the queue
 		return <-a.queue, true

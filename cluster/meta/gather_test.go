@@ -14,9 +14,9 @@ func TestGatherWaitsOnlyForConcurrentClients(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name              string
-		committed, queued int           // counts from the previous commit
+		committed, queued int           // number of batches in the previous commit, and number queued during it
 		idle              time.Duration // time since the previous commit
-		arrivals          string        // one letter per later batch, naming its origin node; batches arrive 1 ms apart
+		arrivals          string        // origin nodes of the later batches, one letter each; batches arrive 1 ms apart
 		want              int
 		wait              time.Duration
 	}{

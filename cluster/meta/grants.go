@@ -13,17 +13,17 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// grants is the meta leader's record of the leases that it has granted. It only shortens
-// waits: without it, every change would wait leaseBound for a node that is down.
+// grants records the leases granted by the meta leader. It is only an optimization: without it, a node that is down would delay every
+// change by leaseBound.
 type grants struct {
 	mu     sync.Mutex
 	term   uint64
-	since  time.Time            // when tracking began in this term; all leases of earlier terms are older
+	since  time.Time            // start of tracking in this term; all leases of earlier terms were granted before this time
 	latest map[string]time.Time // when each node last requested a lease
-	seen   map[string]time.Time // like latest, but includes requests whose leases have expired
+	seen   map[string]time.Time // time of each node's last lease request, kept even after the lease expires
 }
 
-// begin notes that this node leads in term. The caller holds mu.
+// begin resets the tracking if term is a new term. The caller holds mu.
 func (g *grants) begin(term uint64) {
 	if term > g.term {
 		g.term, g.since, g.latest = term, time.Now(), make(map[string]time.Time)
@@ -31,8 +31,8 @@ func (g *grants) begin(term uint64) {
 	}
 }
 
-// record notes a node's lease request. Call it before reading the commit index for the response. That way, a committed change either finds
-// the lease in grants.remaining and waits for it, or is covered by the commit index that the node receives.
+// record notes a node's lease request. Call it before reading the commit index for the response, so that the node cannot miss a change. The
+// index covers every change committed before the read. A later change finds the lease in grants.remaining and waits.
 func (g *grants) record(term uint64, id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -51,7 +51,7 @@ func (g *grants) lastRequest(term uint64, id string) time.Time {
 	return g.seen[id]
 }
 
-// remaining reports how long the leases requested so far can last.
+// remaining returns the maximum remaining time of each lease requested so far.
 func (g *grants) remaining(term uint64) *pb.MetaLeasesResponse {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -77,8 +77,8 @@ func (m *Meta) leaderTerm() (*raft.Raft, uint64, error) {
 	return r, term, nil
 }
 
-// watchElections starts tracking lease grants as soon as this node is elected, so that leases from earlier terms have usually
-// expired before any change has to wait for them.
+// watchElections starts tracking lease grants as soon as this node is elected. Leases from earlier terms count as valid for leaseBound
+// after tracking starts. With an early start, that period is usually over before the first change.
 func (m *Meta) watchElections(ctx context.Context, r *raft.Raft) {
 	events := make(chan raft.Observation, 1)
 	observer := raft.NewObserver(events, false, func(o *raft.Observation) bool { return o.Data == raft.Leader })
@@ -97,7 +97,7 @@ func (m *Meta) watchElections(ctx context.Context, r *raft.Raft) {
 }
 
 // grantedLeases runs on the leader. It returns the maximum remaining time of the leases granted before index was committed. It need not
-// verify leadership: a node that gets a lease from a newer leader must apply that index before using the lease.
+// verify leadership, because leases from a newer leader are harmless. Their holders must apply the entry at index first.
 func (m *Meta) grantedLeases(index uint64) (*pb.MetaLeasesResponse, error) {
 	r, term, err := m.leaderTerm()
 	if err != nil {
@@ -119,7 +119,7 @@ func (e leaseExpiries) of(id string) time.Time {
 	return e.received.Add(time.Duration(max(e.leases.GetInheritedNanos(), e.leases.GetGrantedNanos()[id])))
 }
 
-// leaseExpiries asks the meta leader when the leases granted before a committed index expire.
+// leaseExpiries queries the meta leader for the expiry times of the leases granted before index was committed.
 func (m *Meta) leaseExpiries(ctx context.Context, index uint64) (leaseExpiries, error) {
 	leases, err := m.requestLeases(ctx, index)
 	return leaseExpiries{time.Now(), leases}, err

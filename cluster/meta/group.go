@@ -19,18 +19,18 @@ const (
 	leaseTimeout         = time.Second      // must exceed the 400 ms between heartbeat batches (see peer.link)
 	commitTimeout        = time.Second      // only a fallback, because the commit notice is faster
 	maxAppend            = 64               // maximum entries per request; an entry holds up to 256 KiB
-	snapshotPollInterval = time.Second      // short, because the database file grows until the next snapshot and never shrinks
+	snapshotPollInterval = time.Second      // kept short, because the database file grows between snapshots and never shrinks
 	snapshotRetry        = 10 * time.Second // delay after a failed snapshot, because each failure logs an error
 )
 
-// attacher is a transport that needs access to its Raft instance, to maintain the leader lease and to run a
-// fast failover election when the leader's process exits.
+// attacher is a transport that needs access to its Raft instance. It uses the instance to maintain the Raft lease, and to start a fast
+// failover election when the leader's process exits.
 type attacher interface {
 	Attach(*raft.Raft, raft.LogStore)
 }
 
-// openRaft starts this node's Raft. The node that forms the cluster starts as the only voter. Any other node has no
-// configuration until the leader adds it.
+// openRaft starts this node's Raft instance. The node that forms the cluster starts as the only voter. Other nodes have no Raft
+// configuration until the leader adds them.
 func (m *Meta) openRaft() (*raft.Raft, error) {
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(m.cfg.Self.ID)
@@ -60,7 +60,7 @@ func (m *Meta) openRaft() (*raft.Raft, error) {
 	stable.Arm()
 	if err != nil {
 		select {
-		case err = <-m.refused: // prefer the FSM's error; Raft's says only that no snapshot could be loaded
+		case err = <-m.refused: // prefer the FSM's error, because Raft reports only that it could not load a snapshot
 		default:
 			err = errors.Join(err, unreadable(st.Snapshots))
 		}
@@ -85,8 +85,8 @@ func unreadable(s raft.SnapshotStore) error {
 	return err
 }
 
-// firstConfiguration writes the group's first entry if it is missing. It replaces raft.BootstrapCluster, which fails
-// permanently after a crash between its two writes.
+// firstConfiguration writes the group's first entry if it is missing. raft.BootstrapCluster is unsuitable: it makes two writes, and a crash
+// between them makes every later call fail.
 func (m *Meta) firstConfiguration(conf *raft.Config) error {
 	st := m.cfg.Stores
 	last, err := st.Log.LastIndex()
@@ -105,8 +105,8 @@ func (m *Meta) firstConfiguration(conf *raft.Config) error {
 	return st.Log.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(first)})
 }
 
-// snapshots takes a snapshot whenever the log has grown, since the previous snapshot, by more than both SnapshotBytes and the
-// size of the state.
+// snapshots triggers snapshots by log size. A snapshot is due when the log's growth since the last snapshot exceeds both SnapshotBytes and
+// the size of the state.
 func (m *Meta) snapshots(ctx context.Context, r *raft.Raft) {
 	pause := tick.Until(snapshotPollInterval)
 	for {

@@ -13,17 +13,17 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// groups assigns groups to every live node, and replicas to every group. It only sets the targets. Each group's own
-// leader performs the moves (cluster/groups.go).
+// groups assigns groups to every live node and chooses each group's target replicas. It does not move replicas. The leader of each group
+// does that (cluster/groups.go).
 func (t *leaderState) groups(ctx context.Context, v view) error {
 	nodes := placeable(v.nodes, v.groups, v.alive)
 	if early := open(nodes) < min(v.expect, t.m.cfg.Replicas); early && len(v.groups) == 0 && time.Since(t.since) < firstWait {
 		return nil
 	}
 	if v.replacing() {
-		// A node has rejoined with an empty disk, and its old ServerID still counts as holding replicas. Do not balance now: that would
-		// move intact replicas to the empty node instead of rebuilding the lost ones. Also skip the old server's groups until that server
-		// is forgotten, so that the rejoined node becomes their preferred leader.
+		// A node has rejoined with an empty disk, and the groups still list its old ServerID. Balancing now would move intact replicas to
+		// the empty node instead of rebuilding the lost replicas. Also skip the groups of the old ServerID until it is forgotten. The
+		// rejoined node can then become their preferred leader.
 		v.groups = slices.DeleteFunc(slices.Clone(v.groups), func(g GroupInfo) bool {
 			return slices.ContainsFunc(g.Target, func(id string) bool { return superseded(v.nodes, id) })
 		})
@@ -33,23 +33,22 @@ func (t *leaderState) groups(ctx context.Context, v view) error {
 }
 
 const (
-	// movesAtOnce limits the groups that get new replicas concurrently, because each competes with clients for disk and
-	// network.
+	// movesAtOnce limits how many groups get new replicas at once. Each move competes with clients for disk and network.
 	movesAtOnce = 2
-	// moveTime is how long a move that makes no progress counts toward movesAtOnce and blocks balancing. The limit
-	// is needed because the target node may be unable to accept the replica.
+	// moveTime is the time without progress after which a move is stuck. For example, the target node may be unable to accept the replica.
+	// A stuck move does not count toward movesAtOnce and does not block balancing.
 	moveTime = 10 * time.Minute
-	// movePollInterval is how often the nodes that are receiving a replica are polled for their progress.
+	// movePollInterval is the interval for polling the progress of new replicas.
 	movePollInterval = time.Minute
-	// maxMoveRestarts is how many times a move may start over, because its target node restarted, and still count as making progress.
+	// maxMoveRestarts is the maximum number of restarts that count as progress of a move. A move restarts when its target node does.
 	maxMoveRestarts = 5
 )
 
-// moving reports whether a group's replicas differ from its target and the group has a majority to make the change.
+// moving reports whether a group's replicas differ from its target replicas. A group without a majority cannot move, so it does not count.
 func (v *view) moving(g GroupInfo) bool { return !g.settled() && v.hasMajority(g) }
 
-// moveProgress tracks one group's move: its replicas and target, how much the new replicas have received, how often the transfer started
-// over, and when the move last made progress.
+// moveProgress tracks one group's move from its current replicas to its target replicas. It records the amount of data received, the number
+// of restarts and the time of the last progress.
 type moveProgress struct {
 	GroupInfo
 	received uint64
@@ -83,9 +82,8 @@ func (t *leaderState) stuck(ctx context.Context, v view) map[uint64]bool {
 	return stuck
 }
 
-// receivedByGroup returns how much the new replicas of each moving group have received, as the sum of log
-// entries and snapshot bytes. The amount grows while they catch up. The byte count of a node resets when it
-// restarts.
+// receivedByGroup returns a progress counter for each moving group. The counter is the number of log entries plus the number of snapshot
+// bytes received by the new replicas. A node's byte count resets when the node restarts.
 func (t *leaderState) receivedByGroup(ctx context.Context, v view) map[uint64]uint64 {
 	ctx, cancel := context.WithTimeout(ctx, replicaStatusTimeout)
 	defer cancel()
@@ -142,8 +140,7 @@ func (v *view) hasMajority(g GroupInfo) bool {
 	return living > len(g.Replicas)/2
 }
 
-// placeable returns the nodes with their replica counts. Dead and drained nodes keep their replicas but get no new
-// ones.
+// placeable returns the nodes with their replica counts. A dead or drained node keeps its replicas but gets no new replicas.
 func placeable(all []Node, groups []GroupInfo, alive map[string]bool) []placement.Node {
 	nodes := make([]placement.Node, 0, len(all))
 	for _, n := range all {
@@ -167,7 +164,7 @@ func open(nodes []placement.Node) (count int) {
 	return count
 }
 
-// preferring counts, for each node, the groups of the default size that prefer it as leader.
+// preferring returns the number of groups per preferred leader. It counts only groups with the default replica count.
 func (t *leaderState) preferring(v view) map[string]int {
 	have := make(map[string]int)
 	for _, g := range v.groups {
@@ -178,8 +175,8 @@ func (t *leaderState) preferring(v view) map[string]int {
 	return have
 }
 
-// newGroups gives every eligible node its share of groups. It first reassigns surplus groups that other nodes inherited from
-// forgotten nodes, and then creates new groups.
+// newGroups gives every eligible node its share of groups. It takes surplus groups from other nodes before creating new groups. A node can
+// have a surplus after inheriting the groups of a forgotten node.
 func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.Node) error {
 	have := t.preferring(v)
 	var errs error
@@ -203,7 +200,7 @@ func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.N
 		if missing <= 0 {
 			continue
 		}
-		// The command lists all groups that the node should have. Existing groups get a placeholder.
+		// The command must list all of the node's groups, so add a placeholder for each existing group.
 		c := &pb.MetaEnsureGroups{Node: n.ID, Size: uint32(t.m.cfg.Replicas)}
 		for range have[n.ID] {
 			c.Sets = append(c.Sets, &pb.MetaReplicas{})
@@ -220,9 +217,9 @@ func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.N
 	return errs
 }
 
-// surplus picks a group to reassign to the destination node. The source is the node with the most groups, provided that it
-// has more than its share and at least two more than the destination. Moving and pinned groups are excluded. A group that
-// already has a replica on the destination is preferred.
+// surplus picks a group to reassign to the destination node. The source is the node with the most groups. The source must have more than
+// its share, and at least two groups more than the destination. surplus skips moving and pinned groups, and prefers a group with a replica
+// on the destination.
 func (t *leaderState) surplus(v view, have map[string]int, to string) (best GroupInfo, ok bool) {
 	for _, g := range v.groups {
 		from := have[g.Preferred]
@@ -245,8 +242,8 @@ func (t *leaderState) reassignLeader(ctx context.Context, v view, g GroupInfo, t
 	return t.setTarget(ctx, v, g, v.targetWith(g, to), to)
 }
 
-// targetWith returns target replicas for g that include the new leader. If the new leader has no replica, it replaces a node in its own
-// zone, to preserve the zone spread. If there is no such node, it replaces the current preferred leader.
+// targetWith returns g's target replicas, adjusted to include the new leader. If the new leader has no replica, it takes the place of a
+// node in the same zone, which preserves the zone spread. If there is no such node, it takes the place of the current preferred leader.
 func (v *view) targetWith(g GroupInfo, to string) []string {
 	target := slices.Clone(g.Target)
 	if !slices.Contains(target, to) {
@@ -266,15 +263,15 @@ func (g GroupInfo) settled() bool {
 	return slices.Equal(slices.Sorted(slices.Values(g.Replicas)), slices.Sorted(slices.Values(g.Target)))
 }
 
-// targets adds replicas to groups that are under-replicated because the cluster used to be smaller, or because a node is
-// forgotten or long dead. It also replaces preferred leaders that are gone.
+// targets adds replicas to under-replicated groups and replaces missing preferred leaders. A group can be under-replicated because the
+// cluster used to be smaller, or because a node is forgotten or has been dead for a long time.
 func (t *leaderState) targets(ctx context.Context, v view, nodes []placement.Node) error {
 	have := t.preferring(v)
 	var errs error
 	for _, g := range v.groups {
 		target := t.target(v, g, nodes)
 		if len(target) == 0 {
-			continue // all its replicas were on removed nodes, and no other node is available
+			continue // all the group's replicas were on removed nodes, and no other node is available
 		}
 		preferred := g.Preferred
 		if !slices.Contains(target, preferred) {
@@ -294,7 +291,7 @@ func (t *leaderState) targets(ctx context.Context, v view, nodes []placement.Nod
 	return errs
 }
 
-// target computes a group's new target. It removes forgotten nodes, and replaces long-dead ones if other nodes are
+// target computes a group's new target replicas. It always removes forgotten nodes. It replaces long-dead nodes only if other nodes are
 // available.
 func (t *leaderState) target(v view, g GroupInfo, nodes []placement.Node) []string {
 	var kept, lost []string
@@ -331,12 +328,12 @@ func (t *leaderState) warnUnderReplicated(group uint64, want, have int) {
 	}
 }
 
-// unevenTime is how long queue leadership must stay unbalanced before groups are swapped. The delay ignores temporary imbalance, such as
-// while a client is still declaring its queues or is about to delete them.
+// unevenTime is the delay before groups are swapped to balance queue leadership. It prevents swaps for a temporary imbalance, for example
+// while a client is still declaring its queues.
 const unevenTime = 20 * time.Second
 
-// balance moves one group or replica at a time, and only while no other move is in progress. It evens out leadership,
-// zone spread and replica counts. Groups that are stuck or have lost their majority do not block it.
+// balance evens out leadership, zone spread and replica counts by moving one group or replica at a time. It does nothing while another
+// group is moving, unless that group is stuck or has lost its majority.
 func (t *leaderState) balance(ctx context.Context, v view, nodes []placement.Node) error {
 	groups := make([]placement.Group, 0, len(v.groups))
 	for _, g := range v.groups {
@@ -365,7 +362,7 @@ func (t *leaderState) balance(ctx context.Context, v view, nodes []placement.Nod
 
 // even balances queue leadership: if one node leads many more queues than another, the two nodes swap groups.
 func (t *leaderState) even(ctx context.Context, v view, nodes []placement.Node, groups []placement.Group) error {
-	// Groups with a non-default size stay on the node where a client requested them.
+	// A group with a non-default replica count stays on the node where a client requested it.
 	groups = slices.DeleteFunc(groups, func(g placement.Group) bool { return v.group(g.ID).Size != t.m.cfg.Replicas })
 	more, less, ok := placement.Exchange(nodes, groups)
 	switch {
@@ -384,8 +381,8 @@ func (v *view) group(id uint64) GroupInfo {
 	return v.groups[slices.IndexFunc(v.groups, func(g GroupInfo) bool { return g.ID == id })]
 }
 
-// setTarget proposes a group's target replicas and records them in the view. If the target adds a replica and the movesAtOnce
-// limit is already reached, setTarget does nothing, and a later round tries again.
+// setTarget proposes a group's target replicas and records them in the view. It does nothing if adding a replica would exceed movesAtOnce.
+// A later housekeeping round then tries again.
 func (t *leaderState) setTarget(ctx context.Context, v view, g GroupInfo, target []string, preferred string) error {
 	if slices.ContainsFunc(target, func(id string) bool { return !slices.Contains(g.Replicas, id) }) && !v.growing(g) && v.full() {
 		return nil
@@ -401,8 +398,8 @@ func (t *leaderState) setTarget(ctx context.Context, v view, g GroupInfo, target
 	return nil
 }
 
-// EnsureGroup ensures that this node is the preferred leader of a group of the given size, for queues that request a
-// non-default replica count. It returns once the group is in the local state.
+// EnsureGroup ensures that some group has the given replica count and has this node as its preferred leader. Queues with a non-default
+// replica count need such a group. EnsureGroup returns once the group is in the local state.
 func (m *Meta) EnsureGroup(ctx context.Context, size int) error {
 	size = min(size, MaxReplicas)
 	set := placement.Groups(m.placeable(), m.cfg.Self.ID, 1, size)[0]

@@ -15,23 +15,23 @@ import (
 
 const (
 	housekeepingInterval = time.Second
-	// firstWait is how long the creation of the first groups waits for the expected nodes, so that the groups start
-	// with all their replicas.
+	// firstWait is the maximum wait for the expected nodes before the first groups are created. The wait lets the groups start with all
+	// their replicas.
 	firstWait = 15 * time.Second
 )
 
-// leaderState is what the meta group leader has observed during its current term.
+// leaderState holds the meta group leader's observations from its current term.
 type leaderState struct {
 	m     *Meta
 	raft  *raft.Raft
 	term  uint64
 	since time.Time
-	dead  map[string]time.Time // when each registered node was first seen as not alive
+	dead  map[string]time.Time // time at which each dead node was first seen dead
 
 	moves           map[uint64]moveProgress // progress of the groups whose replicas are moving
 	polled          time.Time               // when the progress of the moves was last polled
 	uneven          time.Time               // when queue leadership became unbalanced; zero if it is balanced
-	underReplicated map[uint64]int          // requested replica count of each group that has fewer than its policy requests
+	underReplicated map[uint64]int          // replica count requested by policy, for each under-replicated group
 	warnedOfOptIns  bool
 	workers         workerTimers
 }
@@ -69,7 +69,7 @@ func (m *Meta) lead(ctx context.Context, r *raft.Raft) {
 func (t *leaderState) housekeep(ctx context.Context) error {
 	v := t.inspect(ctx)
 	if v.clusterID == "" {
-		// The level is raised first, so that the first definitions and clients get the newest rules.
+		// Raise the cluster level first, so that the newest behavior already applies to the first definitions and clients.
 		v.expect = t.m.cfg.Expect
 		if t.awaitsNodes(v) {
 			return nil
@@ -110,10 +110,10 @@ type view struct {
 	level     uint64
 	groups    []GroupInfo
 	queues    map[uint64]int // number of queues in each group
-	sizes     map[uint64]int // replica count that policies request for each group
+	sizes     map[uint64]int // replica count requested by policy, for each group
 	alive     map[string]bool
 	stuck     map[uint64]bool   // groups whose move has made no progress for a long time
-	ended     map[string]uint64 // for each node, the highest process epoch that is known to have exited
+	ended     map[string]uint64 // epoch of each node's latest process known to have exited
 }
 
 func (t *leaderState) inspect(ctx context.Context) view {
@@ -148,8 +148,7 @@ func (t *leaderState) deadFor(id string, d time.Duration) bool {
 	return dead && time.Since(since) >= d
 }
 
-// forget removes servers that were replaced by a new server of the same name, and servers that have been dead for
-// longer than ForgetAfter.
+// forget removes a server if a new server has taken its name, or if it has been dead for longer than ForgetAfter.
 func (t *leaderState) forget(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {
@@ -189,8 +188,8 @@ func (t *leaderState) form(ctx context.Context) error {
 	return err
 }
 
-// transients deletes the transient queues of dead nodes. It skips the DropAfter delay if the process is known to have exited: the clients
-// are about to reconnect and redeclare the queues, and publishes to the old queues block until they are deleted.
+// transients deletes the transient queues of dead nodes. If the process is known to have exited, its clients are about to reconnect and
+// redeclare the queues. transients then skips the DropAfter delay, because publishing to an old queue blocks until the queue is deleted.
 func (t *leaderState) transients(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {
@@ -209,8 +208,8 @@ func (t *leaderState) transients(ctx context.Context, v view) error {
 	return errs
 }
 
-// lifetimes records which processes are alive at the same time and which have exited. That determines the lifetime of
-// non-durable exchanges (lifetime.go).
+// lifetimes records which processes overlap in time and which processes have exited. These records determine the lifetime of non-durable
+// exchanges (lifetime.go).
 func (t *leaderState) lifetimes(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {

@@ -100,8 +100,8 @@ func TestDeadVoterIsReplaced(t *testing.T) {
 	})
 }
 
-// A node that comes back with an empty disk is a new server. It replaces the old server as a voter and takes over the old
-// server's groups and replicas.
+// A node restarted with an empty disk is a new Raft server. It replaces the old server as a voter and takes over the old server's groups
+// and replicas.
 func TestWipedNodeReplacesItsOldServer(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)

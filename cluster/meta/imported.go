@@ -6,7 +6,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Imported returns the digest of the definitions last imported at a node's startup, or "" if there was no import.
+// Imported returns the digest of the latest definitions imported at startup by any node, or "" if there was no import.
 func (m *Meta) Imported() (digest string) {
 	m.fsm.view(func(s *state) { digest = s.imported })
 	return digest

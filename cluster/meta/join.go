@@ -21,8 +21,8 @@ const (
 	waitReport  = 10 * time.Second // interval between log messages while a node is waiting
 )
 
-// register registers this process with the cluster. It waits until the node has applied its own registration, which
-// proves that it has caught up.
+// register registers this process with the cluster and waits until the registration is applied locally. At that point the node has caught
+// up with the log.
 func (m *Meta) register(ctx context.Context) error {
 	if err := m.retryJoin(ctx, m.registered); err != nil || ctx.Err() != nil {
 		return err
@@ -36,8 +36,8 @@ func (m *Meta) register(ctx context.Context) error {
 	return m.watchRemoval(ctx)
 }
 
-// watchRemoval returns an error once the cluster has removed this node. The node must check for itself: if it was partitioned during its
-// removal, no other node contacts it afterward, and it would keep serving stale users and definitions.
+// watchRemoval returns an error once the cluster has removed this node. A node that is removed during a partition is never notified.
+// Without this check, it would keep serving stale users and definitions.
 func (m *Meta) watchRemoval(ctx context.Context) error {
 	for ctx.Err() == nil {
 		wait.Sleep(ctx, waitReport)
@@ -158,15 +158,15 @@ func (m *Meta) joinThrough(ctx context.Context, req *pb.MetaJoinRequest, ids []s
 	return nil, err
 }
 
-// admit runs on the leader. It registers the node and adds it as a non-voter. The node is promoted only when it has
-// caught up, so that a node that dies while joining cannot cost the group its majority.
+// admit runs on the leader. It registers the joining node and adds it as a non-voter. The node becomes a voter only after catching up.
+// Otherwise a crash during the join could leave the group without a majority.
 func (m *Meta) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoinResponse, error) {
 	r, err := m.leads()
 	if err != nil {
 		return nil, err
 	}
 	if m.bootstrap.standalonePending() && req.GetNode().GetId() != m.cfg.Self.ID {
-		// Refuse for now: the pending recovery removes all other registered nodes and bans their ServerIDs.
+		// Refuse the join for now. The pending recovery would remove the new node and ban its ServerID.
 		return nil, errors.New("the cluster is still completing a forced recovery")
 	}
 	if req.GetLost() {
@@ -193,7 +193,7 @@ func (m *Meta) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoin
 	return &pb.MetaJoinResponse{Index: out.index}, nil
 }
 
-// alive returns the processes that this node considers alive, including itself.
+// alive returns the live processes as seen by this node, including the local process.
 func (m *Meta) alive() []*pb.MetaProcess {
 	list := []*pb.MetaProcess{{Id: m.cfg.Self.ID, Epoch: m.cfg.Self.Epoch}}
 	for _, mem := range m.cfg.Members() {

@@ -11,34 +11,32 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// All nodes of a cluster must agree on leaseTerm and leaseBound, so they are not settings.
+// All nodes of a cluster must agree on leaseTerm and leaseBound, so these values are not configurable.
 const (
-	// leaseTerm is how long a lease lasts, counted by its holder from when it sent the request.
+	// leaseTerm is the duration of a lease. The holder measures it from the moment of sending the request.
 	leaseTerm = 900 * time.Millisecond
-	// leaseBound is how long other nodes assume that a lease lasts. It exceeds leaseTerm to allow for clock drift.
+	// leaseBound is the lease duration assumed by other nodes. It exceeds leaseTerm to allow for clock drift.
 	leaseBound = time.Second
 	// leaseRenewal is the age at which a lease is renewed. Renewing early lets the lease outlast a meta leader failover.
 	leaseRenewal = 200 * time.Millisecond
-	// leaseIdle is how long an unused lease is still renewed.
+	// leaseIdle is the idle time after which a lease is no longer renewed.
 	leaseIdle = 10 * time.Second
-	// offlineAfter is how long requests to the meta leader must fail before the node counts as offline.
+	// offlineAfter is the offline threshold. A node is offline once its requests to the meta leader have failed for this long.
 	offlineAfter = 1500 * time.Millisecond
 )
 
 // Lease lets a node use its own copy of the metadata without a round trip.
 //
-// A node that sends a read barrier (Current) at time t and applies up to the index in the
-// response has every change that was committed before t. A change committed after t is
-// acknowledged only when this node has applied it or leaseBound has passed (AwaitVisible).
-// So until t+leaseTerm the node's copy has every acknowledged change. The argument does not
-// depend on who leads, so a lease outlasts an election. It assumes that monotonic clocks
-// run at about the same rate and keep running while a process is paused.
+// Suppose that a node sends a read barrier (Current) at time t and applies the log up to the returned index. The node then has every change
+// committed before t. A change committed after t is not acknowledged until the node has applied it or leaseBound has passed (AwaitVisible).
+// So until t+leaseTerm, the node's copy has every acknowledged change. This reasoning holds for any leader, so a lease stays valid across
+// an election. It assumes that monotonic clocks run at about the same rate and keep running while a process is paused.
 //
 // The lease is renewed only while it is in use, so an idle node sends nothing.
 type Lease struct {
 	origin  time.Time
-	until   atomic.Int64 // the end of the lease, as a duration since origin
-	used    atomic.Bool  // the lease was used since the last renewal
+	until   atomic.Int64 // expiry time of the lease, relative to the origin field
+	used    atomic.Bool  // whether the lease was used since the last renewal
 	waiters atomic.Int32
 	failing atomic.Bool // the last renewal failed
 	wake    chan struct{}
@@ -68,15 +66,14 @@ func (l *Lease) Covers(t time.Time) bool {
 // Await waits until Covers(t). It fails with ErrUnavailable when ctx ends first.
 func (l *Lease) Await(ctx context.Context, t time.Time) error { return l.await(ctx, t, false) }
 
-// AwaitUnlessOffline is Await for operations that continue without a majority. It also
-// returns nil while the meta leader is unreachable. A node that reaches the leader and is
-// merely behind still waits.
+// AwaitUnlessOffline is like Await, but also returns nil while the meta leader is unreachable. It is for operations that must work without
+// a majority. A lagging node still waits if it can reach the leader.
 func (l *Lease) AwaitUnlessOffline(ctx context.Context, t time.Time) error {
 	return l.await(ctx, t, true)
 }
 
-// AwaitVisible waits until every node with a lease has definitions at least as new as this node's current ones. If a read
-// calls AwaitVisible before responding, no later read can return older definitions.
+// AwaitVisible waits until every lease holder has caught up with this node's current definitions. If a read calls AwaitVisible before
+// responding, no later read can return older definitions.
 func (l *Lease) AwaitVisible(ctx context.Context) error { return l.visible(ctx) }
 
 func (l *Lease) await(ctx context.Context, t time.Time, unlessOffline bool) error {
@@ -101,7 +98,7 @@ func (l *Lease) await(ctx context.Context, t time.Time, unlessOffline bool) erro
 	}
 }
 
-// extend records a completed read barrier that was sent at the given time.
+// extend extends the lease after a successful read barrier. sent is the time at which the barrier was sent.
 func (l *Lease) extend(sent time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -116,8 +113,8 @@ func (l *Lease) leaderResponded() {
 	l.unreachable = 0
 }
 
-// leaderFailed records a failed request. Each request counts for at most a third of offlineAfter, so that a process paused
-// during a request does not consider itself offline when it resumes.
+// leaderFailed adds the duration of a failed request to l.unreachable, capped at a third of offlineAfter. Without the cap, a process pause
+// during one request could mark the node as offline.
 func (l *Lease) leaderFailed(took time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -143,7 +140,7 @@ func (l *Lease) signal() {
 	l.changed = make(chan struct{})
 }
 
-// run renews the lease by calling barrier while the lease is in use, until ctx ends.
+// run renews the lease by calling barrier, but only while the lease is in use. It returns when ctx ends.
 func (l *Lease) run(ctx context.Context, barrier func(context.Context) error, log *slog.Logger) {
 	var lastUse time.Time
 	for ctx.Err() == nil {

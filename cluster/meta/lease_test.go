@@ -18,7 +18,7 @@ func threeNodes(c *simCluster) {
 	time.Sleep(5 * time.Second)
 }
 
-// cutOff is like isolate, but leaves the other links alone, so the majority commits without delay.
+// cutOff cuts all links of n. Unlike isolate, it does not touch the other links, so the majority commits without delay.
 func (c *simCluster) cutOff(n *simNode) {
 	for _, other := range c.list() {
 		if other == n {
@@ -47,8 +47,7 @@ func useLease(t *testing.T, n *simNode) (stop func()) {
 	return func() { cancel(); user.Wait() }
 }
 
-// Every node that holds a lease has all the changes that Apply has acknowledged, despite random partitions and wrong
-// gossip.
+// Every lease holder has all changes acknowledged by Apply, despite random partitions and incorrect gossip.
 func TestLeaseHoldersHaveAllAcknowledgedChanges(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

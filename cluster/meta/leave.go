@@ -15,20 +15,19 @@ import (
 // ErrStays means that a node cannot leave because the remaining nodes could not continue without it.
 var ErrStays = errors.New("this node cannot leave the cluster")
 
-// ErrParting means that the last step of Leave, the removal itself, did not complete. The groups no longer depend on the node.
+// ErrParting means that Leave did not complete its last step, the removal of the node. No group depends on the node anymore.
 var ErrParting = errors.New("this node may already have been removed from the cluster")
 
-// leaveRetryTime is how long Leave retries before it returns ErrStays, so that a single slow response does not make Leave
+// leaveRetryTime is the time for which Leave retries before returning ErrStays. Without retries, a single slow response would make Leave
 // fail.
 const leaveRetryTime = 5 * time.Second
 
 // removalTimeout bounds the last step of Leave, which cannot be undone.
 const removalTimeout = 8 * time.Second
 
-// Leave removes this node, which must be in maintenance mode, from its cluster. It first moves the node's
-// replicas to other nodes, and removes the node only when no group depends on it. When Leave returns nil, the
-// node's data is no longer needed. After a failure, the moved replicas stay where they are and Leave may be
-// called again.
+// Leave removes this node from its cluster. The node must be in maintenance mode. Leave first moves the local replicas to other nodes and
+// waits until no group depends on this node. If Leave returns nil, the node's data is no longer needed. If it fails, completed moves are
+// not undone, and it may be called again.
 func (m *Meta) Leave(ctx context.Context) error {
 	for well := time.Now(); !slices.Contains(m.Forgotten(), m.cfg.Self.ID); {
 		if err := m.Current(ctx); err != nil {
@@ -43,10 +42,10 @@ func (m *Meta) Leave(ctx context.Context) error {
 			return err
 		}
 		well = time.Now()
-		// Wait until another node leads the meta group, because a leader cannot remove itself. Maintenance mode triggers the transfer.
+		// A leader cannot remove itself, so wait until another node leads the meta group. Maintenance mode transfers the leadership.
 		if leader := m.Leader(); held == 0 && leader != "" && leader != m.cfg.Self.ID {
-			// Demote this node first. A forgotten node cannot rejoin, so if it crashed while still one of two voters, the
-			// remaining voter would never have a majority again.
+			// Demote this node before removing it, because a removed node cannot rejoin after a crash. If it were still one of two voters,
+			// the other voter would never regain a majority.
 			if _, err := m.demoteSelf(ctx); err != nil {
 				return fmt.Errorf("%w: %w", ErrUnavailable, err)
 			}
@@ -63,8 +62,8 @@ func (m *Meta) Leave(ctx context.Context) error {
 	return nil
 }
 
-// moveReplicasAway removes this node from every group's target replicas, but changes nothing if any group still needs this
-// node. It returns the number of groups that still have a local replica.
+// moveReplicasAway removes this node from every group's target replicas. It changes nothing if any group still needs this node. held is the
+// number of groups that still have a local replica.
 func (m *Meta) moveReplicasAway(ctx context.Context) (held int, err error) {
 	self, alive := m.cfg.Self.ID, m.responsive(ctx)
 	nodes := placeable(m.Nodes(), m.Groups(), alive)
@@ -90,11 +89,11 @@ func (m *Meta) moveReplicasAway(ctx context.Context) (held int, err error) {
 		placement.Hold(nodes, slices.DeleteFunc(slices.Clone(targets[i]), func(id string) bool { return slices.Contains(kept, id) }))
 	}
 	for i, g := range groups {
-		// If a replica is still moving to this node, let the move finish: it may already be a voter before g.Replicas lists it.
+		// Let a move to this node finish first. The new replica can become a voter before it appears in g.Replicas.
 		if !slices.Contains(g.Target, self) || !slices.Contains(g.Replicas, self) {
 			continue
 		}
-		// If this node was the preferred leader, the meta group leader chooses a new one.
+		// If this node was the preferred leader, the meta leader will choose another preferred leader.
 		if err := m.retarget(ctx, g, targets[i], g.Preferred, false); err != nil && !errors.Is(err, errChanged) {
 			return 0, err
 		}
@@ -102,7 +101,7 @@ func (m *Meta) moveReplicasAway(ctx context.Context) (held int, err error) {
 	return len(groups), nil
 }
 
-// responsive returns this node and the nodes that respond to it now. Gossip takes seconds to detect a failure.
+// responsive returns the nodes that respond right now, including this node. Gossip alone would take seconds to detect a failure.
 func (m *Meta) responsive(ctx context.Context) map[string]bool {
 	alive := map[string]bool{m.cfg.Self.ID: true}
 	for _, s := range m.survey(ctx) {
@@ -115,14 +114,14 @@ func mostLive(ids []string, alive map[string]bool) bool {
 	return (&view{alive: alive}).hasMajority(GroupInfo{Replicas: ids})
 }
 
-// removeSelf removes this node from the cluster. The node is normally a non-voter by now, but a leader running an older
-// version may have promoted it, so removeSelf demotes it again if necessary.
+// removeSelf removes this node from the cluster. The node is normally a non-voter by now, but a leader running an older version may have
+// promoted it. In that case removeSelf demotes the node again.
 func (m *Meta) removeSelf(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	defer cancel()
 	if _, known := m.Node(m.cfg.Self.ID); known {
 		if err := m.forget(ctx, m.cfg.Self.ID); err != nil {
-			// The leader can commit without this node, so the removal may have succeeded without this node seeing it.
+			// The leader can commit without this node, so the removal may have succeeded despite the error.
 			if resp, demoteErr := m.demoteSelf(ctx); demoteErr != nil || !resp.GetForgotten() {
 				return fmt.Errorf("remove this node from the cluster: %w", err)
 			}
@@ -136,7 +135,7 @@ func (m *Meta) removeSelf(ctx context.Context) error {
 	return nil
 }
 
-// demoteSelf returns when the leader has committed a configuration in which this node does not vote.
+// demoteSelf asks the leader to demote this node to a non-voter, and waits until the change is committed.
 func (m *Meta) demoteSelf(ctx context.Context) (*pb.MetaJoinResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	defer cancel()

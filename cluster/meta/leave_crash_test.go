@@ -13,8 +13,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// steppedLog calls its step function before and after storing a membership change, which is either a Raft configuration entry
-// or a forget-node command.
+// steppedLog calls its step function before and after storing a membership change. A membership change is a Raft configuration entry or a
+// forget-node command.
 type steppedLog struct {
 	raft.LogStore
 	step   atomic.Pointer[func()]
@@ -42,7 +42,7 @@ func forgetsANode(l *raft.Log) bool {
 	})
 }
 
-// twoNodes starts a stable two-node cluster, and returns the drained node, the leader and the leader's log.
+// twoNodes starts a stable two-node cluster. The leaver is drained, the survivor is the leader, and log is the survivor's log.
 func twoNodes(t *testing.T, c *simCluster) (leaver, survivor *simNode, log *steppedLog) {
 	c.simulateMoves(t)
 	two := func(cfg *Config) { cfg.Expect = 2 }
@@ -59,8 +59,8 @@ func twoNodes(t *testing.T, c *simCluster) (leaver, survivor *simNode, log *step
 	return leaver, survivor, log
 }
 
-// A forgotten node cannot rejoin, so once the leaving node may have been forgotten, the survivor must be able to continue
-// alone. Before that point, restarting the leaving node restores the cluster.
+// If the leaving node crashes before it is forgotten, restarting it must restore the cluster. A forgotten node cannot rejoin. So if the
+// forget command may have taken effect, the survivor must be able to continue alone.
 func TestClusterRecoversFromCrashDuringLeave(t *testing.T) {
 	for point, name := range []string{"before demote", "after demote", "before forget", "after forget", "before remove", "after remove"} {
 		for _, both := range []bool{false, true} {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// drainedToLeave puts a node into maintenance mode and transfers its meta leadership.
+// drainedToLeave puts a node into maintenance mode and moves the meta group's leadership away from it.
 func drainedToLeave(t *testing.T, n *simNode) *Meta {
 	t.Helper()
 	m := n.running()

@@ -14,25 +14,27 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// The cluster level (broker/level) rises when every registered node supports the next level, as reported in the registration
-// of its current process. A node that is down still counts, with the level that it last reported, because it must later apply
-// the entries that it missed. Until the level rises, any node can be downgraded. Afterward three checks stop a node that runs
-// an older version: the state machine rejects its registration, it cannot start on a data directory that records the new
-// level, and its replicas halt at the entry that raises the level.
+// Each process reports its highest supported level when it registers. The cluster level (broker/level) rises when every registered node
+// supports the next level. A stopped node counts with its last reported level, because it must later apply the missed entries. Until the
+// level rises, any node can be downgraded. After that, three checks stop an older version:
+//
+//   - The state machine rejects its registration.
+//   - It refuses to start if the data directory records the new level.
+//   - Its replicas halt at the entry that raises the level.
 
 // errLevel means that a level cannot be enabled.
 var errLevel = errors.New("not supported by every node")
 
-// tooOld returns the error for a node that does not support the cluster level, or nil if it does.
+// tooOld returns an error if the cluster level is higher than known, a node's highest supported level.
 func tooOld(cluster, known uint64) error {
 	return level.Check("the cluster state", cluster, known)
 }
 
-// admits returns an error for a process that does not support the cluster level.
+// admits returns an error if n does not support the cluster level.
 func (s *state) admits(n Node) error { return tooOld(s.level, n.Level) }
 
-// raise enables a level if every registered node supports it. It checks this again because an older node may have registered since the
-// command was proposed. A replica that does not support the level halts only if this check passes.
+// raise raises the cluster level if every registered node supports the new level. The proposer has checked this too, but an older node may
+// have registered since then. If the check passes but the local version does not support the level, this replica halts.
 func (s *state) raise(to uint64) (r topology.Result, err error) {
 	if len(s.nodes) == 0 {
 		return r, fmt.Errorf("cluster level %d: %w: no node is registered", to, errLevel)
@@ -50,8 +52,8 @@ func (s *state) raise(to uint64) (r topology.Result, err error) {
 	return r, s.unsupported
 }
 
-// raise enables the highest level that all nodes support. It first waits for the expected nodes, so that a cluster
-// formed from mixed versions does not lock out the older ones.
+// raise enables the highest level supported by all nodes. It first waits for the expected nodes to register. Otherwise a new cluster with
+// mixed versions could lock out its older nodes.
 func (t *leaderState) raise(ctx context.Context, v view) error {
 	if t.awaitsNodes(v) {
 		return nil

@@ -71,8 +71,8 @@ func TestLevelIsEnabledOnceEveryNodeSupportsIt(t *testing.T) {
 	check(r, r.raise(3), nil, 3)
 }
 
-// A node whose version does not support a level keeps running until an entry enables that level. The node then halts without
-// applying that entry or any later entry.
+// An older node keeps running until an entry enables a level unknown to it. The node then halts without applying that entry or any later
+// entry.
 func TestOlderVersionHaltsWhenTheLevelIsRaised(t *testing.T) {
 	r := &replica{state: newState()}
 	r.known = 1
@@ -122,7 +122,7 @@ func (c *simCluster) awaitLevel(t *testing.T, at uint64) {
 	})
 }
 
-// become restarts a node as a version that supports the given level.
+// become simulates an upgrade or downgrade by restarting the node with the given highest supported level.
 func (n *simNode) become(knows uint64) {
 	n.stop()
 	n.cfg.Self.Level = knows
@@ -171,8 +171,8 @@ func TestARollingUpgradeRaisesTheLevel(t *testing.T) {
 	})
 }
 
-// A node that was down when the level was raised comes back with an older version. No matter how it learns of the level, it
-// stops and reports the reason.
+// The level rises while a node is down, and the node comes back with an older version. No matter how the node learns of the level, it must
+// stop and report the reason.
 func TestOlderVersionStopsIfLevelWasRaisedWhileItWasDown(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(knows(2), "a", "b")
@@ -182,7 +182,7 @@ func TestOlderVersionStopsIfLevelWasRaisedWhileItWasDown(t *testing.T) {
 		late := nodes[0]
 		late.stop()
 		time.Sleep(time.Second)
-		nodes[2].become(2) // upgrade the last node while node a is down
+		nodes[2].become(2) // upgrade the last node while node "a" is down
 		c.awaitLevel(t, 2)
 		late.cfg.Self.Level = 1
 		late.start()
@@ -206,7 +206,7 @@ func TestClusterFormsFromMixedVersions(t *testing.T) {
 	})
 }
 
-// The first definitions and the first clients must never be subject to the rules of an older level.
+// The newest level must already apply to the first definitions and the first clients.
 func TestANewClusterRaisesItsLevelBeforeItForms(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		formedAt := make(chan uint64, 3)

@@ -7,11 +7,11 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A non-durable exchange exists as long as the cluster runs without interruption, that is, as long as a chain of processes with overlapping
-// lifetimes leads from the time of its declaration to a running process.
+// A non-durable exchange exists as long as the cluster runs without interruption. More precisely, a chain of processes with overlapping
+// lifetimes must reach from the exchange's declaration to a running process.
 //
-// Each definition has an increasing serial number. A process keeps alive the exchanges whose number is above its Node.Since. Since starts
-// as the latest number at registration, and drops to the smallest Since among the processes alive at the same time.
+// Definitions get increasing serial numbers. A process keeps an exchange alive if the exchange's number is greater than the process's
+// Node.Since. At registration, Node.Since is set to the latest serial number. Overlapping processes then all take their lowest Node.Since.
 
 // overlap records that the processes were alive at the same time.
 func (s *state) overlap(processes []*pb.MetaProcess) {
@@ -29,8 +29,8 @@ func (s *state) overlap(processes []*pb.MetaProcess) {
 	}
 }
 
-// end records that a process has been unreachable for a long time, although it may still come back. Its non-durable exchanges
-// are kept alive by the processes whose lifetimes overlapped with its own.
+// end marks a process as ended after it has been unreachable for a long time. The process may still come back. Its non-durable exchanges
+// survive if an overlapping process keeps them alive.
 func (s *state) end(p *pb.MetaProcess) (topology.Result, error) {
 	n, ok := s.nodes[p.GetId()]
 	if !ok || n.Epoch != p.GetEpoch() {

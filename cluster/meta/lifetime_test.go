@@ -45,7 +45,7 @@ func TestVolatileExchangesSurviveARollingRestart(t *testing.T) {
 func TestVolatileExchangesAreDroppedByAFullRestart(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
-		missed int // nodes that do not come back
+		missed int // number of nodes that do not come back
 		within time.Duration
 	}{
 		{"all come back", 0, 5 * time.Second},
@@ -80,8 +80,7 @@ func TestVolatileExchangesAreDroppedByAFullRestart(t *testing.T) {
 	}
 }
 
-// A process that is partitioned for a long time counts as exited. The processes that overlapped with it keep its
-// non-durable exchanges alive.
+// After a long partition, a process counts as exited. Its non-durable exchanges survive, because other processes ran at the same time.
 func TestVolatileExchangesSurviveAPartition(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.startThreeVoters(nil)

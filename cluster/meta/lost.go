@@ -10,12 +10,11 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A node whose meta group store is corrupt no longer knows how it voted or which entries it acknowledged. It starts with
-// empty stores and takes no part in Raft until the other voters have committed its demotion to non-voter. It then catches up
-// and is promoted like a new member. It may later vote again in a term in which it voted before the loss; group.VotesLost
-// explains why that is harmless.
+// If a node's meta group store is corrupt, the node has lost the record of its votes and acknowledged entries. It starts with empty stores
+// and stays out of Raft until the other voters have committed its demotion to non-voter. It then catches up and is promoted like a new
+// member. The node may vote twice in one term: once before the loss and once after. group.VotesLost explains why that is harmless.
 
-// Lose records in new, empty stores that the node has lost its previous stores.
+// Lose records that the node has lost its previous stores. st must be the new, empty stores.
 func Lose(st Stores) error {
 	if kept, err := Known(st); kept || err != nil {
 		return err
@@ -48,14 +47,14 @@ func (m *Meta) awaitDemotion(ctx context.Context) error {
 	return m.retryJoin(ctx, func() bool { return !m.bootstrap.lost() })
 }
 
-// demoteNode runs on the leader. It demotes a node to a non-voter and returns when that is committed.
+// demoteNode runs on the leader. It demotes a node to a non-voter and waits until the demotion is committed.
 func (m *Meta) demoteNode(r *raft.Raft, id string) (*pb.MetaJoinResponse, error) {
 	var known, forgotten bool
 	m.fsm.view(func(s *state) { _, known = s.nodes[id]; forgotten = slices.Contains(s.forgotten, id) })
 	switch {
 	case forgotten && id == m.cfg.Self.ID:
 		return &pb.MetaJoinResponse{Forgotten: true}, nil
-	case !known && !forgotten: // the node has reached the wrong cluster; its queue data belongs to another one
+	case !known && !forgotten: // the node has contacted the wrong cluster; its queue data belongs to another cluster
 		return nil, fmt.Errorf("node %s is not a member of this cluster", id)
 	}
 	// Demote the node even if it is already listed as a non-voter, because that earlier demotion may not be committed yet.

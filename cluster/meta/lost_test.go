@@ -7,15 +7,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// lose replaces a stopped node's stores with empty ones, as happens after corruption.
+// lose simulates corruption by replacing a stopped node's stores with empty stores.
 func (n *simNode) lose(t *testing.T) {
 	t.Helper()
 	n.disk.InmemStore, n.disk.snapshots = raft.NewInmemStore(), &simSnapshots{}
 	must(t, Lose(Stores{Log: n.disk, Stable: n.disk, Snapshots: n.disk.snapshots}))
 }
 
-// A node that has lost its hard state and log must not help elect a leader that lacks entries the node acknowledged. Once the
-// other nodes have a majority, they demote the node, resynchronize it and promote it again.
+// A node must not vote after losing its hard state and log. It could help elect a leader that lacks acknowledged entries. Once the other
+// nodes have a majority, they demote the node, resynchronize it and promote it again.
 func TestNodeThatLostItsVotesDoesNotVoteUntilResynchronized(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.startThreeVoters(nil)
@@ -77,7 +77,7 @@ func TestNodeWithLostMetadataDoesNotFormOrJoinAnotherCluster(t *testing.T) {
 	})
 }
 
-// If a node that lost its metadata finds another cluster first, it is refused there and later rejoins its own.
+// A node loses its metadata and first contacts the wrong cluster. That cluster refuses it, and the node later rejoins its own cluster.
 func TestNodeThatLostItsMetadataWaitsForItsOwnCluster(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.startThreeVoters(nil)

@@ -12,11 +12,11 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// members makes one membership change, because Raft allows only one at a time. The goal is that every node is a member, and
-// that up to MaxVoters live nodes vote, spread over as many zones as possible.
+// members makes at most one membership change per call, because Raft allows only one change at a time. The goal is to make every node a
+// member, with up to MaxVoters live voters in as many zones as possible.
 //
-// Forgotten nodes are removed first. A dead voter is demoted when another node can replace it. To rebalance zones, a new
-// voter is promoted before an old voter is demoted, and only while all voters are alive.
+// Forgotten nodes are removed first. A dead voter is demoted when another node can replace it. Zones are rebalanced only while all voters
+// are alive, by first promoting a new voter and then demoting an old voter.
 func (t *leaderState) members(ctx context.Context, v view) error {
 	step, err := t.nextChange(ctx, v)
 	if err != nil || step == nil {
@@ -50,7 +50,7 @@ func (t *leaderState) nextChange(ctx context.Context, v view) (*memberChange, er
 		}
 	}
 	for _, n := range v.nodes {
-		// A previous leader registered the node, but failed before adding it.
+		// A previous leader registered the node, but failed before adding it to the Raft configuration.
 		if !slices.Contains(voters, n.ID) && !slices.Contains(others, n.ID) {
 			return t.enter(n.ID), nil
 		}
@@ -123,8 +123,8 @@ func (t *leaderState) spare(ctx context.Context, v view, voters, others []string
 	return "", false
 }
 
-// nextVoters sorts non-voters in order of promotion. Nodes in the zone with the fewest voters come first, so that
-// losing a zone costs few votes. Ties go to the node that joined first.
+// nextVoters sorts non-voters by their priority for promotion. Nodes in the zone with the fewest voters come first, so that a zone failure
+// affects few voters. Ties are broken by join order.
 func (v *view) nextVoters(voters, others []string) []string {
 	votes := v.votes(voters)
 	return slices.SortedFunc(slices.Values(others), func(a, b string) int {
@@ -133,7 +133,7 @@ func (v *view) nextVoters(voters, others []string) []string {
 	})
 }
 
-// drained returns 1 for a node in maintenance mode. Such a node is probably about to stop, so it is promoted last.
+// drained returns a sort key: 1 for a node in maintenance mode, otherwise 0. A drained node may stop soon, so it is promoted last.
 func drained(n Node) int {
 	if n.Drained {
 		return 1
@@ -149,8 +149,8 @@ func (v *view) improvesZoneSpread(voters []string, spare string) bool {
 	return most > votes[v.node(spare).Zone]+1 && !v.node(spare).Drained && !slices.ContainsFunc(voters, func(id string) bool { return !v.alive[id] })
 }
 
-// surplusVoter returns the best voter to demote: one that is down, or else the most recently joined voter in
-// the zone with the most voters. It never returns the leader.
+// surplusVoter picks a voter to demote, never the leader. It prefers a dead voter. Otherwise it picks the newest member among the voters of
+// the zone with the most voters.
 func (v *view) surplusVoter(voters []string, leader string) string {
 	votes := v.votes(voters)
 	weight := func(id string) int {

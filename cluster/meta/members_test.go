@@ -36,8 +36,8 @@ func TestVotersAreSpreadOverZones(t *testing.T) {
 	}
 }
 
-// All voters are in one zone when nodes from other zones join. Voters are replaced one at a time until the set is stable. The
-// number of voters never drops, and the leader remains a voter.
+// Initially all voters are in one zone, and then nodes from other zones join. Voters are replaced one at a time until the voter set is
+// stable. The number of voters never drops, and the leader remains a voter.
 func TestVotersAreRebalancedToNewZones(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		in := func(zone string) func(*Config) { return func(cfg *Config) { cfg.Self.Zone = zone } }

@@ -37,7 +37,7 @@ type Meta struct {
 	formed       chan struct{} // closed when the node belongs to a cluster
 	ready        chan struct{} // closed when the node is registered and up to date
 	raft         atomic.Pointer[raft.Raft]
-	refused      chan error    // receives the error that stops Run if this version cannot continue
+	refused      chan error    // receives an error if this Warren version cannot continue; the error stops Run
 	transferTerm atomic.Uint64 // the last term in which this node attempted a leadership transfer
 }
 
@@ -79,8 +79,8 @@ func New(cfg Config) (*Meta, error) {
 	return m, nil
 }
 
-// Run joins or forms a cluster, joins the meta group and serves until ctx is canceled. An error means that the process
-// must stop. After a disk stall, goroutines that Run started may still be blocked.
+// Run joins or forms a cluster, joins the meta group and serves until ctx is canceled. If Run returns an error, the process must stop.
+// After a disk stall, Run may leave blocked goroutines behind.
 func (m *Meta) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -167,10 +167,10 @@ func (m *Meta) ClusterID() string { return m.bootstrap.clusterID() }
 // Formed returns a channel that is closed once the node belongs to a cluster.
 func (m *Meta) Formed() <-chan struct{} { return m.formed }
 
-// Ready is closed when the node is registered and has applied all entries committed before its registration.
+// Ready returns a channel that is closed once the node has registered and has applied the log up to its registration.
 func (m *Meta) Ready() <-chan struct{} { return m.ready }
 
-// View passes this node's applied definitions to the callback, which must not retain the Topology or call back into Meta.
+// View calls read with the locally applied definitions. The callback must not retain the Topology or call back into Meta.
 func (m *Meta) View(read func(*topology.Topology)) {
 	m.fsm.view(func(s *state) { read(s.topology) })
 }
@@ -179,8 +179,7 @@ func (m *Meta) View(read func(*topology.Topology)) {
 // is restored, w gets a Reset followed by the whole state. w must not block or call Watch.
 func (m *Meta) Watch(w func([]topology.Change)) { m.fsm.watch(w) }
 
-// WatchGroups calls w with the groups, then again whenever groups or nodes change.
-// w must not block and must not call WatchGroups.
+// WatchGroups calls w with the current groups, and again after every change to a group or node. w must not block or call WatchGroups.
 func (m *Meta) WatchGroups(w func([]GroupInfo)) { m.fsm.watchGroups(w) }
 
 // Groups lists the queue groups by id.
@@ -216,7 +215,7 @@ func (m *Meta) Leader() string {
 		return ""
 	}
 	if t, ok := m.cfg.Transport.(interface{ Leader() string }); ok {
-		return t.Leader() // unlike Raft's value, the transport's stays current during a disk stall
+		return t.Leader() // ask the transport, because Raft's view of the leader goes stale during a disk stall
 	}
 	_, id := r.LeaderWithID()
 	return string(id)
@@ -234,9 +233,9 @@ type Status struct {
 	Applied   uint64
 	Voters    []string
 	NonVoters []string
-	Lost      bool // the node lost its meta group store and is waiting to be demoted
+	Lost      bool // whether the node has lost its meta group store and is waiting to be demoted
 
-	LeaseFailing bool // the metadata lease is needed and cannot be renewed
+	LeaseFailing bool // whether the node needs the metadata lease but cannot renew it
 }
 
 // Status returns this node's view of the group.

@@ -136,7 +136,7 @@ func TestConcurrentDeclaresShareLogEntries(t *testing.T) {
 	})
 }
 
-// A node that gossip considers alive but that does not respond delays only one command, by a second.
+// A node stops responding, but gossip still considers it alive. Only one command is delayed, and only by a second.
 func TestUnresponsiveNodeIsSkipped(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.startThreeVoters(nil)

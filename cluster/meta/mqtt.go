@@ -14,13 +14,13 @@ import (
 // expireRounds limits the Expire commands per housekeeping round, so that a mass expiry does not delay other work.
 const expireRounds = 8
 
-// errOvertaken rejects an abandoned MQTT batch that arrives after a later batch from the same origin.
+// errOvertaken is the result of an abandoned MQTT batch if a later batch from the same node was applied first.
 var errOvertaken = errors.New("a later MQTT batch of the same node was already applied")
 
 var errRestoreLevel = errors.New("restoring MQTT state requires cluster level 3; upgrade all nodes")
 
-// applyMQTT applies a batch of MQTT commands. If a command ends a session or shared subscription, the associated queues are
-// deleted. Only those deletions change definitions, so other batches do not notify topology watchers.
+// applyMQTT applies a batch of MQTT commands. If a command ends a session or shared subscription, the associated queues are deleted. A
+// batch without such deletions changes no definitions, so it does not notify topology watchers.
 func (s *state) applyMQTT(origin *session, c *pb.MetaCommand, eff *effects) (r topology.Result, outcomes []mqttstate.Outcome, err error) {
 	switch {
 	case s.level < level.Second:
@@ -54,8 +54,8 @@ func (s *state) applyMQTT(origin *session, c *pb.MetaCommand, eff *effects) (r t
 	return r, outcomes, nil
 }
 
-// mqttSessions disconnects the MQTT sessions of dead processes, with the same timing as leaderState.transients, and handles
-// expired deadlines. When there is nothing to do, it reads only one entry per process and one deadline.
+// mqttSessions disconnects the MQTT sessions of dead processes and handles expired deadlines. It uses the same delays as
+// leaderState.transients. An idle round is cheap: it reads one record per process and a single deadline.
 func (t *leaderState) mqttSessions(ctx context.Context, v view) error {
 	if ready := t.m.cfg.ClockReady; ready != nil {
 		select {

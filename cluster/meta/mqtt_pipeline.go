@@ -17,21 +17,20 @@ import (
 )
 
 const (
-	// maxQueuedMQTT and maxQueuedMQTTBytes limit the send queue. When it is full, only Close and Abort commands are accepted. Their number
-	// is bounded anyway, at one per connection.
+	// maxQueuedMQTT and maxQueuedMQTTBytes limit the send queue. A full queue still accepts Close and Abort commands, because there is at
+	// most one such command per connection.
 	maxQueuedMQTT      = 1 << 17
 	maxQueuedMQTTBytes = 64 << 20
 	// maxMQTTCommandBytes leaves room for the header of the batch.
 	maxMQTTCommandBytes = maxCommandBytes - 4096
-	// maxAwaitingVisibility limits the batches applied here but not yet on all nodes. At the limit, sending blocks.
+	// maxAwaitingVisibility limits how many locally applied batches may wait for other nodes to apply them. At the limit, sending blocks.
 	maxAwaitingVisibility = 256
 )
 
 var errMQTTStopped = errors.New("this node is shutting down")
 
-// mqttPipeline sends a node's MQTT commands to the meta group. It combines all queued commands into one batch and has only
-// one batch in flight, which preserves order and lets sessions share commits. A batch that timed out cannot be applied after
-// a later batch; see applyMQTT.
+// mqttPipeline sends a node's MQTT commands to the meta group. It combines all queued commands into one batch, so sessions share commits.
+// To preserve order, only one batch is in flight at a time. applyMQTT rejects a timed-out batch if a later batch has overtaken it.
 type mqttPipeline struct {
 	m       *Meta
 	process mqttstate.Process
@@ -53,7 +52,7 @@ type mqttRequest struct {
 	abort      *mqttstate.Abort // for an Open: the Abort to send if the Open's outcome is unknown
 }
 
-// appliedMQTT holds the requests of one batch that wait to become visible, with their outcomes.
+// appliedMQTT holds requests and their outcomes from one applied batch. The requests wait until the batch is visible on every node.
 type appliedMQTT struct {
 	index    uint64
 	requests []mqttRequest
@@ -185,8 +184,8 @@ func (p *mqttPipeline) send(ctx context.Context, requests []mqttRequest) {
 	}
 }
 
-// requeue handles a batch whose outcome is unknown. It puts the requests that must be retried, and an Abort for each Open, at
-// the front of the queue. It returns the requests to fail: the rest of the batch, and timed-out queued ones.
+// requeue handles a batch with an unknown outcome. Requests marked for retry go to the front of the queue, along with an Abort for each
+// Open. The result holds the rest of the batch and any timed-out requests from the queue. The caller must fail those requests.
 func (p *mqttPipeline) requeue(sent []mqttRequest) (failed []mqttRequest) {
 	var queue []mqttRequest
 	for _, r := range sent {

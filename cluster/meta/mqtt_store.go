@@ -74,7 +74,7 @@ func (s *MQTTStore) Watch(evicted func(mqttstate.Eviction)) {
 	f.evicted = append(f.evicted, evicted)
 }
 
-// Await returns when the local copy meets a condition, which is checked after each log entry.
+// Await waits until the local MQTT state satisfies condition. It checks the condition after each log entry.
 func (s *MQTTStore) Await(ctx context.Context, condition func(*mqttstate.State) bool) error {
 	for {
 		var met bool

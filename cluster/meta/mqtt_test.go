@@ -28,8 +28,7 @@ func mqttCluster(c *simCluster, change func(*Config)) []*simNode {
 	return nodes
 }
 
-// withLatency delays requests until the returned function is called. That function waits for the delayed requests,
-// which must not outlive the test.
+// withLatency delays requests until end is called. The end function waits for the delayed requests, so that they do not outlive the test.
 func withLatency(c *simCluster) (end func()) {
 	c.setLatency(5 * time.Millisecond)
 	return func() {
@@ -214,7 +213,7 @@ func TestMQTTOwnerLearnsOfEvictionsAfterAPartition(t *testing.T) {
 	}
 }
 
-// A session must be disconnected even if its Close command, or the result of its Open command, is lost.
+// A session must end up disconnected even if its Close command is lost. The same applies if the result of its Open command is lost.
 func TestMQTTSessionsCloseDespiteTimeouts(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		mqttCluster(c, func(cfg *Config) { cfg.DropAfter = time.Hour })
@@ -297,8 +296,8 @@ func TestMQTTStateMachineRules(t *testing.T) {
 	}
 }
 
-// Each session has one update in flight, and the sessions are spread over three nodes. BoltDB and its fsyncs are
-// real, and the network is in memory.
+// Each session has one update in flight, and the sessions are spread over three nodes. The benchmark uses a real BoltDB with fsync, and an
+// in-memory network.
 func BenchmarkMQTTUpdates(b *testing.B) {
 	for _, sessions := range []int{1, 1000} {
 		b.Run(fmt.Sprintf("sessions=%d", sessions), func(b *testing.B) {

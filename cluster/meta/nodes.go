@@ -17,9 +17,9 @@ type Node struct {
 	Version  string
 	Epoch    uint64 // epoch of the most recently registered process
 	Joined   uint64 // log index of the first registration
-	Since    uint64 // the process keeps alive non-durable exchanges with a higher serial number (lifetime.go)
-	Ended    bool   // the process has been unreachable for a long time
-	Drained  bool   // in maintenance mode: it leads no group and accepts no clients
+	Since    uint64 // serial number above which the process keeps non-durable exchanges alive (lifetime.go)
+	Ended    bool   // whether the process has been unreachable for a long time
+	Drained  bool   // whether the node is in maintenance mode, where it leads no group and accepts no clients
 	Level    uint64 // highest level that the process supports
 }
 
@@ -33,8 +33,8 @@ func nodeFromProto(p *pb.MetaNode) Node {
 		Version: p.GetVersion(), Epoch: p.GetEpoch(), Joined: p.GetJoined(), Since: p.GetSince(), Ended: p.GetEnded(), Drained: p.GetDrained(), Level: p.GetLevel()}
 }
 
-// superseded reports whether a newer server has joined under the node name of the given server. If so, the old server has
-// lost its disk and will not return.
+// superseded reports whether a newer server has joined with the same node name as the given server. If so, the old server has lost its disk
+// and will not come back.
 func superseded(nodes []Node, id string) bool {
 	i := slices.IndexFunc(nodes, func(n Node) bool { return n.ID == id })
 	return i >= 0 && slices.ContainsFunc(nodes, func(n Node) bool {
@@ -44,27 +44,26 @@ func superseded(nodes []Node, id string) bool {
 
 func byID(a, b Node) int { return strings.Compare(a.ID, b.ID) }
 
-// GroupInfo is the meta group's record of a queue group. Its slices are shared, so they are replaced and never
-// modified.
+// GroupInfo is the meta group's record of a queue group. Copies share its slices, so never modify a slice in place.
 type GroupInfo struct {
 	ID uint64
-	// Initial lists the replicas that the group was created with. Only these replicas may bootstrap the group, using this
-	// list as the Raft configuration. The list is cleared once the group has had a leader, so that a replica that loses its
-	// log is resynchronized by the leader instead of bootstrapping the group again.
+	// Initial lists the group's original replicas. Only these replicas may bootstrap the group, using this list as the Raft configuration.
+	// The list is cleared once the group has had a leader. If a replica later loses its log, it cannot bootstrap the group again and must
+	// resynchronize from the leader.
 	Initial []string
 	// Replicas lists the current replicas, as the group's leader last reported them.
 	Replicas []string
 	// Target lists the desired replicas. The group's leader adds the missing replicas, lets them catch up, and then removes
 	// the replicas that are not listed.
 	Target    []string
-	Preferred string // the node that should lead it
-	Chosen    bool   // Preferred is pinned by an operator, until Rebalance or until that node cannot lead
+	Preferred string // the preferred leader
+	Chosen    bool   // whether an operator pinned Preferred; cleared by Rebalance, or when that node cannot lead
 	Size      int    // desired number of replicas, if there are enough nodes
 
-	Term, Index uint64 // position of the group's log at its leader's last report
+	Term, Index uint64 // position in the group's log at which the leader last reported Replicas
 
-	// Life is the recovery epoch: the number of forced recoveries after a permanent loss of the majority. Heir is the source
-	// replica of the latest recovery, and Empty means that the recovery had no data (see cluster/group).
+	// Life is the recovery epoch, which counts the group's forced recoveries. Heir is the source replica of the latest recovery. Empty
+	// means that no data survived for that recovery (see cluster/group).
 	Life  uint64
 	Heir  string
 	Empty bool

@@ -15,20 +15,19 @@ const (
 	noticePause    = 2 * time.Millisecond
 )
 
-// notifier tells followers immediately that an entry is committed. All nodes then see a declaration one round trip
-// after its commit, instead of a CommitTimeout later.
+// notifier tells followers immediately that an entry is committed. All nodes then see a declaration one round trip after its commit,
+// instead of after CommitTimeout.
 //
-// It sends AppendEntries{Prev: the entry, no entries, LeaderCommit: the entry} in the term of that entry. This is safe,
-// because Raft itself could have sent the same message:
+// The notice for entry E is an empty AppendEntries request in E's term, with E as both the previous entry and LeaderCommit. This is safe,
+// because Raft itself could have sent the same request:
 //
-//   - Only the leader of a term appends entries in that term, and the entry names this node as its proposer.
-//     So this node led that term. If it has been deposed, the notice is just a delayed message from that
-//     leader, which a follower in a newer term rejects as usual.
-//   - A follower accepts it only if its log holds the entry (same index and term), so all earlier entries
-//     match the leader's too. It then commits up to min(LeaderCommit, its last index), which is that entry,
-//     whatever follows it. hashicorp/raft does not limit the commit index to the compared entry. The peer
-//     transport does (commitCompared), and a notice never carries a higher one.
-//   - It appends nothing, so the leader's match and next indexes stay correct.
+//   - E records that this node appended it, so this node was the leader in E's term. If the node has since been
+//     deposed, the notice looks like any delayed request from an old leader. A follower in a newer term rejects it.
+//   - A follower accepts the notice only if its log holds E (same index and term), so its log matches the leader's
+//     up to E. It then commits up to min(LeaderCommit, its last index). That index is E, even if more entries follow.
+//     hashicorp/raft does not cap the commit index at the last matched entry. However, the peer transport does
+//     cap it (commitCompared), and a notice's LeaderCommit never exceeds E.
+//   - The notice appends nothing, so the leader's matchIndex and nextIndex stay correct.
 type notifier struct {
 	self raft.ServerID
 	wake chan struct{}
@@ -58,7 +57,7 @@ func (n *notifier) last() (index, term uint64) {
 func (n *notifier) run(ctx context.Context, r *raft.Raft, trans raft.Transport) {
 	var senders sync.WaitGroup
 	defer senders.Wait()
-	followers := make(map[raft.ServerID]chan struct{}) // one sender for each node that was ever a member
+	followers := make(map[raft.ServerID]chan struct{}) // wake channels of the sender goroutines, one per current or former member
 	for {
 		select {
 		case <-n.wake:
@@ -104,7 +103,8 @@ func (n *notifier) send(ctx context.Context, wake <-chan struct{}, trans raft.Tr
 	}
 }
 
-// notify sends one notice and returns false if a retry may help. If all attempts fail, CommitTimeout is the fallback.
+// notify sends one notice and returns false if a retry may help. If all attempts fail, the follower learns of the commit after
+// CommitTimeout.
 func (n *notifier) notify(trans raft.Transport, to raft.Server) bool {
 	index, term := n.last()
 	self := raft.ServerAddress(n.self)

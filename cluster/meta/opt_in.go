@@ -5,11 +5,11 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// maxOptInWarnings is the maximum number of queues and exchanges that warnOfOptIns logs.
+// maxOptInWarnings is the maximum number of queues and exchanges logged by warnOfOptIns.
 const maxOptInWarnings = 100
 
-// warnOfOptIns logs the queues and exchanges whose deduplication argument is ignored because they were declared before
-// cluster level 3. Each meta leader logs them once, after the cluster has reached level 3.
+// warnOfOptIns warns about queues and exchanges with an ignored deduplication argument. The argument is ignored if the object was declared
+// before cluster level 3. Each meta leader logs the warnings once, after the cluster has reached level 3.
 func (t *leaderState) warnOfOptIns(v view) {
 	if t.warnedOfOptIns || v.level < level.Third {
 		return

@@ -13,17 +13,16 @@ import (
 )
 
 const (
-	maxWaiting      = 4096      // commands in flight per origin; further ones fail immediately
+	maxWaiting      = 4096      // maximum commands in flight per node; further commands fail immediately
 	maxBatchLength  = 256       // commands in a batch
 	maxBatchBytes   = 256 << 10 // size limit of a batch; a single command may exceed it
 	maxCommandBytes = 1 << 20
-	maxSending      = 4 // batches in flight per origin
+	maxSending      = 4 // maximum batches in flight per node
 	retryPause      = 50 * time.Millisecond
 	sendTimeout     = 2 * time.Second // timeout of one attempt; resending a batch is safe
 )
 
-// proposals are the commands that this node is waiting for. A command is resent until this node has applied it
-// or the caller abandons it.
+// proposals tracks this node's pending commands. A command is resent until this node applies it or the caller abandons it.
 type proposals struct {
 	origin string
 	epoch  uint64
@@ -56,7 +55,7 @@ func (p *proposals) add(actor string, c *pb.MetaCommand) (*proposal, error) {
 	return prop, err
 }
 
-// addAll queues commands under one lock, so that they are batched together. On error it returns those already queued.
+// addAll queues the commands atomically, so that they are batched together. On error it returns the proposals queued so far.
 func (p *proposals) addAll(commands []*pb.MetaCommand) (props []*proposal, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -109,8 +108,8 @@ func (p *proposals) finish(results []commandResult) {
 	}
 }
 
-// restored fails the waiting commands that are already included in an installed snapshot. Their results are unknown, because
-// this node skipped their log entries.
+// restored is called after a snapshot is installed. It fails every pending command included in the snapshot. This node skipped the log
+// entries of those commands, so their results are unknown.
 func (p *proposals) restored(o sessions) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -135,7 +134,7 @@ func (p *proposals) run(ctx context.Context, send func(context.Context, *pb.Meta
 			return
 		}
 		select {
-		case slots <- struct{}{}: // wait for a send slot before building the batch, so that it collects more commands
+		case slots <- struct{}{}: // wait for a send slot first, so that more commands can join the batch
 		case <-ctx.Done():
 			return
 		}

@@ -17,14 +17,14 @@ import (
 // clients retry rejected requests.
 const barrierEvery = 5 * time.Millisecond
 
-// barriers implements read barriers, which make reads linearizable. Callers that arrive while a barrier is in
-// flight share the next one.
+// barriers implements read barriers, which make reads linearizable. While a barrier is in flight, new callers wait and share the next
+// barrier.
 type barriers struct {
 	wake  chan struct{}
 	index uint64 // commit index in the leader's latest response; owned by run
 
 	mu   sync.Mutex
-	next *barrier // the barrier that new callers join; nil if no caller is waiting for it to start
+	next *barrier // the next barrier to send, shared by new callers; nil if there are no such callers
 }
 
 // barrier is one ReadIndex request to the leader.
@@ -71,9 +71,8 @@ func (b *barriers) run(ctx context.Context, pass func(context.Context) error) {
 	}
 }
 
-// Current is a read barrier. It returns when this node has applied everything that any node had applied at the
-// time of the call, so a following View is linearizable. It writes nothing. It fails with ErrUnavailable if the
-// leader cannot be reached, at the latest when ctx ends.
+// Current is a read barrier, which makes a following View linearizable. It waits until this node has every change applied on any node
+// before the call. It writes nothing to the log. If the leader is unreachable, Current returns ErrUnavailable no later than the end of ctx.
 func (m *Meta) Current(ctx context.Context) error {
 	b := m.barriers.join()
 	select {
@@ -116,9 +115,9 @@ func (m *Meta) catchUp(ctx context.Context) error {
 	return fmt.Errorf("%w: %w (%w)", ErrUnavailable, err, ctx.Err())
 }
 
-// leaseHolder returns this node's ID if it may request a lease, and otherwise "". The node must be registered, because
-// changes wait only for registered nodes. It must also have applied the previous barrier's index: a lagging node, such as one
-// with a stalled disk, could not use a lease and would only delay changes.
+// leaseHolder returns this node's ID if the node may request a lease, and otherwise "". The node must be registered, because changes wait
+// only for registered nodes. It must also have applied the previous barrier's index. A lagging node, for example with a stalled disk,
+// cannot use a lease, and its lease would only delay changes.
 func (m *Meta) leaseHolder() string {
 	if !m.registered() || m.fsm.progress.now() < m.barriers.index {
 		return ""
@@ -146,7 +145,7 @@ func (m *Meta) requestReadIndex(ctx context.Context, leaseHolder string) (uint64
 	return resp.GetIndex(), err
 }
 
-// readIndex serves a read barrier at the leader, and records the lease that comes with it.
+// readIndex serves a read barrier on the leader and records the lease granted to leaseHolder.
 func (m *Meta) readIndex(ctx context.Context, leaseHolder string) (uint64, error) {
 	r, term, err := m.leaderTerm()
 	if err != nil {
@@ -160,12 +159,10 @@ func (m *Meta) readIndex(ctx context.Context, leaseHolder string) (uint64, error
 	return index, err
 }
 
-// committedIndex returns the index of the last committed entry that changed the state. Two checks make the
-// result reliable. The leader must have committed an entry in its own term, so it knows all entries committed
-// in earlier terms. And a majority must still follow it.
+// committedIndex returns the index of the last committed state change. It makes two checks. First, the leader must have committed an entry
+// in its own term, which ensures that it knows all earlier commits. Second, a majority must still follow the leader.
 //
-// hashicorp/raft's VerifyLeader cannot be used here, because it may never return if Raft shuts down during the
-// call.
+// The second check cannot use hashicorp/raft's VerifyLeader. That call may hang forever if Raft shuts down.
 func (m *Meta) committedIndex(ctx context.Context) (uint64, error) {
 	r, err := m.leads()
 	if err != nil {
@@ -185,8 +182,8 @@ func (m *Meta) committedIndex(ctx context.Context) (uint64, error) {
 	return m.lastChange(index, &e), nil
 }
 
-// verifyTerm returns an error unless a majority of the voters is still in the given term. Success proves that no newer leader
-// was elected before the call, because the election would have moved one of those voters to a later term.
+// verifyTerm returns an error unless a majority of the voters is still in the given term. An election would have moved at least one of
+// those voters to a later term. So success proves that no newer leader was elected before the call.
 func (m *Meta) verifyTerm(ctx context.Context, r *raft.Raft, term uint64) error {
 	conf := r.GetConfiguration()
 	if err := conf.Error(); err != nil {
@@ -237,8 +234,8 @@ func (m *Meta) termOf(ctx context.Context, id string) uint64 {
 	return resp.GetTerm()
 }
 
-// lastChange returns the index of the last command entry at or before index. A reader should not wait for other entries, such as no-ops:
-// they get no commit notice (notice.go), so followers apply them late.
+// lastChange returns the index of the last command entry at or before index. A read barrier should not wait for other entries, such as
+// no-ops. Followers apply those entries late, because the leader sends no commit notice for them (notice.go).
 func (m *Meta) lastChange(index uint64, e *raft.Log) uint64 {
 	for applied := m.fsm.changed.Load(); index > applied; index-- {
 		if err := m.cfg.Stores.Log.GetLog(index, e); err != nil {

@@ -29,7 +29,7 @@ func TestReadBarrierShowsChangesSeenByOtherNodes(t *testing.T) {
 	})
 }
 
-// Current works when the last entry is a new leader's no-op, and all commands may be in a snapshot.
+// Current works when the last entry is a new leader's no-op, even if all commands have been compacted into a snapshot.
 func TestReadBarrierWorksAfterALeaderChange(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.startThreeVoters(nil)
@@ -101,7 +101,7 @@ func (l slowReads) GetLog(index uint64, e *raft.Log) error {
 	return l.LogStore.GetLog(index, e)
 }
 
-// Calls of Current return even if the leader stops while it serves them.
+// A call to Current returns even if the leader stops while serving it.
 func TestReadBarrierReturnsWhenTheLeaderStops(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.startThreeVoters(nil)

@@ -12,16 +12,16 @@ import (
 // GroupLoad describes a group's current load, as input to SpreadLeaders.
 type GroupLoad struct {
 	Selected int    // number of the group's queues selected for rebalancing
-	Leader   string // ServerID of its current leader; "": none
+	Leader   string // ServerID of the group's current leader, or "" if there is no leader
 }
 
-// SpreadLeaders distributes the leadership of the selected queues over the eligible running nodes, as evenly as possible
-// without splitting groups. It returns the new leader of every group that has selected queues or was reassigned, and omits
-// groups that no eligible node can lead.
+// SpreadLeaders spreads the leadership of the selected queues over the eligible running nodes, as evenly as possible without splitting
+// groups. It returns the new leaders of the reassigned groups and of all groups with selected queues. A group is omitted if no eligible
+// node can lead it.
 //
-// The assignment is stored as each group's preferred leader, and the current leaders perform the transfers. An ineligible
-// preferred leader is not overwritten, so leadership moves back once that node is available again. For such a group, the
-// caller must request the transfer itself.
+// Each new leader is stored as the group's preferred leader, and the current leader then transfers the leadership. The exception is a group
+// with an ineligible preferred leader. The preference is kept, so that leadership moves back when that node is available again. The caller
+// must request the transfer for such a group.
 func (m *Meta) SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad, eligible func(serverID string) bool) (map[uint64]string, error) {
 	v := view{alive: m.living(), queues: make(map[uint64]int)}
 	m.fsm.view(func(s *state) {
@@ -52,8 +52,8 @@ func (m *Meta) SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad, el
 	return leaders, nil
 }
 
-// changeTogether proposes commands in one batch, if they fit, and waits until they are visible on every node. A swap of two groups must be
-// atomic: after only half of it, the meta leader would see a node with too few groups and assign it another.
+// changeTogether proposes commands in one batch, if they fit, and waits until they are visible on every node. The batch makes a swap of two
+// groups atomic. After half a swap, one node would have too few groups, and the meta leader would assign it another group.
 func (m *Meta) changeTogether(ctx context.Context, commands []*pb.MetaCommand) error {
 	if len(commands) == 0 {
 		return nil
@@ -74,12 +74,12 @@ func (m *Meta) changeTogether(ctx context.Context, commands []*pb.MetaCommand) e
 	return m.AwaitVisible(ctx, last)
 }
 
-// leaderPlan computes a rebalance by editing the groups of its view.
+// leaderPlan plans a rebalance by editing the groups in its own view of the cluster.
 type leaderPlan struct {
 	view
 	loads     map[uint64]GroupLoad
 	eligible  []string // ServerIDs of the nodes that can lead
-	usualSize int      // default replica count; every node leads equally many groups of this size
+	usualSize int      // default replica count; each node leads the same number of groups with this count
 }
 
 func (p *leaderPlan) spread() map[uint64]string {
@@ -112,7 +112,7 @@ func (p *leaderPlan) preferredCanLead(g GroupInfo) bool {
 	return slices.Contains(p.eligible, g.Preferred) && slices.Contains(g.Target, g.Preferred)
 }
 
-// leadership describes a group to placement.Spread. It reports false if no eligible node can lead the group.
+// leadership converts a group into input for placement.Spread. It reports false if no eligible node can lead the group.
 func (p *leaderPlan) leadership(g GroupInfo) (placement.Leadership, bool) {
 	load := p.loads[g.ID]
 	l := placement.Leadership{Leader: g.Preferred, Replicas: g.Target, Selected: load.Selected, Queues: p.queues[g.ID], Mobility: placement.AmongReplicas}
@@ -135,9 +135,9 @@ func (p *leaderPlan) leadership(g GroupInfo) (placement.Leadership, bool) {
 	return l, true
 }
 
-// pin keeps automatic balancing (leaderState.even) from undoing the plan, by marking groups with selected queues as Chosen where necessary.
-// Automatic balancing can disagree with the plan because it ignores queue name patterns, groups of a non-default size, and the groups of
-// unavailable nodes.
+// pin marks a group with selected queues as Chosen if automatic balancing (leaderState.even) would otherwise undo the plan. The two can
+// disagree, because automatic balancing ignores queue name patterns, groups with a non-default replica count, and the groups of unavailable
+// nodes.
 func (p *leaderPlan) pin() {
 	var (
 		infos  []*GroupInfo
@@ -160,7 +160,7 @@ func (p *leaderPlan) pin() {
 				infos[i].Chosen, groups[i].Chosen = true, true
 			}
 		}
-		if !groups[a].Chosen && !groups[b].Chosen { // simulate this harmless swap, to find out which swap balancing would make next
+		if !groups[a].Chosen && !groups[b].Chosen { // this swap is harmless, so simulate it and examine the next swap
 			groups[a].Preferred, groups[b].Preferred = groups[b].Preferred, groups[a].Preferred
 		}
 	}

@@ -17,10 +17,9 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A queue group that has permanently lost its majority cannot elect a leader, and only a leader can change its
-// replicas. An operator can force recovery from the surviving replicas (Renew). Recovery is automatic only when
-// there is no data to wait for: every node that had a replica was removed, and no other node has any of the
-// group's data.
+// Only a leader can change a queue group's replicas, so a group cannot repair itself after permanently losing its majority. An operator can
+// force recovery from the surviving replicas (Renew). Recovery is automatic only if no data can come back. That means that all replicas
+// were on removed nodes and no other node has any of the group's data.
 
 // ErrNotLost means that a group does not need a forced recovery.
 var ErrNotLost = errors.New("the queue group still has a majority of its replicas")
@@ -28,22 +27,22 @@ var ErrNotLost = errors.New("the queue group still has a majority of its replica
 // replicaStatusTimeout bounds the status query to one replica.
 const replicaStatusTimeout = 2 * time.Second
 
-// closedReplicaTimeout bounds the inspection of corrupt replicas, which reads their snapshots and recent entries.
+// closedReplicaTimeout is the time limit for inspecting corrupt replicas. An inspection reads the snapshot and the recent entries.
 const closedReplicaTimeout = 20 * time.Second
 
 // Remains is the recovery plan for a group that has lost the majority of its replicas.
 type Remains struct {
 	Group   uint64
-	Missing []string // nodes with a replica that are down or cannot open it
-	Heir    string   // the recovery source: the responding node with the longest log, or "" if none has data
+	Missing []string // nodes whose replica is unavailable, because the node is down or cannot open the replica
+	Heir    string   // recovery source: the responding node with the longest log, or "" if no node has data
 	Corrupt []string // the nodes in Missing whose replica is closed because of corruption
-	// UnreadableEntries counts the entries that are erased from the end of the log of a corrupt recovery source.
+	// UnreadableEntries is the number of trailing log entries to erase if the recovery source is corrupt.
 	UnreadableEntries uint64
 
 	epoch uint64
 }
 
-// Lost returns the recovery plans of the groups that have lost their majority, as seen from this node.
+// Lost returns a recovery plan for each group without a majority. The result reflects this node's view of the cluster.
 func (m *Meta) Lost(ctx context.Context) (lost []Remains, err error) {
 	groups := m.Groups()
 	all, errs := make([]Remains, len(groups)), make([]error, len(groups))
@@ -63,8 +62,8 @@ func (m *Meta) Lost(ctx context.Context) (lost []Remains, err error) {
 	return lost, errors.Join(errs...)
 }
 
-// Renew forces recovery of a group that has lost its majority, from the longest surviving log. Data that only
-// the missing replicas had is lost permanently, even if they return.
+// Renew forces the recovery of a group that has lost its majority. The group continues from the longest surviving log. Data held only by
+// the missing replicas is lost permanently, even if those replicas come back.
 func (m *Meta) Renew(ctx context.Context, group uint64) (Remains, error) {
 	g, err := m.existing(group)
 	if err != nil {
@@ -128,7 +127,7 @@ func (m *Meta) considerClosed(ctx context.Context, r Remains, most peer.Replica,
 	defer cancel()
 	for _, id := range nodes {
 		c, err := m.cfg.ClosedReplica(ctx, id, r.Group)
-		if err != nil && status.Code(err) != codes.Unimplemented { // Unimplemented: the node is too old to recover a corrupt replica, so skip it
+		if err != nil && status.Code(err) != codes.Unimplemented { // Unimplemented means that the node's version cannot recover corrupt replicas
 			return r, fmt.Errorf("node %s did not report what is readable of its replica of queue group %d: %w", id, r.Group, err)
 		}
 		if c.Corrupt {
@@ -151,7 +150,7 @@ type replicaStatus struct {
 	err error // ErrNotRunning if the node is down, codes.NotFound if it has no open replica
 }
 
-// replicaStatuses queries all nodes, because a node that has left the group may still have data. It yields responses by ServerID.
+// replicaStatuses yields each node's ServerID and replica status. It queries all nodes, because former replicas may still have data.
 func (m *Meta) replicaStatuses(ctx context.Context, g GroupInfo) iter.Seq2[string, replicaStatus] {
 	ctx, cancel := context.WithTimeout(ctx, replicaStatusTimeout)
 	defer cancel()
@@ -201,7 +200,7 @@ func (s *state) forceRecovery(c *pb.MetaRenew) error {
 	}
 	g.Life, g.Heir, g.Empty = c.GetLife(), c.GetHeir(), c.GetEmpty()
 	g.Initial, g.Replicas = nil, []string{c.GetHeir()}
-	g.Term, g.Index = peer.FirstTerm(g.Life), 0 // makes reports from earlier recovery epochs stale
+	g.Term, g.Index = peer.FirstTerm(g.Life), 0 // reports from earlier recovery epochs now count as stale
 	s.groups[g.ID] = g
 	return nil
 }
@@ -209,7 +208,7 @@ func (s *state) forceRecovery(c *pb.MetaRenew) error {
 // recoverLostGroups re-creates a group as empty if all its replicas were on removed nodes and none of its data survives.
 func (t *leaderState) recoverLostGroups(ctx context.Context, v view) error {
 	if slices.ContainsFunc(v.nodes, func(n Node) bool { return !v.alive[n.ID] }) {
-		return nil // a node is down, and it may hold a replica that the meta group does not know about
+		return nil // a node is down and may hold a replica unknown to the meta group
 	}
 	var errs error
 	for _, g := range v.groups {

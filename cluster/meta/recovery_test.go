@@ -77,7 +77,7 @@ func TestGroupIsRecreatedWhenNoReplicaCanReturn(t *testing.T) {
 	})
 }
 
-// Duplicate recovery commands, and reports from leaders of an earlier recovery epoch, have no effect.
+// A duplicate recovery command has no effect. A report from a leader of an earlier recovery epoch has no effect either.
 func TestGroupRecoveryIsIdempotent(t *testing.T) {
 	s := newState()
 	for _, id := range []string{"a", "b", "c"} {

@@ -14,7 +14,8 @@ type replacing struct {
 	stores Stores
 }
 
-// Restore restores a snapshot, then deletes superseded entries. It runs at every start, so a crash in between is safe.
+// Restore restores a snapshot and then deletes superseded entries. A crash between the two steps is safe, because Restore runs again at
+// startup.
 func (r replacing) Restore(from io.ReadCloser) error {
 	if err := r.fsm.Restore(from); err != nil {
 		return err
@@ -28,10 +29,10 @@ func (r replacing) Restore(from io.ReadCloser) error {
 }
 
 // dropReplaced deletes the entries up to the newest snapshot, unless the log matches that snapshot (Raft paper, figure 13). hashicorp/raft
-// always keeps the trailing entries. Some may be uncommitted, and if this node became leader, it would send them to a lagging follower as
-// if they were committed.
+// always keeps the trailing entries, even if they were never committed. As leader, this node would later send them to a lagging follower as
+// committed entries.
 //
-// It deletes nothing if the applied index shows that Raft has fallen back to an older snapshot and therefore still needs the log.
+// If Raft has fallen back to an older snapshot, it still needs the log. dropReplaced detects this from the applied index and does nothing.
 func dropReplaced(st Stores, applied uint64) error {
 	taken, err := st.Snapshots.List()
 	if err != nil || len(taken) == 0 || (len(taken) > 1 && applied <= taken[1].Index) {

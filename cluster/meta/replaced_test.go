@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// If a deposed leader kept its uncommitted entries after installing a snapshot, it would replicate them when reelected.
+// A deposed leader must discard its uncommitted entries when it installs a snapshot. Otherwise it would replicate them if reelected.
 func TestSnapshotDiscardsUncommittedEntries(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.startThreeVoters(func(cfg *Config) { cfg.SnapshotBytes, cfg.TrailingEntries = 2000, 5 })
@@ -55,7 +55,7 @@ func tenEntries(tb testing.TB) raft.LogStore {
 	return log
 }
 
-// If the newest snapshot cannot be restored, Raft falls back to an older one and needs the entries after it.
+// If the newest snapshot cannot be restored, Raft falls back to an older snapshot. Raft then needs the entries after the older snapshot.
 func TestLogIsKeptIfRaftFallsBackToOlderSnapshot(t *testing.T) {
 	for _, c := range []struct {
 		name           string

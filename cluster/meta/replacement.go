@@ -6,14 +6,14 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// Replaced reports whether a server can never come back: it was forgotten, or another server has
-// joined under its name. Groups list such a server until their leaders have removed it.
+// Replaced reports whether a server was forgotten or has lost its name to another server. A replaced server can never come back. A group
+// still lists it until the group's leader removes it.
 func (m *Meta) Replaced(id string) bool {
 	return slices.Contains(m.Forgotten(), id) || superseded(m.Nodes(), id)
 }
 
-// AwaitsVote reports whether this node still has to be promoted to voter in the meta group, or the server that it replaced is
-// still a voter.
+// AwaitsVote reports whether this node is waiting to become a voter in the meta group. It also reports true while an old ServerID of this
+// node is still a voter.
 func (m *Meta) AwaitsVote() bool {
 	s, intact := m.Status(), 0
 	for _, id := range s.Voters {
@@ -27,7 +27,7 @@ func (m *Meta) AwaitsVote() bool {
 	return s.Lost || (intact < m.cfg.MaxVoters && !slices.Contains(s.Voters, m.cfg.Self.ID))
 }
 
-// replacing reports whether a server has been superseded and is not forgotten yet.
+// replacing reports whether any server has lost its name to a newer server but is not yet forgotten.
 func (v *view) replacing() bool {
 	return slices.ContainsFunc(v.nodes, func(n Node) bool { return superseded(v.nodes, n.ID) })
 }

@@ -10,8 +10,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// This file has the operator commands for a group's replicas. They set the group's target with the same command that
-// the meta leader uses, and the group's own leader performs the move.
+// This file implements the operator commands that change a group's replicas. Like automatic placement, they only set the target replicas.
+// The group's leader then moves the replicas.
 
 var (
 	// ErrNotRunning means that the node cannot accept a replica now.
@@ -20,14 +20,14 @@ var (
 	ErrTooMany = fmt.Errorf("a queue group can have at most %d replicas", MaxReplicas)
 	// ErrNoOther means that the group would be left with too few replicas.
 	ErrNoOther = errors.New("no other node is available to take over the replica")
-	// ErrNoExchange means that the new leader has no group to give to the old leader, so it would lead more than its share.
+	// ErrNoExchange means that the new leader has no group to swap with the old leader. Without a swap, the new leader would lead too many
+	// groups.
 	ErrNoExchange = errors.New("cannot keep leaders balanced: the target node leads no queue group that it can swap with the current leader")
 
 	errChanged = errors.New("the queue group's replicas were changed by a concurrent operation; try again")
 )
 
-// AddReplica adds a replica on the named node. The group keeps the extra replica until it is removed, although
-// balancing may move it.
+// AddReplica adds a replica on the named node. Balancing may move the extra replica, but does not remove it.
 func (m *Meta) AddReplica(ctx context.Context, group uint64, name string) error {
 	g, err := m.existing(group)
 	if err != nil {
@@ -47,8 +47,8 @@ func (m *Meta) AddReplica(ctx context.Context, group uint64, name string) error 
 	return m.retarget(ctx, g, append(slices.Clone(g.Target), id), g.Preferred, false)
 }
 
-// GrowGroup adds replicas until the group has the given number or has a replica on every available node. Placement follows
-// the same rules as for a new group.
+// GrowGroup increases the group's number of replicas to count, or to the number of available nodes if that is lower. It uses the placement
+// rules for new groups.
 func (m *Meta) GrowGroup(ctx context.Context, group uint64, count int) error {
 	g, err := m.existing(group)
 	if err != nil {
@@ -61,8 +61,8 @@ func (m *Meta) GrowGroup(ctx context.Context, group uint64, count int) error {
 	return m.retarget(ctx, g, target, g.Preferred, false)
 }
 
-// RemoveReplica removes a group's replica from the named node. Another node gets a replacement, unless the group has
-// more replicas than its size.
+// RemoveReplica removes a group's replica from the named node. It places a replacement on another node, unless the group has more than
+// GroupInfo.Size replicas.
 func (m *Meta) RemoveReplica(ctx context.Context, group uint64, name string) error {
 	g, err := m.existing(group)
 	if err != nil {
@@ -93,8 +93,8 @@ func (m *Meta) RemoveReplica(ctx context.Context, group uint64, name string) err
 	return m.retarget(ctx, g, target, preferred, false)
 }
 
-// Lead pins a group's leadership to the named node, which must have a replica, regardless of the balance of queues. The
-// previous leader gets another group in exchange, so that each node keeps its share.
+// Lead pins a group's leadership to the named node, even if that unbalances the queues. The node must have a replica. The previous leader
+// gets another group in exchange, so that each node keeps its number of groups.
 func (m *Meta) Lead(ctx context.Context, group uint64, name string) error {
 	g, err := m.existing(group)
 	if err != nil {
@@ -117,7 +117,7 @@ func (m *Meta) Lead(ctx context.Context, group uint64, name string) error {
 	return m.retarget(ctx, g, g.Target, id, true)
 }
 
-// Rebalance unpins all leaders that operators have chosen, so that every group is balanced again.
+// Rebalance unpins all leaders pinned by operators, so that automatic balancing applies to every group again.
 func (m *Meta) Rebalance(ctx context.Context) error {
 	if !slices.ContainsFunc(m.Groups(), func(g GroupInfo) bool { return g.Chosen }) {
 		return nil
@@ -128,11 +128,11 @@ func (m *Meta) Rebalance(ctx context.Context) error {
 	return nil
 }
 
-// exchange is the other half of moving g's leadership to a destination node: it gives one of that node's groups to g's current preferred
-// leader. It prefers a group that no operator has pinned.
+// exchange compensates for moving g's leadership to a destination node. It gives one of the destination's groups to g's current preferred
+// leader. It picks an unpinned group if possible.
 func (m *Meta) exchange(ctx context.Context, g GroupInfo, to string) error {
 	if _, known := m.Node(g.Preferred); !known {
-		return nil // the preferred node was forgotten
+		return nil // the preferred leader was removed from the cluster
 	}
 	var given GroupInfo
 	for _, other := range m.Groups() {
@@ -147,8 +147,8 @@ func (m *Meta) exchange(ctx context.Context, g GroupInfo, to string) error {
 	return m.retarget(ctx, given, given.Target, g.Preferred, false)
 }
 
-// retarget sets a group's target and preferred leader, unless the target has changed since g was read. chosen means
-// that an operator has pinned the leader.
+// retarget sets a group's target replicas and preferred leader. It has no effect if the target replicas have changed since g was read. If
+// chosen is true, the leader is pinned on behalf of an operator.
 func (m *Meta) retarget(ctx context.Context, g GroupInfo, target []string, preferred string, chosen bool) error {
 	err := m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetTarget{
 		SetTarget: &pb.MetaSetTarget{Group: g.ID, From: g.Target, Target: target, Preferred: preferred, Chosen: chosen}}})

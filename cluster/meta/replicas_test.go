@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Operators' replica changes take effect, and automatic placement does not undo them.
+// Replica changes made by an operator take effect, and automatic placement does not undo them.
 func TestOperatorsPlaceReplicas(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
@@ -28,7 +28,7 @@ func TestOperatorsPlaceReplicas(t *testing.T) {
 		if now().Preferred != to {
 			t.Errorf("%s is to lead, not %s", now().Preferred, to)
 		}
-		c.awaitPlacement(t, 20, names...) // every node still leads its share
+		c.awaitPlacement(t, 20, names...) // every node still leads its share of the groups
 
 		if err := m.RemoveReplica(t.Context(), group.ID, name(to)); err != nil {
 			t.Fatalf("remove the replica that leads: %v", err)

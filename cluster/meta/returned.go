@@ -8,8 +8,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// reinstate re-registers processes that were declared dead and have returned, which clears Node.Ended. New queue leaders do
-// not wait for a process with Ended set, so the flag must be cleared once the outage is over.
+// reinstate clears Node.Ended for a process that was declared dead but has come back. It does so by registering the process again. While
+// the flag is set, new queue leaders do not wait for the process.
 func (t *leaderState) reinstate(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {

@@ -99,7 +99,7 @@ func (s metaService) Term(context.Context, *pb.MetaTermRequest) (*pb.MetaTermRes
 }
 
 func (s metaService) AwaitApplied(ctx context.Context, req *pb.MetaAwaitAppliedRequest) (*pb.MetaAwaitAppliedResponse, error) {
-	// Stop a little before the caller's deadline, so that the response still reaches it.
+	// Stop a little before the caller's deadline, so that the response arrives in time.
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-awaitMargin))

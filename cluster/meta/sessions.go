@@ -7,15 +7,15 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// sessions is the deduplication table (Raft thesis, section 6.3). For each origin (proposing node), it records the applied
-// commands, so that a retry is not applied twice. Commands numbered below the session's floor were applied or abandoned, and
-// are always refused. A session's size is therefore bounded by the limit on an origin's in-flight commands.
+// sessions is the deduplication table (Raft thesis, section 6.3). It records the applied commands of each origin (proposing node), so that
+// a retry is not applied twice. Each session has a floor. Commands numbered below the floor were applied or abandoned, so they are refused
+// and need no record. The limit on in-flight commands therefore also bounds a session's size.
 type sessions map[string]*session
 
 type session struct {
 	epoch uint64
 	floor uint64
-	done  map[uint64]struct{} // applied command numbers at or above floor
+	done  map[uint64]struct{} // numbers of the applied commands, from floor upward
 
 	lastMQTT uint64 // number of the last applied MQTT command; see applyMQTT
 }

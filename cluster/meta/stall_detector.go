@@ -12,9 +12,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log/stall"
 )
 
-// stallDetector monitors the meta group's disk. A write that fails or takes longer than the limit stops Run,
-// and therefore the process. A failed write is never retried, because the kernel may have dropped the dirty
-// pages. WriteProgress exposes shorter stalls.
+// stallDetector monitors the meta group's disk. If a write fails or times out, Run returns and the process stops. A failed write is never
+// retried, because the kernel may have dropped the dirty pages. Stalls shorter than the timeout are visible through WriteProgress.
 type stallDetector struct {
 	limit  time.Duration
 	failed chan error // buffered
@@ -22,11 +21,11 @@ type stallDetector struct {
 
 	mu    sync.Mutex
 	last  uint64
-	ticks map[uint64]int // for each operation in flight, the number of checks since it began
+	ticks map[uint64]int // age of each in-flight operation, as a number of checks
 }
 
-// stallTicks is the number of checks per stall timeout. The detector counts checks instead of measuring time, because
-// otherwise every pending write would look stalled after the process is suspended and resumed.
+// stallTicks is the number of checks per stall timeout. The detector counts checks instead of measuring time. With a clock, every pending
+// write would look stalled after the process resumes from a suspension.
 const stallTicks = 6
 
 func newStallDetector(limit time.Duration) *stallDetector {
@@ -112,8 +111,8 @@ func (l monitoredLog) DeleteRange(first, last uint64) error {
 	return l.stalls.do(func() error { return l.LogStore.DeleteRange(first, last) })
 }
 
-// GetLog stops the process if an entry exists but cannot be read. Otherwise Raft would stay the leader while
-// sending nothing to its followers.
+// GetLog stops the process if an entry exists but cannot be read. Otherwise this node could remain the leader but send nothing to its
+// followers.
 func (l monitoredLog) GetLog(index uint64, e *raft.Log) error {
 	err := l.LogStore.GetLog(index, e)
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {

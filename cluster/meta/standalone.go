@@ -14,24 +14,20 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A meta group that has permanently lost its majority cannot commit anything, including the removal of the lost
-// nodes. An operator can then force one node to continue as a single-node cluster. This takes the following
-// steps, each of which is idempotent. The last two run at the node's next start.
+// If the meta group permanently loses its majority, it cannot even commit the removal of the lost nodes. An operator can then force one
+// node to continue as a single-node cluster. The recovery has three idempotent steps. Steps 2 and 3 run at the node's next start.
 //
-//  1. The bootstrap state gets a new cluster ID, so the other nodes are refused if they return.
-//  2. The log gets an entry that makes this node the only voter.
-//  3. The state machine removes all other nodes and forces recovery of every queue group from this node's
-//     replicas.
+//  1. Store a new cluster ID in the bootstrap state, so that the other nodes are refused if they come back.
+//  2. Append a log entry that makes this node the only voter.
+//  3. Remove all other nodes from the state, and force recovery of every queue group from the local replicas.
 
 // ErrNotAlone is returned by StandAlone when the cluster still has a majority.
 var ErrNotAlone = errors.New("force recovery is not needed because a majority of the cluster's nodes is reachable")
 
-// leaderlessWait is how long a node must be without a leader before StandAlone succeeds. It is longer than an
-// election.
+// leaderlessWait is the time without a leader after which StandAlone is allowed. It is longer than an election takes.
 const leaderlessWait = 5 * time.Second
 
-// StandAlone makes this node continue as a single-node cluster from its next start. Data that only the other
-// nodes store is lost.
+// StandAlone turns this node into a single-node cluster at its next start. Data stored only on the other nodes is lost.
 func (m *Meta) StandAlone(ctx context.Context) error {
 	for began := time.Now(); time.Since(began) < leaderlessWait; wait.Sleep(ctx, pollInterval) {
 		voters, living := m.Status().Voters, m.living()
@@ -43,7 +39,7 @@ func (m *Meta) StandAlone(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	// Use Raft's configuration, which comes from the log. After a restart, the state machine may have applied nothing.
+	// Use Raft's configuration instead of the state machine. After a restart, the state machine may not have applied any entry.
 	s := m.Status()
 	if !slices.Contains(slices.Concat(s.Voters, s.NonVoters), m.cfg.Self.ID) {
 		return fmt.Errorf("this node has not joined its cluster: %w", ErrNotFound)
@@ -67,8 +63,8 @@ func (m *Meta) onlyVoter(self raft.ServerID) error {
 	return st.Log.StoreLog(&raft.Log{Index: last + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(alone)})
 }
 
-// lastToKeep returns the last index of the log or of the newest snapshot. It first deletes stale entries that follow the snapshot but have
-// an earlier term. Normally a leader overwrites such entries, but as the sole voter this node would commit them.
+// lastToKeep deletes stale entries and returns the last index of the log or of the newest snapshot. An entry is stale if it follows the
+// snapshot but has an earlier term. Normally a leader overwrites stale entries, but a sole voter would commit them.
 func lastToKeep(st Stores) (uint64, error) {
 	last, err := st.Log.LastIndex()
 	if err != nil {

@@ -59,7 +59,7 @@ func TestStandaloneRecoveryDropsEntriesReplacedByASnapshot(t *testing.T) {
 	}
 }
 
-// A forced recovery permanently removes all other registered nodes, so a new node must not register until it is done.
+// A forced recovery permanently removes all other registered nodes, so a new node must not register until the recovery is complete.
 func TestNewNodesWaitForAPendingForcedRecovery(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		a := c.addAll(func(cfg *Config) { cfg.Expect = 1 }, "a")[0]

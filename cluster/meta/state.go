@@ -17,13 +17,13 @@ import (
 const (
 	// MaxReplicas is how many replicas a group can have.
 	MaxReplicas = 7
-	// maxReported limits the replicas that a group may report during a move.
+	// maxReported is the maximum number of replicas in a leader's report. A moving group has both old and new replicas.
 	maxReported = 2 * MaxReplicas
 )
 
-// state is the state machine. It is a pure function of the entries and has no lock.
+// state is the meta group's state machine. Its content depends only on the applied entries. It does no locking.
 type state struct {
-	applied     uint64 // index of the last entry
+	applied     uint64 // index of the last applied entry
 	clusterID   string
 	expect      int
 	topology    *topology.Topology
@@ -34,10 +34,10 @@ type state struct {
 	nodes       map[string]Node
 	groups      map[uint64]GroupInfo // values are never changed in place
 	lastGroup   uint64
-	forgotten   []string // ServerIDs that may not return, oldest first
+	forgotten   []string // ServerIDs banned from rejoining, oldest first
 	level       uint64   // the enabled cluster level
 	known       uint64   // the highest level that this version supports
-	unsupported error    // set once a higher level is enabled; no further entries are applied
+	unsupported error    // set once the cluster enables an unsupported level; no further entries are applied
 	imported    string   // digest of the definitions last imported at startup
 	sessions    sessions
 	mqtt        *mqttstate.State
@@ -71,12 +71,12 @@ func newState() *state {
 type outcome struct {
 	index    uint64
 	result   topology.Result
-	mqtt     []mqttstate.Outcome // one per command in an MQTT batch
-	accepted []bool              // one per command in a batch of broker/workerstate
+	mqtt     []mqttstate.Outcome // outcome of each command in an MQTT batch
+	accepted []bool              // whether each command in a workerstate batch was accepted
 	err      error
 }
 
-// commandResult is the outcome of a command, identified by its origin, epoch and number.
+// commandResult is the outcome of a command. The origin, epoch and number identify the command.
 type commandResult struct {
 	origin        string
 	epoch, number uint64
@@ -85,13 +85,13 @@ type commandResult struct {
 
 // effects is the result of applying an entry.
 type effects struct {
-	results    []commandResult // omits duplicates of commands that were already applied
+	results    []commandResult // results of the applied commands, excluding duplicates
 	changes    []topology.Change
 	groups     bool     // groups or nodes changed
-	permitted  []string // users whose permissions changed; "" for all
+	permitted  []string // users whose permissions changed; "" means all users
 	limited    []string // users whose limits may have changed
 	evictions  []mqttstate.Eviction
-	reassigned bool // the assignments of shovels and federation links changed
+	reassigned bool // whether the assignments of shovels or federation links changed
 }
 
 // apply applies an entry. The event source may be nil and does not affect the state.
@@ -100,7 +100,7 @@ func (s *state) apply(index uint64, e *pb.MetaEntry, source *eventSource) effect
 	s.applied = index
 	for _, b := range e.GetBatches() {
 		if slices.Contains(s.forgotten, b.GetOrigin()) {
-			continue // skip a forgotten node's batch: without its session, duplicates cannot be detected
+			continue // a forgotten node has no deduplication session, so this batch could be a duplicate
 		}
 		rec, ok := s.sessions.enter(b)
 		if !ok {
@@ -184,8 +184,8 @@ func (s *state) command(index uint64, c *pb.MetaCommand, eff *effects) (topology
 	}
 }
 
-// define applies a definition. A command that cannot be decoded fails identically on every replica, because all see the
-// same bytes. Deleting a vhost deletes its permissions and its MQTT state.
+// define applies an encoded topology command. A decoding error is safe, because all replicas see the same bytes and fail in the same way.
+// Deleting a vhost also deletes its permissions and its MQTT state.
 func (s *state) define(encoded []byte, eff *effects) (topology.Result, error) {
 	c, err := topology.DecodeCommand(encoded)
 	if err != nil {
@@ -222,8 +222,9 @@ func (s *state) form(f *pb.MetaForm, eff *effects) (r topology.Result, err error
 	return r, nil
 }
 
-// register records a new node or a restarted process, and its overlap with the given live processes. It drops the transient
-// queues of the node's earlier processes. A server that reuses a name takes over as preferred leader.
+// register records a new node or a restarted process, and drops the transient queues of the node's earlier processes. It also records that
+// the process overlaps in time with the given live processes. A new server with an old server's name replaces the old server as preferred
+// leader.
 func (s *state) register(index uint64, n Node, alive []*pb.MetaProcess) (topology.Result, error) {
 	if slices.Contains(s.forgotten, n.ID) {
 		return topology.Result{}, fmt.Errorf("node %s: %w", n.ID, ErrForgotten)
@@ -309,7 +310,7 @@ func (s *state) setReplicas(c *pb.MetaSetReplicas) error {
 		return fmt.Errorf("a queue group cannot have %d replicas", n)
 	}
 	if cmp.Or(cmp.Compare(c.GetTerm(), g.Term), cmp.Compare(c.GetIndex(), g.Index)) < 0 {
-		return nil // a delayed report, or one from an earlier leader
+		return nil // the report was delayed or comes from an earlier leader
 	}
 	g.Replicas, g.Term, g.Index, g.Initial = c.GetReplicas(), c.GetTerm(), c.GetIndex(), nil
 	s.groups[g.ID] = g
@@ -336,7 +337,7 @@ func (s *state) sortedGroups() []GroupInfo {
 	return sorted(s.groups, func(a, b GroupInfo) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// sorted returns a map's values in sorted order. It allocates only once, because it runs for every queue declaration.
+// sorted returns a map's values in sorted order. It runs for every queue declaration, so it is written to allocate only once.
 func sorted[K comparable, V any](from map[K]V, compare func(a, b V) int) []V {
 	list := slices.AppendSeq(make([]V, 0, len(from)), maps.Values(from))
 	slices.SortFunc(list, compare)

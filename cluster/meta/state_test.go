@@ -217,7 +217,7 @@ func FuzzRestoreState(f *testing.F) {
 	})
 }
 
-// No batch that a peer forwards may crash the replicas that apply it.
+// A batch forwarded by a peer must never crash a replica.
 func FuzzForwardedBatch(f *testing.F) {
 	rng := rand.New(rand.NewPCG(1, 5))
 	for range 20 {

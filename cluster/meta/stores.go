@@ -23,28 +23,26 @@ const (
 	storeName   = "meta.db"
 	lockTimeout = time.Second // how long to wait if another process has the database open
 	crcBytes    = 4
-	// reservedBytes is the disk space that is preallocated for the database, so that it can still be written when
-	// the disk is full.
+	// reservedBytes is the disk space preallocated for the database. It keeps the database writable on a full disk.
 	reservedBytes = 16 << 20
 )
 
 // ErrCorrupt means that a stored entry or value is corrupt.
 var ErrCorrupt = errors.New("corrupt data in the meta group's store")
 
-// OpenStores opens the meta group's stores in dir. The log, the hard state and the bootstrap state share one
-// BoltDB file, and the snapshots are stored next to it. Every entry and value carries a CRC-32C, because BoltDB
-// has no checksums for them.
+// OpenStores opens the meta group's stores in dir. The log, the hard state and the bootstrap state share one BoltDB file. Snapshots are
+// stored next to that file. Every entry and value carries a CRC-32C, because BoltDB does not checksum user data.
 func OpenStores(dir string) (Stores, io.Closer, error) {
 	files := log.OSFS()
 	if err := files.MkdirAll(dir); err != nil {
 		return Stores{}, nil, fmt.Errorf("open the meta group's store: %w", err)
 	}
-	// The freelist is rebuilt at startup, because persisting it would slow every commit.
+	// Do not persist the freelist, because that would slow every commit. BoltDB rebuilds the freelist at startup.
 	db, err := openDatabase(filepath.Join(dir, storeName), &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType, Timeout: lockTimeout})
 	if err != nil {
 		return Stores{}, nil, fmt.Errorf("open the meta group's store in %s: %w", dir, err)
 	}
-	log.Reserve(filepath.Join(dir, storeName), reservedBytes) // preallocate space, because a write that fails on a full disk stops the process
+	log.Reserve(filepath.Join(dir, storeName), reservedBytes) // preallocate space, because a write to a full disk would fail and stop the process
 	taken, err := snapshots.Open(dir)
 	if err == nil {
 		err = files.SyncDir(dir) // the database holds Raft's votes, so its directory entry must survive a power failure
@@ -58,8 +56,7 @@ func OpenStores(dir string) (Stores, io.Closer, error) {
 	return Stores{Log: checkedLog{db}, Stable: atomicVotes{checkedStable{db}}, Snapshots: taken}, db, nil
 }
 
-// check detects corruption in the data that the group needs to start: the hard state, and the log after the
-// newest intact snapshot.
+// check looks for corruption in the data needed at startup: the hard state and the log entries after the newest intact snapshot.
 func check(dir string, db *database) error {
 	intact, corrupt, err := snapshots.Reach(dir)
 	if err != nil {
@@ -67,7 +64,7 @@ func check(dir string, db *database) error {
 	}
 	last, err := verifyVotes(db)
 	if err == nil {
-		_, err = verifyEntries(checkedLog{db}, min(intact+1, last), intact) // check the last entry even if a snapshot covers it, because Raft reads it
+		_, err = verifyEntries(checkedLog{db}, min(intact+1, last), intact) // Raft reads the last entry even if a snapshot covers it, so always check that entry
 	}
 	if err == nil && corrupt > max(intact, last) {
 		err = fmt.Errorf("snapshot up to entry %d: %w", corrupt, ErrCorrupt)
@@ -89,9 +86,9 @@ func verifyVotes(db *database) (last uint64, err error) {
 	return last, err
 }
 
-// Verify reads the meta group's stores in dir without changing them, and returns the number of entries and intact snapshots.
-// Set renewed if the stores were re-created after corruption; Verify then fails until resynchronization has started. If
-// another process has the database open, Verify waits briefly and fails.
+// Verify reads the meta group's stores in dir without changing them. It returns the number of entries and the number of intact snapshots.
+// Pass true for renewed if the stores were re-created after corruption. Verify then fails unless resynchronization has started. If another
+// process has the database open, Verify waits briefly and fails.
 func Verify(dir string, renewed bool) (entries, intact int, err error) {
 	path := filepath.Join(dir, storeName)
 	if _, err := os.Stat(path); err != nil {
@@ -129,8 +126,8 @@ func verifyResyncStarted(stable raft.StableStore, renewed bool) error {
 	return err
 }
 
-// verifyEntries reads the log, starting at index from. Entries up to the snapshot may be missing, because a snapshot
-// from a leader can extend beyond the local log.
+// verifyEntries reads the log, starting at the given index. It tolerates missing entries up to the snapshot index, because a snapshot from
+// a leader can be ahead of the local log.
 func verifyEntries(l checkedLog, from, snapshot uint64) (entries int, err error) {
 	err = readable(func() error {
 		last, err := l.LastIndex()
@@ -161,12 +158,12 @@ func readable(read func() error) (err error) {
 	return read()
 }
 
-// openDatabase checks the file before it opens it. BoltDB panics on some corruption, and silently falls back to
-// an earlier transaction on other corruption.
+// openDatabase checks the file for corruption and then opens it. Given a corrupt file, BoltDB may panic or silently fall back to an earlier
+// transaction.
 func openDatabase(path string, options *bbolt.Options) (db *database, err error) {
 	if info, err := os.Stat(path); err == nil && info.Size() > 0 {
 		err := stable.CheckMetas(path)
-		if err == nil && !options.ReadOnly { // BoltDB walks all pages, and so may panic, only when it opens a file for writing
+		if err == nil && !options.ReadOnly { // only a writable open makes BoltDB walk all pages, which can panic
 			err = stable.CheckPages(path)
 		}
 		if errors.Is(err, log.ErrCorrupt) {

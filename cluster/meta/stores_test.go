@@ -114,7 +114,7 @@ func TestStoresDetectBitFlips(t *testing.T) {
 	closer.Close()
 }
 
-// Stores that replace corrupt ones do not count as existing data until resynchronization has begun.
+// Stores re-created after corruption do not count as existing data until resynchronization has begun.
 func TestReplacementStoresCountAsDataOnlyAfterResyncBegins(t *testing.T) {
 	for _, tt := range []struct {
 		stored  *pb.MetaLedger
@@ -173,7 +173,7 @@ func TestCorruptSnapshotLosesDataOnlyIfLogCannotRebuildIt(t *testing.T) {
 	}
 }
 
-// A snapshot from a leader can extend beyond the local log. The entries in the gap were never stored on this node.
+// A snapshot from a leader can be ahead of the local log, which leaves a gap. The entries in the gap were never stored on this node.
 func TestLogWithAGapBelowASnapshotIsIntact(t *testing.T) {
 	dir := t.TempDir()
 	st, closer, err := OpenStores(dir)

@@ -2,7 +2,7 @@ package meta
 
 import "testing"
 
-// Surplus groups are spread evenly, without moving replicas if possible.
+// Surplus groups are spread evenly. If possible, no replica moves.
 func TestSurplus(t *testing.T) {
 	group := func(id uint64, preferred string, others ...string) GroupInfo {
 		all := append([]string{preferred}, others...)

@@ -9,8 +9,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// firstUsers returns RabbitMQ's default user: the administrator guest, with the password guest and full permissions in
-// the vhost "/".
+// firstUsers returns RabbitMQ's default user. That is the administrator "guest", with the password "guest" and full permissions in the
+// vhost "/".
 func firstUsers() ([]auth.User, []auth.Permission, error) {
 	var salt [4]byte
 	if _, err := rand.Read(salt[:]); err != nil {

@@ -10,19 +10,18 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// visibility tracks what other nodes have applied. At most one query per node is in flight, however many
-// callers wait for that node.
+// visibility tracks the applied index of each other node. Callers waiting for the same node share a single in-flight query.
 type visibility struct {
 	timeout    time.Duration
 	conns      Conns
 	queries    chan appliedQuery
-	everywhere progress // every lease holder has applied this index
+	everywhere progress // index up to which every lease holder has applied the log
 
 	mu    sync.Mutex
 	nodes map[process]*remote
 }
 
-// process identifies one run of a node. After a restart, a node may have applied fewer entries.
+// process identifies one execution of a node. Progress is tracked per process, because a restart can lower a node's applied index.
 type process struct {
 	id    string
 	epoch uint64
@@ -40,7 +39,7 @@ type remote struct {
 	applied  uint64
 	want     uint64
 	inFlight bool
-	silent   bool          // a query timed out; until the node responds, callers wait only for its lease to expire
+	silent   bool          // set from a query timeout until the next response; callers then wait only for the node's lease to expire
 	changed  chan struct{} // closed and replaced when a query completes
 }
 
@@ -48,9 +47,9 @@ func newVisibility(conns Conns, timeout time.Duration) *visibility {
 	return &visibility{timeout: timeout, conns: conns, queries: make(chan appliedQuery), nodes: make(map[process]*remote)}
 }
 
-// AwaitVisible waits until every other registered node has applied the given committed index or no longer holds a lease from
-// before that commit. This takes at most VisibleTimeout, after which all such leases have expired (see Lease). It returns
-// ErrUnavailable if ctx ends first.
+// AwaitVisible waits until every other registered node has applied the given committed index. It also stops waiting for a node once that
+// node's leases from before the commit have expired. All such leases expire within VisibleTimeout, which bounds the wait (see Lease).
+// AwaitVisible returns ErrUnavailable if ctx ends first.
 func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
 	v := m.visibility
 	if index <= v.everywhere.now() {
@@ -95,8 +94,8 @@ func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
 	return nil
 }
 
-// awaitForgottenLeases waits until the lease of a node that has just been forgotten has
-// expired. Such a node may still be running, but it cannot get another lease.
+// awaitForgottenLeases waits for the lease of a recently forgotten node to expire. The node may still be running, but it cannot get another
+// lease.
 func (m *Meta) awaitForgottenLeases(ctx context.Context) error {
 	var expiry time.Time
 	m.fsm.view(func(*state) { expiry = m.fsm.shrunk.Add(leaseBound) })
@@ -110,7 +109,7 @@ func (m *Meta) awaitForgottenLeases(ctx context.Context) error {
 	return nil
 }
 
-// otherProcesses lists the other registered nodes, and those that appear to be running.
+// otherProcesses returns the processes of the other registered nodes, and the set of nodes that appear to be running.
 func (m *Meta) otherProcesses() (others []process, running map[string]bool) {
 	running = make(map[string]bool)
 	for _, mem := range m.cfg.Members() {
@@ -180,7 +179,7 @@ func (r *remote) missed(index uint64) {
 	r.silent = r.silent || r.applied < index
 }
 
-// request makes sure that a query for the index is in flight, or that the next query will cover it.
+// request ensures that either the in-flight query or the next query covers index.
 func (v *visibility) request(ctx context.Context, id string, r *remote, index uint64) {
 	r.mu.Lock()
 	r.want = max(r.want, index)

@@ -9,27 +9,27 @@ import (
 	"github.com/warrenmq/warren/cluster/log/stable"
 )
 
-// The keys under which hashicorp/raft stores a vote, in the order in which it sets them.
+// hashicorp/raft stores a vote under these keys, in this order.
 const (
 	keyVoteTerm      = "LastVoteTerm"
 	keyVoteCandidate = "LastVoteCand"
 )
 
-// A vote record is voteMarker, the term (8 bytes, big-endian) and the candidate.
+// A vote record consists of voteMarker, the term (8 bytes, big-endian) and the candidate.
 const (
-	voteMarker      = 0 // no node name starts with this byte
+	voteMarker      = 0 // a valid node name never starts with this byte
 	voteHeaderBytes = 1 + 8
 )
 
-// atomicVotes makes a vote atomic on a store that writes one key per transaction.
+// atomicVotes stores each vote atomically, although the underlying store writes only one key per transaction.
 //
-// Raft sets the vote's term and then its candidate. A crash in between would record a vote for the previous candidate in the new term, and
-// Raft would grant that vote again without comparing logs. So keyVoteCandidate stores a record with both the term and the candidate, and
-// reads of either key use that record.
+// Raft writes a vote's term first and its candidate second. A crash in between would pair the new term with the previous candidate. Raft
+// would then grant that candidate a vote without comparing logs. So keyVoteCandidate holds a record with both the term and the candidate,
+// and reads of either key use that record.
 //
-// keyVoteTerm is still written, because releases up to level 3 read both keys directly. After a downgrade, such a release takes the record
-// for an unknown candidate and grants no vote in that term. Its next vote overwrites the record with a plain candidate name, whose term is
-// in keyVoteTerm. If the record had its own key, that vote would leave it stale.
+// keyVoteTerm is still written, because releases up to level 3 read both keys directly. After a downgrade, the old release reads the record
+// as the name of an unknown candidate, so it grants no vote in that term. Its next vote replaces the record with a plain name and stores
+// the term in keyVoteTerm. This is why the record has no key of its own: the old release would leave such a key stale.
 //
 // Raft reads and writes votes on one goroutine.
 type atomicVotes struct{ raft.StableStore }
@@ -44,7 +44,7 @@ func (s atomicVotes) SetUint64(key []byte, value uint64) error {
 	return s.StableStore.SetUint64(key, value)
 }
 
-// convertBareCandidate converts an earlier release's vote to a vote record. It must run before keyVoteTerm is overwritten.
+// convertBareCandidate converts a vote stored by an earlier release into a vote record. Call it before overwriting keyVoteTerm.
 func (s atomicVotes) convertBareCandidate() error {
 	value, err := s.StableStore.Get([]byte(keyVoteCandidate))
 	switch {

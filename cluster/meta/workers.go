@@ -16,21 +16,21 @@ import (
 )
 
 const (
-	// workerFailover is how long gossip must report a node as down before its workers are moved.
+	// workerFailover is the delay before a dead node's workers are moved. Gossip must report the node as down for that whole time.
 	workerFailover = 2 * time.Second
-	// workerFenceWait is how long a worker's new owner waits for an unreachable old owner. An owner stops a worker when it sees the new
-	// assignment or has had no lease for FenceAfter. The extra 3 s allow the worker to stop.
+	// workerFenceWait is how long a worker's new owner waits for an unreachable old owner. The old owner stops the worker on seeing the new
+	// assignment, or after FenceAfter without a lease. The extra 3 s give the worker time to stop.
 	workerFenceWait = leaseBound + workerstate.FenceAfter + 3*time.Second
-	// workerStopWait is how long a new owner waits for a reachable old owner, which may be cleaning up a remote broker.
+	// workerStopWait is how long a new owner waits for a reachable old owner. The old owner may still be cleaning up on a remote broker.
 	workerStopWait = 30 * time.Second
-	// workerBalanceAfter is how long the set of eligible nodes must be stable before workers are rebalanced, so that a
-	// rolling restart does not move workers more often than necessary.
+	// workerBalanceAfter is the delay between the last change of the eligible nodes and a rebalance of the workers. It avoids unnecessary
+	// moves during a rolling restart.
 	workerBalanceAfter = 30 * time.Second
-	// workerLeaseWait is how long a node may go without requesting a lease before its runnable workers are moved. Such a node
-	// looks alive in gossip, but has stopped its workers because of a disk stall or an unreachable leader.
+	// workerLeaseWait is the time without a lease request after which a node's runnable workers are moved. Such a node looks alive in
+	// gossip, but it has stopped its workers because its disk is stalled or it cannot reach the leader.
 	workerLeaseWait = 2 * workerstate.FenceAfter
-	// workerExclusion is how long a node gets no workers after exceeding workerLeaseWait. A lease request ends the exclusion early, but a
-	// time limit is needed too, because a recovered node that is idle never requests a lease.
+	// workerExclusion is the time for which a node gets no workers after exceeding workerLeaseWait. A lease request ends the exclusion
+	// early. The time limit is for idle nodes, which do not request a lease even after they recover.
 	workerExclusion = 5 * time.Minute
 	// workerBatch is the maximum number of assignment commands that the leader puts in one log entry.
 	workerBatch = 1024
@@ -65,7 +65,7 @@ func (w *WorkerStore) Manage(wanted func() []workerstate.Wanted) {
 	w.Replan()
 }
 
-// Replan rechecks the assignments now instead of within the next second. It has an effect only on the meta leader.
+// Replan triggers an immediate check of the assignments, which are otherwise checked every second. It works only on the meta leader.
 func (w *WorkerStore) Replan() { w.m.wakeHousekeeping() }
 
 // Watch registers a callback that runs after assignments change. The callback must not block.
@@ -76,12 +76,12 @@ func (w *WorkerStore) Watch(changed func()) {
 	f.reassigned = append(f.reassigned, changed)
 }
 
-// Read passes this node's applied state to the callback, which must not retain the state or call back into Meta.
+// Read calls read with the locally applied state. The callback must not retain the state or call back into Meta.
 func (w *WorkerStore) Read(read func(*workerstate.State)) {
 	w.m.fsm.view(func(s *state) { read(s.workers) })
 }
 
-// Current reports whether this node holds the metadata lease, and keeps the lease in use. It does not block.
+// Current reports whether this node holds the metadata lease. It marks the lease as used, so that renewal continues. It does not block.
 func (w *WorkerStore) Current() bool {
 	if w.m.lease.Covers(time.Now()) {
 		return true
@@ -108,11 +108,11 @@ type workerTimers struct {
 	eligible      []workerstate.Process
 	eligibleSince time.Time
 	stopping      map[workerstate.Assignment]time.Time // when each assignment was first seen on a Stopping list
-	runnable      map[workerstate.Process]time.Time    // when each process began to own a runnable worker
+	runnable      map[workerstate.Process]time.Time    // time since which each process has owned a runnable worker
 	excluded      map[workerstate.Process]time.Time    // when each process was excluded for not renewing its lease
 }
 
-// assignWorkers brings the assignments in line with the definitions and the nodes.
+// assignWorkers updates the worker assignments to match the current definitions and nodes.
 func (t *leaderState) assignWorkers(ctx context.Context, v view) error {
 	store := &t.m.workers
 	list := store.wanted.Load()
@@ -141,7 +141,7 @@ func (t *leaderState) assignWorkers(ctx context.Context, v view) error {
 	return nil
 }
 
-// checkLeases excludes the processes that should be running workers and do not renew their leases.
+// checkLeases excludes a process from worker assignment if it owns runnable workers but has stopped renewing its lease.
 func (t *leaderState) checkLeases(s *workerstate.State, wanted []workerstate.Wanted) {
 	now, timers := time.Now(), &t.workers
 	if timers.excluded == nil {
@@ -182,7 +182,7 @@ func (t *leaderState) workerCluster(v view) workerstate.Cluster {
 	excluded := timers.isExcluded
 	if others := slices.DeleteFunc(slices.Clone(eligible), excluded); len(others) > 0 {
 		eligible = others
-	} else { // all nodes are excluded; assign workers to them anyway, in case one recovers
+	} else { // all nodes are excluded; assign the workers anyway, in case a node recovers
 		excluded = func(workerstate.Process) bool { return false }
 	}
 	if !slices.Equal(eligible, timers.eligible) {

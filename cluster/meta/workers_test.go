@@ -49,7 +49,7 @@ func TestWorkersNeedLevel3AndAreInTheSnapshot(t *testing.T) {
 	}
 }
 
-// This test never releases an assignment, which simulates hung workers.
+// To simulate hung workers, this test never releases an assignment.
 func TestNewWorkerOwnerWaitsUntilIsolatedOwnerIsFenced(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(knows(level.Third), "a", "b", "c")

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// Refused reports whether err means that another node rejects this node altogether, for example because of a wrong
-// cluster, a wrong certificate or a duplicate name.
+// Refused reports whether err is another node's refusal to admit this node. Possible causes include a wrong cluster, a wrong certificate
+// and a duplicate node name.
 func Refused(err error) bool { return status.Code(err) == codes.PermissionDenied }
 
 func refusal(format string, args ...any) error {
@@ -27,11 +27,11 @@ func refusal(format string, args ...any) error {
 type admission struct {
 	self      Identity
 	checkPeer func(state tls.ConnectionState, serverID string) error // nil without TLS
-	openCall  func(method string) bool                               // reports whether a method is served before there is a cluster ID
-	conns     *Conns                                                 // this node's outgoing connections; nil without transports
+	openCall  func(method string) bool                               // reports whether a method may be called without a cluster ID
+	conns     *Conns                                                 // this node's outgoing connections; nil if the server has no Raft transports
 
 	mu     sync.Mutex
-	byName map[string]*holder // needs no size limit, because only nodes that know the cluster secret get an entry
+	byName map[string]*holder // owner of each node name; no size limit, because only nodes with the cluster secret are added
 }
 
 // holder is the process that currently owns a node name. A second live node cannot take the name.
@@ -42,7 +42,7 @@ type holder struct {
 	conns    map[*inbound]struct{} // open connections over which the process has made calls
 }
 
-// admit checks one call. The first admitted call binds a connection to its caller.
+// admit checks the caller's identity for one RPC. The first admitted RPC on a connection binds the connection to that caller.
 func (a *admission) admit(ctx context.Context, method string) (Caller, error) {
 	c, ok := claimed(ctx)
 	if !ok {
@@ -159,7 +159,7 @@ func inboundOf(ctx context.Context) *inbound {
 	return info.in
 }
 
-// describe names a caller for log messages. It omits the port, which differs for each connection.
+// describe formats a caller for log messages. It omits the port, which differs for each connection.
 func describe(ctx context.Context, c Caller) string {
 	from := "an unknown address"
 	if p, ok := grpcpeer.FromContext(ctx); ok && p.Addr != nil {

@@ -54,7 +54,7 @@ func TestAlarmsAreSentWithHeartbeats(t *testing.T) {
 		if took := await(t, "the alarm", time.Second, h.says(a.id, 3)); took > 20*time.Millisecond {
 			t.Errorf("heard after %v, want it at once and not with the next beat", took)
 		}
-		for range 10 { // active alarms are resent, so that a receiver can expire them when they stop arriving
+		for range 10 { // active alarms are resent periodically, because receivers expire alarms that are not refreshed
 			time.Sleep(time.Second)
 			if passed := h.silence(a.id); passed > 1500*time.Millisecond {
 				t.Errorf("not repeated for %v", passed)

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// wantAllocations fails if a call of f allocates more objects or bytes than given, on average.
+// wantAllocations fails the test if an average call of f exceeds the given limit on allocated objects or bytes.
 func wantAllocations(t *testing.T, what string, objects, bytes int, f func()) {
 	t.Helper()
 	const runs = 100

@@ -16,15 +16,15 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// absentCheck is how often to check whether a request blocked on an unreachable peer is still needed.
+// absentCheck is the polling interval of a request that waits for an unreachable peer. Each poll checks if the request is still needed.
 const absentCheck = 200 * time.Millisecond
 
-// AppendEntries sends the requests that bypass the pipeline: heartbeats, the first requests to a follower, and those
-// after a failure.
+// AppendEntries sends a request outside the pipeline. Raft uses it for heartbeats, for the first requests to a follower, and after a
+// failure.
 //
-// If the peer is down, it waits instead of failing. Raft would back off for up to ten seconds, which would delay the
-// peer when it returns. The waiting request drops its entries and becomes an empty probe. When the probe succeeds, Raft
-// sends the entries again.
+// If the peer is down, AppendEntries waits instead of failing. After a failure, Raft backs off for up to ten seconds, so a restarted peer
+// would catch up late. The waiting request drops its entries and becomes an empty probe. When the probe succeeds, Raft sends the entries
+// again.
 func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, r *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if err := t.checkLeading(r.Term); err != nil {
 		return err
@@ -52,8 +52,8 @@ func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, r *raf
 	}
 }
 
-// prompt proposes a barrier, so that Raft immediately sends the missing entries to a peer that is reachable again. Otherwise
-// Raft would wait for the next proposal.
+// prompt proposes a Raft barrier after a peer becomes reachable again. The barrier makes Raft send the peer's missing entries immediately,
+// instead of with the next proposal.
 func (t *Transport) prompt() {
 	if r := t.raft.Load(); r != nil {
 		go r.Barrier(t.all.cfg.CallTimeout) // the goroutine exits once Raft has queued the barrier, or after the timeout
@@ -131,7 +131,7 @@ func (t *Transport) openAppend(id raft.ServerID) (appendStream, context.CancelFu
 	return stream, cancel, nil
 }
 
-// sendAppend sends a request unless the transport is closed. The stream itself may notice Close only later.
+// sendAppend sends a request unless the transport is closed. The check is needed because the gRPC stream may briefly outlive Close.
 func (t *Transport) sendAppend(stream appendStream, r *raft.AppendEntriesRequest) error {
 	if t.ctx.Err() != nil {
 		return ErrTransportClosed
@@ -144,14 +144,14 @@ func (t *Transport) sendAppend(stream appendStream, r *raft.AppendEntriesRequest
 	return nil
 }
 
-// errNotStored means that the follower's log matches the leader's, but its disk cannot store the entries.
+// errNotStored means that the follower could not write the entries to disk, although its log matches the leader's log.
 var errNotStored = errors.New("the entries could not be stored")
 
-// recordResponse converts a follower's response to r into Raft's type, and counts it toward the lease. The response has the
-// follower's last index from before it stored r.
+// recordResponse converts a follower's response into Raft's type and counts it toward the Raft lease. The last index in the response does
+// not yet include the entries of r.
 //
-// If the follower failed to store r, recordResponse returns an error. Raft would mistake that rejection for a log mismatch,
-// search further and further back for a matching entry, and finally send a snapshot that the follower does not need.
+// If the follower failed to store r, recordResponse returns an error instead of a rejection. Raft would mistake a rejection for a log
+// mismatch. It would search backward for a matching entry and finally send an unnecessary snapshot.
 func (t *Transport) recordResponse(id raft.ServerID, r *raft.AppendEntriesRequest,
 	sent time.Time, a *pb.RaftAppendAnswer, resp *raft.AppendEntriesResponse) error {
 	if a.Error != "" {
@@ -166,14 +166,13 @@ func (t *Transport) recordResponse(id raft.ServerID, r *raft.AppendEntriesReques
 		}
 		t.acknowledged(r.Term, id, sent, reached)
 	}
-	if !a.Success && a.Term == r.Term && !a.NoRetryBackoff { // not a log mismatch, for which Raft would have set NoRetryBackoff
+	if !a.Success && a.Term == r.Term && !a.NoRetryBackoff { // Raft sets NoRetryBackoff on a log mismatch, so this is a storage failure
 		return fmt.Errorf("node %s returned an error: %w", id, errNotStored)
 	}
 	return nil
 }
 
-// Append serves one leader's stream for one group. It reads and decodes the next request while Raft processes the
-// previous one.
+// Append serves a gRPC stream from one group's leader. It reads and decodes the next request while Raft processes the current request.
 func (ts *Transports) Append(stream pb.Raft_AppendServer) error {
 	ctx := stream.Context()
 	md, _ := metadata.FromIncomingContext(ctx)

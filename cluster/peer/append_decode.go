@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	maxRequestBytes   = maxMessageBytes // total size of all chunks of one request
+	maxRequestBytes   = maxMessageBytes // maximum total size of the chunks of one request
 	maxRequestEntries = 1024            // the maximum that hashicorp/raft allows
 )
 
 var errMalformed = errors.New("malformed append request")
 
-// appendChunk is an incoming RaftAppendChunk. It references its data in gRPC's buffers instead of copying it.
+// appendChunk is an incoming RaftAppendChunk. To avoid a copy, its data stays in gRPC's buffers.
 type appendChunk struct {
 	data mem.BufferSlice
 	more bool
@@ -84,7 +84,7 @@ type appendAssembler struct {
 	bytes int
 }
 
-// add takes ownership of a chunk. After the last chunk of a request, it returns the request.
+// add takes ownership of a chunk. If the chunk completes a request, add returns that request.
 func (a *appendAssembler) add(c *appendChunk) (*raft.AppendEntriesRequest, error) {
 	a.bytes += c.data.Len()
 	a.data = append(a.data, c.data...)
@@ -103,8 +103,8 @@ func (a *appendAssembler) reset() {
 	a.data, a.bytes = nil, 0
 }
 
-// decodeAppend decodes a RaftAppendRequest. Each payload is copied once, into its own allocation, because the log
-// retains some payloads longer than others.
+// decodeAppend decodes a RaftAppendRequest. It copies each payload once, into a separate allocation. With a shared allocation, one payload
+// retained by the log would keep all the payloads in memory.
 func decodeAppend(data mem.BufferSlice) (*raft.AppendEntriesRequest, error) {
 	r := fieldReader{r: data.Reader()}
 	defer r.r.Close()

@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	chunkBytes   = 1 << 20 // maximum part of a request in one gRPC message
+	chunkBytes   = 1 << 20 // maximum number of request bytes per gRPC message
 	requestBytes = 4 << 20 // maximum entry data per request; a single entry may exceed it
 	inlineBytes  = 1 << 10 // payloads up to this size are copied next to their headers
-	headBytes    = 96      // upper bound for the fields around one entry's payload
+	headBytes    = 96      // maximum encoded size of an entry, excluding its payload
 )
 
 // splitAppend splits a request that exceeds requestBytes into consecutive parts. The request succeeds if its last part
@@ -64,8 +64,8 @@ func (f *appendFrame) MarshalFrame() mem.BufferSlice {
 // UnmarshalFrame is never called, because this type is only sent.
 func (f *appendFrame) UnmarshalFrame(mem.BufferSlice) error { return errMalformed }
 
-// encodeAppend writes r as the chunks of one RaftAppendRequest. Payloads are not
-// copied: the frames point to the entries' data, which is immutable.
+// encodeAppend encodes r as a RaftAppendRequest, split into chunks. The frames point to the entries' payloads instead of copying them. This
+// is safe because payloads are immutable.
 func encodeAppend(r *raft.AppendEntriesRequest) []*appendFrame {
 	size := headBytes
 	for _, e := range r.Entries {
@@ -88,7 +88,7 @@ func encodeAppend(r *raft.AppendEntriesRequest) []*appendFrame {
 // frameWriter builds frames. It copies small fields into a presized arena and references payloads without copying.
 type frameWriter struct {
 	arena  []byte
-	from   int // start of the arena bytes that are not in a frame yet
+	from   int // offset of the first arena byte not yet added to a frame
 	frames []*appendFrame
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 )
 
-// led is a follower for which the test acts as the leader. Its log starts with the configuration, at index 1 in term 1.
+// led is a follower driven by the test, which acts as the leader. The follower's first entry is the configuration (index 1, term 1).
 type led struct {
 	*member
 	t    *testing.T
@@ -27,7 +27,7 @@ func startLed(t *testing.T) led {
 	})}
 }
 
-// take sends entries with the given terms after index prev, and reports whether the follower accepted them.
+// take sends one entry per element of terms, starting at index prev+1. It reports whether the follower accepted the entries.
 func (l led) take(term, prev, prevTerm, commit uint64, terms ...uint64) bool {
 	l.t.Helper()
 	r := &raft.AppendEntriesRequest{Term: term, PrevLogEntry: prev, PrevLogTerm: prevTerm, LeaderCommitIndex: commit}
@@ -70,7 +70,7 @@ func TestProbeDoesNotCommitUnmatchedEntriesFromEarlierLeader(t *testing.T) {
 	})
 }
 
-// After missing some responses, a leader resends from an entry that the follower has already compacted into a snapshot.
+// The leader misses some responses and resends old entries. The follower has already compacted them into a snapshot.
 func TestLogMatchingSkipsAppliedEntries(t *testing.T) {
 	for _, c := range []struct {
 		name  string

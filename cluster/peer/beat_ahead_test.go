@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cluster/tick"
 )
 
-// queuedBeats counts the heartbeats from m to a peer that are waiting for the next batch.
+// queuedBeats returns the number of heartbeats queued for m's next batch to the given peer.
 func queuedBeats(t *testing.T, m *member, to string) int {
 	t.Helper()
 	synctest.Wait()

@@ -45,7 +45,7 @@ func (t *Transport) beat(id raft.ServerID, r *raft.AppendEntriesRequest, resp *r
 			return o.err
 		case !o.answer.Known:
 			return fmt.Errorf("%w: group %d, %s", errNotFollowing, t.group, id)
-		case o.answer.Term > r.Term: // return an error, because Raft treats any heartbeat response as contact and keeps leading
+		case o.answer.Term > r.Term: // return an error, because Raft would count a response as contact and keep leading
 			return fmt.Errorf("%w: group %d, %s", errStaleTerm, t.group, id)
 		}
 		resp.RPCHeader, resp.Term, resp.LastLog, resp.Success = header(string(id)), o.answer.Term, o.answer.LastLog, o.answer.Success
@@ -64,13 +64,13 @@ func (t *Transport) beat(id raft.ServerID, r *raft.AppendEntriesRequest, resp *r
 	}
 }
 
-// serveBeat responds to a heartbeat without waiting for Raft, because the link carries the heartbeats of all groups and this group's main
-// loop may be blocked on its disk.
+// serveBeat responds to a heartbeat without waiting for Raft. This group's main loop may be blocked on the disk, and waiting would delay
+// the heartbeats of all other groups on the link.
 //
-// It does not use hashicorp/raft's heartbeat handler. That handler changes the term and the state concurrently with the main loop, which
-// may then store a proposal under another leader's term. Checking the term first would not help: the main loop can start an election right
-// after the check. So only the main loop processes heartbeats. The transport acknowledges a heartbeat only if this node is already a
-// follower in that term, because such a heartbeat changes no state. The leader resends unacknowledged heartbeats.
+// serveBeat does not use hashicorp/raft's heartbeat handler, which changes the term and the state concurrently with the main loop. The main
+// loop could then store a proposal under another leader's term. Checking the term first would not help, because the main loop can start an
+// election right after the check. So only the main loop processes heartbeats. The transport acknowledges a heartbeat only if this node is
+// already a follower in the heartbeat's term. Such a heartbeat changes no state. The leader resends unacknowledged heartbeats.
 func (t *Transport) serveBeat(leader string, b *pb.RaftBeat) *pb.RaftBeatAnswer {
 	r := t.raft.Load()
 	if r == nil || t.checkRecoveryEpoch(b.Term) != nil {
@@ -91,8 +91,8 @@ func (t *Transport) serveBeat(leader string, b *pb.RaftBeat) *pb.RaftBeatAnswer 
 	return &pb.RaftBeatAnswer{Known: true, Success: true, Term: b.Term, LastLog: r.LastIndex()}
 }
 
-// forwardBeat passes a heartbeat to Raft's main loop without blocking. While the loop is busy, one
-// heartbeat waits for it and later ones are dropped.
+// forwardBeat passes a heartbeat to Raft's main loop without blocking. While the loop is busy, one heartbeat is queued and further
+// heartbeats are dropped.
 func (t *Transport) forwardBeat(leader string, term uint64) {
 	if !t.beatWaiting.CompareAndSwap(false, true) {
 		return

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 )
 
-// heartbeat sends one heartbeat of a term, waiting for the link if necessary.
+// heartbeat sends one heartbeat with the given term. If necessary, it waits for the link to come up.
 func heartbeat(t *testing.T, from *Transport, to string, term uint64) (resp raft.AppendEntriesResponse, err error) {
 	t.Helper()
 	await(t, "a link", 5*time.Second, func() bool {
@@ -22,7 +22,7 @@ func heartbeat(t *testing.T, from *Transport, to string, term uint64) (resp raft
 	return resp, err
 }
 
-// blockMainLoop stops Raft's main loop, as a stalled disk does, until resume is called.
+// blockMainLoop simulates a disk stall by blocking Raft's main loop until resume is called.
 func blockMainLoop(m *member) (resume func()) {
 	response := make(chan raft.RPCResponse)
 	m.transport.consumer <- raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: header("a@1")}, RespChan: response}

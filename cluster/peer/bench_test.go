@@ -46,8 +46,8 @@ func loopbackNodes(b testing.TB, options ...func(id string) nodeOption) []*node 
 	return nodes
 }
 
-// BenchmarkReplicate proposes batches of 64 messages of 1 KiB. Each group has three in-process nodes with real sockets
-// and an in-memory log. The CPU time per proposal covers all three nodes, including Raft.
+// BenchmarkReplicate proposes batches of 64 messages, 1 KiB per message. Each group has three in-process nodes with real sockets and an
+// in-memory log. The reported CPU time per proposal is the total for all three nodes and includes Raft.
 func BenchmarkReplicate(b *testing.B) {
 	tls := func(id string) nodeOption { return withSecret(b, id, "the cluster's long secret") }
 	for _, mode := range []string{"plain", "tls"} {
@@ -100,8 +100,7 @@ func replicate(b *testing.B, leader *member) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "proposals/s")
 }
 
-// BenchmarkIdle reports the CPU of three idle nodes with 13 groups, in percent
-// of a core for each node.
+// BenchmarkIdle runs three idle nodes with 13 groups. It reports the CPU usage per node as a percentage of one core.
 func BenchmarkIdle(b *testing.B) {
 	nodes := loopbackNodes(b)
 	for g := range uint64(13) {

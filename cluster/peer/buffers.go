@@ -11,8 +11,8 @@ import (
 // maxPooledShift is the binary logarithm of the size of the largest pooled buffer.
 const maxPooledShift = 20
 
-// bufferPool is a mem.BufferPool with one size class for each power of two. Unlike gRPC's default pool, it does
-// not clear a buffer before reuse, so the caller must overwrite every byte that it passes on.
+// bufferPool is a mem.BufferPool with one size class for each power of two. Unlike gRPC's default pool, it does not zero reused buffers, so
+// the caller must overwrite every byte that it uses.
 type bufferPool struct {
 	classes [maxPooledShift + 1]sync.Pool
 }
@@ -37,7 +37,7 @@ func (p *bufferPool) Get(length int) *[]byte {
 	return &b
 }
 
-// Put takes back a buffer that is no longer referenced.
+// Put returns a buffer to the pool. The buffer must no longer be referenced.
 func (p *bufferPool) Put(b *[]byte) {
 	if size := cap(*b); size > 0 && size <= 1<<maxPooledShift {
 		p.classes[bits.Len(uint(size))-1].Put(b)

@@ -10,18 +10,18 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Framed is a message that implements its own protobuf encoding, to avoid copying large payloads through a single
-// buffer. All other messages use generated code.
+// Framed is a message with its own protobuf encoding, which avoids copying large payloads into one contiguous buffer. All other messages
+// use generated code.
 type Framed interface {
-	// MarshalFrame returns the encoding. The referenced memory must not change until it is sent, and gRPC does not
-	// report when that is.
+	// MarshalFrame returns the encoded message. The referenced memory must not change until gRPC has sent it. gRPC does not signal the end
+	// of the send.
 	MarshalFrame() mem.BufferSlice
-	// UnmarshalFrame decodes data, which the caller owns. To retain it, take a reference.
+	// UnmarshalFrame decodes data. The caller owns data, so an implementation must take a reference to retain it.
 	UnmarshalFrame(data mem.BufferSlice) error
 }
 
-// codec is gRPC's protobuf codec with faster paths for Framed messages and for the messages that carry bodies
-// between an edge and a leader.
+// codec extends gRPC's protobuf codec with fast paths. They cover Framed messages and the transfer of message bodies between an edge and a
+// leader.
 type codec struct{ generated encoding.CodecV2 }
 
 // Codec returns the gRPC codec for traffic between nodes.

@@ -43,7 +43,7 @@ func randomRequest(rng *rand.Rand) *raft.AppendEntriesRequest {
 	return r
 }
 
-// travel encodes r and decodes it from buffers of random sizes, as gRPC may split them.
+// travel encodes r and decodes it again. To imitate gRPC, it splits the encoding into buffers of random sizes.
 func travel(t testing.TB, rng *rand.Rand, r *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	t.Helper()
 	var assembler appendAssembler

@@ -30,17 +30,17 @@ type conn struct {
 	id     string
 	grpc   *grpc.ClientConn
 	link   *link
-	cancel context.CancelFunc // stops the hold and route goroutines; nil before Run
+	cancel context.CancelFunc // stops the goroutines that run conn.hold and conn.route; nil before Run
 
 	epoch   atomic.Uint64 // the peer's process epoch on the latest link
-	trusted atomic.Bool   // the link has been up since the peer was last reported as a suspect
+	trusted atomic.Bool   // set when the link comes up, cleared when the peer is reported as a suspect
 
 	reporting sync.Mutex         // serializes link-up and peer-dead notifications
-	wasUp     bool               // the link has been up since the peer was last reported dead
-	unwatch   context.CancelFunc // ends the watchProcess of the latest link
+	wasUp     bool               // set when the link comes up, cleared when the peer is reported dead
+	unwatch   context.CancelFunc // stops the watchProcess goroutine of the latest link
 
 	mu         sync.Mutex
-	via        string             // the relay's ServerID, or direct
+	via        string             // the relay's ServerID, or the constant direct if there is no relay
 	cancelDial context.CancelFunc // cancels the latest dial
 	raw        net.Conn           // the most recently dialed connection
 }
@@ -53,7 +53,7 @@ func (c *conn) close() {
 	c.link.down(ErrClosed)
 }
 
-// dial is how gRPC reaches the peer, over the path that the router has chosen.
+// dial is gRPC's dialer for the peer. It uses the path chosen by the router.
 func (c *conn) dial(ctx context.Context, _ string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -121,8 +121,8 @@ func (c *conn) switchPath(relayID string) {
 	c.redial()
 }
 
-// redial cancels the backoff after a failed dial. In any other connection state it does nothing, to avoid a data race that would crash the
-// process: ResetConnectBackoff reads a map without a lock while gRPC may be writing to it.
+// redial cancels the backoff after a failed dial. In other connection states it does nothing, because ResetConnectBackoff reads a map
+// without a lock. In those states gRPC may be writing to the map, and the race would crash the process.
 func (c *conn) redial() {
 	if c.grpc.GetState() == connectivity.TransientFailure {
 		c.grpc.ResetConnectBackoff()
@@ -149,8 +149,7 @@ func (c *conn) unary(ctx context.Context, method string, req, reply any, cc *grp
 	return err
 }
 
-// stream is the interceptor for new streams. It returns refusals to the caller without logging them, because the link to the
-// peer gets the same refusal and logs it.
+// stream is the interceptor for new gRPC streams. It does not log refusals, because the link to the peer gets the same refusal and logs it.
 func (c *conn) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string,
 	open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	return open(c.outgoing(ctx), desc, cc, method, opts...)
@@ -171,13 +170,13 @@ func (c *conn) hold(ctx context.Context) {
 		case Refused(err):
 			c.conns.noteRefusal(c.id, err)
 			wait.Sleep(ctx, refusedPause)
-		case stood < retryPause: // a link that was up for longer is redialed at once, to detect a peer's exit quickly
+		case stood < retryPause: // pause only after a short-lived link, since an immediate redial detects a peer's exit sooner
 			wait.Sleep(ctx, retryPause)
 		}
 	}
 }
 
-// linkOnce runs the link until it breaks, and returns how long it was up.
+// linkOnce runs the link until it breaks, and returns the link's uptime.
 func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error) {
 	ctx, cancel := context.WithCancel(running)
 	defer cancel()
@@ -191,7 +190,7 @@ func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error
 	if err != nil {
 		return 0, err
 	}
-	if len(header.Get(keyNode)) == 0 { // no header means that the peer refused the link; Recv returns the reason
+	if len(header.Get(keyNode)) == 0 { // a missing header means that the peer refused the link; Recv returns the reason
 		_, err = stream.Recv()
 		if other := stream.Trailer().Get(keyNode); len(other) == 1 && other[0] != c.id && security.NodeName(other[0]) == security.NodeName(c.id) {
 			c.reporting.Lock()
@@ -199,7 +198,7 @@ func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error
 			c.reporting.Unlock()
 		}
 		if epoch, _ := strconv.ParseUint(strings.Join(stream.Trailer().Get(keyEpoch), ""), 10, 64); Refused(err) && epoch < c.conns.knownProcess(c.id).epoch {
-			c.breakConn() // a stale process responded; redial to reach the current one at its new address
+			c.breakConn() // a stale process responded; redial to reach the current process at its new address
 		}
 		return 0, err
 	}
@@ -208,7 +207,7 @@ func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error
 		return 0, fmt.Errorf("epoch of node %s: %w", c.id, err)
 	}
 	if newest := c.conns.knownProcess(c.id).epoch; epoch < newest {
-		c.breakConn() // check here too, because a stale process of an older release accepts the link
+		c.breakConn() // the caller must check too, because a stale process running an older release accepts the link
 		return 0, refusal("stale process of node %s at this address: it has epoch %d, but the current epoch is %d", c.id, epoch, newest)
 	}
 	began := time.Now()
@@ -220,7 +219,7 @@ func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error
 	return time.Since(began), err
 }
 
-// linkUp notifies watchers of a new link to the peer process with the given epoch, and starts watching for its exit.
+// linkUp notifies watchers of a new link and starts watching for the peer's exit. epoch is the peer's process epoch.
 func (c *conn) linkUp(ctx context.Context, epoch uint64) {
 	c.reporting.Lock()
 	defer c.reporting.Unlock()
@@ -228,7 +227,7 @@ func (c *conn) linkUp(ctx context.Context, epoch uint64) {
 		c.unwatch()
 	}
 	restarted := c.epoch.Swap(epoch) != epoch
-	c.link.up() // before c.died, so that watchers see the link up and know that the peer restarted
+	c.link.up() // must precede c.died, because watchers recognize a restart by the link being up
 	if restarted {
 		c.died()
 	}

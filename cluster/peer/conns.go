@@ -33,13 +33,13 @@ type Resolver interface {
 type ConnsConfig struct {
 	Identity Identity
 	Resolver Resolver
-	// TLS returns the client configuration for a peer, which must verify the peer's identity. The default is plaintext,
-	// which is only for loopback.
+	// TLS returns the client configuration for a peer. The configuration must verify the peer's identity. If TLS is nil, connections use
+	// plaintext, which is safe only on loopback.
 	TLS func(serverID string) *tls.Config
 	// Dial opens a stream connection; default TCP.
 	Dial func(ctx context.Context, hostPort string) (net.Conn, error)
-	// Responds, if set, reports whether a peer responds over another channel, such as gossip. A responding peer is not
-	// reported dead. Responds should return within 700 ms, or it delays failure detection.
+	// Responds, if set, reports whether a peer is reachable by other means, such as gossip. A reachable peer is not reported dead. A call
+	// that takes more than 700 ms delays failure detection.
 	Responds func(ctx context.Context, serverID string) bool
 	// Clock, if set, supplies the time for heartbeat responses, and receives the peers' clock readings.
 	Clock  *clustertime.Clock
@@ -57,13 +57,13 @@ func (c *ConnsConfig) Validate() error {
 	return nil
 }
 
-// Conns maintains one connection to each peer. A broken connection is redialed immediately, and then with a backoff
-// from 50 ms to 1 s. A peer that cannot be reached directly is reached through another member (route.go).
+// Conns maintains one connection to each peer. A broken connection is redialed immediately, and further attempts back off from 50 ms to 1
+// s. If the direct path to a peer fails, another member relays the connection (route.go).
 type Conns struct {
 	cfg       ConnsConfig
 	notices   *notices
 	fence     fence
-	admission atomic.Pointer[admission] // shared with this node's server; nil before serve
+	admission atomic.Pointer[admission] // shared with this node's server; nil until serve is called
 
 	mu     sync.Mutex
 	peers  map[string]*conn
@@ -80,8 +80,7 @@ type Conns struct {
 	}
 }
 
-// NewConns returns a node's connection pool. It dials nothing before the first call of Conn, and maintains links only
-// during Run.
+// NewConns returns a node's connection pool. The pool does not dial until Conn is called, and maintains links only during Run.
 func NewConns(cfg ConnsConfig) (*Conns, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -98,7 +97,7 @@ func NewConns(cfg ConnsConfig) (*Conns, error) {
 	return &Conns{cfg: cfg, notices: newNotices(cfg.Logger), fence: fence{done: make(chan struct{})}, peers: make(map[string]*conn)}, nil
 }
 
-// serve registers the relay service, and lets cs and the server share their knowledge of which process runs as each peer. It is called
+// serve registers the relay service. It also connects cs with the server, so that both know the current process of each peer. Call it
 // before the server runs.
 func (cs *Conns) serve(server *Server) {
 	pb.RegisterRelayServer(server, &relay{conns: cs, slots: make(chan struct{}, maxTunnels)})
@@ -137,7 +136,7 @@ func (cs *Conns) Run(ctx context.Context) error {
 	return nil
 }
 
-// start starts the goroutines that maintain c. The caller holds cs.mu, and cs.run is set.
+// start starts the goroutines that maintain c. The caller must hold cs.mu, and cs.run must be set.
 func (cs *Conns) start(c *conn) {
 	ctx, cancel := context.WithCancel(cs.run)
 	c.cancel = cancel
@@ -184,7 +183,7 @@ func (cs *Conns) conn(serverID string) (*conn, error) {
 	return c, nil
 }
 
-// baseOptions are shared by a peer's main connection and its probes.
+// baseOptions returns the dial options shared by a peer's main connection and its probe connections.
 func (cs *Conns) baseOptions(serverID string, dial func(context.Context, string) (net.Conn, error), handshakeFailed func(error)) []grpc.DialOption {
 	var config *tls.Config
 	if cs.cfg.TLS != nil {
@@ -241,8 +240,7 @@ func (cs *Conns) Forget(serverID string) {
 	}
 }
 
-// TellAlarms sends this node's resource alarms to all peers, immediately and then with every heartbeat, at
-// least once a second.
+// TellAlarms sends this node's resource alarms to all peers immediately. Each heartbeat then repeats them, at least once a second.
 func (cs *Conns) TellAlarms(alarms uint32) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -259,8 +257,8 @@ func (cs *Conns) Watch(f func(serverID string, up bool)) {
 	cs.watchers.up = append(cs.watchers.up, f)
 }
 
-// WatchDead calls f when a peer's process is known to be gone; death.go lists the evidence. If the
-// peer has already restarted, Up is true during the call. f must not block.
+// WatchDead calls f when a peer's process is known to have exited. See death.go for the criteria. If the peer has already restarted, Up
+// reports true during the call. f must not block.
 func (cs *Conns) WatchDead(f func(serverID string)) {
 	cs.watchers.Lock()
 	defer cs.watchers.Unlock()

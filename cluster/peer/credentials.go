@@ -23,7 +23,7 @@ type authInfo struct {
 
 func (a *authInfo) GetCommonAuthInfo() credentials.CommonAuthInfo { return a.CommonAuthInfo }
 
-// inbound is a connection that another node opened to this one.
+// inbound is an incoming connection from another node.
 type inbound struct {
 	state *tls.ConnectionState // nil without TLS
 	raw   net.Conn
@@ -104,8 +104,8 @@ func (c *serverCredentials) Clone() credentials.TransportCredentials {
 	return &clone
 }
 
-// interrupted reports whether a handshake failed because the connection closed or timed out, as happens when a probe is
-// abandoned or a peer exits. Such a failure does not indicate a certificate problem.
+// interrupted reports whether a handshake failed because the connection closed or timed out. That happens when a probe is abandoned or a
+// peer exits, and does not indicate a certificate problem.
 func interrupted(err error) bool {
 	for _, cause := range []error{io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed, os.ErrDeadlineExceeded, syscall.ECONNRESET, syscall.EPIPE} {
 		if errors.Is(err, cause) {
@@ -116,7 +116,7 @@ func interrupted(err error) bool {
 	return socketError
 }
 
-// closed releases the connection's claim on its caller's node name.
+// closed is called when a connection closes. The connection then no longer reserves the peer's node name.
 func (a *admission) closed(in *inbound) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -127,7 +127,7 @@ func (a *admission) closed(in *inbound) {
 	}
 }
 
-// trackedConn runs a callback the first time that it is closed.
+// trackedConn runs a callback on the first call to Close.
 type trackedConn struct {
 	net.Conn
 	once   sync.Once

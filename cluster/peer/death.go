@@ -9,39 +9,39 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// A refused connection does not prove that a process has died: firewalls and restarting proxies refuse connections too. There are therefore
-// two verdicts. Both rely on a witness: another member that dials the peer on this node's behalf.
+// A refused connection does not prove that a process has died, because firewalls and restarting proxies refuse connections too. This file
+// therefore distinguishes a suspect peer from a dead peer. Both verdicts need a witness: another member that dials the peer for this node.
 //
-// A peer is a suspect as soon as it refuses both this node and a witness. That only starts elections, which are safe at any time (see
-// lease_wait.go).
+// A peer is a suspect as soon as it refuses connections from both this node and a witness. A suspicion only starts elections, which are
+// safe at any time (see lease_wait.go).
 //
-// Declaring a peer dead deletes its exclusive queues and requeues its consumers' messages. A peer is dead only if another process responds
-// in its place or all of the following hold:
+// Declaring a peer dead deletes its exclusive queues and requeues its consumers' messages. A peer is dead if another process responds in
+// its place. Otherwise, all of the following must be true:
 //
-//  1. The sentinel, an idle connection to the peer, was closed no later than the link failed. The kernel
-//     closes all sockets of a process that exits. A firewall only reacts to packets, so it leaves the
-//     sentinel open.
-//  2. The peer does not respond to gossip, which does not pass through a TCP proxy.
-//  3. After deathWait, the peer still refuses this node and a witness, no other witness reaches
-//     it, and it has no connection to this node.
+//  1. The sentinel closed when the link failed, or earlier. The sentinel is an idle connection to the peer.
+//     When a process exits, the kernel closes all its sockets. A firewall only reacts to packets, so it
+//     leaves an idle connection open.
+//  2. The peer does not respond to gossip. Gossip bypasses any TCP proxy.
+//  3. After deathWait, the peer still refuses connections from this node and from a witness. No other witness
+//     reaches the peer, and the peer has no connection to this node.
 //
-// Any other failure is left to the timeouts for a silent node.
+// All other failures are detected by the timeouts for an unresponsive node.
 
 const (
 	deathWait      = 700 * time.Millisecond
-	sentinelSlack  = 500 * time.Millisecond // the sentinel may close this long after the link fails and still indicate an exit
+	sentinelSlack  = 500 * time.Millisecond // the sentinel indicates an exit only if it closes at most this long after the link fails
 	sentinelPause  = time.Second            // delay before reopening a sentinel
 	witnessTimeout = time.Second
 )
 
-// suspect notifies watchers that the peer refuses connections, at most once per link failure.
+// suspect tells watchers that the peer refuses connections. It does so at most once per link failure.
 func (c *conn) suspect() {
 	if c.trusted.CompareAndSwap(true, false) {
 		c.conns.notifySuspect(c.id)
 	}
 }
 
-// died reports, once, that the process at the other end of the last link is gone. c.reporting is held.
+// died reports the exit of the peer process that served the latest link, at most once. The caller must hold c.reporting.
 func (c *conn) died() {
 	if c.wasUp {
 		c.wasUp = false
@@ -65,7 +65,7 @@ func (c *conn) watchProcess(ctx context.Context) {
 	}
 }
 
-// sentinelClosed opens a sentinel, waits until it closes, and reports whether the close suggests that the peer exited.
+// sentinelClosed opens a sentinel connection and waits until it closes. It reports whether the likely cause is the peer's exit.
 func (c *conn) sentinelClosed(ctx context.Context) bool {
 	sentinel, err := c.connect(ctx, direct)
 	if err != nil {

@@ -14,12 +14,12 @@ import (
 // ErrNotExpelled means that a replica could not be demoted to a non-voter at this time.
 var ErrNotExpelled = errors.New("this node was not demoted to non-voter")
 
-// OnExpel sets the function that demotes a replica while this node leads the group. The function must return
-// when the demotion is committed.
+// OnExpel sets the function that demotes a replica. f is used while this node leads the group, and must block until the demotion is
+// committed.
 func (t *Transport) OnExpel(f func(serverID string) error) { t.demote.Store(&f) }
 
-// Expel asks a node, which may be the group's leader, to demote this node to a non-voter. It returns nil when
-// the demotion is committed.
+// Expel asks a peer to demote this node to a non-voter. Only the group's leader can do so. A nil error means that the demotion is
+// committed.
 func (ts *Transports) Expel(ctx context.Context, peer string, group uint64) error {
 	c, err := ts.cfg.Conns.conn(peer)
 	if err != nil {
@@ -35,7 +35,7 @@ func (ts *Transports) Expel(ctx context.Context, peer string, group uint64) erro
 	return nil
 }
 
-// demoteService serves the Expel RPC. It is a separate type because Transports.Expel is the client side.
+// demoteService serves the Expel RPC. It is a separate type because the client side already uses the name Transports.Expel.
 type demoteService struct{ *Transports }
 
 func (s demoteService) Expel(ctx context.Context, r *pb.RaftExpelRequest) (*pb.RaftExpelAnswer, error) {
@@ -59,7 +59,7 @@ func (s demoteService) Expel(ctx context.Context, r *pb.RaftExpelRequest) (*pb.R
 	return &pb.RaftExpelAnswer{Expelled: true}, nil
 }
 
-// forget drops a peer's log position, because the peer starts over with a new log.
+// forget drops a peer's log position. It is called when the peer starts over with a new log.
 func (p *progress) forget(peer string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

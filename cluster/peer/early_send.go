@@ -9,18 +9,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// hashicorp/raft stores new entries on the leader first and replicates them afterward, so a commit takes two
-// disk syncs in a row. An early send overlaps the two (Raft thesis, section 10.2.1): the entries go to the
-// followers just before the leader stores them.
+// hashicorp/raft stores new entries on the leader before replicating them, so a commit takes two disk syncs in a row. An early send makes
+// the syncs overlap (Raft thesis, section 10.2.1). It sends the entries to the followers just before the leader stores them.
 //
-// Raft does not know about it. A follower's response stays unread until Raft asks to replicate the same
-// entries, which it does only after the leader has synced them. So an entry commits no earlier than its
-// leader and enough followers have it on disk.
+// Raft is unaware of the early send. The transport holds back the follower's response until Raft asks to replicate the same entries. By
+// that time the leader has synced them. So an entry still commits only after the leader and enough followers have it on disk.
 //
-// A follower may thus hold an entry that the leader never stores. That is safe, because a leader that fails
-// to store an entry, or crashes, does not lead in that term again. No other entry gets the same index and term.
+// If the leader crashes or its write fails, a follower may hold an entry that the leader never stored. That is safe, because the leader
+// never leads in that term again. So no other entry gets the same index and term.
 
-// earlySendBytes limits an early send to one gRPC message, which an idle stream accepts without blocking.
+// earlySendBytes limits an early send to one gRPC message. An idle gRPC stream accepts one message without blocking.
 const earlySendBytes = chunkBytes / 2
 
 // pipelines are a transport's open pipelines.
@@ -47,9 +45,9 @@ func (ps *pipelines) list() []*pipeline {
 	return ps.open
 }
 
-// SendEarly replicates entries just before the leader stores them. It sends only to followers that have acknowledged all
-// earlier entries, and does nothing unless this node is the leader. It must be called from Raft's main loop, where the term
-// cannot change, and it does not wait for the network.
+// SendEarly replicates entries just before the leader stores them. It skips followers with unacknowledged earlier entries, and does nothing
+// unless this node is the leader. It does not wait for the network. Call it only from Raft's main loop, so that the term cannot change
+// during the call.
 func (t *Transport) SendEarly(entries []*raft.Log) {
 	r := t.raft.Load()
 	if r == nil || r.State() != raft.Leader || !maySendEarly(entries) {
@@ -70,7 +68,8 @@ func (t *Transport) SendEarly(entries []*raft.Log) {
 	}
 }
 
-// maySendEarly rejects membership changes, because they would take effect on a follower before the leader has stored them.
+// maySendEarly reports whether entries qualify for an early send. A membership change does not qualify, because it would take effect on a
+// follower before the leader has stored it.
 func maySendEarly(entries []*raft.Log) bool {
 	size := 0
 	for _, e := range entries {
@@ -82,8 +81,8 @@ func maySendEarly(entries []*raft.Log) bool {
 	return len(entries) > 0
 }
 
-// sendEarly sends entries to the follower and reports whether it did. It skips a busy pipeline, because that follower's disk
-// sync already overlaps with the leader's.
+// sendEarly tries to send entries to the follower and reports whether it succeeded. It skips a busy pipeline, because in that case the
+// follower's and the leader's disk syncs already overlap.
 func (p *pipeline) sendEarly(term, commitIndex uint64, entries []*raft.Log) bool {
 	if !p.sending.TryLock() {
 		return false
@@ -105,8 +104,8 @@ func (p *pipeline) sendEarly(term, commitIndex uint64, entries []*raft.Log) bool
 	return true
 }
 
-// claimEarly makes a pending early send the first part of f, Raft's own request. It reports whether the early send had exactly f's entries.
-// If not, f is still sent in full, and the follower ignores the entries that it already has.
+// claimEarly attaches a pending early send to Raft's request f, as the first part of f. It reports whether the early send had exactly the
+// same entries as f. If not, the caller sends f in full, and the follower ignores the duplicate entries.
 func (p *pipeline) claimEarly(f *appendFuture) (complete bool, err error) {
 	part, r := p.early, f.request
 	if part == nil {

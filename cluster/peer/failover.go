@@ -34,8 +34,8 @@ func positionOf(r *raft.Raft) position {
 	return position{term: term, index: r.LastIndex()}
 }
 
-// follows opens the links that a follower needs: a link to the leader, to detect its exit, and links to the other voters, to
-// query them during a failover.
+// follows opens a follower's links. The link to the leader detects the leader's exit. The links to the other voters carry the queries
+// during a failover.
 func (t *Transport) follows(leader string) {
 	if last := t.followed.Load(); last != nil && *last == leader {
 		return
@@ -55,10 +55,10 @@ func (t *Transport) follows(leader string) {
 	}
 }
 
-// failOver runs a fast failover election for a group whose leader has probably exited, without waiting for the
-// heartbeat timeout. Every surviving voter runs it. The voters compare their logs, and the one with the longest
-// log starts an election immediately; ties go to the first in the configuration. The next one follows a little
-// later if there is still no leader. Starting an election is always safe. The order only avoids split votes.
+// failOver runs an election without waiting for the heartbeat timeout. Every surviving voter calls it when the leader has probably exited.
+// The voters rank themselves by log length, and break ties by their order in the configuration. The first voter starts an election
+// immediately. If there is still no leader a little later, the next voter starts an election. The ranking only avoids split votes, since
+// starting an election is always safe.
 func (t *Transport) failOver(ctx context.Context, leader string) {
 	r := t.raft.Load()
 	if r == nil {
@@ -85,7 +85,7 @@ func (t *Transport) failOver(ctx context.Context, leader string) {
 	}
 }
 
-// rank returns how many of the other voters should start an election before this node.
+// rank returns the number of voters that should start an election before this node.
 func (t *Transport) rank(ctx context.Context, own position, survivors []string) int {
 	ctx, cancel := context.WithTimeout(ctx, positionTimeout)
 	defer cancel()
@@ -103,7 +103,7 @@ func (t *Transport) rank(ctx context.Context, own position, survivors []string) 
 			}
 			a, err := client.Position(ctx, &pb.RaftPositionRequest{Group: t.group})
 			if err != nil {
-				return // do not wait for an unresponsive voter to start an election
+				return // an unresponsive voter does not rank ahead of this node
 			}
 			theirs := position{term: a.LastLogTerm, index: a.LastLogIndex}
 			ahead[i] = own.before(theirs) || (own == theirs && i < self)
@@ -149,7 +149,7 @@ type Replica struct {
 	Received                                           uint64 // snapshot bytes received, including a transfer in progress
 }
 
-// Replica asks a node, which may be this one, about its replica of a group.
+// Replica queries the status of a group's replica on the given node. The node may be the local node.
 func (ts *Transports) Replica(ctx context.Context, serverID string, group uint64) (Replica, error) {
 	ask := func(ctx context.Context, r *pb.RaftPositionRequest) (*pb.RaftPositionAnswer, error) {
 		c, err := ts.cfg.Conns.conn(serverID)

@@ -14,10 +14,10 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Two processes that run on copies of one data directory share a ServerID, so they could vote twice in one term. Each node therefore
-// accepts only the process with the higher epoch or, for equal epochs, the process already connected. The other process is fenced: peers
-// close its connections and refuse its calls. It also refuses calls from peers, because each call names the accepted process as its
-// recipient. Either kind of refusal tells the fenced process that it must stop.
+// Two processes running on copies of one data directory share a ServerID, so that server could vote twice in one term. Each node therefore
+// accepts only the process with the higher epoch. If the epochs are equal, it keeps the connected process. The other process is fenced:
+// peers close its connections and refuse its calls. The fenced process also refuses incoming calls, because they are addressed to the
+// accepted process. Either kind of refusal tells the fenced process to stop.
 
 // ErrFenced is returned by AwaitFenced.
 var ErrFenced = errors.New("another process is running as this node")
@@ -32,7 +32,7 @@ const (
 type fence struct {
 	once  sync.Once
 	done  chan struct{}
-	cause error // set before done is closed
+	cause error // set before the done channel is closed
 }
 
 // Fence records that another process is running as this node. The reason describes the evidence.
@@ -72,7 +72,7 @@ func isFencing(err error) bool {
 	return false
 }
 
-// accepted is the process that this node accepts for a ServerID; zero if none has called.
+// accepted identifies the accepted process for a ServerID. It is the zero value until a process with that ServerID has made a call.
 type accepted struct {
 	epoch     uint64
 	process   string
@@ -99,7 +99,7 @@ func (c *conn) outgoing(ctx context.Context) context.Context {
 	return ctx
 }
 
-// checkCallee refuses an authenticated call that is meant for another process of this node.
+// checkCallee refuses an authenticated call if it is addressed to another process with this node's ServerID.
 func (a *admission) checkCallee(c claim) error {
 	var reason string
 	switch own := a.self.Epoch; {

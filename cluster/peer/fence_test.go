@@ -76,7 +76,7 @@ func TestNewerProcessFencesTheConnectedOlderOne(t *testing.T) {
 	})
 }
 
-// The original and its copy have the same epoch if the copy was made while the node was stopped.
+// A clone made from a stopped node starts with the same process epoch as the original.
 func TestCallsToClonedNodeWithSameEpochAreRefused(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()

@@ -22,9 +22,9 @@ const (
 	allow rule = iota
 	// proxyDown closes established connections and refuses new ones.
 	proxyDown
-	// rejectReset refuses new connections and resets an established one when it carries data.
+	// rejectReset refuses new connections. It resets an established connection as soon as data is sent.
 	rejectReset
-	// rejectICMP refuses new connections and drops the data of established ones.
+	// rejectICMP refuses new connections and drops all data on established connections.
 	rejectICMP
 	// blackHole accepts new connections and drops all data.
 	blackHole
@@ -117,14 +117,14 @@ func (c *filteredConn) Read(p []byte) (int, error) {
 		if r == allow || r == proxyDown {
 			return n, err
 		}
-		if err != nil { // the firewall also blocks the close of the connection
+		if err != nil { // the firewall also hides the close from the other side
 			<-c.closed
 			return 0, err
 		}
 	}
 }
 
-// stableCluster starts three nodes behind f and returns them once every link is up and the leader has a lease.
+// stableCluster starts three nodes behind f. It waits until every link is up and the leader has a lease.
 func stableCluster(t *testing.T, f *firewall, options ...nodeOption) (leader *member, followers []*member) {
 	t.Helper()
 	members := cluster(t, f.network, append(options, f.option)...)

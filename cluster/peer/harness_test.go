@@ -97,7 +97,7 @@ func startNodeOn(t testing.TB, serverID string, epoch uint64, listen func() (net
 	return n
 }
 
-// member is a node's replica of a group whose state machine counts its entries.
+// member is one node's replica of a test group. The state machine counts the applied entries.
 type member struct {
 	*node
 	transport *Transport
@@ -109,7 +109,7 @@ type member struct {
 type counter struct {
 	mu      sync.Mutex
 	applied [][]byte
-	slow    chan struct{} // snapshot writes block until it is closed; nil disables snapshots
+	slow    chan struct{} // snapshot writes block until this channel is closed; nil disables snapshots
 }
 
 func (c *counter) Apply(l *raft.Log) any {

@@ -11,7 +11,7 @@ import (
 type Identity struct {
 	ServerID  string        // name@incarnation
 	Epoch     uint64        // number of times the node has started on this data directory
-	Process   uint64        // random, to distinguish processes that run on copies of one data directory
+	Process   uint64        // random ID that distinguishes processes running on copies of one data directory
 	ClusterID func() string // "" until this node belongs to a cluster
 }
 
@@ -46,7 +46,7 @@ type claim struct {
 	process string
 	to      string // ServerID of the intended recipient
 
-	// The process that the caller expects to reach, or zero values if the caller does not know it.
+	// These fields identify the intended recipient's process. They are zero if the caller does not know the process.
 	toEpoch   uint64
 	toProcess string
 }

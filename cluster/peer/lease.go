@@ -8,24 +8,24 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// lease tracks how long this node may act as leader without contacting its followers. A follower that responds to a
-// request does not vote for another node for a fixed time, counted from when the request was sent. All times are
-// monotonic, so a suspended process resumes without a lease.
+// lease tracks how long this node may act as leader without contacting its followers. After responding to a request, a follower does not
+// vote for another node for a fixed period. The leader measures that period from the request's send time. All times are monotonic, so a
+// suspended process resumes without a lease.
 type lease struct {
 	mu    sync.Mutex
 	term  uint64
-	acked map[string]time.Time // for each voter, the send time of the latest request that it acknowledged
+	acked map[string]time.Time // send time of the latest request acknowledged by each voter
 	until time.Time
 	after time.Time // requests sent before this time cannot extend the lease; set by a leadership transfer
 	wait  leaseWait
 }
 
-// leaseStep is the smallest extension for which the lease is recomputed. Recomputing reads the voter list, which is too expensive to do for
-// each of thousands of responses per second.
+// leaseStep is the minimum amount by which a lease is extended. Each extension reads the voter list, and that is too expensive to do for
+// thousands of responses per second.
 const leaseStep = 5 * time.Millisecond
 
-// acknowledge records that peer, as a follower in term, has responded to a request with the given send time. It reports
-// whether the lease should be extended.
+// acknowledge records a follower's response in term. sent is the send time of the request. acknowledge reports whether the lease should be
+// extended.
 func (l *lease) acknowledge(term uint64, peer string, sent time.Time, length time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -52,8 +52,8 @@ func (l *lease) extend(term uint64, voters []string, self string, length time.Du
 	}
 }
 
-// quorum returns the latest send time that a majority, including this node, has acknowledged. With n voters, that is
-// the oldest of the n/2 most recent acknowledgements from other voters.
+// quorum returns the latest send time acknowledged by a majority. This node counts toward the majority, so a group of n voters needs n/2
+// other voters. The result is the oldest of the n/2 newest times in l.acked.
 func (l *lease) quorum(voters []string, self string) time.Time {
 	if !slices.Contains(voters, self) {
 		return time.Time{}
@@ -72,7 +72,7 @@ func (l *lease) quorum(voters []string, self string) time.Time {
 	return times[need-1]
 }
 
-// revoke ends the lease. Only requests sent at least d from now can start a new one.
+// revoke ends the lease. Requests sent before d has elapsed cannot start a new lease.
 func (l *lease) revoke(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -147,7 +147,7 @@ func (t *Transport) acknowledged(term uint64, peer raft.ServerID, sent time.Time
 // Progress is a follower's last reported log position.
 type Progress struct {
 	LastIndex uint64
-	At        time.Time // send time of the request that the follower responded to
+	At        time.Time // send time of the acknowledged request
 }
 
 type progress struct {
@@ -163,7 +163,7 @@ func (p *progress) note(peer string, lastIndex uint64, sent time.Time) {
 	}
 }
 
-// Progress returns the last log position that a follower has reported to this node as its leader.
+// Progress returns the last log position reported by a follower of this node.
 func (t *Transport) Progress(serverID string) Progress {
 	t.progress.mu.Lock()
 	defer t.progress.mu.Unlock()

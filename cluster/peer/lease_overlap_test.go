@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// watchLeases fails the test if two members hold a lease at the same time within d.
+// watchLeases watches the members for the duration d. It fails the test if two members ever hold a lease at the same time.
 func watchLeases(t *testing.T, d time.Duration, members ...*member) {
 	t.Helper()
 	for start := time.Now(); time.Since(start) < d; time.Sleep(time.Millisecond) {

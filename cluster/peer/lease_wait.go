@@ -2,22 +2,21 @@ package peer
 
 import "time"
 
-// A forced election (fast failover or leadership transfer) asks voters to ignore their current leader,
-// so the winner can be elected while that leader's lease is still valid. The winner commits entries at
-// once, but its own lease starts only when the previous one is certainly over:
+// A forced election (fast failover or leadership transfer) asks voters to ignore their current leader. The old leader's lease may therefore
+// still be valid after the election. The winner commits entries immediately, but delays its own lease until one of the following is true:
 //
-//   - one lease length after the election. Voters stop acknowledging the old term when they vote, so
-//     every request that the old lease counts was sent before the election ended; or
-//   - as soon as the leader of the previous term reports that it has stepped down and was not itself
-//     still waiting. This is the usual case for a transfer, which therefore costs no time.
+//   - One lease length has passed since the election. Voters stop acknowledging the old term when they vote, so
+//     the old lease is based only on requests sent before the election ended.
+//   - The leader of the previous term reports that it has stepped down and was not waiting for an even older
+//     lease. This is the usual case in a transfer, so a transfer causes no delay.
 //
-// An ordinary election needs no wait, because voteDelay holds back its votes.
+// An ordinary election needs no wait, because voters delay their votes until the old lease has expired (voteDelay).
 
 // leaseWait holds the state that delays a new lease after a forced election. It is guarded by lease.mu.
 type leaseWait struct {
 	forced   uint64    // the latest term in which this node ran a forced election
-	released uint64    // the latest term that needs no wait, because the previous leader gave up its lease
-	ends     time.Time // when the wait ends: one lease length after the term's first acknowledged request
+	released uint64    // the latest term in which the previous leader gave up its lease, making the wait unnecessary
+	ends     time.Time // end of the wait: one lease length after the term's first acknowledged request
 }
 
 // waiting reports whether an older lease may still be valid. l.mu is held.
@@ -39,15 +38,15 @@ func (l *lease) noteReleased(term uint64) {
 	l.wait.released = max(l.wait.released, term)
 }
 
-// releases reports whether this node led the previous term and knows that all leases are over. Raft must already be in the given term.
+// releases reports whether this node led the previous term and is not waiting for an older lease. Raft must already be in the given term.
 func (l *lease) releases(term uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.acked != nil && l.term+1 == term && !l.waiting()
 }
 
-// delayVotes delays votes in ordinary elections for one lease length. Raft normally refuses votes while it knows a leader, which protects
-// that leader's lease. But a forced election makes Raft forget the leader, even if the candidate loses.
+// delayVotes protects the leader's lease by delaying votes in ordinary elections for one lease length. Raft normally gives this protection
+// by refusing votes while it knows a leader. But a forced election makes Raft forget the leader, even if the candidate loses.
 func (t *Transport) delayVotes() {
 	t.voteDelay.extendIf(t.all.cfg.Lease, func() bool { return true })
 }

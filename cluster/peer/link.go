@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// beatInterval is the time between heartbeat batches. The heartbeats of all groups are sent together, and to all peers at
-	// the same instant, because wakeups dominate the CPU cost of an idle node. Raft queues the next heartbeat within 200 ms
-	// of a response (see beatAhead), in time for the next batch, so leases do not lapse.
+	// beatInterval is the time between heartbeat batches. Wakeups dominate the CPU cost of an idle node, so the heartbeats of all groups go
+	// to all peers at the same instant. Raft queues the next heartbeat within 200 ms of a response (see beatAhead). That is early enough
+	// for the next batch, so leases do not lapse.
 	beatInterval       = 400 * time.Millisecond
 	pingInterval       = time.Second     // keepalive interval of an idle link
-	linkTimeout        = 3 * time.Second // a link counts as broken after this long without a response
-	slowTimeout        = time.Second     // a link that is silent for this long makes the router look for another path
+	linkTimeout        = 3 * time.Second // time without a response after which a link counts as broken
+	slowTimeout        = time.Second     // time without a response after which the router looks for another path
 	maxInFlightBatches = 512             // maximum number of heartbeat batches awaiting a response
 )
 
@@ -42,14 +42,14 @@ type link struct {
 	mu       sync.Mutex
 	isOpen   bool
 	opened   chan struct{} // closed when the link next comes up; nil if there are no waiters
-	cause    error         // why the link is down
+	cause    error         // the error that took the link down
 	waiting  []*beat
 	alarms   uint32 // this node's resource alarms, sent with every message
-	urgent   bool   // the alarms have changed since the last message
+	urgent   bool   // whether the alarms have changed since the last message
 	number   uint64
-	inFlight []beatBatch // sent and awaiting a response, in order
+	inFlight []beatBatch // batches awaiting a response, oldest first
 	slow     *time.Timer // fires when the oldest batch in flight is overdue
-	failing  time.Time   // when the link went down or became slow; zero while it is healthy
+	failing  time.Time   // time at which the link went down or became slow; zero while the link is healthy
 }
 
 // beat is a heartbeat of one group.
@@ -77,7 +77,8 @@ func newLink() *link {
 	return l
 }
 
-// checkHealth updates l.failing, and either signals the router or arms the l.slow timer. The caller holds l.mu.
+// checkHealth updates l.failing and signals the router if the link is down or slow. Otherwise it sets the l.slow timer for the oldest
+// in-flight batch. The caller holds l.mu.
 func (l *link) checkHealth() {
 	l.slow.Stop()
 	left := slowTimeout
@@ -132,7 +133,7 @@ func (l *link) up() {
 	}
 }
 
-// comesUp returns a channel that is closed when the link comes up, or nil if it is already up.
+// comesUp returns a channel that is closed when the link comes up. It returns nil if the link is already up.
 func (l *link) comesUp() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -145,7 +146,7 @@ func (l *link) comesUp() <-chan struct{} {
 	return l.opened
 }
 
-// down marks the link as down and fails all waiting and in-flight beats.
+// down marks the link as down and fails all queued and in-flight heartbeats.
 func (l *link) down(cause error) {
 	l.mu.Lock()
 	l.isOpen, l.cause = false, fmt.Errorf("%w: %w", errDown, cause)
@@ -185,7 +186,7 @@ func (l *link) withdraw(b *beat) {
 	l.waiting = slices.DeleteFunc(l.waiting, func(w *beat) bool { return w == b })
 }
 
-// setAlarms sets the alarms that the next message and all later ones carry.
+// setAlarms sets the resource alarms to include in all further messages.
 func (l *link) setAlarms(alarms uint32) {
 	l.mu.Lock()
 	l.urgent = l.urgent || alarms != l.alarms
@@ -196,8 +197,7 @@ func (l *link) setAlarms(alarms uint32) {
 
 type linkStream = grpc.BidiStreamingClient[pb.RaftBeats, pb.RaftBeatAnswers]
 
-// run sends beats and receives responses until the stream breaks. It breaks the connection if the peer stops
-// responding.
+// run sends heartbeats and receives responses until the gRPC stream fails. It drops the connection if the peer stops responding.
 func (l *link) run(ctx context.Context, cancel context.CancelFunc, stream linkStream, breakConn func()) error {
 	var broken error
 	ended := make(chan struct{})
@@ -217,7 +217,7 @@ func (l *link) run(ctx context.Context, cancel context.CancelFunc, stream linkSt
 	return err
 }
 
-// send is the sending half of l.run. It returns nil if the stream has ended, because l.receive returns that error.
+// send is the sending half of l.run. If the gRPC stream ends, send returns nil and l.receive reports the reason.
 func (l *link) send(ctx context.Context, stream linkStream, ended <-chan struct{}, breakConn func()) error {
 	ping := time.NewTimer(pingInterval)
 	defer ping.Stop()
@@ -261,7 +261,7 @@ func (l *link) send(ctx context.Context, stream linkStream, ended <-chan struct{
 	}
 }
 
-// untilDeparture returns the time until the next message is sent. A change of alarms is sent immediately.
+// untilDeparture returns the delay before the next message. There is no delay if the alarms have changed.
 func (l *link) untilDeparture() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -271,8 +271,8 @@ func (l *link) untilDeparture() time.Duration {
 	return tick.Until(beatInterval)
 }
 
-// take builds the next message from the waiting beats. On an idle link it builds an empty keepalive, unless an earlier
-// message is still in flight.
+// take builds the next message from the queued heartbeats. On an idle link it builds an empty keepalive, unless an earlier message is still
+// in flight.
 func (l *link) take(idle bool) (*pb.RaftBeats, error) {
 	now := time.Now()
 	l.mu.Lock()

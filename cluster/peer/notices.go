@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	noticeEvery = 10 * time.Minute // minimum interval between identical notices
-	noticeLimit = 1024             // number of notices remembered; the set is cleared when it is full
+	noticeEvery = 10 * time.Minute // minimum interval between identical log messages
+	noticeLimit = 1024             // maximum number of remembered messages; a full set is cleared
 )
 
 // notices suppresses repeated log messages about a peer.
@@ -32,7 +32,7 @@ func (n *notices) handshakeFailed(who string, err error) {
 	n.warnOnce(text+"\x00"+who, text, who, err.Error())
 }
 
-// warnOnce logs unless it has logged for the same key within noticeEvery.
+// warnOnce logs a warning, unless a warning with the same key was logged within noticeEvery.
 func (n *notices) warnOnce(key, text, who, why string) {
 	now := time.Now()
 	n.mu.Lock()

@@ -14,7 +14,7 @@ const (
 	deliveriesField   = 3 // field number in ConsumeEvent
 )
 
-// marshalPublish encodes r without copying its batch, which is immutable once it is sealed.
+// marshalPublish encodes r without copying its batch. This is safe because a sealed batch is immutable.
 func marshalPublish(r *pb.PublishRequest) (mem.BufferSlice, error) {
 	head, err := proto.MarshalOptions{}.MarshalAppend(make([]byte, 0, 32), &pb.PublishRequest{Group: r.Group, Seq: r.Seq})
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// received copies an encoded message into pooled buffers of the size of an HTTP/2 frame, as gRPC receives it.
+// received imitates gRPC's receive path. It copies an encoded message into pooled buffers, one per HTTP/2 frame.
 func received(wire []byte) mem.BufferSlice {
 	var data mem.BufferSlice
 	for frame := range slices.Chunk(wire, 16<<10) {
@@ -30,7 +30,7 @@ func payloadMessages(size int) []proto.Message {
 	}
 }
 
-// The encodings must match, because nodes running the first release encode and decode with the generated code.
+// The encodings must match, because Warren's first release uses the generated code for both encoding and decoding.
 func TestPayloadEncodingMatchesGeneratedCode(t *testing.T) {
 	for _, size := range []int{0, 100, inlineBytes + 3, 100_000} {
 		for _, want := range payloadMessages(size) {

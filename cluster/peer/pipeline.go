@@ -20,17 +20,17 @@ type pipeline struct {
 	sent   chan *appendPart
 	ready  chan raft.AppendFuture
 
-	unanswered atomic.Int32 // requests on the stream whose response was not read yet
+	unanswered atomic.Int32 // number of sent requests whose responses have not been read yet
 
 	sending  sync.Mutex     // held while sending; guards the fields below
 	position streamPosition // zero before the first request
-	early    *appendPart    // sent by SendEarly, and not yet requested by Raft
+	early    *appendPart    // request sent by SendEarly that Raft has not asked for yet
 }
 
 // streamPosition is the log position at the end of a pipeline's latest request.
 type streamPosition struct {
 	leaderTerm  uint64
-	index, term uint64 // the request's last entry, or its previous entry if the request was empty
+	index, term uint64 // last entry of the request, or PrevLogEntry and PrevLogTerm if the request was empty
 }
 
 // appendPart is one request on the wire. An appendFuture completes when its last part gets a response.
@@ -41,11 +41,11 @@ type appendPart struct {
 	last    bool
 }
 
-// pipelineLag is how many entries a follower may lag and still get a pipeline. It equals MaxAppendEntries, which is the same in all groups,
-// so one request closes the gap. A follower that lags more first catches up without pipelining.
+// pipelineLag is the maximum lag, in entries, at which a follower can start a pipeline. A follower with more lag must first catch up
+// without pipelining. The value equals every group's MaxAppendEntries, so one request closes the gap.
 const pipelineLag = 64
 
-// AppendEntriesPipeline opens a stream to a follower that has caught up.
+// AppendEntriesPipeline opens a replication pipeline to a follower. The follower must have caught up (see pipelineLag).
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress) (raft.AppendPipeline, error) {
 	if r := t.raft.Load(); r != nil && t.Progress(string(id)).LastIndex+pipelineLag < r.LastIndex() {
 		t.prompt()
@@ -57,8 +57,8 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress
 	}
 	p := &pipeline{
 		t: t, id: id, stream: stream, cancel: cancel, closed: stream.Context(),
-		// Subtract the 2 in-flight requests that are not in the channel: the request that p.receive is waiting on, and the
-		// request that a blocked sender has already transmitted.
+		// Two in-flight requests are outside the channel, so subtract 2. p.receive is waiting for the response to one request, and a
+		// blocked sender has already transmitted another.
 		sent:  make(chan *appendPart, max(t.all.cfg.InFlight-2, 0)),
 		ready: make(chan raft.AppendFuture, t.all.cfg.InFlight),
 	}
@@ -67,11 +67,11 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress
 	return p, nil
 }
 
-// AppendEntries sends a request, followed by any entries that Raft left out. It blocks while too many requests are in flight.
+// AppendEntries sends r, and then sends extra requests for any entries that did not fit in r. It blocks while too many requests are in
+// flight.
 //
-// Raft sends one request per notification of new entries, and notifications are coalesced while this call blocks. Without the
-// extra requests, entries that do not fit in Raft's request would wait for the next proposal or CommitTimeout, which would
-// delay their publisher confirms.
+// Raft sends only one request per notification of new entries, and notifications are coalesced while this call blocks. Without the extra
+// requests, the remaining entries would wait for the next proposal or for CommitTimeout. That would delay publisher confirms.
 func (p *pipeline) AppendEntries(r *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if err := p.t.checkLeading(r.Term); err != nil {
 		return nil, err
@@ -93,12 +93,12 @@ func (p *pipeline) AppendEntries(r *raft.AppendEntriesRequest, resp *raft.Append
 		if _, err := p.send(next, new(raft.AppendEntriesResponse)); err != nil {
 			return nil, err
 		}
-		r.Entries = next.Entries // Raft derives the next index to send from the last entry in r.Entries
+		r.Entries = next.Entries // Raft computes the follower's next index from the last entry in r.Entries
 	}
 	return f, nil
 }
 
-// following builds the request after r, with entries up to index end. It returns nil if there are none, or if this node
+// following builds the request that follows r, with entries up to the given end index. It returns nil if no entries remain or if this node
 // is no longer the leader.
 func (t *Transport) following(r *raft.AppendEntriesRequest, end uint64) *raft.AppendEntriesRequest {
 	if len(r.Entries) == 0 {
@@ -167,8 +167,8 @@ func (p *pipeline) awaitResponse(part *appendPart) error {
 	}
 }
 
-// receive completes requests in order. hashicorp/raft treats a failed request as a rejection and leaves pipeline mode,
-// as intended.
+// receive completes requests in order. hashicorp/raft treats a failed request as a rejection and leaves pipeline mode. That is the desired
+// behavior.
 func (p *pipeline) receive() {
 	defer p.t.pipelines.remove(p)
 	defer p.cancel()
@@ -189,7 +189,7 @@ func (p *pipeline) receive() {
 		if err == nil && part.future.response.Success && !part.last {
 			continue
 		}
-		if err != nil { // Raft ignores err, so clear Success, which an earlier part of the request may have set
+		if err != nil { // Raft checks only Success, and an earlier part of the request may have set it
 			part.future.response.Success = false
 		}
 		part.future.complete(err)

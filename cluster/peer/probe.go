@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// headStart is how long conn.survey probes only the direct path before it tries relays. It is also how long the survey keeps waiting
-	// for a better path after the first relay has connected.
+	// headStart is the delay between probing the direct path and probing the relays (see conn.survey). After the first relay connects,
+	// conn.survey waits the same time again for a better path.
 	headStart = 250 * time.Millisecond
 	maxRelays = 3 // maximum number of relays probed in one survey
 )
@@ -27,8 +27,8 @@ const (
 // direct is the relay ID of the path without a relay.
 const direct = ""
 
-// connect opens a separate, idle connection to the peer. It completes the TLS and HTTP/2 handshakes,
-// because a proxy may accept connections that it cannot forward.
+// connect opens a separate, idle connection to the peer. It completes the TLS and HTTP/2 handshakes, because a proxy may accept a TCP
+// connection even if the peer is down.
 func (c *conn) connect(ctx context.Context, relayID string) (*grpc.ClientConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
@@ -70,8 +70,7 @@ func (c *conn) probe(ctx context.Context, relayID string) error {
 	return cc.Close()
 }
 
-// relaysTo picks members that could relay to c's peer: those with a healthy, direct link.
-// The current relay comes first.
+// relaysTo picks candidate relays for c's peer. A candidate needs a healthy, direct link to this node. The current relay comes first.
 func (cs *Conns) relaysTo(c *conn) []string {
 	var ids []string
 	cs.mu.Lock()
@@ -88,10 +87,10 @@ func (cs *Conns) relaysTo(c *conn) []string {
 	return ids[:min(len(ids), maxRelays)]
 }
 
-// survey holds the outcome of each probe that has finished, by relay ID.
+// survey holds the results of probing the paths to a peer, keyed by relay ID. It contains only finished probes.
 type survey map[string]error
 
-// best returns the working path to use: the direct one, else the current one, else any.
+// best picks a working path. It prefers the direct path, and then the current path.
 func (s survey) best(current string) (relayID string, ok bool) {
 	for _, id := range []string{direct, current} {
 		if err, done := s[id]; done && err == nil {
@@ -106,8 +105,8 @@ func (s survey) best(current string) (relayID string, ok bool) {
 	return "", false
 }
 
-// refused reports whether no path works and the peer refuses connections from both this node and a relay. The agrees
-// function decides whether a relay's error counts as a refusal.
+// refused reports whether the peer refuses connections from both this node and a relay. It reports false if any path works. The agrees
+// callback decides whether a relay's error counts as a refusal.
 func (s survey) refused(agrees func(error) bool) bool {
 	if _, works := s.best(direct); works || !errors.Is(s[direct], syscall.ECONNREFUSED) {
 		return false
@@ -122,13 +121,14 @@ func (s survey) refused(agrees func(error) bool) bool {
 
 func refusedAtRelay(err error) bool { return errors.Is(err, errRefusedAtRelay) }
 
-// refusedOrUnknown reports whether the target refused the relay, or the relay's version is too old to check.
+// refusedOrUnknown reports whether the target refused the relay's connection. It also reports true if the relay's version is too old to
+// dial the target.
 func refusedOrUnknown(err error) bool {
 	return refusedAtRelay(err) || status.Code(err) == codes.Unimplemented
 }
 
-// survey probes the direct path, and also probes the relays if the direct probe fails or is slow. It calls progress after
-// each probe, and returns when the best path is known or all probes have failed.
+// survey probes the direct path. If that probe fails or is slow, survey also probes the relays. It calls progress after each probe, and
+// returns when the best path is known or all probes have failed.
 func (c *conn) survey(ctx context.Context, relays []string, progress func(survey)) survey {
 	type outcome struct {
 		relayID string

@@ -17,12 +17,11 @@ import (
 
 const (
 	raftLogEvery = 10 * time.Second // minimum interval between identical messages of one Raft instance
-	raftLogLimit = 256              // maximum distinct messages tracked, which is more than hashicorp/raft can produce
+	raftLogLimit = 256              // maximum number of distinct messages tracked; hashicorp/raft has fewer
 )
 
-// RaftLogger adapts a slog.Logger for hashicorp/raft. Raft's informational messages become debug messages, because each
-// group's owner logs the events that matter to operators. Repeats are suppressed, because Raft logs several times per
-// second while a peer is down.
+// RaftLogger adapts a slog.Logger for hashicorp/raft. It lowers Raft's info messages to debug level, because Warren logs the important
+// events of each group itself. It also suppresses repeats, because Raft logs several times per second while a peer is down.
 func RaftLogger(to *slog.Logger) hclog.Logger {
 	return &raftLogger{to: to.With("category", "ra"), seen: &raftTexts{last: make(map[string]time.Time)}}
 }
@@ -65,8 +64,7 @@ func level(l hclog.Level) slog.Level {
 	}
 }
 
-// aboutPeer reports whether a Raft error message is about an unreachable peer. The link already logs that once for all
-// groups.
+// aboutPeer reports whether a Raft error message is about an unreachable peer. The link already logs the outage once for all groups.
 func aboutPeer(text string) bool {
 	switch text {
 	case "failed to heartbeat to", "failed to appendEntries to", "failed to pipeline appendEntries",
@@ -77,7 +75,7 @@ func aboutPeer(text string) bool {
 	return false
 }
 
-// nothingToSnapshot recognizes a harmless result that Raft logs as a failed snapshot.
+// nothingToSnapshot reports whether arg means that there was nothing new to snapshot. Raft logs this harmless result as a failure.
 func nothingToSnapshot(arg any) bool {
 	err, ok := arg.(error)
 	return ok && errors.Is(err, raft.ErrNothingNewToSnapshot)

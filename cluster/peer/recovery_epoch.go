@@ -5,15 +5,14 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// A group that has permanently lost its majority can be recovered by force from a surviving replica (see
-// cluster/group). That starts a new recovery epoch, which exported names call a life. The terms of each epoch
-// are higher than those of all earlier epochs, so the term of a request identifies its epoch. Replicas in
-// different epochs do not communicate, because entries in one epoch's log may have been lost in the other.
+// If a group permanently loses its majority, it can be recovered by force from a surviving replica (see cluster/group). The recovery starts
+// a new recovery epoch, called a "life" in exported names. Each epoch uses a higher range of Raft terms, so a request's term identifies its
+// epoch. Replicas in different epochs do not communicate, because the recovery may have lost entries of the earlier epoch.
 
-// recoveryEpochShift reserves 2^32 terms for each recovery epoch, more than its elections can ever use.
+// recoveryEpochShift reserves 2^32 terms for each recovery epoch. Elections cannot exhaust that range.
 const recoveryEpochShift = 32
 
-// FirstTerm returns the term that precedes the first election of a recovery epoch.
+// FirstTerm returns the initial term of a recovery epoch, before any election.
 func FirstTerm(epoch uint64) uint64 { return epoch << recoveryEpochShift }
 
 // LifeOf returns the recovery epoch that a term belongs to.

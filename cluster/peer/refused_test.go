@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 )
 
-// If the response reports success, Raft counts all entries of the request as stored, even if there is also an error.
+// If Success is set in the response, Raft ignores any error and counts all entries of the request as stored.
 func TestSplitRequestFailsIfItsSecondPartFails(t *testing.T) {
 	for name, failed := range map[string]raft.RPCResponse{
 		"error":    {Error: errors.New("no")},
@@ -80,8 +80,8 @@ func TestOlderSnapshotIsNotInstalled(t *testing.T) {
 	})
 }
 
-// A follower may finish taking a local snapshot after installing a newer snapshot from the leader. Raft then assumes that the
-// log ends at the older snapshot.
+// A follower starts a local snapshot, installs a newer snapshot from the leader, and only then finishes the local snapshot. Raft then
+// wrongly assumes that the log ends at the older, local snapshot.
 func TestSnapshotIsReinstalledAfterRaftRevertsToOlderSnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		members := cluster(t, memconn.New())

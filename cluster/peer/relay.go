@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	maxTunnels       = 256      // concurrent tunnels through one node; more are refused
+	maxTunnels       = 256      // maximum number of concurrent tunnels through one node
 	tunnelChunkBytes = 32 << 10 // maximum data per message
 )
 
@@ -64,7 +64,7 @@ func (r *relay) Tunnel(stream pb.Relay_TunnelServer) error {
 	return status.Errorf(codes.Unavailable, "tunnel to %s closed: %v", first.Target, err)
 }
 
-// tunnel opens a connection to target through c's peer. ctx bounds only the opening.
+// tunnel opens a connection to target, using c's peer as the relay. Once the connection is open, ctx has no effect on it.
 func (c *conn) tunnel(ctx context.Context, target string) (net.Conn, error) {
 	if c.relayID() != "" {
 		return nil, fmt.Errorf("node %s cannot act as a relay because this node has no direct connection to it", c.id)
@@ -77,7 +77,7 @@ func (c *conn) tunnel(ctx context.Context, target string) (net.Conn, error) {
 		cancel()
 		return nil, fmt.Errorf("connect to node %s through %s: %w", target, c.id, err)
 	}
-	near, far := net.Pipe() // a gRPC stream has no read or write deadlines, which TLS and gRPC need; a pipe does
+	near, far := net.Pipe() // the pipe adds read and write deadlines, which TLS and gRPC need but a gRPC stream lacks
 	go copyToConn(far, stream.Recv)
 	go func() {
 		defer cancel()
@@ -93,7 +93,7 @@ func (c *conn) openTunnel(ctx context.Context, target string) (pb.Relay_TunnelCl
 	if err != nil {
 		return nil, err
 	}
-	_ = stream.Send(&pb.RelayRequest{Target: target}) // if it fails, Recv returns the reason
+	_ = stream.Send(&pb.RelayRequest{Target: target}) // if Send fails, Recv returns the reason
 	first, err := stream.Recv()
 	switch {
 	case err != nil:
@@ -118,7 +118,7 @@ func copyToConn[M interface{ GetData() []byte }](conn net.Conn, recv func() (M, 
 	}
 }
 
-// copyFromConn sends what it reads from conn until either side fails. send must not keep its argument.
+// copyFromConn reads data from conn and passes it to send, until a read or a send fails. The callback must not retain its argument.
 func copyFromConn(conn net.Conn, send func([]byte) error) error {
 	buf := make([]byte, tunnelChunkBytes)
 	for {

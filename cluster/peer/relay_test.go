@@ -135,7 +135,7 @@ func TestSlowPeerIsNotRelayed(t *testing.T) {
 	})
 }
 
-// The relay only copies bytes: the certificate that counts is the target's.
+// The relay only copies bytes, so the caller verifies the target's certificate.
 func TestRelayedConnectionIsAuthenticatedEndToEnd(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFirewall()

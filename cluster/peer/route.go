@@ -8,16 +8,16 @@ import (
 )
 
 const (
-	maxSurveyPause = time.Second // maximum delay between surveys while a link stays down
-	// While a connection is relayed, the direct path is probed every directProbeInterval, and is used again once probes have
-	// succeeded for minStableTime. That period doubles, up to maxStableTime, if the path soon fails again.
+	maxSurveyPause = time.Second // maximum delay between path searches while a link stays down
+	// While a connection is relayed, the router probes the direct path every directProbeInterval. It switches back after the probes have
+	// succeeded for minStableTime. If the path soon fails again, the required time doubles, up to maxStableTime.
 	directProbeInterval = 2 * time.Second
 	minStableTime       = 10 * time.Second
 	maxStableTime       = 5 * time.Minute
 )
 
-// router chooses the path of one connection: direct, or through another member while the direct path
-// does not work. It belongs to one goroutine.
+// router chooses the path of one connection. It uses the direct path if that works, and otherwise relays through another member. It is not
+// safe for concurrent use.
 type router struct {
 	*conn
 	stableTime  time.Duration // how long the direct path must work before it is used again
@@ -32,8 +32,8 @@ func (c *conn) route(ctx context.Context) {
 		var next <-chan time.Time
 		switch {
 		case !c.link.healthy():
-			// Skip repeated searches if gRPC is connected but the link stays down. The peer has then refused this node, and another path
-			// would not help.
+			// If gRPC is connected but the link stays down, the peer has refused this node. Another path would not help, so do not repeat
+			// the search.
 			if backoff == retryPause || c.link.isUp() || c.grpc.GetState() != connectivity.Ready {
 				r.findPath(ctx)
 			}
@@ -51,7 +51,7 @@ func (c *conn) route(ctx context.Context) {
 	}
 }
 
-// findPath looks for a working path for a link that is down or does not answer.
+// findPath looks for a working path when the link is down or slow.
 func (r *router) findPath(ctx context.Context) {
 	r.directSince = time.Time{}
 	current, relays := r.relayID(), r.conns.relaysTo(r.conn)

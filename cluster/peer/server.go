@@ -17,10 +17,10 @@ import (
 
 // Limits and timings of all connections between nodes.
 const (
-	// maxMessageBytes fits the largest entry that the log can store (1 GiB) plus framing. That is enough for a 512 MiB body,
-	// the highest max_message_size, along with its properties and the rest of its batch.
+	// maxMessageBytes is the log's maximum entry size (1 GiB) plus framing. That is enough for the largest allowed body (max_message_size
+	// of 512 MiB), its properties and the rest of its batch.
 	maxMessageBytes  = 1<<30 + 1<<20
-	maxStreams       = 8192 // per connection; each group uses a few
+	maxStreams       = 8192 // maximum gRPC streams per connection; each group uses a few streams
 	maxHeaderBytes   = 16 << 10
 	handshakeTimeout = 5 * time.Second
 	streamWindow     = 4 << 20 // HTTP/2 flow control window: the maximum unread bytes per stream
@@ -30,7 +30,7 @@ const (
 	keepaliveTimeout = 3 * time.Second
 )
 
-// readBufferBytes returns the size of gRPC's read buffer. TLS has its own buffers, so another would only add a copy.
+// readBufferBytes returns the size of gRPC's read buffer. TLS has its own buffers, so with TLS a gRPC buffer would only add a copy.
 func readBufferBytes(withTLS bool) int {
 	if withTLS {
 		return 0
@@ -41,11 +41,11 @@ func readBufferBytes(withTLS bool) int {
 // ServerConfig configures a Server. Fields without a default are required.
 type ServerConfig struct {
 	Identity Identity
-	TLS      *tls.Config // nil means plaintext, which is only for loopback
+	TLS      *tls.Config // nil means plaintext, which is safe only on loopback
 	// CheckPeer verifies that a certificate is valid for a ServerID. It is required with TLS.
 	CheckPeer func(state tls.ConnectionState, serverID string) error
-	// Open reports whether a method is served while either side has no cluster ID yet. It gets the full method name,
-	// such as "/warren.v1.Bootstrap/Promise". By default no method is.
+	// Open reports whether a method may be called when the caller or the server has no cluster ID yet. The argument is the full method
+	// name, such as "/warren.v1.Bootstrap/Promise". If Open is nil, all such calls are refused.
 	Open   func(method string) bool
 	Logger *slog.Logger // default slog.Default()
 }
@@ -95,8 +95,8 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 		grpc.MaxSendMsgSize(maxMessageBytes),
 		grpc.MaxConcurrentStreams(maxStreams),
 		grpc.MaxHeaderListSize(maxHeaderBytes),
-		// Disable the HPACK header table to save memory. Every request adds a different timeout header to the table, and these small,
-		// long-lived values would keep otherwise empty heap pages from being freed.
+		// Disable the HPACK header table to save memory. Every request would add a different timeout header to the table. These small,
+		// long-lived values would pin heap pages that are otherwise empty.
 		grpc.HeaderTableSize(0),
 		grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.StaticStreamWindowSize(streamWindow),

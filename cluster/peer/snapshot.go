@@ -19,10 +19,10 @@ import (
 // Bodies transfers a snapshot's payload: the log entries that hold the snapshot's unsettled messages. The payload bypasses
 // Raft, which sees only the state machine's snapshot.
 type Bodies interface {
-	// Send passes the body of each live entry in (have, through] to the callback, in index order. serverID is the recipient. Messages
-	// settled after the snapshot may be omitted. settledBy is a log index by which all omitted messages are settled.
+	// Send passes the body of each live entry in the index range (have, through] to the callback, in order. serverID is the recipient. Send
+	// may omit messages settled after the snapshot. All omitted messages are settled at or before the log index settledBy.
 	Send(serverID string, have, through uint64, to func(index, term uint64, payload []byte) error) (settledBy uint64, err error)
-	// Receive starts a transfer from the leader of term, and aborts any earlier transfer.
+	// Receive starts a transfer from the leader of the given term. It aborts any earlier transfer.
 	Receive(term uint64) BodySink
 }
 
@@ -36,8 +36,7 @@ type BodySink interface {
 	Finish(settledBy uint64) error
 }
 
-// Carry sets the source of the group's snapshot payloads. Call it before Raft starts. Without it, only the state is
-// sent.
+// Carry sets the source of the group's snapshot payloads. Call it before Raft starts. By default, a snapshot carries only the state.
 func (t *Transport) Carry(b Bodies) { t.bodies.Store(&b) }
 
 const (
@@ -90,8 +89,8 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress,
 	return nil
 }
 
-// reachable waits until the peer's replica of the group responds. If it had to wait, it returns an error anyway, so that Raft starts over
-// with its newest snapshot.
+// reachable waits until the peer's replica of the group responds. If the replica was unreachable at first, the snapshot may be outdated by
+// now. reachable then returns an error, so that Raft starts over with its newest snapshot.
 func (t *Transport) reachable(id raft.ServerID, term uint64) error {
 	for waited := false; ; waited = true {
 		client, _, err := t.client(id)
@@ -123,7 +122,7 @@ type snapshotSender struct {
 	to     string // ServerID
 	stream pb.Raft_InstallSnapshotClient
 	term   uint64
-	chunk  *pb.RaftSnapshotChunk // the chunk of bodies that is being filled
+	chunk  *pb.RaftSnapshotChunk // the current, partly filled chunk of bodies
 	filled int
 	bodies int
 	bytes  int64
@@ -157,7 +156,7 @@ func (s *snapshotSender) send(r *raft.InstallSnapshotRequest, data io.Reader) er
 	return s.state(data)
 }
 
-// body sends one body. Small bodies share a chunk, and large ones are split.
+// body sends one body. Small bodies share a chunk, and a large body is split across chunks.
 func (s *snapshotSender) body(index, term uint64, payload []byte) error {
 	if r := s.t.raft.Load(); r != nil && (r.State() != raft.Leader || r.CurrentTerm() != s.term) {
 		return errDeposed
@@ -266,23 +265,23 @@ func (ts *Transports) InstallSnapshot(stream pb.Raft_InstallSnapshotServer) erro
 	return stream.Send(&pb.RaftSnapshotAnswer{Term: a.Term, Success: a.Success})
 }
 
-// hasSnapshot reports whether this replica already has everything that a snapshot covers. Such a snapshot must not be
-// installed: Raft would roll back to its state and configuration, and would either drop later acknowledged entries or keep
-// them but ignore their configuration changes.
+// hasSnapshot reports whether this replica already has everything covered by a snapshot. Installing such a snapshot is unsafe, because Raft
+// would roll back to the snapshot's state and configuration. Raft would then either drop the later, acknowledged entries or ignore their
+// configuration changes.
 func (t *Transport) hasSnapshot(r *raft.Raft, head *pb.RaftSnapshotHead) bool {
 	switch {
 	case r.LastIndex() < head.LastLogIndex:
-		return false // also happens if Raft reverted to an older local snapshot that finished late
+		return false // LastIndex can also be lower because an older local snapshot finished late
 	case r.AppliedIndex() >= head.LastLogIndex:
 		return true
 	case t.bodies.Load() != nil:
-		return false // a queue group installs it anyway: the bodies are ingested, and Raft is reopened afterward
+		return false // a queue group installs the snapshot anyway: it ingests the bodies and then reopens Raft
 	}
 	var last raft.Log // the log covers the snapshot if it contains the snapshot's last entry (Raft paper, figure 13)
 	return t.entries.GetLog(head.LastLogIndex, &last) == nil && last.Term == head.LastLogTerm
 }
 
-// countedSnapshot counts received bytes, because the replica shows no other progress until the transfer is complete.
+// countedSnapshot counts the received bytes of a snapshot. During a transfer, that count is the replica's only sign of progress.
 type countedSnapshot struct {
 	pb.Raft_InstallSnapshotServer
 	bytes *atomic.Uint64
@@ -308,7 +307,7 @@ func (t *Transport) receiveBodies(stream pb.Raft_InstallSnapshotServer, head *pb
 	if err := stream.Send(answer); err != nil {
 		return err
 	}
-	var whole []byte // the parts of the current body received so far
+	var whole []byte // the current body, as received so far
 	for {
 		chunk, err := stream.Recv()
 		if err != nil {

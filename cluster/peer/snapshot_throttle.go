@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// throttle limits the combined rate of all snapshots that this node sends, to leave bandwidth for client traffic.
+// throttle limits the total rate of this node's outgoing snapshots, to leave bandwidth for client traffic.
 type throttle struct {
 	perSecond int64
 

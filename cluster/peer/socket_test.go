@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Fast failover must recognize a connection refusal from a real kernel. The heartbeat timeout is long enough that it
-// cannot cause an election, however busy the machine is.
+// Fast failover must recognize a connection refusal from a real kernel. The heartbeat timeout is too long to cause an election, even on a
+// busy machine.
 func TestKilledLeaderFailsOverImmediatelyOverSockets(t *testing.T) {
 	const patience = 20 * time.Second
 	var members []*member
@@ -37,7 +37,7 @@ func TestKilledLeaderFailsOverImmediatelyOverSockets(t *testing.T) {
 		}
 		return true
 	})
-	leader.stop() // closes its sockets, as a process exit does
+	leader.stop() // simulate a process exit by closing the leader's sockets
 	leader.leave()
 	rest := members[1:]
 	took := await(t, "a new leader", 2*time.Minute, func() bool { return leaderOf(rest) != nil })

@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 )
 
-// Raft's replication goroutines outlive the term. If such a goroutine reads the log while a new leader overwrites it, the
-// request can mix entries from the logs of two leaders.
+// Raft's replication goroutines can outlive their term. One of them may read the log while a new leader is overwriting entries. The
+// resulting request would mix entries from two leaders.
 func TestDeposedLeaderSendsNoEntries(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()

@@ -15,16 +15,16 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// When a node's disk stalls, Raft's main loop blocks in a write while heartbeats continue. Raft can then neither transfer
-// leadership nor notice a new leader, so the transport does both on its behalf.
+// When a node's disk stalls, Raft's main loop blocks in a write, but heartbeats continue. Raft can then neither transfer leadership nor
+// notice a new leader, so the transport takes over both tasks.
 //
-// Stepping down is final for the term. The transport revokes the lease, stops sending heartbeats and entries, and asks the
-// most up-to-date follower to start an election. If that request is lost or refused, the followers' timeouts trigger an
-// election. Raft itself steps down once the disk responds again.
+// To step down, the transport revokes the lease and stops sending heartbeats and entries for the rest of the term. It then asks the most
+// up-to-date follower to start an election. If that request is lost or refused, the followers time out and start an election anyway. Raft
+// itself steps down once the disk responds again.
 
 const (
 	stepDownInterval = 100 * time.Millisecond // how often to look for groups whose leadership can be transferred
-	// followerSilence is how long a follower may be silent and still be expected to vote.
+	// followerSilence is the time without a response after which a follower is no longer expected to vote.
 	followerSilence = 2*beatInterval + 200*time.Millisecond
 	// electionRequests is the maximum number of attempts to make a follower start an election.
 	electionRequests = 3
@@ -37,7 +37,7 @@ type stepDown struct {
 	stalled  atomic.Bool
 	term     atomic.Uint64 // the latest term in which this node stepped down
 	listener atomic.Pointer[func(term uint64)]
-	latest   atomic.Pointer[termLeader] // the leader with the highest term that has contacted this replica
+	latest   atomic.Pointer[termLeader] // the newest leader, by term, to have contacted this replica
 }
 
 type termLeader struct {
@@ -49,8 +49,8 @@ type termLeader struct {
 // receives the term and must not block.
 func (t *Transport) OnStepDown(f func(term uint64)) { t.stepDown.listener.Store(&f) }
 
-// Leader returns the ServerID of the group's leader, or "" if it is unknown. Unlike Raft's own
-// value, it stays current while the main loop is blocked.
+// Leader returns the ServerID of the group's leader, or "" if the leader is unknown. The result stays current even while Raft's main loop
+// is blocked.
 func (t *Transport) Leader() string {
 	r := t.raft.Load()
 	if r == nil {
@@ -80,8 +80,8 @@ func (t *Transport) noteLeader(id string, term uint64) {
 	}
 }
 
-// checkLeading returns an error if the transport has stepped down in the given term. It delays the error until Raft has
-// stepped down too, because Raft would log every failure and retry immediately.
+// checkLeading returns an error if the transport has stepped down in the given term. Before returning the error, it waits until Raft has
+// stepped down too. Otherwise Raft would retry immediately and log every failure.
 func (t *Transport) checkLeading(term uint64) error {
 	if term == 0 || t.stepDown.term.Load() != term {
 		return nil
@@ -92,9 +92,9 @@ func (t *Transport) checkLeading(term uint64) error {
 	return errSteppedDown
 }
 
-// StepDown runs during a local disk stall; cancel ctx when the stall ends. It gives up the leadership of every group whose
-// other voters can elect a leader without this node. The remaining groups keep their leader and wait for the disk. The
-// stalled callback reports whether a peer's disk is known to be stalled too.
+// StepDown gives up group leaderships during a local disk stall. Cancel ctx when the stall ends. The node steps down in a group only if the
+// other voters can elect a leader on their own. The remaining groups keep their leader and wait for the disk. The callback reports whether
+// a peer's disk is known to be stalled too.
 func (ts *Transports) StepDown(ctx context.Context, stalled func(serverID string) bool) {
 	var elections sync.WaitGroup
 	defer elections.Wait()
@@ -118,7 +118,7 @@ func (ts *Transports) list() []*Transport {
 	return slices.Collect(maps.Values(ts.groups))
 }
 
-// successors returns the other healthy voters of a group led by this node, or nil if they do not form a majority.
+// successors returns the other healthy voters if this node leads the group. It returns nil if those voters are not a majority.
 func (t *Transport) successors(stalled func(serverID string) bool) (term uint64, healthy []string) {
 	r := t.raft.Load()
 	if r == nil {
@@ -137,7 +137,7 @@ func (t *Transport) successors(stalled func(serverID string) bool) (term uint64,
 	if len(healthy) <= len(voters)/2 {
 		return 0, nil
 	}
-	first := t.group % uint64(len(healthy)) // break ties by group ID, so that the groups spread over the successors
+	first := t.group % uint64(len(healthy)) // break ties by group ID, so that different groups pick different successors
 	return term, slices.Concat(healthy[first:], healthy[:first])
 }
 
@@ -149,8 +149,8 @@ func (t *Transport) giveUpLeadership(term uint64) {
 	}
 }
 
-// requestElection tells the successor with the longest log to start an election. It checks again a
-// few times, because entries that were still in flight can make another successor's log longer.
+// requestElection tells the successor with the longest log to start an election. It compares the logs a few more times, because in-flight
+// entries can still put another successor ahead.
 func (t *Transport) requestElection(term uint64, successors []string) {
 	for attempt := range electionRequests {
 		replicas := t.replicasByLog(successors)
@@ -183,8 +183,8 @@ type namedReplica struct {
 	id string
 }
 
-// replicasByLog returns the replicas, sorted with the most up-to-date log first. Replicas that do not respond in time come
-// last, with only the id field set.
+// replicasByLog returns the replicas, sorted with the most up-to-date log first. Unresponsive replicas come last and have only their id
+// set.
 func (t *Transport) replicasByLog(ids []string) []namedReplica {
 	ctx, cancel := context.WithTimeout(t.ctx, positionTimeout)
 	defer cancel()

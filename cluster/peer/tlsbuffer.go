@@ -11,21 +11,21 @@ const (
 	readAheadBytes   = 256 << 10
 )
 
-// recordConn buffers the socket I/O of crypto/tls, which would otherwise make one system call per TLS record. It uses pooled
-// buffers only for large transfers, and never delays a write.
+// recordConn buffers socket I/O for crypto/tls, which would otherwise make one system call per TLS record. recordConn uses pooled buffers
+// only for large transfers, and never delays a write.
 //
-// crypto/tls serializes its calls to Read, and separately its calls to Write.
+// crypto/tls makes at most one Read call and one Write call at a time.
 type recordConn struct {
 	net.Conn
 
-	gather  atomic.Int64 // expected size of the TLS records to buffer for one socket write; 0 disables buffering
+	gather  atomic.Int64 // expected number of bytes to buffer for the next socket write; 0 disables buffering
 	pending *[]byte      // TLS records buffered for the next socket write
 
-	established bool    // the handshake is complete; an unauthenticated client gets no read-ahead buffer
-	more        bool    // the last read filled its buffer, so more input is probably waiting
+	established bool    // set after the handshake, so that unauthenticated clients get no read-ahead buffer
+	more        bool    // set if the last read filled its buffer, which suggests that more input is waiting
 	ahead       *[]byte // the pooled read-ahead buffer that c.unread points into
 	unread      []byte
-	readErr     error // returned once the buffered data has been read
+	readErr     error // read error to return after the buffered data is consumed
 }
 
 // above wraps an established TLS connection for use by gRPC. The TLS connection must run over c.
@@ -77,15 +77,15 @@ func (c *recordConn) Read(p []byte) (int, error) {
 	return n, c.readErr
 }
 
-// gatheringConn sits above crypto/tls, and turns each Write into one write to the socket. Only one goroutine may
-// write at a time, as gRPC's writer does.
+// gatheringConn wraps a TLS connection and turns each Write into a single socket write. Write is not safe for concurrent use, but gRPC has
+// only one writer.
 type gatheringConn struct {
 	net.Conn
 	below *recordConn
 }
 
-// Write buffers all TLS records but the last, and sends them together with the last one. This keeps the socket write inside tls.Conn.Write,
-// where tls.Conn.Close interrupts a blocked write instead of waiting for it.
+// Write buffers the TLS records until the last record flushes them all. The socket write thus happens inside tls.Conn.Write. Only there can
+// tls.Conn.Close interrupt a blocked write instead of waiting for it.
 func (c *gatheringConn) Write(p []byte) (int, error) {
 	if len(p) <= tlsRecordBytes {
 		return c.Conn.Write(p)

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// countingConn counts the calls that would be system calls on a socket.
+// countingConn counts I/O calls. On a real socket, each of them would be a system call.
 type countingConn struct {
 	net.Conn
 	reads, writes atomic.Int64
@@ -30,7 +30,7 @@ func (c *countingConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// tlsPair is a TLS connection over a pipe, which has no buffer of its own.
+// tlsPair is a TLS connection over an unbuffered pipe.
 type tlsPair struct {
 	client, server       net.Conn
 	rawClient, rawServer *countingConn

@@ -28,18 +28,18 @@ type Transport struct {
 	cancel        context.CancelFunc
 	raft          atomic.Pointer[raft.Raft] // nil before Attach
 	entries       raft.LogStore             // Raft's log; set before the raft field
-	open          atomic.Bool               // Raft has started, so requests for the group are served
+	open          atomic.Bool               // set once Raft has started; the group's requests are served only while it is set
 	followed      atomic.Pointer[string]    // the leader that last contacted this replica
-	ineligible    atomic.Bool               // this node refuses leadership transfers
-	recoveryEpoch atomic.Uint64             // the local replica's epoch; see Live
+	ineligible    atomic.Bool               // if set, this node refuses leadership transfers
+	recoveryEpoch atomic.Uint64             // recovery epoch of the local replica; see Transport.Live
 	lease         lease
 	progress      progress
 	pipelines     pipelines
 	received      atomic.Uint64                      // snapshot bytes received
 	bodies        atomic.Pointer[Bodies]             // nil if snapshots have no payload
-	demote        atomic.Pointer[func(string) error] // nil: demotion requests are refused
+	demote        atomic.Pointer[func(string) error] // if nil, demotion requests are refused
 
-	beatWaiting atomic.Bool // a heartbeat is waiting for Raft's main loop
+	beatWaiting atomic.Bool // set while a heartbeat is waiting for Raft's main loop
 	beatAhead   beatAhead
 	voteDelay   voteDelay
 	stepDown    stepDown
@@ -56,8 +56,8 @@ func newTransport(all *Transports, group uint64) *Transport {
 	}
 }
 
-// Attach connects the transport to its Raft instance and log. Call it right after raft.NewRaft. Until then, heartbeats are
-// not acknowledged, leases and fast failover do not work, and the last entries of a burst are delayed.
+// Attach connects the transport to its Raft instance and log. Call it right after raft.NewRaft. An unattached transport does not
+// acknowledge heartbeats, supports neither leases nor fast failover, and delays the last entries of a burst.
 func (t *Transport) Attach(r *raft.Raft, entries raft.LogStore) {
 	t.entries = entries
 	t.raft.Store(r)
@@ -80,8 +80,8 @@ func (t *Transport) EncodePeer(id raft.ServerID, _ raft.ServerAddress) []byte { 
 // DecodePeer is the inverse of EncodePeer.
 func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-// SetHeartbeatHandler is the last call that Raft makes during startup, so the transport takes it as the signal to start serving peers'
-// requests. The handler itself is unsafe and never called; see serveBeat.
+// SetHeartbeatHandler makes the transport start serving requests from peers. Raft calls it as the last step of startup. The handler itself
+// is unsafe and never called (see serveBeat).
 func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) { t.open.Store(true) }
 
 // Close aborts all requests in flight and stops serving the group on this node.
@@ -189,8 +189,8 @@ func (t *Transport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, _ *raft.T
 	return nil
 }
 
-// Vote serves vote and pre-vote requests. After a restart it waits for one lease period, because a leader's lease may still
-// rely on an acknowledgement from this node's previous process.
+// Vote serves vote and pre-vote requests. After a restart, it delays votes for one lease length. A leader's lease may still rely on an
+// acknowledgement from this node's previous process.
 func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.RaftVoteAnswer, error) {
 	t, err := ts.find(r.Group)
 	if err != nil {
@@ -214,7 +214,7 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 		a := resp.(*raft.RequestPreVoteResponse)
 		return &pb.RaftVoteAnswer{Term: a.Term, Granted: a.Granted}, nil
 	}
-	if r.LeadershipTransfer { // restart the vote delay after the call too, in case Raft takes longer than the delay
+	if r.LeadershipTransfer { // start the vote delay before the call and again after it, because the call may outlast the delay
 		t.delayVotes()
 		defer t.delayVotes()
 	}

@@ -36,8 +36,7 @@ func TestKilledLeaderFailsOverImmediately(t *testing.T) {
 	})
 }
 
-// If a leader restarts before any peer redials it, no dial is refused. The peers detect the restart from the identity
-// of the process that responds.
+// The leader restarts so quickly that no peer sees a refused dial. The peers detect the restart because a new process responds.
 func TestQuicklyRestartedLeaderFailsOverImmediately(t *testing.T) {
 	for name, next := range map[string]struct {
 		incarnation string
@@ -102,7 +101,7 @@ func TestRejoiningNodeCatchesUpImmediately(t *testing.T) {
 				t.Fatalf("Apply: %v", err)
 			}
 		}
-		time.Sleep(10 * time.Minute) // long enough for any back-off to have grown
+		time.Sleep(10 * time.Minute) // long enough to build up a large retry backoff
 		back := startMember(t, startNode(t, network, gone.id, 2), 1, voters, gone.store)
 		took := await(t, "the log of the returned node", 5*time.Second, func() bool { return back.fsm.count() == 200 })
 		if took > 2*time.Second {
@@ -254,8 +253,7 @@ func TestLargeEntriesArriveInChunks(t *testing.T) {
 	})
 }
 
-// While a request is in flight, Raft gets a single wakeup for all new proposals, and then sends only one request's
-// worth of entries.
+// All proposals made during an in-flight request wake Raft only once. Raft then sends a single request, even if the entries do not all fit.
 func TestLastEntriesOfABurstCommitWithoutDelay(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()

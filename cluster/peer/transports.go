@@ -21,26 +21,25 @@ const keyGroup = "warren-group"
 type TransportsConfig struct {
 	Identity Identity
 	Conns    *Conns
-	// Lease is how long a follower will not vote for another leader after acknowledging a request, counted from when the
-	// request was sent. It is half of Raft's HeartbeatTimeout. The default is 500 ms.
+	// Lease is the length of the Raft lease, measured from a request's send time. After acknowledging the request, a follower votes for no
+	// other node during that period. The value is half of Raft's HeartbeatTimeout. The default is 500 ms.
 	Lease time.Duration
 	// CallTimeout is the timeout for vote requests and heartbeats. The default is 1 s.
 	CallTimeout time.Duration
-	// InFlight is the number of concurrent append requests per follower. A second request hides network latency while the
-	// first is synced. Higher values only result in smaller requests. The default is 2.
+	// InFlight is the number of concurrent append requests per follower. With the default of 2, one request crosses the network while the
+	// follower syncs the other. Higher values only make the requests smaller.
 	InFlight int
 	// Alarms, if set, is called with the resource alarms in each peer's heartbeats. It must not block.
 	Alarms func(serverID string, alarms uint32)
-	// Comes, if set, reports whether the local replica of a group is about to be opened. This keeps a replica that is still
-	// starting from being treated as lost.
+	// Comes, if set, reports whether the local replica of a group is about to be opened. It distinguishes a starting replica from a lost
+	// replica.
 	Comes func(group uint64) bool
-	// SnapshotRate limits the combined bytes per second of the snapshots that this node sends. The default is 128 MiB.
+	// SnapshotRate limits the total rate of this node's outgoing snapshots, in bytes per second. The default is 128 MiB/s.
 	SnapshotRate int64
 	Logger       *slog.Logger // default slog.Default()
 }
 
-// Transports are the Raft transports of all groups of a node. Raft's addresses
-// are ServerIDs.
+// Transports holds a node's Raft transports, one per group. ServerIDs serve as Raft addresses.
 type Transports struct {
 	pb.UnimplementedRaftServer
 	cfg      TransportsConfig
@@ -90,7 +89,7 @@ func NewTransports(cfg TransportsConfig, server *Server) (*Transports, error) {
 	return ts, nil
 }
 
-// Transport returns a group's transport. It creates one if there is none or the previous one was closed.
+// Transport returns a group's transport. If the transport is missing or closed, a new transport is created.
 func (ts *Transports) Transport(group uint64) *Transport {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
@@ -102,7 +101,7 @@ func (ts *Transports) Transport(group uint64) *Transport {
 	return t
 }
 
-// find returns the transport of a group that is open here.
+// find returns a group's transport, or an error if the group is not open on this node.
 func (ts *Transports) find(group uint64) (*Transport, error) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
@@ -120,7 +119,7 @@ func (ts *Transports) drop(t *Transport) {
 	}
 }
 
-// Run starts fast failover elections when a leader's process exits, until ctx is canceled.
+// Run starts fast failover elections whenever a leader's process exits. It returns when ctx is canceled.
 func (ts *Transports) Run(ctx context.Context) error {
 	var elections sync.WaitGroup
 	defer elections.Wait()

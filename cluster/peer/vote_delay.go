@@ -8,12 +8,12 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// voteDelay keeps a follower from voting while the current leader's lease may still rely on that follower. Raft enforces this
-// itself for the requests that it has processed. voteDelay covers the remaining cases: heartbeats acknowledged while Raft's
-// main loop was busy, and requests acknowledged before the replica was reopened. A leadership transfer is not delayed.
+// voteDelay keeps a follower from voting while the leader's lease may still rely on the follower's acknowledgement. Raft enforces this rule
+// only for requests that it has processed. voteDelay covers the other cases: heartbeats acknowledged while Raft's main loop was busy, and
+// requests acknowledged before the replica was reopened. A leadership transfer is not delayed.
 //
-// voteDelay.wait is called after Raft has raised its term to grant or request a vote. So a concurrent heartbeat either sees
-// the new term and is not acknowledged, or delays the vote.
+// Raft raises its term before it grants or requests a vote, and voteDelay.wait runs after that. So a concurrent heartbeat is safe. If it
+// sees the new term, it is not acknowledged. If it sees the old term, it delays the vote.
 type voteDelay struct {
 	mu    sync.Mutex
 	until time.Time

@@ -7,11 +7,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// AddVoter promotes a member of a group that this node leads, and appends a barrier right after.
+// AddVoter promotes a member to voter and immediately appends a barrier. This node must lead the group.
 //
-// hashicorp/raft ignores the member's acknowledgement of the promotion if it arrives before the member counts as a voter. If
-// another voter is dead, the quorum may need that acknowledgement, and nothing would commit until the next entry. The barrier
-// provides that entry.
+// The member may acknowledge the promotion entry before hashicorp/raft counts it as a voter. Raft ignores such an acknowledgement. If
+// another voter is dead, the entry may then lack a quorum until the member acknowledges a later entry. The barrier is that later entry.
 func AddVoter(r *raft.Raft, id raft.ServerID, timeout time.Duration) raft.Future {
 	return added{r.AddVoter(id, raft.ServerAddress(id), 0, timeout), r.Barrier(timeout)}
 }

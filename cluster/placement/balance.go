@@ -11,10 +11,10 @@ type Group struct {
 	Replicas  []string
 	Preferred string // the preferred leader, whose replica is never moved
 	Queues    int    // number of queues in the group
-	Chosen    bool   // an operator has pinned the preferred leader
+	Chosen    bool   // whether an operator has pinned the preferred leader
 }
 
-// Move takes a group's replica from one node to another.
+// Move describes the move of a group's replica from one node to another.
 type Move struct {
 	Group    uint64
 	From, To string
@@ -23,12 +23,12 @@ type Move struct {
 // gain is the benefit of a move.
 type gain struct {
 	zones int // improvement in the group's spread over zones
-	load  int // how many more replicas the source node has than the destination
+	load  int // the source node's replica count minus the destination's replica count
 }
 
-// Balance returns the best single replica move between nodes that are not Closed, if any move helps. It prefers a move that
-// spreads a group over more zones. Otherwise it picks a destination with at least two fewer replicas than the source, without
-// worsening the zone spread. Each move reduces the total imbalance, so balancing terminates.
+// Balance returns the best single replica move, or false if no move helps. It ignores Closed nodes. It prefers a move that spreads a group
+// over more zones. Any other move must preserve the zone spread, and its destination must have at least two fewer replicas than its source.
+// Each move reduces the total imbalance, so balancing terminates.
 func Balance(nodes []Node, groups []Group) (best Move, ok bool) {
 	byID := make(map[string]Node, len(nodes))
 	for _, n := range nodes {

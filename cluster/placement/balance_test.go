@@ -37,7 +37,7 @@ func TestBalance(t *testing.T) {
 	}
 }
 
-// Balancing terminates. Nodes then differ by at most one replica, unless zones or preferred leaders prevent that.
+// Balancing terminates. The nodes' replica counts then differ by at most one, unless zones or preferred leaders prevent an even spread.
 func TestBalanceTerminates(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 0))

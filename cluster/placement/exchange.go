@@ -4,14 +4,14 @@ import "slices"
 
 const (
 	unevenness = 0.1 // tolerated deviation from an even share of the queues, as a fraction
-	few        = 8   // minimum tolerance in queues; below it, keeping queues near their clients beats balance
+	few        = 8   // minimum tolerance, in queues; a smaller imbalance is not worth moving queues away from their clients
 )
 
-// Exchange finds two groups that should swap their preferred leaders, to even out the number of queues that each node
-// leads. Neither group is pinned, and at least one of the two nodes leads more or less than its share.
+// Exchange finds two groups that should swap preferred leaders. The goal is that all nodes lead a similar number of queues. Pinned groups
+// are excluded, and at least one of the two leaders must have too many or too few queues.
 //
-// Each swap reduces the sum of the squared queue counts by more than the tolerance. Swapping therefore terminates, and
-// a change of a few queues never reverses a swap.
+// Each swap reduces the sum of the squared queue counts by more than the tolerance. Swapping therefore terminates, and adding or deleting a
+// few queues never reverses a swap.
 func Exchange(nodes []Node, groups []Group) (more, less uint64, ok bool) {
 	leads, total := make(map[string]int), 0
 	for _, n := range nodes {

@@ -33,7 +33,7 @@ func TestExchange(t *testing.T) {
 	}
 }
 
-// Swapping terminates. Each node then leads its share, as closely as the group sizes allow.
+// Swapping terminates. The queues are then spread over the nodes as evenly as the group sizes allow.
 func TestExchangeTerminates(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 0))

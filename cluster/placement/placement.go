@@ -1,8 +1,8 @@
-// Package placement decides which nodes hold a group's replicas. It spreads them across zones first, and then
-// across nodes by their current load.
+// Package placement decides which nodes hold a group's replicas. It spreads the replicas across zones first, and then prefers the least
+// loaded nodes.
 //
-// The package is pure: equal arguments give equal results, regardless of the order of the nodes. It does not
-// track liveness. Callers specify which nodes may take a replica.
+// All functions are pure: equal arguments give equal results, regardless of the order of the nodes. The package does not track liveness.
+// Callers specify which nodes may take a replica.
 package placement
 
 import (
@@ -15,11 +15,11 @@ type Node struct {
 	ID     string
 	Zone   string // all nodes without a zone count as one zone
 	Load   int    // replicas it holds already
-	Closed bool   // keeps its replicas but gets no new ones
+	Closed bool   // if set, the node keeps its replicas but gets no new replicas
 }
 
-// Choose returns the nodes in keep, in order, plus more nodes up to a total of count, skipping Closed nodes. It picks from
-// the zone with the fewest replicas so far, and breaks ties by lowest load and then by lowest ID.
+// Choose extends the keep list to count nodes, if enough nodes are available. It never adds a Closed node. Each added node comes from the
+// zone with the fewest replicas so far. Ties are broken by lowest load and then by lowest ID.
 func Choose(nodes []Node, keep []string, count int) []string {
 	chosen := slices.Clone(keep)
 	inZone := make(map[string]int)
@@ -47,8 +47,8 @@ func Choose(nodes []Node, keep []string, count int) []string {
 	return chosen
 }
 
-// Without removes the given node from replicas, and adds a replacement if fewer than count replicas remain. ok is false if no
-// node can take the replacement.
+// Without removes the given node from replicas. If the list is then shorter than count, it adds a replacement node. ok is false if a
+// replacement is needed but unavailable.
 func Without(nodes []Node, replicas []string, gone string, count int) (left []string, ok bool) {
 	others := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool { return n.ID == gone })
 	left = slices.DeleteFunc(slices.Clone(replicas), func(id string) bool { return id == gone })
@@ -56,8 +56,8 @@ func Without(nodes []Node, replicas []string, gone string, count int) (left []st
 	return left, len(left) >= min(count, len(replicas))
 }
 
-// Groups places several new groups with the same preferred leader. Each group gets up to the requested number of replicas,
-// with the preferred leader first. Groups placed earlier count as load when placing later groups.
+// Groups places several new groups with the same preferred leader. Each group gets up to the requested number of replicas, with the
+// preferred leader first. Each placement takes the load of the earlier placements into account.
 func Groups(nodes []Node, preferred string, groups, replicas int) [][]string {
 	nodes = slices.Clone(nodes)
 	sets := make([][]string, 0, groups)

@@ -11,34 +11,34 @@ type Mobility int
 const (
 	// Fixed groups keep their leader. Their queues still count toward that leader's load.
 	Fixed Mobility = iota
-	// Swappable groups only swap leaders with each other, so the number of swappable groups per node is constant. The new
-	// leader need not hold a replica yet.
+	// Swappable groups change leaders only by swapping with each other, so each node leads a constant number of them. The new leader need
+	// not hold a replica yet.
 	Swappable
-	// AmongReplicas groups can move their leadership to any node that holds a replica, without a swap.
+	// AmongReplicas lets a group's leadership move to any node with a replica. No swap is needed.
 	AmongReplicas
 )
 
 // Leadership describes a group as input to Spread.
 type Leadership struct {
-	Leader   string   // one of the nodes given to Spread
-	Replicas []string // nodes that already have a replica, so they can lead without copying data
-	Selected int      // queues that count toward the balance
+	Leader   string   // current leader; must be one of the nodes passed to Spread
+	Replicas []string // nodes with a replica, which can lead without copying data
+	Selected int      // number of queues selected for balancing
 	Queues   int      // total number of queues; a leader change interrupts all of them
 	Mobility Mobility
 }
 
 const (
-	// searchSteps bounds the exhaustive search, which is exponential in the number of groups.
+	// searchSteps limits the steps of the exhaustive search, whose cost grows exponentially with the number of groups.
 	searchSteps = 200_000
 	// copyCost is the cost of copying one replica, relative to a leadership transfer.
 	copyCost = 1000
 )
 
-// Spread returns a leader for each group. It distributes the selected queues as evenly as possible without splitting groups,
-// by minimizing the sum of the squared node loads. Ties go to results that copy few replicas and interrupt few queues.
-// Leaders change only if the result is more even than the current assignment.
+// Spread returns a leader for each group. It distributes the selected queues as evenly as possible without splitting groups. To do so, it
+// minimizes the sum of the squared node loads. In a tie, it prefers to copy fewer replicas and to interrupt fewer queues. Leaders change
+// only if the result is better balanced than the current assignment.
 //
-// If the search exceeds searchSteps, the result is the best one found, and no single move or swap improves it.
+// If the search exceeds searchSteps, Spread returns the best result so far. No single move or swap can improve that result.
 func Spread(nodes []string, groups []Leadership) []string {
 	s := spread{nodes: nodes, groups: groups, at: make([]int, len(groups))}
 	for i, g := range groups {
@@ -58,7 +58,7 @@ func Spread(nodes []string, groups []Leadership) []string {
 type spread struct {
 	nodes  []string
 	groups []Leadership
-	at     []int // the node of each group
+	at     []int // index of the node assigned to each group
 }
 
 func (s *spread) loads() []int {
@@ -73,7 +73,7 @@ func (s *spread) hasReplica(group, node int) bool {
 	return slices.Contains(s.groups[group].Replicas, s.nodes[node])
 }
 
-// cost returns how disruptive it is to make the node the group's leader.
+// cost estimates the disruption caused by moving the group's leadership to the node.
 func (s *spread) cost(group, node int) int {
 	g := &s.groups[group]
 	switch {
@@ -85,13 +85,13 @@ func (s *spread) cost(group, node int) int {
 	return copyCost * (1 + g.Queues)
 }
 
-// change moves a group to a node and, in a swap, another group the opposite way.
+// change describes the move of a group to a node. In a swap, a second group moves in the opposite direction.
 type change struct {
-	group, to, other int // other is the second group of a swap, or negative for a plain move
+	group, to, other int // the field "other" is the second group of a swap, or negative for a plain move
 	squares, cost    int // the resulting change in the sum of squared loads, and in the cost
 }
 
-// improve applies the best single move or swap until none makes the assignment more even or cheaper.
+// improve repeatedly applies the best single move or swap. It stops when no change improves the balance or lowers the cost.
 func (s *spread) improve() {
 	for {
 		loads := s.loads()
@@ -131,7 +131,7 @@ func (s *spread) improve() {
 	}
 }
 
-// search uses branch and bound to find a more even assignment, including assignments that need several swaps at once.
+// search uses branch and bound to find a better balanced assignment. It can find improvements that need several swaps at once.
 func (s *spread) search() {
 	b := branching{
 		spread: s, best: squares(s.loads()), steps: searchSteps,
@@ -152,7 +152,8 @@ func (s *spread) search() {
 			b.fillers = append(b.fillers, i)
 		}
 	}
-	// Assign swappable groups last. The search can then skip nodes with the same load and free slots as a node already tried.
+	// Assign swappable groups last. For those groups, nodes with equal load and equal free slots are equivalent, so the search tries only
+	// one.
 	slices.SortStableFunc(b.order, func(i, j int) int {
 		x, y := &s.groups[i], &s.groups[j]
 		return cmp.Or(cmp.Compare(y.Mobility, x.Mobility), cmp.Compare(y.Selected, x.Selected))
@@ -164,16 +165,16 @@ func (s *spread) search() {
 type branching struct {
 	*spread
 	order   []int // the groups to assign
-	fillers []int // swappable groups without selected queues, which take the slots that are left
+	fillers []int // swappable groups with no selected queues; these groups fill the remaining slots
 	best    int   // sum of squared loads of the best assignment so far (spread.at)
 	steps   int   // remaining search steps
 
-	trial []int // the assignment being built: the node of each group
-	load  []int // load of each node in the trial
-	slots []int // how many more swappable groups each node takes
+	trial []int // assignment under construction, as a node index per group
+	load  []int // load of each node under the trial assignment
+	slots []int // number of free slots for swappable groups on each node
 }
 
-// assign tries every node for the group at the given position in b.order. remaining counts the queues not assigned yet.
+// assign tries every node as the leader of the group b.order[position]. The last argument is the number of unassigned queues.
 func (b *branching) assign(position, remaining int) {
 	b.steps--
 	if b.steps < 0 || lowerBound(b.load, remaining) >= b.best {
@@ -220,7 +221,7 @@ func (b *branching) accept() {
 	}
 }
 
-// lowerBound returns the minimum sum of squared loads if the remaining queues could be assigned individually.
+// lowerBound returns a lower bound on the sum of squared loads. It pretends that each remaining queue can be assigned individually.
 func lowerBound(loads []int, more int) int {
 	sorted := slices.Clone(loads)
 	slices.Sort(sorted)

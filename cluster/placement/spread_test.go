@@ -53,7 +53,7 @@ func TestSpread(t *testing.T) {
 	}
 }
 
-// Spread's result must be as good as every valid assignment, and a second run must change nothing.
+// No valid assignment may be better than Spread's result, and a second call must change nothing.
 func TestSpreadIsOptimalAndStable(t *testing.T) {
 	nodes := []string{"a", "b", "c"}
 	for seed := range uint64(200) {

@@ -1,8 +1,8 @@
-// Package roster provides a cluster-wide view of client connections. Each node counts, lists and closes its own
-// connections, and queries the other live nodes on demand.
+// Package roster provides a cluster-wide view of client connections. Each node counts, lists and closes its own connections, and queries
+// the other live nodes on demand.
 //
-// Nothing is replicated, and admitting a connection queries other nodes only if a limit is set. A limit applies
-// to the reachable nodes, so each side of a partition counts separately.
+// Nothing is replicated. A new connection triggers queries to other nodes only if a connection limit is set. Only reachable nodes count
+// toward a limit, so each side of a partition enforces the limit separately.
 //
 // The package also carries the management API's other cluster-wide queries, as opaque requests and responses.
 package roster
@@ -22,7 +22,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// queryTimeout bounds a query to another node. A node that does not respond in time is left out.
+// queryTimeout is the timeout for a query to another node. A node that times out is omitted from the result.
 const queryTimeout = 2 * time.Second
 
 // Conns are the connections to other nodes.
@@ -42,7 +42,7 @@ type Local interface {
 	Maintain(ctx context.Context, drained bool) error
 }
 
-// Limits provides the vhost and user limits, as this node knows them.
+// Limits provides this node's view of the vhost and user limits.
 type Limits interface {
 	VHostConnections(vhost string) (limit int64, set bool)
 	UserConnections(user string) (limit int64, set bool)
@@ -55,8 +55,8 @@ type Config struct {
 	Limits Limits
 	Local  Local
 	Logger *slog.Logger // default slog.Default()
-	// Yield serves another node's TakeOver: it closes the local MQTT connection with the given client ID and waits. It
-	// returns false instead if the local connection has a higher rank. A nil Yield means no MQTT connections.
+	// Yield handles a TakeOver call from another node. It closes the local MQTT connection with the given client ID and waits for the close
+	// to finish. If the local connection has a higher rank, it stays open and Yield returns false. Yield may be nil on a node without MQTT.
 	Yield func(ctx context.Context, vhost, clientID string, rank uint64) bool
 }
 
@@ -69,7 +69,7 @@ type Roster struct {
 	vhosts map[string]int // admitted connections by vhost
 	users  map[string]int
 
-	containers sync.Map // the containers that this node's connections have claimed
+	containers sync.Map // AMQP 1.0 container IDs claimed by this node's connections
 }
 
 // New makes a Roster.
@@ -86,9 +86,9 @@ func New(cfg Config) (*Roster, error) {
 // Register adds the service to a gRPC server.
 func (r *Roster) Register(s grpc.ServiceRegistrar) { pb.RegisterRosterServer(s, r) }
 
-// Admit admits a connection, or returns an auth.ErrNotAllowed error with RabbitMQ's text. It counts the connection
-// before it queries the other nodes, so concurrent logins on several nodes err toward refusal. Call release once, when
-// the connection closes.
+// Admit checks a new connection against the limits. On refusal it returns an auth.ErrNotAllowed error with RabbitMQ's text. It counts the
+// connection before querying other nodes, so concurrent logins cannot exceed a limit but may all be refused. Call release once, when the
+// connection closes.
 func (r *Roster) Admit(ctx context.Context, vhost, user string) (release func(), err error) {
 	r.count(vhost, user, 1)
 	release = func() { r.count(vhost, user, -1) }
@@ -121,7 +121,7 @@ func add(counts map[string]int, name string, n int) {
 	}
 }
 
-// exceeds reports whether a vhost or a user has more than limit connections in the cluster.
+// exceeds reports whether the cluster-wide connection count of a vhost or user exceeds limit.
 func (r *Roster) exceeds(ctx context.Context, limit int64, vhost, user string) bool {
 	connections, _ := r.own(vhost, user)
 	if int64(connections) > limit {
@@ -161,7 +161,7 @@ func (r *Roster) counts(ctx context.Context, vhost, user string) []*pb.RosterCou
 	})
 }
 
-// CloseConnection closes a connection on any node. It returns false if no responding node has it.
+// CloseConnection closes the named connection, on whichever node it is. It returns false if no responding node has the connection.
 func (r *Roster) CloseConnection(ctx context.Context, name, reason string) bool {
 	if r.cfg.Local.Close(name, reason) {
 		return true
@@ -175,8 +175,8 @@ func (r *Roster) CloseConnection(ctx context.Context, name, reason string) bool 
 	return found
 }
 
-// TakeOver closes the MQTT connections that use the given client ID on all other responding nodes. It returns false if it
-// loses to a concurrent takeover with a higher rank.
+// TakeOver closes the MQTT connections with the given client ID on all other reachable nodes. It returns false if a concurrent takeover has
+// a higher rank.
 func (r *Roster) TakeOver(ctx context.Context, vhost, clientID string, rank uint64) bool {
 	request := &pb.RosterCloseRequest{Takeover: &pb.RosterTakeover{Vhost: vhost, ClientId: clientID, Rank: rank}}
 	replies := queryOthers(ctx, r, func(ctx context.Context, c pb.RosterClient) (*pb.RosterCloseReply, error) {
@@ -185,7 +185,7 @@ func (r *Roster) TakeOver(ctx context.Context, vhost, clientID string, rank uint
 	return !slices.ContainsFunc(replies, (*pb.RosterCloseReply).GetOutranked)
 }
 
-// AskAll sends a query to all nodes and returns the responses that arrive, starting with this node's.
+// AskAll sends a query to all nodes and returns the responses, omitting unresponsive nodes. This node's response comes first.
 func (r *Roster) AskAll(ctx context.Context, question []byte) [][]byte {
 	theirs := make(chan [][]byte, 1)
 	go func() {

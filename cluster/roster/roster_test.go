@@ -29,7 +29,7 @@ type node struct {
 	clients []string // connection names
 	closed  []string
 	drained bool
-	asked   atomic.Int32 // counts requests for a connection to another node
+	asked   atomic.Int32 // number of requests for a connection to another node
 }
 
 func newCluster(t *testing.T, names ...string) map[string]*node {
@@ -143,7 +143,7 @@ func TestLimitsAreEnforcedClusterWide(t *testing.T) {
 	first()
 	admit("c", "v", "u")
 
-	limit(c, func(n *node) { n.user["u"] = 2; delete(n.vhost, "v") }) // u has two connections on c
+	limit(c, func(n *node) { n.user["u"] = 2; delete(n.vhost, "v") }) // user "u" has two connections on node c
 	refuse("a", "v", "u", "connection refused for user 'u': user connection limit (2) is reached")
 	limit(c, func(n *node) { n.user["u"] = 0 })
 	refuse("a", "v", "u", "connection refused for user 'u': user connection limit (0) is reached")

@@ -12,16 +12,14 @@ import (
 	"time"
 )
 
-// Generated certificates never expire. Anyone who knows the secret can create a certificate at any time, so expiry would add
-// no security and would only break clusters with wrong clocks. RFC 5280 §4.1.2.5 specifies this notAfter value for
-// certificates without an expiration date.
+// Generated certificates never expire. Expiry would add no security, because anyone with the secret can create a new certificate. It would
+// only break clusters with wrong clocks. RFC 5280 §4.1.2.5 specifies this notAfter value for certificates without an expiration date.
 func validity() (notBefore, notAfter time.Time) {
 	return time.Unix(0, 0).UTC(), time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 }
 
-// authority makes the cluster's CA certificate. Ed25519 signatures are
-// deterministic and nothing here is random, so every node that knows the secret
-// makes the same bytes.
+// authority creates the cluster's CA certificate. It uses no randomness, and Ed25519 signatures are deterministic. All nodes with the same
+// secret therefore create identical certificates.
 func authority(key ed25519.PrivateKey) (*x509.Certificate, error) {
 	notBefore, notAfter := validity()
 	template := &x509.Certificate{

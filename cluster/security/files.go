@@ -13,8 +13,8 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
-// Files names the PEM files of an operator-provided node certificate. The certificate must have the node's name as a
-// DNS name, and both server and client usage. The CA must have signed the certificates of all nodes.
+// Files names the PEM files of an operator-provided node certificate. The certificate must list the node's name as a DNS name and must
+// allow both server and client authentication. The CA must have signed the certificates of all nodes.
 type Files struct {
 	Cert, Key, CA string
 	Logger        *slog.Logger // default slog.Default()
@@ -23,29 +23,29 @@ type Files struct {
 // reloadInterval is the minimum time between checks for changed files.
 const reloadInterval = 10 * time.Second
 
-// ownFiles holds certificates that are renewed externally. It checks the files during handshakes, so a renewed
-// certificate takes effect without a restart.
+// ownFiles holds operator-provided certificates. It checks the files for changes during handshakes, so a renewed certificate takes effect
+// without a restart.
 type ownFiles struct {
 	files     Files
 	current   atomic.Pointer[credentials]
-	nextCheck atomic.Int64 // next check time in Unix nanoseconds; the goroutine that updates it does the check
+	nextCheck atomic.Int64 // time of the next check, in Unix nanoseconds; the goroutine that advances this value runs the check
 }
 
-// credentials holds this node's certificate and the CAs that it trusts for peers.
+// credentials holds this node's certificate and the CAs for verifying peers.
 type credentials struct {
 	cert  *tls.Certificate
 	roots *x509.CertPool
 	stamp fileStamp // identifies the version of the source files
 }
 
-// fileStamp identifies a version of the three files. It changes when any of them is modified.
+// fileStamp identifies a version of the certificate, key and CA files. It changes when any of the files is modified.
 type fileStamp [3]struct {
 	modified time.Time
 	bytes    int64
 }
 
-// WithFiles returns keys that use operator-provided certificates between nodes, instead of those derived from the
-// secret. Gossip is still encrypted with the secret.
+// WithFiles returns Keys that use operator-provided certificates between nodes, instead of certificates derived from the secret. Gossip is
+// still encrypted with the secret.
 func (k *Keys) WithFiles(files Files) (*Keys, error) {
 	if files.Cert == "" || files.Key == "" || files.CA == "" {
 		return nil, errors.New("--cluster-cert, --cluster-key and --cluster-ca must be set together")
@@ -63,8 +63,8 @@ func (k *Keys) WithFiles(files Files) (*Keys, error) {
 	return &Keys{gossip: k.gossip, caKey: k.caKey, ca: k.ca, own: own}, nil
 }
 
-// latest returns the newest valid credentials. The previous ones stay in use if the files are unreadable, or mismatched
-// because a renewal is in progress.
+// latest returns the newest valid credentials. It keeps the previous credentials if the files are unreadable or do not match each other, as
+// can happen during a renewal.
 func (o *ownFiles) latest() *credentials {
 	pair := o.current.Load()
 	now, next := time.Now(), o.nextCheck.Load()
@@ -88,7 +88,7 @@ func (o *ownFiles) latest() *credentials {
 	return renewed
 }
 
-// load reads the three files. It takes the stamp first, so that files that change during the read are reloaded later.
+// load reads the three files. It records the fileStamp before reading, so that a change during the read triggers another load.
 func (f Files) load() (*credentials, error) {
 	stamp, err := f.stamp()
 	if err != nil {

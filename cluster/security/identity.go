@@ -9,8 +9,7 @@ import (
 	"strings"
 )
 
-// ErrIdentity means that a peer's certificate does not match the node that it claims to be, or the node that was
-// dialed.
+// ErrIdentity means that a peer's certificate does not match the peer's claimed identity or the dialed node.
 var ErrIdentity = errors.New("peer identity mismatch")
 
 // A certificate holds its node's ServerID as the URI warren://node/<ServerID>.
@@ -19,8 +18,8 @@ const (
 	identityHost   = "node"
 )
 
-// SplitServerID splits a ServerID into the node name and the incarnation. Only the name may contain an @, as in
-// rabbit@host.
+// SplitServerID splits a ServerID into the node name and the incarnation. The name may contain an "@", as in rabbit@host, but the
+// incarnation may not.
 func SplitServerID(id string) (name, incarnation string, ok bool) {
 	at := strings.LastIndexByte(id, '@')
 	if at < 0 {
@@ -39,8 +38,8 @@ func identityURI(serverID string) *url.URL {
 	return &url.URL{Scheme: identityScheme, Host: identityHost, Path: "/" + serverID}
 }
 
-// PeerID returns the ServerID in the peer's certificate. Operator-provided certificates usually have none, because
-// their issuer does not know the incarnation. PeerID then returns an error; use CheckPeer instead.
+// PeerID returns the ServerID in the peer's certificate, or an error if there is no ServerID. Operator-provided certificates usually lack a
+// ServerID, because their issuer does not know the incarnation. Use CheckPeer for such certificates.
 func PeerID(state tls.ConnectionState) (string, error) {
 	leaf, err := peerLeaf(state)
 	if err != nil {
@@ -52,8 +51,8 @@ func PeerID(state tls.ConnectionState) (string, error) {
 	return "", fmt.Errorf("%w: the certificate contains no Warren node ID", ErrIdentity)
 }
 
-// CheckPeer verifies that the peer's certificate is valid for serverID. The certificate must contain that ServerID. An
-// operator-provided one may instead have a DNS name that matches the node name, or the host in a name like rabbit@host.
+// CheckPeer verifies that the peer's certificate contains serverID. An operator-provided certificate may contain a DNS name instead. The
+// DNS name must match either the node name or its host part, such as "host" in rabbit@host.
 func CheckPeer(state tls.ConnectionState, serverID string) error {
 	leaf, err := peerLeaf(state)
 	if err != nil {
@@ -80,7 +79,7 @@ func peerLeaf(state tls.ConnectionState) (*x509.Certificate, error) {
 	return state.PeerCertificates[0], nil
 }
 
-// certificateID returns the ServerID in the certificate's first Warren URI. Generated certificates have exactly one.
+// certificateID returns the ServerID in the certificate's first Warren URI. A generated certificate has exactly one such URI.
 func certificateID(leaf *x509.Certificate) (string, bool) {
 	for _, u := range leaf.URIs {
 		id := strings.TrimPrefix(u.Path, "/")

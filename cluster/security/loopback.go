@@ -10,8 +10,8 @@ import (
 // ErrNotLoopback is wrapped by RequireLoopback.
 var ErrNotLoopback = errors.New("a cluster secret is required for a cluster address that other machines can reach")
 
-// RequireLoopback checks that addr (host or host:port) is a loopback address, as required for nodes without a secret.
-// The only accepted name is localhost, because other names could resolve differently after the check.
+// RequireLoopback checks that addr (host or host:port) is a loopback address. Nodes without a secret must use such an address. The only
+// accepted host name is "localhost", because other names could resolve differently after the check.
 func RequireLoopback(addr string) error {
 	host := addr
 	if h, _, err := net.SplitHostPort(addr); err == nil {

@@ -1,11 +1,11 @@
-// Package security derives all inter-node credentials from the cluster secret: the gossip encryption key, a
-// certificate authority that every node computes for itself, and the certificates for mutual TLS between nodes.
+// Package security derives all inter-node credentials from the cluster secret: the gossip encryption key, a certificate authority (CA), and
+// the certificates for mutual TLS. Every node computes the same CA on its own.
 //
-// It has no sockets and no goroutines. It does not authenticate clients; broker/auth does that.
+// The package opens no sockets and starts no goroutines. Clients are authenticated by broker/auth.
 //
-// The package guarantees that a peer can complete a handshake only if it knows the secret or, when the operator
-// supplies certificates, has one signed by the operator's CA. A peer that completes a handshake is the node
-// that it claims to be. Without a secret, cluster ports may listen only on loopback addresses.
+// To complete a handshake, a peer must know the secret. If the operator supplies certificates, the peer instead needs a certificate signed
+// by the operator's CA. A completed handshake proves the peer's identity. Without a secret, cluster ports may listen only on loopback
+// addresses.
 package security
 
 import (
@@ -19,8 +19,8 @@ import (
 	"strings"
 )
 
-// MinSecretBytes is the minimum length of a secret. A secret must be random rather than a word, because HKDF is fast
-// and one captured gossip packet is enough to test guesses.
+// MinSecretBytes is the minimum length of a secret. A secret must be random, not a word. HKDF is fast, so an attacker with one captured
+// gossip packet can test guesses quickly.
 const MinSecretBytes = 16
 
 // gossipKeyBytes selects AES-256 in memberlist.
@@ -35,11 +35,10 @@ type Keys struct {
 	gossip []byte
 	caKey  ed25519.PrivateKey
 	ca     *x509.Certificate
-	own    *ownFiles // nil if node certificates are signed by ca
+	own    *ownFiles // operator-provided certificates; nil if the derived CA signs the node certificates
 }
 
-// New derives the keys from a secret. White space around it is ignored, so that a
-// secret read from a file may end in a newline.
+// New derives the keys from a secret. It ignores leading and trailing white space, such as the final newline of a secret file.
 func New(secret string) (*Keys, error) {
 	secret = strings.TrimSpace(secret)
 	if secret == "" {
@@ -71,8 +70,7 @@ func (k *Keys) GossipKey() []byte { return bytes.Clone(k.gossip) }
 // String keeps the keys out of logs.
 func (k *Keys) String() string { return "security.Keys(redacted)" }
 
-// derive derives a separate key for each named use. Increase the version in the label when the meaning of a key
-// changes.
+// derive derives a separate key for each purpose. If the meaning of a key changes, increase the version in the HKDF label.
 func derive(secret, use string, size int) ([]byte, error) {
 	key, err := hkdf.Key(sha256.New, []byte(secret), []byte("warren"), "warren v1 "+use, size)
 	if err != nil {

@@ -7,13 +7,12 @@ import (
 	"fmt"
 )
 
-// ErrUntrusted means that a peer's certificate was not issued by this cluster's CA, because the peer was started with a
-// different secret or without a secret.
+// ErrUntrusted means that this cluster's CA did not issue a peer's certificate. The peer was started with a different secret or with no
+// secret.
 var ErrUntrusted = errors.New("peer does not share this cluster's secret")
 
-// NodeTLS returns the server and client configurations for mutual TLS 1.3, and issues the certificate for serverID.
-// Both sides verify that the peer's certificate comes from the cluster's CA. The client accepts any node of the
-// cluster, unless Expect restricts it to one.
+// NodeTLS issues the certificate for serverID and returns the server and client configurations for mutual TLS 1.3. Both sides verify that
+// the peer's certificate comes from the cluster's CA. The client accepts any node of the cluster. Use Expect to require a specific node.
 func (k *Keys) NodeTLS(serverID string) (server, client *tls.Config, err error) {
 	pair, err := k.pairs(serverID)
 	if err != nil {
@@ -34,16 +33,16 @@ func (k *Keys) NodeTLS(serverID string) (server, client *tls.Config, err error) 
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return pair().cert, nil
 		},
-		// Nodes are identified by ServerID, not by host name. VerifyConnection replaces the host name and chain checks
-		// that InsecureSkipVerify disables.
+		// Nodes are identified by ServerID, not by host name. So disable the standard host name and chain checks, and verify the peer in
+		// VerifyConnection instead.
 		InsecureSkipVerify: true,
 		VerifyConnection:   chainVerifier(pair, x509.ExtKeyUsageServerAuth),
 	}
 	return server, client, nil
 }
 
-// pairs returns the source of credentials for handshakes: a certificate issued once for serverID, or the current
-// content of the operator's files.
+// pairs returns a function that supplies the credentials for each handshake. They come from the operator's files, if configured, or else
+// from a certificate issued once for serverID.
 func (k *Keys) pairs(serverID string) (func() *credentials, error) {
 	if k.own != nil {
 		return k.own.latest, nil
@@ -58,8 +57,8 @@ func (k *Keys) pairs(serverID string) (func() *credentials, error) {
 	return func() *credentials { return made }, nil
 }
 
-// Expect returns a copy of the client configuration that accepts only serverID. A handshake with any other node of the
-// cluster fails with ErrIdentity.
+// Expect returns a copy of the client configuration. The copy accepts only serverID, and a handshake with any other node of the cluster
+// fails with ErrIdentity.
 func Expect(client *tls.Config, serverID string) *tls.Config {
 	narrowed := client.Clone()
 	chain := client.VerifyConnection
@@ -72,8 +71,8 @@ func Expect(client *tls.Config, serverID string) *tls.Config {
 	return narrowed
 }
 
-// chainVerifier returns a function that checks that a trusted CA issued the peer's certificate for the given usage.
-// crypto/tls itself verifies that the peer holds the private key.
+// chainVerifier returns a VerifyConnection callback. The callback checks that a trusted CA issued the peer's certificate for the given
+// usage. crypto/tls itself verifies that the peer holds the private key.
 func chainVerifier(pair func() *credentials, usage x509.ExtKeyUsage) func(tls.ConnectionState) error {
 	return func(state tls.ConnectionState) error {
 		leaf, err := peerLeaf(state)

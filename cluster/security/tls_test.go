@@ -49,7 +49,7 @@ func handshake(t testing.TB, server, client *tls.Config) (seen tls.ConnectionSta
 			_, serverErr = s.Write([]byte("x"))
 		}
 	}()
-	// In TLS 1.3, a client learns only on its first read whether the server accepted its certificate.
+	// In TLS 1.3, a client does not learn of a rejected client certificate until its first read.
 	_, clientErr = c.Read(make([]byte, 1))
 	b.Close()
 	<-done
@@ -135,7 +135,7 @@ func TestTLSHandshakeToleratesClockSkew(t *testing.T) {
 	})
 }
 
-// operator is an external CA, such as one that cert-manager runs.
+// operator simulates an external CA, such as a cert-manager issuer.
 type operator struct {
 	key  *ecdsa.PrivateKey
 	cert *x509.Certificate

@@ -1,8 +1,8 @@
 // Package tick schedules periodic work so that an idle node wakes up rarely.
 //
-// Waking a sleeping process costs far more than most periodic checks do. Tickers that start at different
-// moments each pay that cost. Timers from this package fire at multiples of their period on the wall clock,
-// so all loops whose periods have a common multiple share one wake-up.
+// Waking a sleeping process costs far more than a typical periodic check. Ordinary tickers start at different moments, so each ticker
+// causes its own wake-ups. Timers from this package fire at wall-clock multiples of their period. Loops with different periods therefore
+// share a wake-up at every common multiple.
 package tick
 
 import "time"
@@ -14,5 +14,5 @@ func Until(period time.Duration) time.Duration {
 	return now.Truncate(period).Add(period).Sub(now)
 }
 
-// Next returns a channel that receives once, at the next multiple of period.
+// Next returns a channel that delivers one tick, at the next multiple of period.
 func Next(period time.Duration) <-chan time.Time { return time.After(Until(period)) }

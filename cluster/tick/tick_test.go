@@ -12,7 +12,7 @@ func TestTimersFireAtMultiplesOfTheirPeriod(t *testing.T) {
 		time.Sleep(130 * time.Millisecond)
 		for _, c := range []struct{ period, want time.Duration }{
 			{200 * time.Millisecond, 200 * time.Millisecond},
-			{200 * time.Millisecond, 400 * time.Millisecond}, // exactly on a tick, the next tick is a full period away
+			{200 * time.Millisecond, 400 * time.Millisecond}, // a call made exactly on a tick waits a full period
 			{time.Second, time.Second},
 		} {
 			if got := (<-Next(c.period)).Sub(start); got != c.want {

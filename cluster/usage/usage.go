@@ -27,13 +27,13 @@ const sendTimeout = time.Second
 type Config struct {
 	Limiter *quota.Limiter
 	Conn    func(serverID string) (*grpc.ClientConn, error)
-	Others  func() []string                  // ServerIDs of the other nodes that may be running
-	Engines func() map[uint64]*leader.Engine // by group; non-durable queues use quota.LocalGroup
+	Others  func() []string                  // returns the ServerIDs of all other nodes that may be running
+	Engines func() map[uint64]*leader.Engine // returns the engines by group ID; non-durable queues use quota.LocalGroup
 	Groups  func() map[uint64]bool           // the replicated queue groups of the cluster
 	Logger  *slog.Logger
 }
 
-// Exchange sends this node's reports and receives those of the other nodes.
+// Exchange sends this node's usage reports and receives the other nodes' reports.
 type Exchange struct {
 	pb.UnimplementedQuotaServer
 	cfg Config
@@ -47,7 +47,7 @@ func New(cfg Config) *Exchange { return &Exchange{cfg: cfg} }
 // Register adds the service to a gRPC server.
 func (e *Exchange) Register(s grpc.ServiceRegistrar) { pb.RegisterQuotaServer(s, e) }
 
-// Run reports once per quota.Interval while any quota is set, until ctx ends.
+// Run sends a report every quota.Interval while any quota is set. It returns when ctx ends.
 func (e *Exchange) Run(ctx context.Context) error {
 	var senders sync.WaitGroup
 	defer senders.Wait()
@@ -73,7 +73,7 @@ func (e *Exchange) Run(ctx context.Context) error {
 	}
 }
 
-// measure returns the bytes stored per tenant in each group that this node leads, for tenants with a storage quota.
+// measure returns the stored bytes per tenant for each group led by this node. It includes only tenants with a storage quota.
 func (e *Exchange) measure() map[uint64]map[quota.Tenant]uint64 {
 	tenants := e.cfg.Limiter.StorageTenants()
 	owners := make([]queue.Owner, len(tenants))
@@ -86,7 +86,7 @@ func (e *Exchange) measure() map[uint64]map[quota.Tenant]uint64 {
 	for group, engine := range e.cfg.Engines() {
 		groups[group] = nil
 		if len(tenants) == 0 {
-			continue // report the group with no usage, so that receivers discard its previous figures
+			continue // report zero usage for the group, so that receivers discard its previous usage
 		}
 		used, stored := engine.Usage(), make(map[quota.Tenant]uint64)
 		for i, t := range tenants {

@@ -1,8 +1,8 @@
-// Package balance is a TCP load balancer for the nodes of a cluster, for setups that have no
-// other load balancer, such as Docker Compose.
+// Package balance is a TCP load balancer for the nodes of a cluster. It is meant for setups such as Docker Compose, which have no load
+// balancer of their own.
 //
-// It forwards bytes without inspecting them, so it is transparent to clients. It skips an
-// unreachable node until the node is reachable again.
+// It forwards bytes without inspecting them, so it is transparent to clients. It skips an unreachable node until the node is reachable
+// again.
 package balance
 
 import (
@@ -20,10 +20,10 @@ import (
 
 const (
 	dialTimeout = time.Second
-	// retryDelay is how long an unreachable node is skipped, unless no other node is left.
+	// retryDelay is the time for which an unreachable node is used only as a last resort.
 	retryDelay = 2 * time.Second
-	// deadPeerTimeout is how long sent data may stay unacknowledged, and how long an idle
-	// connection to a dead peer stays open.
+	// deadPeerTimeout is the time after which a connection to an unresponsive peer is closed. It applies both to unacknowledged data and to
+	// idle connections.
 	deadPeerTimeout = 10 * time.Second
 	// acceptPause is the delay after a failed Accept.
 	acceptPause = 100 * time.Millisecond
@@ -31,7 +31,7 @@ const (
 
 // Config configures a Balancer.
 type Config struct {
-	Nodes  []string // host:port; names are resolved with each connection
+	Nodes  []string // node addresses as host:port; names are resolved again for each connection
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 	Most   int          // maximum number of concurrent connections; defaults to 50,000
 	Logger *slog.Logger // defaults to slog.Default()
@@ -48,7 +48,7 @@ type Balancer struct {
 type node struct {
 	address string
 	open    int       // number of open connections
-	retryAt time.Time // until this time, other nodes are preferred
+	retryAt time.Time // time until which other nodes are preferred
 }
 
 // New returns a Balancer.
@@ -69,8 +69,7 @@ func New(cfg Config) (*Balancer, error) {
 	return b, nil
 }
 
-// Run serves a listener until ctx ends, and returns when the last connection has closed. While Config.Most connections
-// are open, new clients wait.
+// Run serves ln until ctx ends, and returns when the last connection has closed. At the connection limit (Config.Most), new clients wait.
 func (b *Balancer) Run(ctx context.Context, ln net.Listener) error {
 	var open sync.WaitGroup
 	defer open.Wait()
@@ -125,7 +124,7 @@ func (b *Balancer) serve(ctx context.Context, client net.Conn) {
 	both.Wait()
 }
 
-// dial connects to a node, trying those with the fewest connections first.
+// dial connects to a node. It tries the nodes with the fewest connections first.
 func (b *Balancer) dial(ctx context.Context) (net.Conn, int, error) {
 	var errs []error
 	tried := make([]bool, len(b.nodes))

@@ -7,13 +7,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// detectDeadPeer makes the kernel close a connection whose peer has disappeared without closing it.
+// detectDeadPeer makes the kernel close c if the peer silently disappears.
 func detectDeadPeer(c net.Conn) {
 	t, ok := c.(*net.TCPConn)
 	if !ok {
 		return
 	}
-	// If an option cannot be set, the system default applies, and a dead peer is only detected later.
+	// Ignore errors. The system defaults also detect a dead peer, but more slowly.
 	_ = t.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: deadPeerTimeout / 2, Interval: time.Second, Count: int(deadPeerTimeout / 2 / time.Second)})
 	if raw, err := t.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) {

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// detectDeadPeer makes the kernel close a connection whose peer has disappeared without closing it.
+// detectDeadPeer makes the kernel close c if the peer silently disappears.
 func detectDeadPeer(c net.Conn) {
 	if t, ok := c.(*net.TCPConn); ok {
-		// If an option cannot be set, the system default applies, and a dead peer is only detected later.
+		// Ignore errors. The system defaults also detect a dead peer, but more slowly.
 		_ = t.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: deadPeerTimeout / 2, Interval: time.Second, Count: int(deadPeerTimeout / 2 / time.Second)})
 	}
 }

@@ -11,12 +11,12 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Limits of a Config. They bound the memory of a run and keep its time arithmetic from overflowing.
+// These limits on a Config bound the benchmark's memory use and prevent overflow in time calculations.
 const (
-	clientsMax     = 10_000 // applies to publishers and to consumers separately
+	clientsMax     = 10_000 // maximum number of publishers, and also of consumers
 	queuesMax      = 10_000
 	unconfirmedMax = 10_000_000 // limit on the sum of all publishers' confirm windows
-	bufferBytesMax = 1 << 30    // limit on publishers times message size, because each publisher buffers a message
+	bufferBytesMax = 1 << 30    // limit on (publishers * message size), because each publisher buffers a message
 	countMax       = 1_000_000_000_000
 	rateMin        = 0.001
 	rateMax        = 10_000_000
@@ -30,27 +30,27 @@ var QueueTypes = []string{"quorum", "classic", "stream", "transient", "default"}
 
 // Config describes a benchmark run. Validation errors refer to fields by their `warren bench` flag names.
 type Config struct {
-	URLs []string    // clients are spread over these
-	TLS  *tls.Config // for amqps URLs; nil trusts the system's certificate authorities
+	URLs []string    // broker URLs; the clients are spread across them
+	TLS  *tls.Config // configuration for amqps URLs; if nil, the system's certificate authorities are trusted
 
 	Publishers int
 	Consumers  int
 	Queues     int      // number of queues with generated names; must be 0 if QueueNames is set
-	QueueNames []string // used if they exist, and created otherwise
+	QueueNames []string // names of the queues to use; missing queues are created
 	QueueType  string   // one of QueueTypes
 	KeepQueues bool     // do not delete the queues that the run created
 
 	SizeBytes     int
 	Rate          float64 // messages per second per publisher; 0 is unlimited
-	ConfirmWindow int     // unconfirmed messages per publisher; 0 disables confirms
+	ConfirmWindow int     // maximum unconfirmed messages per publisher; 0 disables confirms
 	Prefetch      int     // 0 is unlimited
 	AutoAck       bool
 	AckEvery      int // maximum number of deliveries per acknowledgement
 
 	Warmup   time.Duration
-	Duration time.Duration // after the warm-up; 0 is unlimited
-	Count    int64         // messages per publisher or, without publishers, total messages to consume; 0 is unlimited
-	Timeout  time.Duration // longest wait for the broker
+	Duration time.Duration // length of the run, excluding the warm-up; 0 is unlimited
+	Count    int64         // messages per publisher, or total messages to consume in a consumer-only run; 0 is unlimited
+	Timeout  time.Duration // maximum time to wait for the broker
 }
 
 // DefaultConfig returns the settings of `warren bench` without flags.
@@ -63,7 +63,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate reports the first setting that is out of range or conflicts with another.
+// Validate returns an error for the first out-of-range or conflicting setting.
 func (c *Config) Validate() error {
 	for _, check := range []func() error{c.checkRanges, c.checkQueues, c.checkClients} {
 		if err := check(); err != nil {

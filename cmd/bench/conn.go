@@ -35,22 +35,22 @@ func (e *closeError) Error() string {
 type conn struct {
 	run      *run
 	endpoint endpoint
-	socket   net.Conn // closing it never blocks, unlike closing a TLS connection
-	stream   net.Conn // the socket, or TLS on top of it
+	socket   net.Conn // the raw connection; unlike a TLS connection, it never blocks in Close
+	stream   net.Conn // the TLS connection, or the raw socket if TLS is off
 	frameMax uint32
 
-	writeLock chan struct{} // holds a token during a write
-	closing   atomic.Bool   // connection.close was sent, or is about to be
-	ended     chan struct{} // closed once nothing more will be read
+	writeLock chan struct{} // semaphore held during a write
+	closing   atomic.Bool   // set just before connection.close is sent
+	ended     chan struct{} // closed when reading has stopped
 
 	// The fields below belong to the goroutine that reads.
 	frames       *wire.Reader
-	idle         func()        // called when all buffered frames are handled
-	readAt       time.Duration // when the latest read returned: the arrival time of its frames
+	idle         func()        // called after all buffered frames have been handled
+	readAt       time.Duration // end time of the latest read, used as the arrival time of its frames
 	silenceMax   time.Duration // how long the broker may stay silent; 0 during the handshake
 	extendReadAt time.Duration
 	blocked      bool
-	readErr      error // why the read loop ended
+	readErr      error // the error that ended the read loop
 }
 
 // Read feeds the frame reader.
@@ -70,7 +70,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// readFrame returns the next frame that is not a heartbeat.
+// readFrame returns the next frame, skipping heartbeats.
 func (c *conn) readFrame() (wire.Frame, error) {
 	for {
 		f, err := c.frames.ReadFrame()
@@ -88,8 +88,7 @@ func (c *conn) readFrame() (wire.Frame, error) {
 	}
 }
 
-// parse decodes a method frame and handles the methods that the broker can send at any time. It returns a nil method if it
-// has already handled the frame.
+// parse decodes a method frame. It handles unsolicited methods from the broker itself, and returns a nil method for them.
 func (c *conn) parse(f wire.Frame) (wire.Method, error) {
 	if f.Type != wire.FrameMethod {
 		return nil, fmt.Errorf("protocol error: expected a method, got a frame of type %d", f.Type)
@@ -129,7 +128,7 @@ func unexpected(m wire.Method) error {
 	return fmt.Errorf("the broker sent %s, which is unexpected or not supported here", m.Name())
 }
 
-// expect reads the next method, which must be an M.
+// expect reads the next AMQP method, which must have type M.
 func expect[M wire.Method](c *conn) (reply M, err error) {
 	for {
 		f, err := c.readFrame()
@@ -148,7 +147,7 @@ func expect[M wire.Method](c *conn) (reply M, err error) {
 	}
 }
 
-// call sends a request and waits for its reply, for at most the run's timeout.
+// call sends a request and waits up to Config.Timeout for the reply.
 func call[M wire.Method](c *conn, channel uint16, request wire.Method) (reply M, err error) {
 	timeout := time.AfterFunc(c.run.cfg.Timeout, c.abort)
 	if err = c.send(channel, request); err == nil {
@@ -183,7 +182,7 @@ func (c *conn) readContent(prefix []byte) (size uint64, err error) {
 	return size, nil
 }
 
-// interruptedContent returns the error for a frame that arrived in the middle of a message.
+// interruptedContent returns the error for an unexpected frame in the middle of a message.
 func (c *conn) interruptedContent(f wire.Frame) error {
 	if f.Type == wire.FrameMethod {
 		if _, err := c.parse(f); err != nil {
@@ -197,7 +196,7 @@ func (c *conn) send(channel uint16, m wire.Method) error {
 	return c.write(wire.AppendMethodFrame(nil, channel, m))
 }
 
-// write writes complete frames. If the broker stops reading, it blocks until reading resumes or the socket is closed.
+// write writes complete frames. If the broker stops reading, the call blocks until the broker resumes or the socket is closed.
 func (c *conn) write(frames []byte) error {
 	c.writeLock <- struct{}{}
 	defer func() { <-c.writeLock }()
@@ -226,8 +225,8 @@ func (c *conn) sendHeartbeats(interval time.Duration) {
 	}
 }
 
-// serve runs the connection's read loop and then closes the socket. It returns the loop's error, unless shutdown has
-// been called. In that case, shutdown returns the error.
+// serve runs the connection's read loop, closes the socket and returns the loop's error. If shutdown has been called, serve returns nil and
+// shutdown reports the error.
 func (c *conn) serve(handle func(wire.Frame) error) error {
 	defer close(c.ended)
 	for c.readErr == nil {
@@ -246,8 +245,8 @@ func (c *conn) serve(handle func(wire.Frame) error) error {
 	return c.readErr
 }
 
-// shutdown closes a connection whose read loop is running. It returns nil if the broker confirms the close within the given
-// time, which proves that the broker has processed all earlier frames.
+// shutdown closes a connection whose read loop is running. It returns nil if the broker sends connection.close-ok within the given time.
+// That reply proves that the broker has processed all earlier frames.
 func (c *conn) shutdown(wait time.Duration) error {
 	timeout := time.AfterFunc(wait, c.abort)
 	c.closing.Store(true)

@@ -8,19 +8,19 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// consumer reads deliveries on one goroutine. It acknowledges the deliveries of each socket read in a single write and
-// counts them afterward, so every counted delivery has been acknowledged.
+// consumer reads deliveries on one goroutine. After each socket read, it acknowledges the new deliveries in a single write. Only then does
+// it count them, so every counted delivery has been acknowledged.
 type consumer struct {
 	*conn
 	queues     []string // indexed by consumer tag
 	subscribed int
 
-	acks    []byte // encoded and not yet written
+	acks    []byte // encoded acknowledgements waiting to be written
 	lastTag uint64
-	unacked int // deliveries up to lastTag whose acknowledgement is not encoded yet
+	unacked int // number of deliveries up to lastTag with no encoded acknowledgement yet
 	stamp   [stampBytes]byte
 
-	consumed, recognized, redelivered int64 // counts since the latest flush; recognized means published by this run
+	consumed, recognized, redelivered int64 // message counts since the last flush; a "recognized" message was published by this run
 }
 
 func newConsumer(c *conn, queues []string) (*consumer, error) {
@@ -34,8 +34,8 @@ func newConsumer(c *conn, queues []string) (*consumer, error) {
 	return k, nil
 }
 
-// subscribe sends basic.consume for the next queue. The read loop handles the reply, because deliveries from the previous
-// queue can arrive first.
+// subscribe sends basic.consume for the next queue. The read loop handles the reply, because deliveries from the previous queue can arrive
+// before the reply.
 func (k *consumer) subscribe() error {
 	return k.send(channelID, &wire.BasicConsume{Queue: k.queues[k.subscribed], ConsumerTag: strconv.Itoa(k.subscribed), NoAck: k.run.cfg.AutoAck})
 }

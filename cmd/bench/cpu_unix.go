@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// cpuTime returns the user and system time of this process, or 0 if it is unknown.
+// cpuTime returns this process's total user and system CPU time, or 0 if the time is unknown.
 func cpuTime() time.Duration {
 	var usage syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &usage) != nil {

@@ -18,8 +18,8 @@ type endpoint struct {
 	vhost          string
 }
 
-// parseEndpoint parses amqp[s]://user:password@host:port/vhost. Its errors quote no part of the URL,
-// because any part of a malformed URL can be a piece of the password.
+// parseEndpoint parses amqp[s]://user:password@host:port/vhost. Its errors never quote the URL, because any part of a malformed URL may
+// belong to the password.
 func parseEndpoint(raw string) (endpoint, error) {
 	const form = "use amqp://user:password@host:port/vhost or amqps://..., and percent-encode special characters"
 	u, err := url.Parse(raw)

@@ -74,7 +74,7 @@ func TestACanceledConsumerFailsTheRun(t *testing.T) {
 	})
 }
 
-// lossy confirms the third message of each channel without storing it.
+// lossy simulates message loss. It confirms the third message on each channel but does not store that message.
 type lossy struct{ *fixture }
 
 func (l lossy) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error {

@@ -67,7 +67,7 @@ func (f *fixture) execute() {
 // after schedules a function to run after d of virtual time.
 func (f *fixture) after(d time.Duration, do func()) { time.AfterFunc(d, do) }
 
-// wantOutcome checks the status, and that the error contains the given text. An empty text means no error.
+// wantOutcome checks the run's status and error. The error must contain text, or be nil if text is empty.
 func (f *fixture) wantOutcome(status, text string) {
 	f.Helper()
 	if (f.err == nil) != (text == "") || (f.err != nil && !strings.Contains(f.err.Error(), text)) {

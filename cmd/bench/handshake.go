@@ -49,7 +49,7 @@ func (r *run) open(ctx context.Context, e endpoint, name string) (*conn, error) 
 	return c, nil
 }
 
-// remedy returns advice for the common reasons why a connection cannot be opened.
+// remedy returns advice on fixing a common connection error.
 func remedy(err error) string {
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	_, notTLS := errors.AsType[tls.RecordHeaderError](err)

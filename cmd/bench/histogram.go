@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Each power of two is divided into 128 buckets, so a bucket is less than 1% wide.
+// Each power of two is divided into 128 buckets, so a bucket's width is less than 1% of its value.
 const (
 	precisionBits = 7
 	bucketCount   = (64 - precisionBits) << precisionBits
@@ -33,8 +33,8 @@ func bucketRange(bucket int) (lowest, highest time.Duration) {
 
 func (h *histogram) add(d time.Duration) { h.buckets[bucketOf(d)].Add(1) }
 
-// addSeries adds the n durations first, first+step, and so on, with step in nanoseconds. It iterates over buckets instead of
-// samples, because a target rate that is far too high can leave billions of messages unsent.
+// addSeries adds n samples: first, first+step, and so on. step is in nanoseconds. An unrealistic target rate can leave billions of messages
+// unsent, so n can be huge. addSeries therefore iterates over buckets instead of samples.
 func (h *histogram) addSeries(first time.Duration, step float64, n int64) {
 	for i := int64(0); i < n; {
 		d := first + time.Duration(float64(i)*step)

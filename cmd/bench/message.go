@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// stampBytes is the size of the timestamp at the start of a body: the run's ID (4 bytes) and the time
-// at which the message was due (8 bytes). Times of different runs cannot be compared.
+// stampBytes is the size of the timestamp at the start of a body. The timestamp holds the run's ID (4 bytes) and the message's due time (8
+// bytes). The ID is needed because times from different runs are not comparable.
 const stampBytes = 12
 
 func putStamp(body []byte, runID uint32, due time.Duration) {
@@ -20,14 +20,14 @@ func parseStamp(body []byte) (runID uint32, due time.Duration) {
 	return binary.BigEndian.Uint32(body), time.Duration(binary.BigEndian.Uint64(body[4:]))
 }
 
-// Encoded message properties: the flag for the delivery mode, and the mode.
+// Encoded message properties. Each value holds the property flags followed by the delivery mode.
 const (
 	transientProperties  = "\x10\x00\x01"
 	persistentProperties = "\x10\x00\x02"
 )
 
-// bodyOffset is where a body starts in the output of wire.AppendContent: after the header frame
-// (class, weight, body size and properties) and the 7-byte header of the first body frame.
+// bodyOffset is the offset of the body in the output of wire.AppendContent. The body follows the header frame (class, weight, body size and
+// properties) and the 7-byte header of the first body frame.
 const bodyOffset = wire.FrameOverhead + 12 + len(persistentProperties) + 7
 
 // bodySize returns the body size from a content header's payload. wire.Reader has already checked the payload length.

@@ -59,7 +59,7 @@ func (p *progress) update(now time.Duration) {
 	r.logf("%4.0fs  %s%s", (now - r.start).Seconds(), strings.Join(parts, ", "), p.state(was.at))
 }
 
-// state returns the status note for the interval that began at start, or "" if there is nothing to note.
+// state returns a status note for the progress interval with the given start time. The note is empty if nothing notable happened.
 func (p *progress) state(start time.Duration) string {
 	s := &p.run.stats
 	from, until := s.period()

@@ -15,9 +15,9 @@ import (
 const (
 	// batchBytes is the size at which a publisher stops adding messages to one write.
 	batchBytes = 64 << 10
-	// sleepMin is a publisher's minimum sleep time. At very high rates, it sends several messages per wakeup.
+	// sleepMin is a publisher's minimum sleep time. At very high rates, the publisher sends several messages per wakeup.
 	sleepMin = 100 * time.Microsecond
-	// catchUpTime is how long after the deadline a publisher may still send overdue messages.
+	// catchUpTime is the grace period after the deadline, during which a publisher may still send overdue messages.
 	catchUpTime = 250 * time.Millisecond
 )
 
@@ -25,15 +25,15 @@ const (
 type publisher struct {
 	*conn
 	sleeper   sleeper       // nil without a fixed rate
-	confirmed chan struct{} // signaled when the window has room again
+	confirmed chan struct{} // signaled when the confirm window has free space again
 
-	// The fields below belong to the sending goroutine until it ends.
+	// Only the sending goroutine may access the fields below while it is running.
 	methods    [][]byte // an encoded basic.publish for each of the publisher's queues
 	properties []byte
 	buf        []byte
 	schedule   schedule
 	limit      int64         // number of messages to send
-	cutoff     time.Duration // nothing is sent from this time on
+	cutoff     time.Duration // time at which sending stops
 	next       int64         // number of messages sent
 	lastDue    time.Duration // due time of the last message sent
 	stoppedAt  time.Duration
@@ -83,7 +83,7 @@ func (p *publisher) plan(index int, start, deadline time.Duration) {
 	}
 }
 
-// publish sends messages until the plan is complete or the connection ends.
+// publish sends messages until it reaches the message limit or the cutoff time, or the connection ends.
 func (p *publisher) publish() error {
 	defer func() { p.stoppedAt = p.run.now() }()
 	batchMax := int64(max(batchBytes/(len(p.methods[0])+bodyOffset+len(p.run.body)), 1))
@@ -110,7 +110,7 @@ func (p *publisher) publish() error {
 			}
 		}
 		if p.sendBatch(n, now) != nil {
-			break // the reader reports a broken connection, with the broker's reason if there is one
+			break // the read loop reports the broken connection, including any reason given by the broker
 		}
 	}
 	return nil
@@ -124,7 +124,7 @@ func (p *publisher) due(i int64, now time.Duration) time.Duration {
 	return min(p.schedule.at(i), now)
 }
 
-// reserve adds up to n messages to the confirm window, and returns how many fit.
+// reserve adds up to n messages to the confirm window and returns the number added.
 func (p *publisher) reserve(n int64, now time.Duration) int64 {
 	window := p.run.cfg.ConfirmWindow
 	if window == 0 {
@@ -221,8 +221,8 @@ func (p *publisher) settle(tag uint64, multiple, confirmed bool) error {
 	return nil
 }
 
-// recordWaiting records the latency of the messages that were unconfirmed or overdue when the run
-// ended, and returns the number of overdue ones. Both goroutines must have ended.
+// recordWaiting records the latency of the messages still unconfirmed or overdue at the end of the run. It returns the number of overdue,
+// unsent messages. Both of the publisher's goroutines must have exited.
 func (p *publisher) recordWaiting(end time.Duration) (unsent int64) {
 	s, cfg := &p.run.stats, &p.run.cfg
 	for _, due := range p.pending {

@@ -24,7 +24,7 @@ func queueNames(cfg *Config) []string {
 	return names
 }
 
-// share returns the queues assigned to one client. Each client gets at least one queue, and no queue is left out.
+// share returns the queues assigned to one client. Each client gets at least one queue, and each queue gets at least one client.
 func share(queues []string, index, clients int) []string {
 	var own []string
 	for i := index % len(queues); i < len(queues); i += clients {
@@ -33,14 +33,14 @@ func share(queues []string, index, clients int) []string {
 	return own
 }
 
-// createdQueue is a queue that the run created, and the endpoint that it was declared on.
+// createdQueue records a queue created by the run, along with the endpoint used to declare it.
 type createdQueue struct {
 	name     string
 	endpoint int
 }
 
-// declareQueues spreads the declarations over the endpoints, because RabbitMQ places a queue's leader
-// on the node that declares it. It also checks every endpoint with a single login.
+// declareQueues spreads the declarations over the endpoints, because RabbitMQ places a queue's leader on the declaring client's node. It
+// logs in to every endpoint once, which also verifies the endpoint.
 func (r *run) declareQueues(ctx context.Context) error {
 	for i := range r.endpoints {
 		if err := r.declareThrough(ctx, i); err != nil {
@@ -91,29 +91,29 @@ func (r *run) declare(c *conn, q createdQueue) error {
 	reply, err := call[*wire.QueueDeclareOk](c, channelID, request)
 	_, refused := errors.AsType[*closeError](err)
 	switch {
-	case err == nil && (reply.MessageCount > 0 || reply.ConsumerCount > 0): // another client created it first
-	case err == nil, !refused && len(r.cfg.QueueNames) == 0: // a declare that got no reply may have succeeded, and a generated name is safe to delete
+	case err == nil && (reply.MessageCount > 0 || reply.ConsumerCount > 0): // another client created the queue first
+	case err == nil, !refused && len(r.cfg.QueueNames) == 0: // an unanswered declare may have succeeded, and a queue with a generated name is safe to delete
 		r.created = append(r.created, q)
 	}
 	return err
 }
 
-// isNotFound reports whether err is the broker's NOT_FOUND error. RabbitMQ also returns it for a queue whose node is down,
-// but in that case the following attempt to create the queue fails too.
+// isNotFound reports whether err is the broker's NOT_FOUND error. RabbitMQ also returns NOT_FOUND if a queue exists but its node is down.
+// That is harmless, because the attempt to create the queue then fails too.
 func isNotFound(err error) bool {
 	closed, ok := errors.AsType[*closeError](err)
 	return ok && closed.scope == "channel" && closed.code == wire.NotFound
 }
 
-// deleteQueues deletes the queues that the run created. Queues that cannot be deleted stay in r.created. It opens new
-// connections, because the existing connections may be blocked or broken.
+// deleteQueues deletes the queues created by the run. It opens new connections, because the existing connections may be blocked or broken.
+// If a deletion fails, the queue stays in r.created.
 func (r *run) deleteQueues(ctx context.Context) error {
 	var errs []error
 	for i := 0; i < len(r.endpoints) && len(r.created) > 0; i++ {
 		errs = append(errs, r.deleteThrough(ctx, i, func(q createdQueue) bool { return q.endpoint == i }))
 	}
-	// If a node is down, delete its queues through another node. Skip this for user-specified names, which could match
-	// unrelated queues if the URLs point to different clusters.
+	// If a node is down, delete its queues through another node, but only if their names are generated. The URLs may point to different
+	// clusters, where a user-specified name could match an unrelated queue.
 	if i := slices.Index(errs, nil); i >= 0 && len(r.created) > 0 && len(r.cfg.QueueNames) == 0 {
 		errs = append(errs, r.deleteThrough(ctx, i, func(createdQueue) bool { return true }))
 	}
@@ -147,7 +147,7 @@ func (r *run) remainingQueues() []string {
 	return names
 }
 
-// listQueues formats a list of queue names for one line.
+// listQueues formats queue names as a single line.
 func listQueues(names []string) string {
 	const shown = 3
 	if len(names) <= shown {

@@ -43,7 +43,7 @@ func TestReports(t *testing.T) {
 		f.network.Latency("node1", "client", time.Millisecond)
 		f.execute()
 		f.wantOutcome("completed", "")
-		f.result.CPUSeconds = 0 // CPU time is real, so it varies between runs
+		f.result.CPUSeconds = 0 // CPU time is not virtual, so it varies between runs
 
 		var out bytes.Buffer
 		var got, want any

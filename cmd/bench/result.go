@@ -8,16 +8,16 @@ import (
 	"time"
 )
 
-// Result is the outcome of a run. Its JSON form is documented in docs/operate/load-testing.md. Fields may be
-// added, but existing ones keep their names and units.
+// Result is the outcome of a run. Its JSON form is documented in docs/operate/load-testing.md. Fields may be added, but existing fields
+// must keep their names and units.
 type Result struct {
 	Status   string   `json:"status"` // completed, interrupted or failed
 	Error    string   `json:"error"`
 	Warnings []string `json:"warnings"`
 	Settings Settings `json:"settings"`
 
-	ElapsedSeconds  float64 `json:"elapsed_seconds"`  // including the warm-up and the wait for outstanding messages
-	MeasuredSeconds float64 `json:"measured_seconds"` // the period that the rates cover
+	ElapsedSeconds  float64 `json:"elapsed_seconds"`  // total time, including the warm-up and the wait for outstanding messages
+	MeasuredSeconds float64 `json:"measured_seconds"` // length of the period over which the rates are averaged
 	CPUSeconds      float64 `json:"cpu_seconds"`      // CPU time of this process during the run; 0 if unknown
 
 	Messages Messages `json:"messages"`
@@ -29,7 +29,7 @@ type Result struct {
 	EndToEndLatency *Latency `json:"end_to_end_latency"`
 
 	Blocked         int64    `json:"blocked_notifications"`
-	RemainingQueues []string `json:"remaining_queues"` // created by the run and not deleted
+	RemainingQueues []string `json:"remaining_queues"` // queues created by the run and not deleted
 }
 
 // Settings repeats the configuration, without passwords.
@@ -50,7 +50,7 @@ type Settings struct {
 	DurationSeconds float64  `json:"duration_seconds"`
 }
 
-// Messages are totals of the entire run, including the warm-up.
+// Messages holds the message counts of the entire run, including the warm-up.
 type Messages struct {
 	Sent        int64 `json:"sent"`
 	Confirmed   int64 `json:"confirmed"`
@@ -70,7 +70,7 @@ type Rates struct {
 	Consumed  float64 `json:"consumed"`
 }
 
-// Latency summarizes a histogram, in milliseconds. The values are up to 1% too high.
+// Latency summarizes a histogram, in milliseconds. The values are rounded up by at most 1%.
 type Latency struct {
 	Samples int64   `json:"samples"`
 	Min     float64 `json:"min_ms"`
@@ -123,8 +123,8 @@ func (r *run) messages() Messages {
 	return m
 }
 
-// recordWaiting adds the messages that never completed to the latencies, and returns how many of them
-// were never sent. Leaving them out would make a broker look best when it stalls at the end of a run.
+// recordWaiting records the latencies of unfinished messages and returns the number of unsent messages. Without these samples, a stall at
+// the end of a run would not count against the broker.
 func (r *run) recordWaiting() (unsent int64) {
 	var newest time.Duration
 	for _, p := range r.publishers {
@@ -132,7 +132,8 @@ func (r *run) recordWaiting() (unsent int64) {
 		newest = max(newest, p.lastDue)
 	}
 	if r.cfg.timestamped() {
-		// Undelivered messages are not tracked individually. Assume that they were sent last, which never overstates their latency.
+		// Undelivered messages are not tracked individually, so assume that they were sent last. This assumption never overstates their
+		// latency.
 		var step float64
 		if r.cfg.Rate > 0 {
 			step = float64(time.Second) / (r.cfg.Rate * float64(r.cfg.Publishers))
@@ -142,8 +143,8 @@ func (r *run) recordWaiting() (unsent int64) {
 	return unsent
 }
 
-// measuredTime returns the period over which the counters' rates are averaged. If the run reached Config.Count, the period
-// ends at the last message that these counters recorded.
+// measuredTime returns the period over which the counters' rates are averaged. If the run reached Config.Count, the period ends with the
+// last update of these counters.
 func (r *run) measuredTime(counters ...*counter) time.Duration {
 	from, until := r.stats.period()
 	end := r.end

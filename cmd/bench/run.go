@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// connectsMax is the number of connections that are opened at the same time.
+	// connectsMax is the maximum number of concurrent connection attempts.
 	connectsMax = 16
-	// abortWait is how long a run that failed or was interrupted waits for a connection to close.
+	// abortWait is the timeout for closing a connection after a failed or interrupted run.
 	abortWait = time.Second
 )
 
-// ErrInterrupted means that the context ended before the run reached its duration or count.
+// ErrInterrupted means that the context ended before the run reached Config.Duration or Config.Count.
 var ErrInterrupted = errors.New("interrupted")
 
 // run is the state of one call of Run.
@@ -40,24 +40,24 @@ type run struct {
 
 	// The fields below belong to the goroutine that called Run.
 	created    []createdQueue
-	backlog    int64 // messages that existing queues held at the start
-	existing   bool  // a named queue existed before the run
+	backlog    int64 // number of messages already in the queues when the run started
+	existing   bool  // whether any queue in Config.QueueNames existed before the run
 	publishers []*publisher
 	consumers  []*consumer
-	start, end time.Duration // start equals the constant "never" until the clients are ready
-	cpu        time.Duration // CPU time that this process used between start and end
+	start, end time.Duration // bounds of the run; start has the value "never" until the clients are ready
+	cpu        time.Duration // CPU time used by this process between start and end
 
 	stats         stats
 	subscriptions atomic.Int64 // number of basic.consume requests that the broker has not confirmed yet
-	publishing    atomic.Int64 // publishers that have not finished sending
-	failed        chan error   // holds the first error of a client
+	publishing    atomic.Int64 // number of publishers still sending
+	failed        chan error   // receives the first error from any client
 	goroutines    sync.WaitGroup
 }
 
-// Run creates the queues, applies the load until its duration or count is reached or ctx ends, and
-// deletes the queues. It writes one line of progress per second to log.
+// Run creates the queues, generates the load and deletes the queues. The load stops when cfg.Duration or cfg.Count is reached, or when ctx
+// ends. Run writes one progress line per second to log.
 //
-// The result is nil if the load never started. Otherwise it is valid even if there is an error.
+// The result is nil if the load never started. Otherwise the result is valid even if there is an error.
 func Run(ctx context.Context, cfg Config, log io.Writer) (*Result, error) {
 	r, err := newRun(cfg, log)
 	if err != nil {
@@ -78,7 +78,7 @@ func newRun(cfg Config, log io.Writer) (*run, error) {
 		cfg: cfg, endpoints: endpoints, log: log, dial: new(net.Dialer).DialContext, newSleeper: newSleeper,
 		epoch: time.Now(), queues: queueNames(&cfg), start: never, failed: make(chan error, 1),
 	}
-	// Random bodies keep compression in a file system or network from improving the result.
+	// Use random bodies, so that file system or network compression cannot inflate the result.
 	random := make([]byte, 4+cfg.SizeBytes)
 	rand.Read(random)
 	r.id, r.body = binary.BigEndian.Uint32(random), random[4:]
@@ -121,7 +121,7 @@ func (r *run) execute(ctx context.Context) (*Result, error) {
 	return result, err
 }
 
-// load returns when the run is complete, has failed or was interrupted.
+// load generates the load until the run completes, fails or is interrupted.
 func (r *run) load(ctx context.Context) error {
 	if err := r.declareQueues(ctx); err != nil {
 		return err
@@ -193,7 +193,7 @@ func (r *run) connectClient(ctx context.Context, i int) error {
 	return nil
 }
 
-// fail ends the run. Later errors are usually consequences of the first, and are dropped.
+// fail ends the run with err. Only the first error is kept, because later errors are usually its consequences.
 func (r *run) fail(err error) {
 	select {
 	case r.failed <- err:
@@ -222,8 +222,8 @@ func (r *run) begin() {
 	}
 }
 
-// closeClients closes all connections. A completed run needs a clean close as proof that the broker received everything, because the broker
-// does not reply to acks, or to publishes without confirms.
+// closeClients closes all connections. After a complete run, each connection must close cleanly. Acks get no reply, and neither do
+// publishes with confirms off. So only a clean close proves that the broker received them.
 func (r *run) closeClients(complete bool) error {
 	var closing sync.WaitGroup
 	var firstErr atomic.Pointer[error]
@@ -240,7 +240,7 @@ func (r *run) closeClients(complete bool) error {
 			closing.Go(func() {
 				closeOne(p.conn, r.cfg.ConfirmWindow == 0, "messages")
 				if p.sleeper != nil {
-					_ = p.sleeper.Close() // closing only serves to wake the publisher, so an error does not matter
+					_ = p.sleeper.Close() // Close is called only to wake the publisher, so ignore the error
 				}
 			})
 		}

@@ -5,14 +5,13 @@ import (
 	"time"
 )
 
-// schedule holds the times at which a publisher's messages are due. It does not depend on when
-// they are really sent.
+// schedule defines the due times of a publisher's messages. The actual send times do not affect the schedule.
 type schedule struct {
 	first    time.Duration
 	interval float64 // nanoseconds
 }
 
-// at returns the time at which message i is due, counting from 0.
+// at returns the due time of message i. The first message has index 0.
 func (s schedule) at(i int64) time.Duration {
 	return s.first + time.Duration(math.Ceil(float64(i)*s.interval))
 }
@@ -27,7 +26,7 @@ func (s schedule) dueBy(t time.Duration) int64 {
 
 // sleeper paces one publisher.
 type sleeper interface {
-	// sleep returns after d, which must be positive, or as soon as the sleeper is closed.
+	// sleep blocks for d or until the sleeper is closed. d must be positive.
 	sleep(d time.Duration) error
 	Close() error
 }

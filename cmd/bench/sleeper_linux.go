@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// timerfdSleeper waits on a timerfd. On Linux, the Go runtime's timers fire up to a millisecond late
-// in an idle process, and that delay would be added to every latency measured from the schedule.
+// timerfdSleeper waits on a timerfd. On Linux, Go's timers fire up to a millisecond late in an idle process. Latency is measured from the
+// scheduled send time, so that delay would inflate every sample.
 type timerfdSleeper struct {
 	*os.File
 	raw syscall.RawConn

@@ -13,28 +13,28 @@ const never = time.Duration(math.MaxInt64)
 type counter struct {
 	total    atomic.Int64
 	measured atomic.Int64 // messages counted after the warm-up and before the deadline
-	last     atomic.Int64 // time of the latest addition
+	last     atomic.Int64 // time of the latest increment
 }
 
-// latencies keeps the warm-up samples separate. They appear in the progress lines but not in the result.
+// latencies holds latency samples, with the warm-up kept separate. Warm-up samples appear in the progress lines but not in the result.
 type latencies struct {
 	warmup, measured histogram
 }
 
 // stats holds the measurements of all clients of a run. It is safe for concurrent use.
 type stats struct {
-	from, until atomic.Int64 // the measured period; both equal the constant "never" before the run starts
+	from, until atomic.Int64 // bounds of the measured period; both have the value "never" before the run starts
 
 	sent, confirmed, consumed counter
-	written                   atomic.Int64 // sent messages whose write has returned
+	written                   atomic.Int64 // number of messages whose socket write has completed
 	nacked, returned          atomic.Int64
 	recognized                atomic.Int64 // consumed messages that carry this run's timestamp
 	redelivered               atomic.Int64
-	claimed                   atomic.Int64 // deliveries that count toward the limit of a run without publishers
+	claimed                   atomic.Int64 // number of deliveries counted toward Config.Count in a consumer-only run
 
 	sendDelay, confirmLatency, endToEndLatency latencies
 
-	blockedNow, blockedTotal atomic.Int64 // currently blocked connections; total connection.blocked notifications
+	blockedNow, blockedTotal atomic.Int64 // number of blocked connections, and total number of connection.blocked notifications
 	blockedReason            atomic.Pointer[string]
 }
 
@@ -58,8 +58,8 @@ func (s *stats) count(c *counter, n int64, now time.Duration) {
 	c.total.Add(n)
 }
 
-// observe records the latency of a message. A message belongs to the measured period if its scheduled send time does, so a
-// slow message counts even if it completes after the deadline.
+// observe records the latency of a message. The due time determines whether the message belongs to the measured period. A slow message
+// therefore counts even if it completes after the deadline.
 func (s *stats) observe(l *latencies, due, now time.Duration) {
 	if int64(due) < s.from.Load() {
 		l.warmup.add(now - due)
@@ -68,8 +68,8 @@ func (s *stats) observe(l *latencies, due, now time.Duration) {
 	}
 }
 
-// observeWaiting records the latency so far of n messages that never completed. The last of them was scheduled at time
-// newest, and the earlier messages were spaced step nanoseconds apart.
+// observeWaiting records the current latency of n unfinished messages. Their due times are step nanoseconds apart, and newest is the last
+// due time.
 func (s *stats) observeWaiting(l *latencies, n int64, newest time.Duration, step float64, now time.Duration) {
 	from, _ := s.period()
 	if newest < from {
@@ -87,7 +87,7 @@ func (s *stats) unconfirmed() int64 {
 	return s.sent.total.Load() - answered
 }
 
-// snapshot returns the samples of the warm-up and the measured period together.
+// snapshot returns all samples, from both the warm-up and the measured period.
 func (l *latencies) snapshot() *distribution {
 	d := l.warmup.snapshot()
 	for i := range d {

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// pollInterval is how often the run checks whether it is complete or stalled. It does not affect the measurements, because
-// the clients record their own timestamps.
+// pollInterval is the interval between checks for a completed or stalled run. It does not affect the measurements, because the clients
+// record their own timestamps.
 const pollInterval = 50 * time.Millisecond
 
 // poll calls the check function repeatedly until it returns true, a client fails or ctx is canceled.
@@ -34,7 +34,7 @@ type watchdog struct {
 	since time.Duration
 }
 
-// idle returns for how long the value has been the same.
+// idle returns the time since the value last changed.
 func (w *watchdog) idle(value int64, now time.Duration) time.Duration {
 	if value != w.value {
 		w.value, w.since = value, now
@@ -70,7 +70,7 @@ func (r *run) supervise(ctx context.Context) error {
 		if r.cfg.Publishers == 0 {
 			return now >= deadline || r.countReached(), nil
 		}
-		finished := r.publishing.Load() == 0 // load this first: if true, the sent count read below is final
+		finished := r.publishing.Load() == 0 // read this before the sent count, so that the count is final whenever finished is true
 		if r.unacknowledged() == 0 && !r.awaitingDeliveries() {
 			progress.since = now
 			return finished && (now >= deadline || r.countReached()), nil
@@ -90,8 +90,7 @@ func (r *run) supervise(ctx context.Context) error {
 	})
 }
 
-// countReached reports whether the run has sent its count of messages. A run without publishers counts consumed
-// messages.
+// countReached reports whether the run has reached Config.Count. It checks sent messages, or consumed messages in a consumer-only run.
 func (r *run) countReached() bool {
 	switch {
 	case r.cfg.Count == 0:
@@ -102,7 +101,7 @@ func (r *run) countReached() bool {
 	return r.stats.sent.total.Load() >= r.cfg.Count*int64(r.cfg.Publishers)
 }
 
-// unacknowledged returns the number of unconfirmed messages or, if confirms are off, of messages still being written.
+// unacknowledged returns the number of unconfirmed messages. With confirms off, it returns the number of messages still being written.
 func (r *run) unacknowledged() int64 {
 	if r.cfg.ConfirmWindow > 0 {
 		return r.stats.unconfirmed()
@@ -111,14 +110,14 @@ func (r *run) unacknowledged() int64 {
 	return r.stats.sent.total.Load() - written
 }
 
-// accepted returns how many messages were sent and neither nacked nor returned.
+// accepted returns the number of sent messages, excluding nacked and returned messages.
 func (r *run) accepted() int64 {
 	rejected := r.stats.nacked.Load() + r.stats.returned.Load()
 	return r.stats.sent.total.Load() - rejected
 }
 
-// undelivered returns how many accepted messages the consumers have not received. It compares counts,
-// so a duplicate can hide a missing message.
+// undelivered returns the number of messages accepted but not yet consumed. It only compares totals, so a duplicate can hide a missing
+// message.
 func (r *run) undelivered() int64 {
 	if !r.cfg.endToEnd() {
 		return 0
@@ -130,8 +129,8 @@ func (r *run) undelivered() int64 {
 	return max(r.accepted()-received, 0)
 }
 
-// awaitingDeliveries reports whether the consumers should keep running. They stop at the latest after as many deliveries as the initial
-// backlog plus this run's messages, so that traffic from other applications cannot prolong the wait forever.
+// awaitingDeliveries reports whether the consumers should keep running. They wait for no more deliveries than the initial backlog plus this
+// run's messages. Without that cap, traffic from other applications could prolong the wait forever.
 func (r *run) awaitingDeliveries() bool {
 	return r.undelivered() > 0 && r.stats.consumed.total.Load() < r.backlog+r.accepted()
 }

@@ -3,10 +3,10 @@ package buildinfo
 
 import "runtime/debug"
 
-// unknown is the version of a build that has neither a linker flag nor version control information.
+// unknown is the fallback version, used if neither a linker flag nor version control supplies a version.
 const unknown = "dev"
 
-// Version returns its argument, the version set at link time. If no version was set, it falls back to the module version
+// Version returns the version set at link time, which the caller passes in. If no version was set, Version returns the module version
 // recorded by `go install` or by a build in a Git checkout.
 func Version(linked string) string {
 	info, _ := debug.ReadBuildInfo()

@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/cmd/config"
 )
 
-// FuzzParse checks that settings survive formatting, that a byte order mark and CRLF line endings
-// change nothing, and that no file makes loading the node's settings panic.
+// FuzzParse checks three properties. Settings survive a round trip through Format. A byte order mark and CRLF line endings make no
+// difference. Loading the node's settings never panics.
 func FuzzParse(f *testing.F) {
 	for _, seed := range []string{
 		"# a comment\nlisteners.tcp.default = 5673\n", "a = 'b#c' # d\r\n", "a = '''b\n'c\n'''", "include conf.d/*.conf", `a\.b.c = $(D)`,

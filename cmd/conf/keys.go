@@ -15,7 +15,7 @@ var rabbitmqKeys string
 // RabbitMQ returns the patterns of RabbitMQ's configuration keys, in lexical order.
 var RabbitMQ = sync.OnceValue(func() []string { return strings.Fields(rabbitmqKeys) })
 
-// Matches reports whether key matches pattern, in which $ stands for any word.
+// Matches reports whether key matches pattern. A "$" in the pattern matches any one dot-separated word.
 func Matches(pattern, key string) bool {
 	if fixed, _, _ := strings.Cut(pattern, "$"); !strings.HasPrefix(key, fixed) { // fast path: compare the text before the first wildcard, without allocating
 		return false
@@ -83,5 +83,5 @@ func distance(a, b string, limit int) int {
 	return min(row[len(b)], limit)
 }
 
-// maxKey is the longest key for which a correction is suggested. RabbitMQ's keys have at most 70 characters.
+// maxKey is the maximum key length for spelling suggestions. RabbitMQ's keys have at most 70 characters.
 const maxKey = 256

@@ -12,17 +12,17 @@ type Sources struct {
 	Read        func(file string) ([]byte, error)
 	Glob        func(pattern string) ([]string, error) // returns matches in lexical order
 	Environment func(name string) (string, bool)
-	Variables   func() []string // the environment as NAME=value; nil if it cannot be listed
+	Variables   func() []string // returns the environment as NAME=value pairs; nil if the environment cannot be listed
 }
 
 const (
-	maxDepth = 16      // nesting depth of includes and of $(...) references
-	maxValue = 1 << 20 // size of one value in bytes
-	maxUsed  = 1 << 10 // total $(...) references, including nested ones, to expand one value
+	maxDepth = 16      // maximum nesting depth of includes and of $(...) references
+	maxValue = 1 << 20 // maximum size of one value, in bytes
+	maxUsed  = 1 << 10 // maximum number of $(...) references per value, including nested references
 )
 
-// Merge reads files, follows includes and expands references. Later files override earlier ones, and each setting
-// records its file and line. Errors are joined, and the settings are returned even if there are errors.
+// Merge reads files, follows includes and expands references. Later files override earlier files, and each setting records its file and
+// line. If there are errors, Merge joins them and still returns the settings.
 func Merge(files []string, from Sources) ([]Setting, error) {
 	m := merger{from: from, at: make(map[string]int), reading: make(map[string]bool)}
 	for _, file := range files {
@@ -47,8 +47,8 @@ type merger struct {
 	from     Sources
 	settings []Setting
 	at       map[string]int  // index into settings, by key
-	expanded []string        // the expanded values; settings holds the original text
-	used     int             // references followed while expanding the current value
+	expanded []string        // expanded value of each setting; the settings field keeps the original text
+	used     int             // number of references resolved so far for the current value
 	reading  map[string]bool // the current file and the files that include it
 	errs     []error
 }
@@ -93,7 +93,7 @@ func (m *merger) include(s Setting, depth int) {
 	}
 }
 
-// Literal returns the pattern for Sources.Glob that matches only the given path.
+// Literal escapes a path for Sources.Glob, so that the pattern matches only that path.
 func Literal(file string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(file)
 }

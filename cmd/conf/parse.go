@@ -11,11 +11,11 @@ import (
 
 // Setting is one line of a configuration file.
 type Setting struct {
-	Key   string // as written, with a dot inside a word escaped as "\."
+	Key   string // the key as written; a literal dot inside a word is escaped as "\."
 	Value string
-	File  string // the file name, or the name of a source without line numbers
+	File  string // name of the file, or of another source that has no line numbers
 	Line  int
-	// Include is the glob pattern of an include line, which has no key.
+	// Include is the glob pattern of an include line. Key is empty for such a line.
 	Include string
 }
 
@@ -52,11 +52,11 @@ var (
 
 const (
 	multiline = "'''"
-	blank     = " \t\u00a0" // text copied from a web page has no-break spaces
+	blank     = " \t\u00a0" // includes the no-break space, which is common in text copied from web pages
 )
 
-// ValueInFile decodes the contents of a file that holds a setting's value. The cluster secret is returned unchanged, because
-// it may be binary and all releases must derive the same cryptographic keys from the same file.
+// ValueInFile converts a file's contents into the value of the given key. It returns the cluster secret unchanged, for two reasons. The
+// secret may be binary, and all releases must derive the same cryptographic keys from the same file.
 func ValueInFile(key string, file []byte) string {
 	if key == "secret" {
 		return string(file)
@@ -64,7 +64,7 @@ func ValueInFile(key string, file []byte) string {
 	return string(tlsfiles.DecodeText(file))
 }
 
-// Parse returns the valid settings of a file, and an error that joins one *Error per invalid line.
+// Parse returns the valid settings of a file. The returned error joins one *Error for each invalid line.
 func Parse(file string, text []byte) ([]Setting, error) {
 	var settings []Setting
 	var errs []error
@@ -86,7 +86,7 @@ func Parse(file string, text []byte) ([]Setting, error) {
 	return settings, errors.Join(errs...)
 }
 
-// cutLine splits off the first line, including all lines of a multi-line value.
+// cutLine splits off the first logical line. A multiline value counts as part of one logical line.
 func cutLine(text string) (line, rest string) {
 	line, rest, _ = strings.Cut(text, "\n")
 	key, value, ok := strings.Cut(line, "=")
@@ -102,7 +102,7 @@ func cutLine(text string) (line, rest string) {
 	return strings.TrimSuffix(text[:len(text)-len(rest)], "\n"), rest
 }
 
-// parseLine parses one line. ok is false if it is blank or a comment.
+// parseLine parses one line. ok is false for a blank line or a comment.
 func parseLine(line string) (s Setting, ok bool, err error) {
 	line = strings.Trim(line, blank)
 	if line == "" || line[0] == '#' {

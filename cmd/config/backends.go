@@ -85,7 +85,7 @@ func backend(name string) (node.Backend, error) {
 	return b, nil
 }
 
-// step parses one backend, or a pair of an authentication and an authorization backend.
+// step parses one element of the backend chain: either a single backend, or separate backends for authentication and authorization.
 func step(s string) (node.Step, error) {
 	authn, authz, two := strings.Cut(s, ":")
 	if !two {
@@ -110,7 +110,7 @@ func steps(s string) (list []node.Step, err error) {
 	return list, nil
 }
 
-// either combines a pair of authn and authz keys. If only one is set, that backend serves both roles, as in RabbitMQ.
+// either combines a pair of authn and authz keys. If only one key is set, its backend serves both roles, as in RabbitMQ.
 func either(found []conf.Setting) string {
 	authn, authz := "", ""
 	for _, s := range found {

@@ -16,9 +16,9 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// Check reports the loaded settings that would stop the server during startup. Both `warren server` and
-// `warren config check` call it. It does not detect ports in use or problems inside the data directory,
-// and it neither downloads definitions nor checks their entries.
+// Check returns an error if a loaded setting would prevent the server from starting. Both `warren server` and `warren config check` call
+// it. It does not check for busy ports or inspect the data directory's contents. It neither downloads definitions nor validates their
+// entries.
 func (s *Settings) Check() error {
 	syslog := s.log.Syslog
 	s.warnOfTransientLimit()
@@ -37,7 +37,7 @@ func (s *Settings) Check() error {
 	return errors.Join(errs...)
 }
 
-// origins returns where each setting was set, by flag name.
+// origins returns the source of each setting, keyed by flag name.
 func (s *Settings) origins() map[string]node.Origin {
 	origins := make(map[string]node.Origin)
 	for _, row := range s.table {
@@ -53,8 +53,8 @@ func (s *Settings) origins() map[string]node.Origin {
 	return origins
 }
 
-// warnOfInvalidPermissions warns about permission patterns that do not compile. They must not prevent startup, because earlier releases
-// accepted them.
+// warnOfInvalidPermissions warns about permission patterns that do not compile. Earlier releases accepted such patterns, so startup must
+// not fail.
 func (s *Settings) warnOfInvalidPermissions() {
 	check := func(setting, expression string) {
 		if _, err := pattern.Compile(expression); err != nil {
@@ -113,7 +113,7 @@ func (s *Settings) checkDefinitions() error {
 // nameMax is the longest file name on the supported file systems.
 const nameMax = 255
 
-// writableDir checks that a directory can be written, or created if it does not exist.
+// writableDir checks that a directory is writable. If the directory does not exist, it must be possible to create it.
 func writableDir(dir string) error {
 	info, err := os.Stat(dir)
 	switch {
@@ -146,7 +146,7 @@ func writableFile(name string) error {
 	return unix.Access(name, unix.W_OK)
 }
 
-// creatable checks that a file or directory can be created, with its missing parents.
+// creatable checks that a file or directory can be created, along with any missing parent directories.
 func creatable(name string) error {
 	if len(filepath.Base(name)) > nameMax {
 		return unix.ENAMETOOLONG
@@ -155,7 +155,7 @@ func creatable(name string) error {
 	if err := writableDir(parent); err != nil {
 		return err
 	}
-	probe, err := os.CreateTemp(parent, ".warren-check") // really create a file, because permission bits can mislead, for example in /proc
+	probe, err := os.CreateTemp(parent, ".warren-check") // create a real file, because permission bits can be misleading, for example in /proc
 	if err == nil {
 		return errors.Join(probe.Close(), os.Remove(probe.Name()))
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// isolated holds the flags that confine a test node to loopback, a single-node cluster and its own directories, and
-// that prevent timeouts on a busy machine. TestCheckRefuses covers these settings.
+// isolated holds the fixed flags of a test node. They make it a single-node cluster on loopback with its own directories. They also prevent
+// timeouts on a busy machine. TestCheckRefuses covers these settings.
 var isolated = map[string]string{
 	"name": "n", "listen": "127.0.0.1:0", "gossip": "127.0.0.1:0", "peer": "127.0.0.1:0", "management": "127.0.0.1:0", "metrics": "127.0.0.1:0",
 	"tls-listen": "none", "management-tls": "none", "metrics-tls": "none", "advertise": "", "seeds": "", "expect": "1",
@@ -43,7 +43,7 @@ func (c trial) check() (*Settings, error) {
 	return s, s.Check()
 }
 
-// Each subtest assigns one unusual value to every setting for which Check accepts that value. A node must then start.
+// Each subtest tries one unusual value on all settings, and keeps the value wherever Check accepts it. The node must then start.
 func TestANodeStartsWithEveryValueThatCheckAccepts(t *testing.T) {
 	for _, value := range []string{"", "0", "1", "65536", "2147483647", "9223372036854775807", "infinity", "1ns", "true", "none", "/a {b}/(", strings.Repeat("x", 300)} {
 		t.Run(value[:min(len(value), 20)], func(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// warnOfCleartext warns about every remote authentication service that would be contacted without TLS.
+// warnOfCleartext warns about every remote authentication service configured without TLS.
 func (s *Settings) warnOfCleartext() {
 	a := &s.Node.Auth
 	const keys, logins = "replace the signing keys and log in as any user", "read passwords and log in as any user"
@@ -48,7 +48,7 @@ func (s *Settings) warnOfPlainHTTP(key, address, risk string) {
 	}
 }
 
-// unlessEncrypted returns text, or a mask if text occurs in a value that was encrypted in the configuration.
+// unlessEncrypted masks text if it is part of a decrypted configuration value. Otherwise it returns text unchanged.
 func (s *Settings) unlessEncrypted(text string) string {
 	if slices.ContainsFunc(s.table, func(row *Setting) bool { return row.encrypted && strings.Contains(row.Value.String(), text) }) {
 		return masked

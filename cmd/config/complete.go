@@ -87,7 +87,7 @@ func (s *Settings) setLogPath() {
 	s.log.File.Name = name
 }
 
-// OpenLogs opens the log outputs. Console output goes to out or errors, as configured.
+// OpenLogs opens the log outputs. The arguments stand for stdout and stderr, and the configuration picks one of them for console output.
 func (s *Settings) OpenLogs(out, errors io.Writer) (*logs.Logs, error) {
 	cfg := s.log
 	switch {
@@ -102,7 +102,7 @@ func (s *Settings) OpenLogs(out, errors io.Writer) (*logs.Logs, error) {
 	return logs.Open(cfg)
 }
 
-// completeSyslog completes the syslog transport settings, if syslog is enabled.
+// completeSyslog fills in the syslog transport settings if syslog is enabled.
 func (s *Settings) completeSyslog(to *logs.Syslog) (err error) {
 	to.Network = s.syslogTransport
 	switch {
@@ -139,7 +139,7 @@ func (s *Settings) row(flag string) *Setting {
 	return s.table[slices.IndexFunc(s.table, func(row *Setting) bool { return row.Flag == flag })]
 }
 
-// deriveDefault sets a text setting that is still empty to a value derived from other settings.
+// deriveDefault assigns text to the named setting if the setting is still empty. It is for defaults that depend on other settings.
 func (s *Settings) deriveDefault(flag, text string) {
 	for _, row := range s.table {
 		if v, ok := row.Value.(*value[string]); ok && row.Flag == flag && v.text == "" {

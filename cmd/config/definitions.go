@@ -63,7 +63,7 @@ const (
 	definitionTimeout = time.Minute
 )
 
-// readDefinitions returns a loader for a file, a directory (in file name order) or a URL.
+// readDefinitions returns a function that loads definitions from a file, a directory or a URL. A directory is read in file name order.
 func readDefinitions(where string, over tlsfiles.Client, from conf.Sources) func(context.Context) ([]node.Definitions, error) {
 	return func(ctx context.Context) (files []node.Definitions, err error) {
 		if isURL(where) {
@@ -76,8 +76,10 @@ func readDefinitions(where string, over tlsfiles.Client, from conf.Sources) func
 }
 
 // localDefinitions reads a definitions file or directory. Unlike RabbitMQ, it silently skips files that are clearly not definitions. If the
-// directory has *.json files, it skips two more kinds and returns the reasons in ignored: files with other extensions, which may be backups
-// that would restore deleted users, and extensionless files that are unreadable or malformed.
+// directory has *.json files, it also skips the following files, and reports them in the second result:
+//
+//   - Files with another extension. They may be backups, which could restore deleted users.
+//   - Unreadable or malformed files without an extension.
 func localDefinitions(where string, from conf.Sources) (files []node.Definitions, ignored []error, err error) {
 	names, err := find(where, from, "", "/*")
 	if err != nil {
@@ -115,7 +117,7 @@ func localDefinitions(where string, from conf.Sources) (files []node.Definitions
 	return files, ignored, nil
 }
 
-// inDirectory reports whether the path or glob pattern `where` matches the directory that contains the named file.
+// inDirectory reports whether the named file's directory matches the given path or glob pattern.
 func inDirectory(where, name string) bool {
 	where, dir := filepath.Clean(where), filepath.Dir(name)
 	matches, err := filepath.Match(where, dir)
@@ -126,7 +128,7 @@ func isURL(where string) bool {
 	return strings.HasPrefix(where, "https://") || strings.HasPrefix(where, "http://")
 }
 
-// startsAnObject reports whether the first character after byte order marks and white space is {, in UTF-8 or UTF-16.
+// startsAnObject reports whether UTF-8 or UTF-16 text starts with "{", ignoring byte order marks and white space.
 func startsAnObject(text []byte) bool {
 	for _, b := range text {
 		if b > ' ' && b < utf8.RuneSelf {
@@ -136,7 +138,7 @@ func startsAnObject(text []byte) bool {
 	return false
 }
 
-// bare returns a URL without the parts that may be secret.
+// bare strips all potentially secret parts from a URL.
 func bare(address string) string {
 	u, err := url.Parse(address)
 	if err != nil {

@@ -50,7 +50,7 @@ func TestDefinitionsLoadFromFilesDirectoriesAndURLs(t *testing.T) {
 	}
 }
 
-// Definitions grant access, so the server's certificate is verified unless verification is turned off.
+// Definitions can grant access to the broker, so the download verifies the server's certificate by default.
 func TestDefinitionsServerCertificateIsVerified(t *testing.T) {
 	ca, dir := tlstest.NewCA(t), t.TempDir()
 	files := tlsfiles.Files{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), CA: filepath.Join(dir, "ca.pem"), ClientCerts: tlsfiles.RequireClientCerts}

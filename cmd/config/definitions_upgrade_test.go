@@ -13,7 +13,7 @@ func warned(s *Settings, text string) bool {
 	return slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.Contains(w, text) })
 }
 
-// The first release read only a directory's *.json files, so other files there must not prevent startup now.
+// Warren's first release read only the *.json files in a directory. Other files must not prevent startup after an upgrade.
 func TestUnrelatedFilesInDefinitionsDirectoryDoNotPreventStartup(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "definitions")
 	if err := os.Mkdir(dir, 0o700); err != nil {

@@ -8,11 +8,11 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// namedInFiles lists the peer discovery backends that take a static node list from the configuration. That list also
-// determines the cluster size.
+// namedInFiles lists the peer discovery backends that take a static node list from the configuration. The node list also determines the
+// cluster size.
 const namedInFiles = "classic_config classic config rabbit_peer_discovery_classic_config"
 
-// discovery returns the line that selects or implies external peer discovery, or else a Setting with an empty key.
+// discovery returns the line that selects or implies external peer discovery. If there is no such line, it returns the zero Setting.
 func discovery(settings []conf.Setting) (asked conf.Setting) {
 	for _, line := range settings {
 		switch line.Key {
@@ -51,8 +51,8 @@ func (s *Settings) checkDiscovery() error {
 	return fmt.Errorf("%s: %s = %s needs %s", s.discovery.Place(), s.discovery.Key, s.discovery.Value, lacks)
 }
 
-// joins makes a node join-only if it has seeds but no expected cluster size. Otherwise the node would bootstrap a
-// separate cluster if the seeds were unreachable at startup.
+// joins forbids a node to form a cluster if it has seeds but no expected cluster size. Otherwise, unreachable seeds at startup would make
+// the node form a separate cluster.
 func (s *Settings) joins() {
 	if len(s.Node.Seeds) > 0 && !s.isSet("expect") {
 		s.Node.Expect = 0

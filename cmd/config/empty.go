@@ -2,10 +2,10 @@ package config
 
 import "slices"
 
-// neverEmpty lists the settings, by flag name, that fall back to their default when set to an empty value.
+// neverEmpty lists settings by flag name. For these settings, an empty value selects the default.
 var neverEmpty = []string{"default-user", "default-vhost", "product", "product-version", "cluster-name", "auth-ldap-user-dn"}
 
-// completeEmpty handles values that were set to the empty string although their default is not empty.
+// completeEmpty handles settings that have a non-empty default but were set to the empty string.
 func (s *Settings) completeEmpty() {
 	f := &s.Node.First
 	f.KeepEmpty = slices.Contains([]string{f.Password, f.Configure, f.Write, f.Read}, "")

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cmd/encrypted"
 )
 
-// decoderKeys is the prefix of the keys that replace RabbitMQ's advanced.config section of the same name.
+// decoderKeys is the key prefix of the decryption settings. They replace the config_entry_decoder section of RabbitMQ's advanced.config.
 const decoderKeys = "config_entry_decoder."
 
 // decoder returns the settings for decrypting values.
@@ -29,7 +29,7 @@ func (s *Settings) decoder() []Setting {
 	}
 }
 
-// nameOf parses a value that must be one of names. It is for lists that are too long to show in a flag's help.
+// nameOf parses a value that must be one of the given names. Use it if there are too many names to list in a flag's help.
 func nameOf(to *string, names []string) *value[string] {
 	choices := make([]choice[string], len(names))
 	for i, name := range names {
@@ -40,7 +40,7 @@ func nameOf(to *string, names []string) *value[string] {
 	return v
 }
 
-// rows splits the table into the decoder settings, which must be loaded first, and the rest.
+// rows splits the settings table into the decryption settings and the rest. The decryption settings must be loaded first.
 func (s *Settings) rows() (decoder, rest table) {
 	for _, row := range s.table {
 		if strings.HasPrefix(row.Key(), decoderKeys) {
@@ -52,8 +52,8 @@ func (s *Settings) rows() (decoder, rest table) {
 	return decoder, rest
 }
 
-// decrypt returns the lines with their values decrypted, omitting lines that cannot be decrypted. Settings that Warren ignores do not need
-// a passphrase.
+// decrypt returns the lines with their values decrypted. It omits a line if decryption fails. No passphrase is needed for settings ignored
+// by Warren.
 func (s *Settings) decrypt(lines []conf.Setting) (readable []conf.Setting, err error) {
 	for _, line := range lines {
 		if strings.HasPrefix(line.Value, encrypted.Prefix) && s.conceal(line.Key) {
@@ -79,7 +79,7 @@ func (s *Settings) decryptLine(line conf.Setting) (encrypted.Term, error) {
 	return s.key.Decrypt(line.Value)
 }
 
-// conceal marks every setting that reads the given key as secret, and reports whether there are any.
+// conceal marks a setting as secret if it reads the given key. It reports whether any setting matched.
 func (s *Settings) conceal(key string) (some bool) {
 	for _, row := range s.table {
 		if row.reads(key) {

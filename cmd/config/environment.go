@@ -24,12 +24,12 @@ var rabbitmqVariables = []struct{ name, key string }{
 	{"RABBITMQ_DEFAULT_USER", "default_user"},
 	{"RABBITMQ_DEFAULT_PASS", "default_pass"},
 	{"RABBITMQ_DEFAULT_VHOST", "default_vhost"},
-	{"RABBITMQ_USERNAME", "default_user"}, // this and the next two come from Bitnami's image
+	{"RABBITMQ_USERNAME", "default_user"}, // this variable and the next two come from Bitnami's image
 	{"RABBITMQ_PASSWORD", "default_pass"},
 	{"RABBITMQ_VHOST", "default_vhost"},
 }
 
-// fromRabbitMQ converts RabbitMQ's environment variables to settings. Each has a _FILE variant that names a file.
+// fromRabbitMQ converts RabbitMQ's environment variables to settings. Each variable has a _FILE variant, which takes the value from a file.
 func (s *Settings) fromRabbitMQ(from conf.Sources) (settings []conf.Setting, err error) {
 	add := func(key, value, variable string) {
 		settings = append(settings, conf.Setting{Key: key, Value: value, File: variable})
@@ -81,7 +81,7 @@ func (s *Settings) fromRabbitMQ(from conf.Sources) (settings []conf.Setting, err
 	return settings, err
 }
 
-// variable reads an environment variable or its _FILE variant, and also returns the name that was set.
+// variable reads an environment variable or its _FILE variant. The second result is the name of the variable actually used.
 func variable(name, key string, from conf.Sources) (value, found string, err error) {
 	value, ok := from.Environment(name)
 	file, _ := from.Environment(name + "_FILE")

@@ -13,10 +13,10 @@ const HelpWidth = 100
 type Topic struct {
 	Name, Summary string
 
-	introduction string // paragraphs, one per line; an indented line is not wrapped
+	introduction string // introductory text, one paragraph per line; indented lines are not wrapped
 }
 
-// Topics returns the help topics in the order in which they are listed.
+// Topics returns the help topics in display order.
 func Topics() []Topic {
 	return []Topic{
 		{"settings", "Configuration files, environment variables and encrypted values",

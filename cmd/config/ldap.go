@@ -72,7 +72,7 @@ func (s *Settings) ldapBackend() []Setting {
 	)
 }
 
-// login returns the settings for the LDAP bind credentials that are used for the given purpose.
+// login returns the settings for one set of LDAP bind credentials. purpose describes the use of the credentials.
 func login(key, flag, purpose string, to *ldap.Login) []Setting {
 	return []Setting{
 		{Keys: key, Flag: flag + "-as", Default: "as_user", Value: oneOf(&to.Anonymous, choice[bool]{"as_user", false}, choice[bool]{"anon", true}),

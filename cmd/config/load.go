@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/cmdline"
 )
 
-// Load reads the files, environment and flags, derives the dependent values, and returns all errors joined. The node name and data
-// directory are set even on error, because warrenctl needs them even if it cannot read the server's secret files.
+// Load reads the files, the environment and the flags, and then derives the dependent values. It joins all errors. It sets the node name
+// and data directory even on error. warrenctl needs those two values but may be unable to read the server's secret files.
 func (s *Settings) Load(from conf.Sources) error {
 	used := make(map[string]bool)
 	defer s.warnOfUnusedVariables(from, used)
@@ -38,7 +38,7 @@ func (s *Settings) Load(from conf.Sources) error {
 	return errors.Join(s.checkDiscovery(), s.complete(from))
 }
 
-// imageDefaults holds the defaults of a container image. Every other file overrides it.
+// imageDefaults is the path of a container image's default settings. Every other configuration file overrides them.
 const imageDefaults = "/usr/share/warren/defaults.conf"
 
 // readFiles finds the configuration files and returns their effective lines.
@@ -67,7 +67,7 @@ func (s *Settings) fromFiles(rows table, lines []conf.Setting) error {
 	return err
 }
 
-// fromLines sets rows from lines, and reports each key that has no effect. It returns the usable lines, decrypted.
+// fromLines applies configuration lines to the settings in rows, and reports each ignored key. It returns the usable lines, decrypted.
 func (s *Settings) fromLines(rows table, lines []conf.Setting) ([]conf.Setting, error) {
 	settings, err := s.decrypt(lines)
 	settings = slices.DeleteFunc(settings, s.skipUnsupported)
@@ -124,7 +124,7 @@ func (s *Settings) fromRabbitMQsVariables(from conf.Sources) error {
 	return errors.Join(err, s.table.apply(settings))
 }
 
-// fromVariables reads the WARREN_* variables, and WARREN_*_FILE for settings that can be read from a file.
+// fromVariables reads the WARREN_* variables. If a setting can come from a file, it also reads the WARREN_*_FILE variant.
 func (t table) fromVariables(from conf.Sources) error {
 	var errs []error
 	for _, row := range t {

@@ -409,7 +409,7 @@ func TestSigningKeysAreRead(t *testing.T) {
 	}
 }
 
-// The input has several resource servers, each with its own provider, in the form that RabbitMQ documents.
+// The input follows RabbitMQ's documentation. It has several resource servers, each with its own provider.
 func TestOAuth2SettingsWithMultipleProviders(t *testing.T) {
 	m := with("auth_oauth2.resource_server_type = rabbitmq", "auth_oauth2.preferred_username_claims.1 = email", "auth_oauth2.scope_prefix = rabbitmq.",
 		"auth_oauth2.resource_servers.1.id = prod", "auth_oauth2.resource_servers.1.oauth_provider_id = keycloak",
@@ -543,8 +543,8 @@ func TestNoTwoSettingsShareAName(t *testing.T) {
 	}
 }
 
-// testdata/rabbitmq.conf has the settings that take effect, and testdata/idle.conf has the ignored ones. Move a
-// setting to the other file when its support changes.
+// testdata/rabbitmq.conf has the supported settings, and testdata/idle.conf has the ignored settings. When Warren starts or stops
+// supporting a setting, move the setting to the other file.
 func TestRabbitMQsDocumentedSettingsAreAccepted(t *testing.T) {
 	for file, counts := range map[string]bool{"testdata/rabbitmq.conf": true, "testdata/idle.conf": false} {
 		text, err := os.ReadFile(file)

@@ -83,7 +83,7 @@ func (s *Settings) syslog() []Setting {
 	}
 }
 
-// syslogAddress combines the host or ip key and the port key into one address.
+// syslogAddress builds an address from the .host (or .ip) key and the .port key.
 func syslogAddress(found []conf.Setting) string {
 	host, port := "localhost", "514"
 	for _, line := range slices.Backward(found) { // iterate backward, so that the first key takes precedence
@@ -115,7 +115,7 @@ var aboutCategories = map[string]string{
 		"Set it to warning to omit these lines. Changes made by operators are still logged.",
 }
 
-// categoryLevel parses the log level of one category. An empty string leaves it unset.
+// categoryLevel parses the log level of one category. An empty string leaves the level unset.
 func categoryLevel(levels map[string]slog.Level, category string) *value[slog.Level] {
 	return &value[slog.Level]{to: new(slog.Level), kind: "level", parse: func(text string) (slog.Level, error) {
 		delete(levels, category)

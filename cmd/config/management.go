@@ -83,10 +83,10 @@ func tags(to *map[string]string) *value[map[string]string] {
 	})
 }
 
-// oldListener lists RabbitMQ's legacy keys for the HTTP API listener, which may or may not use TLS.
+// oldListener lists RabbitMQ's legacy keys for the HTTP API listener. The same keys serve for plain HTTP and for TLS.
 const oldListener = "management.listener.port management.listener.ip management.listener.ssl"
 
-// plainManagement returns the plain HTTP address. As in RabbitMQ, it is disabled if only a TLS listener is configured.
+// plainManagement returns the plain HTTP address. As in RabbitMQ, plain HTTP is disabled if only a TLS listener is configured.
 func plainManagement(found []conf.Setting) string {
 	read := portAndIP("15672")
 	if tcp := withPrefix("management.tcp", found); len(tcp) > 0 {
@@ -125,7 +125,7 @@ func withPrefix(prefix string, lines []conf.Setting) (found []conf.Setting) {
 	return found
 }
 
-// portAndIP combines the .ip and .port keys into one address. The argument is the default port.
+// portAndIP returns a function that combines the .ip and .port keys into one address. Its argument is the default port.
 func portAndIP(usual string) func([]conf.Setting) string {
 	return func(found []conf.Setting) string {
 		var ip, port string

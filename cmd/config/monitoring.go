@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// monitoring returns the settings of the metrics and probe endpoints.
+// monitoring returns the settings of the metrics and health probe endpoints.
 func (s *Settings) monitoring() []Setting {
 	c := &s.Node
 	return slices.Concat([]Setting{
@@ -35,7 +35,7 @@ func (s *Settings) monitoring() []Setting {
 	})
 }
 
-// metricsPath validates the metrics path, which must not collide with a probe's path.
+// metricsPath validates the metrics path, which must differ from the paths of the health probes.
 func metricsPath(s string) (string, error) {
 	if !plainPath.MatchString(s) || strings.HasPrefix(s+"/", "/healthz/") {
 		return "", fmt.Errorf("%q is not a valid metrics path; use a path such as /metrics that is not under /healthz", s)
@@ -45,7 +45,7 @@ func metricsPath(s string) (string, error) {
 
 var plainPath = regexp.MustCompile(`^(/[\w.~-]*[\w~-])+$`)
 
-// plainMetrics returns the plain HTTP address. As in RabbitMQ, it is disabled if only a TLS listener is configured.
+// plainMetrics returns the plain HTTP address. As in RabbitMQ, plain HTTP is disabled if only a TLS listener is configured.
 func plainMetrics(found []conf.Setting) string {
 	tcp := withPrefix("prometheus.tcp", found)
 	for _, s := range tcp {

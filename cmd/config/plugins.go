@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/cmd/plugins"
 )
 
-// enabledPlugins is the name of Warren's configuration key, and also of the file in which RabbitMQ lists its plugins.
+// enabledPlugins is the name of both Warren's configuration key and RabbitMQ's plugin list file.
 const enabledPlugins = "enabled_plugins"
 
 func (s *Settings) plugins() []Setting {
@@ -25,7 +25,7 @@ func (s *Settings) plugins() []Setting {
 	}
 }
 
-// pluginOf returns the optional plugin that a key configures, or "".
+// pluginOf returns the optional plugin configured by key, or "" if the key belongs to no optional plugin.
 func pluginOf(key string) string {
 	prefix, _, _ := strings.Cut(key, ".")
 	if name := "rabbitmq_" + prefix; plugins.IsOptional(name) {
@@ -34,8 +34,8 @@ func pluginOf(key string) string {
 	return ""
 }
 
-// fromPluginLines applies the lines that configure optional plugins, and returns the other lines. An invalid line
-// stops only that plugin and not the node, because earlier releases accepted any value for these keys.
+// fromPluginLines applies the lines that configure optional plugins, and returns the other lines. Earlier releases accepted any value for
+// these keys. So an invalid line prevents only its plugin from starting, not the whole node.
 func (s *Settings) fromPluginLines(rows table, lines []conf.Setting) (others []conf.Setting) {
 	byPlugin := make(map[string][]conf.Setting)
 	for _, line := range lines {
@@ -57,8 +57,8 @@ func (s *Settings) fromPluginLines(rows table, lines []conf.Setting) (others []c
 	return others
 }
 
-// keepInvalidListeners stores unparsable listener addresses verbatim. The plugin then counts as enabled and reports
-// an error, so the protocol is not silently left off.
+// keepInvalidListeners stores unparsable listener addresses verbatim. The plugin then counts as enabled and reports an error. Otherwise the
+// protocol would stay disabled without any message.
 func (t table) keepInvalidListeners(lines []conf.Setting) {
 	for _, row := range t {
 		v, isText := row.Value.(*value[string])
@@ -108,7 +108,7 @@ func (s *Settings) fromRabbitMQsPlugins(from conf.Sources) error {
 	return nil
 }
 
-// completePlugins enables the optional plugins listed in enabled_plugins, and reports unsupported or unknown ones.
+// completePlugins enables the optional plugins listed in enabled_plugins. It reports unsupported and unknown plugins.
 func (s *Settings) completePlugins() (errs error) {
 	origin, unsupported := s.origins()["enabled-plugins"], management.UnsupportedPlugins()
 	s.Node.Protocols.Plugins = nil
@@ -132,8 +132,8 @@ func (s *Settings) completePlugins() (errs error) {
 	return errs
 }
 
-// CheckPlugins reports invalid settings of the protocols enabled in a configuration file. The server logs these errors
-// and starts without the affected protocol. Invalid settings of disabled protocols only produce warnings.
+// CheckPlugins returns an error if a configuration file enables a protocol with invalid settings. The server logs the error and starts
+// without that protocol. For a disabled protocol, invalid settings cause only warnings.
 func (s *Settings) CheckPlugins() error {
 	enabled, disabled := s.Node.CheckPlugins()
 	if disabled != nil {

@@ -79,7 +79,8 @@ func TestProtocolKeys(t *testing.T) {
 	}
 }
 
-// The first release accepted any value for these keys, so no value may prevent startup or be silently ignored.
+// Warren's first release accepted any value for these keys, so a bad value must not prevent startup. It must not be silently ignored
+// either.
 func TestEveryProtocolKeyIsReadOrReported(t *testing.T) {
 	for _, pattern := range conf.RabbitMQ() {
 		if pluginOf(pattern) == "" {

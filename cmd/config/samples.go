@@ -27,7 +27,7 @@ func spans(found []conf.Setting) string {
 	return strings.Join(list, ",")
 }
 
-// retention parses pairs of retention period and sampling interval in seconds, such as "60:5,3600:60".
+// retention parses a list such as "60:5,3600:60". Each pair is a retention period and a sampling interval, both in seconds.
 func retention(to *stats.Retention) *value[stats.Retention] {
 	return &value[stats.Retention]{to: to, kind: "list", parse: func(text string) (keep stats.Retention, err error) {
 		for _, item := range split(text) {

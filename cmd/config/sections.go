@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// Prefixes of named sections. A key in a section overrides the global key:
+// Key prefixes of named sections. A key in a section overrides the corresponding global key. For example,
 // auth_oauth2.resource_servers.<name>.scope_prefix overrides auth_oauth2.scope_prefix.
 const (
 	tokenServers   = "auth_oauth2.resource_servers."
@@ -16,10 +16,10 @@ const (
 	loginServers   = "management.oauth_resource_servers."
 )
 
-// globalPrefix returns the prefix of the global keys that correspond to a section prefix.
+// globalPrefix converts a section's key prefix into the corresponding global prefix.
 func globalPrefix(prefix string) string { return prefix[:strings.IndexByte(prefix, '.')+1] }
 
-// keysIn returns the per-section form of the rows' keys, omitting keys that RabbitMQ does not accept in a section.
+// keysIn converts the global keys of the given settings into section keys. It omits keys that RabbitMQ does not accept in a section.
 func keysIn(prefix string, rows []Setting) string {
 	var keys []string
 	for _, row := range rows {
@@ -37,11 +37,11 @@ func listed(text string) ([]conf.Setting, error) { return conf.Parse("", []byte(
 
 // entry holds the settings of one named section.
 type entry struct {
-	name, prefix string         // prefix is the common start of the section's keys, up to and including the name
-	lines        []conf.Setting // the section's lines, with each key replaced by the global key that it overrides
+	name, prefix string         // section name, and the key prefix up to and including that name
+	lines        []conf.Setting // the section's lines, rewritten to use the corresponding global keys
 }
 
-// entries groups lines by section name, keeping the order of the names.
+// entries groups lines by section name. The sections are in order of first appearance.
 func entries(prefix string, lines []conf.Setting) (list []entry) {
 	for _, line := range lines {
 		rest := strings.TrimPrefix(line.Key, prefix)
@@ -58,7 +58,7 @@ func entries(prefix string, lines []conf.Setting) (list []entry) {
 	return list
 }
 
-// apply sets the rows that the entry has lines for, and leaves the others unchanged.
+// apply applies the section's lines to the given settings. Settings without a matching line are unchanged.
 func (e *entry) apply(rows []Setting) error {
 	var errs []error
 	for _, row := range rows {

@@ -1,10 +1,10 @@
-// Package config loads a node's settings. One table defines each setting: its key in warren.conf
-// and rabbitmq.conf, its flag, its environment variable, its default and its description. The
-// help topics and docs/reference/configuration.md are generated from that table.
+// Package config loads a node's settings. All settings are defined in one table. Each row gives a setting's key in warren.conf and
+// rabbitmq.conf, its flag, its environment variable, its default and its description. The help topics and docs/reference/configuration.md
+// are generated from that table.
 //
-// The order of precedence is: flags, WARREN_* variables, RABBITMQ_* variables, files (a later
-// file overrides an earlier one), defaults. An invalid value is an error that names its source.
-// A RabbitMQ key that has no effect in Warren only causes a warning.
+// From highest to lowest, the order of precedence is: flags, WARREN_* variables, RABBITMQ_* variables, files, defaults. A later file
+// overrides an earlier file. An invalid value causes an error, which names the value's source. A RabbitMQ key with no effect in Warren
+// causes only a warning.
 package config
 
 import (
@@ -20,7 +20,7 @@ import (
 
 type table []*Setting
 
-// reads reports whether a key sets one of the rows.
+// reads reports whether any setting in t uses the given key.
 func (t table) reads(key string) bool {
 	return slices.ContainsFunc(t, func(row *Setting) bool { return row.reads(key) })
 }
@@ -31,24 +31,24 @@ func (s *Setting) reads(key string) bool {
 
 // Setting describes one configuration option.
 type Setting struct {
-	// Keys lists space-separated key patterns, using RabbitMQ's names where they exist. The first key
-	// that is set applies. If Keys is empty, the key is the flag name with "-" replaced by "_".
+	// Keys is a space-separated list of key patterns, with RabbitMQ's names where possible. If several keys are set, the first in the list
+	// wins. If Keys is empty, the key is the flag name with "-" replaced by "_".
 	Keys string
-	Flag string // empty if the setting can be set only in files
-	// OldFlag is a deprecated, undocumented flag name. It still works, as do the variable and the key derived from it.
-	// Flag takes precedence.
+	Flag string // flag name; empty for a file-only setting
+	// OldFlag is a deprecated, undocumented flag name. The old flag still works, along with its environment variable and key. Flag takes
+	// precedence.
 	OldFlag string
 	Default string
-	Secret  bool // the value is never shown, and can be read from a file
-	InFile  bool // the value is not secret, but can be read from a file
+	Secret  bool // if set, the value is never shown and can be read from a file
+	InFile  bool // if set, the value can be read from a file even though it is not secret
 	Value   pflag.Value
 	Meaning string
-	// Read builds the value from the matching lines. If it is nil, the first line provides the value.
+	// Read builds the value from the matching lines. If Read is nil, the first line provides the value.
 	Read func([]conf.Setting) string
 
-	source    string // file and line, variable, flag, or "default"
+	source    string // source of the value: a file and line, a variable, a flag, or "default"
 	setAs     string // the key, variable or flag that set the value
-	encrypted bool   // the value is encrypted in a file
+	encrypted bool   // whether the value was encrypted in a configuration file
 }
 
 // Key is the setting's name in configuration files.
@@ -61,7 +61,7 @@ func (s *Setting) documentedKeys() []string {
 	return strings.Fields(s.Keys)
 }
 
-// patterns returns all keys that set the value, including a deprecated one.
+// patterns returns all key patterns of the setting, including any deprecated key.
 func (s *Setting) patterns() []string {
 	if s.Keys == "" && s.OldFlag != "" {
 		return []string{keyOf(s.Flag), keyOf(s.OldFlag)}
@@ -81,7 +81,7 @@ func (s *Setting) mayBeInFile() bool { return s.Secret || s.InFile }
 // variableOf returns the environment variable that corresponds to a flag.
 func variableOf(flag string) string { return "WARREN_" + strings.ToUpper(keyOf(flag)) }
 
-// found returns the lines that match the setting, ordered by its keys and then by each line's last key segment.
+// found returns the lines that match the setting, in the order of s.Keys. Lines with the same pattern are sorted by their last key segment.
 func (s *Setting) found(settings []conf.Setting) (found []conf.Setting) {
 	for _, key := range s.patterns() {
 		var some []conf.Setting
@@ -123,7 +123,7 @@ func items(found []conf.Setting) string {
 	return strings.Join(list, ",")
 }
 
-// switched combines a list of names that are each enabled or disabled, as in "loopback_users.guest = false".
+// switched reads lines such as "loopback_users.guest = true". It returns the enabled names joined with commas, or "none".
 func switched(found []conf.Setting) string {
 	var on []string
 	for _, s := range found {

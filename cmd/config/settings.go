@@ -26,12 +26,12 @@ import (
 type Settings struct {
 	// Node is the resulting configuration. It is complete after Load returns.
 	Node node.Config
-	// Warnings has one line for each problem that is not fatal, such as a key without effect.
+	// Warnings has one line for each non-fatal problem, such as an ignored key.
 	Warnings []string
 	// Files lists the configuration files that were read.
 	Files []string
 
-	log             logs.Config // has no console output until OpenLogs adds it
+	log             logs.Config // log configuration; OpenLogs adds the console output
 	console, stderr bool
 
 	toSyslog        bool
@@ -50,9 +50,9 @@ type Settings struct {
 	signsIn            bool
 	login              oauth2.SignInConfig // defaults for all sign-in options
 	logins             []conf.Setting
-	passwordRegexp     string // must be valid only if the regexp validator is selected
+	passwordRegexp     string // may be invalid unless the regexp validator is selected
 
-	pluginNames []string       // enabled_plugins, including built-in and unsupported ones
+	pluginNames []string       // all names in enabled_plugins, including built-in and unsupported plugins
 	clientID    auth.CertLogin // the certificate field that an MQTT client ID must match
 
 	logDir, logFile string
@@ -78,7 +78,7 @@ func New() *Settings {
 	for _, row := range s.table {
 		row.source = "default"
 		if err := row.Value.Set(row.Default); err != nil {
-			panic(row.Key() + ": invalid default: " + err.Error()) // a programming error, which any test that calls New catches
+			panic(row.Key() + ": invalid default: " + err.Error()) // a programming error, caught by any test that calls New
 		}
 	}
 	return s
@@ -86,7 +86,7 @@ func New() *Settings {
 
 // part is a section of the settings reference.
 type part struct {
-	topic string // the help topic that lists it
+	topic string // the help topic that lists these settings
 	title string
 	rows  []Setting
 }
@@ -355,7 +355,7 @@ func verify(found []conf.Setting) string {
 		case last(s.Key) == "verify" && s.Value == "verify_peer":
 			how = "peer"
 		case last(s.Key) == "verify" && s.Value != "verify_none":
-			return s.Value // passed through so that the parser rejects it
+			return s.Value // return the invalid value, so that the parser rejects it
 		case s.Value == "true" && how == "peer":
 			how = "require"
 		}

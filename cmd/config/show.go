@@ -16,7 +16,7 @@ import (
 // masked is shown in place of a secret.
 const masked = "********"
 
-// Show writes each setting's value, and where it comes from.
+// Show writes the value and the source of each setting.
 func (s *Settings) Show(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "KEY\tVALUE\tFROM")
@@ -29,8 +29,8 @@ func (s *Settings) Show(w io.Writer) error {
 // passwords matches the password in a URL.
 var passwords = regexp.MustCompile(`(://[^/@:\s]*:)[^/@\s]*@`)
 
-// Effective lists the effective settings, with secrets masked. Deprecated keys are also listed, each after its
-// replacement, because scripts may still look for them.
+// Effective lists the effective settings, with secrets masked. It includes deprecated keys, because scripts may still look for them. Each
+// deprecated key follows its replacement.
 func (s *Settings) Effective() (list []control.Setting) {
 	for _, row := range s.table {
 		e := control.Setting{Key: row.shownKey(), Value: passwords.ReplaceAllString(row.Value.String(), "${1}"+masked+"@"), From: row.source}
@@ -83,7 +83,7 @@ func Reference(w io.Writer) error {
 	return err
 }
 
-// variables returns the table rows for the RabbitMQ variables that Warren reads.
+// variables returns the rows of the documentation table of supported RabbitMQ variables.
 func variables() string {
 	rows := "| `RABBITMQ_NODE_IP_ADDRESS`, `RABBITMQ_NODE_PORT` | `listeners.tcp.default` |\n" +
 		"| `RABBITMQ_MNESIA_BASE` | The parent of the data directory, which is named after the node |\n" +

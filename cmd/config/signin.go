@@ -30,7 +30,7 @@ func (s *Settings) signIn() []Setting {
 	})
 }
 
-// logIn returns the settings that apply either globally or to one sign-in option.
+// logIn returns the settings that can be set both globally and per sign-in option.
 func logIn(in *oauth2.SignInConfig) []Setting {
 	return []Setting{
 		{Keys: "management.oauth_client_id", Flag: "management-oauth-client-id", Value: text(&in.ClientID), Meaning: "OAuth 2 client ID of the management UI."},

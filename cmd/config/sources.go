@@ -43,7 +43,7 @@ func configFiles(given string, from conf.Sources) ([]string, error) {
 		return defaultFiles(from)
 	}
 	if strings.Contains(given, ",") {
-		if found, err := named(given, from); err == nil { // first try the value as a single path that contains a comma
+		if found, err := named(given, from); err == nil { // a path may contain a comma, so first try the whole value as one path
 			return found, nil
 		}
 	}
@@ -58,7 +58,7 @@ func configFiles(given string, from conf.Sources) ([]string, error) {
 	return all, nil
 }
 
-// defaultFiles returns the files in the default directories, or those named by RabbitMQ's environment variables.
+// defaultFiles returns the files named by RabbitMQ's environment variables, or else the files in the default directories.
 func defaultFiles(from conf.Sources) ([]string, error) {
 	main, mainGiven := from.Environment("RABBITMQ_CONFIG_FILE")
 	more, moreGiven := from.Environment("RABBITMQ_CONFIG_FILES")
@@ -86,7 +86,7 @@ func defaultFiles(from conf.Sources) ([]string, error) {
 	return append(first, rest...), nil
 }
 
-// unread lists the RabbitMQ configuration files that Warren does not read, each with its replacement.
+// unread lists the RabbitMQ configuration files ignored by Warren, and the replacement for each file.
 var unread = []struct{ name, instead string }{
 	{"advanced.config", "move its settings to a file in the rabbitmq.conf format, " +
 		"and replace its static shovels with dynamic ones (warrenctl set_parameter shovel)"},
@@ -94,7 +94,7 @@ var unread = []struct{ name, instead string }{
 	{"rabbitmq-env.conf", "set its variables in the environment instead, with the prefix RABBITMQ_"},
 }
 
-// warnOfVolume warns if a volume is still mounted at the data path of RabbitMQ's image.
+// warnOfVolume warns if a volume is still mounted at the data directory of RabbitMQ's container image.
 func (s *Settings) warnOfVolume(from conf.Sources) {
 	const usual = "/var/lib/rabbitmq"
 	mounts, err := from.Read("/proc/self/mountinfo")
@@ -116,7 +116,7 @@ func (s *Settings) configDirs() (dirs []string) {
 	return slices.Compact(dirs)
 }
 
-// warnOfUnread warns about existing RabbitMQ files that Warren ignores, because the operator may rely on them.
+// warnOfUnread warns if it finds a RabbitMQ file that Warren ignores. The operator may be relying on that file.
 func (s *Settings) warnOfUnread(from conf.Sources) error {
 	dirs := s.configDirs()
 	if len(dirs) == 0 && s.files == "" {
@@ -156,8 +156,8 @@ func named(name string, from conf.Sources) ([]string, error) {
 	return found, err
 }
 
-// find appends each suffix pattern to name in turn, and returns the files of the first one that matches.
-// It treats name as a literal path first, and as a glob pattern only if that finds nothing.
+// find tries name with each suffix pattern in turn, and returns the first non-empty list of matches. It first treats name as a literal
+// path. If that finds nothing, it treats name as a glob pattern.
 func find(name string, from conf.Sources, suffixes ...string) ([]string, error) {
 	if name == "" {
 		return nil, nil

@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// tokens returns the settings of the OAuth 2 backend. Named resource servers and providers reuse the global settings
-// under their own key prefix.
+// tokens returns the settings of the OAuth 2 backend. Each named resource server or provider has the same settings under its own key
+// prefix.
 func (s *Settings) tokens() []Setting {
 	server, provider := tokenServer(&s.server), s.provider.rows()
 	return slices.Concat(
@@ -32,7 +32,7 @@ func (s *Settings) tokens() []Setting {
 		})
 }
 
-// tokenServer returns the settings that apply either globally or to one resource server.
+// tokenServer returns the settings that can be set both globally and per resource server.
 func tokenServer(o *oauth2.Server) []Setting {
 	return []Setting{
 		{Keys: "auth_oauth2.scope_prefix", Flag: "oauth2-scope-prefix", Value: text(&o.ScopePrefix),
@@ -70,7 +70,7 @@ func onlyOfServer(o *oauth2.Server) []Setting {
 type tokenProvider struct {
 	oauth2.Provider
 	tls         tlsfiles.Client
-	signingKeys map[string]string // file names by key ID
+	signingKeys map[string]string // paths of the signing key files, by key ID
 }
 
 func (p *tokenProvider) rows() []Setting {
@@ -136,8 +136,8 @@ func aliases(s string) (map[string][]string, error) {
 	return scopes, nil
 }
 
-// aliased combines both of RabbitMQ's forms: scope_aliases.<alias> = <scopes>, and pairs of .<number>.alias and
-// .<number>.scope for aliases that are not valid in a key.
+// aliased reads scope aliases in both of RabbitMQ's forms. The first form is scope_aliases.<alias> = <scopes>. The second is a pair of
+// keys, .<number>.alias and .<number>.scope, for aliases that cannot appear in a key.
 func aliased(found []conf.Setting) string {
 	texts, names, scopes := make(map[string]string), make(map[string]string), make(map[string]string)
 	for _, s := range found {
@@ -157,7 +157,7 @@ func aliased(found []conf.Setting) string {
 	return inJSON(texts)
 }
 
-// someOrNil parses a list, and returns nil if it is empty.
+// someOrNil parses a list. It returns nil for an empty list.
 func someOrNil(s string) ([]string, error) {
 	if list := split(s); len(list) > 0 {
 		return list, nil
@@ -188,7 +188,7 @@ func (p *tokenProvider) readKeys(prefix string, from conf.Sources) error {
 
 func isScopePrefix(line conf.Setting) bool { return line.Key == "auth_oauth2.scope_prefix" }
 
-// completeTokens builds the resource servers and their providers from the global and the per-name settings.
+// completeTokens builds the resource servers and their providers from the global settings and the named sections.
 func (s *Settings) completeTokens(from conf.Sources) error {
 	auth := &s.Node.Auth
 	auth.OAuth2.Providers, auth.ProviderTLS = make(map[string]oauth2.Provider), make(map[string]tlsfiles.Client)

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// recordLookups wraps the sources so that every environment variable lookup is recorded in the used map.
+// recordLookups wraps the sources so that each lookup of an environment variable adds the variable's name to the given map.
 func recordLookups(from conf.Sources, used map[string]bool) conf.Sources {
 	lookup := from.Environment
 	from.Environment = func(name string) (string, bool) {
@@ -18,8 +18,7 @@ func recordLookups(from conf.Sources, used map[string]bool) conf.Sources {
 	return from
 }
 
-// warnOfUnusedVariables names each RABBITMQ_* variable that was not read. It never prints a value,
-// which may be a secret.
+// warnOfUnusedVariables warns about each unread RABBITMQ_* variable. It prints only names, because values may be secret.
 func (s *Settings) warnOfUnusedVariables(from conf.Sources, used map[string]bool) {
 	names := ignoredVariables()
 	if from.Variables != nil {
@@ -39,7 +38,7 @@ func (s *Settings) warnOfUnusedVariables(from conf.Sources, used map[string]bool
 	}
 }
 
-// ignoredVariables returns the environment variables of RabbitMQ and its image that have no effect in Warren.
+// ignoredVariables returns the environment variables used by RabbitMQ or its container image but ignored by Warren.
 func ignoredVariables() []string {
 	names := strings.Fields(`ADVANCED_CONFIG_FILE CONF_ENV_FILE DIST_PORT FEATURE_FLAGS FEATURE_FLAGS_FILE
 		KEEP_PID_FILE_ON_EXIT LOAD_DEFINITIONS MOTD_FILE PLUGINS_DIR PLUGINS_EXPAND_DIR QUORUM_DIR SERVER_ADDITIONAL_ERL_ARGS SERVER_ERL_ARGS
@@ -60,14 +59,14 @@ var (
 	serviceLinkURL  = regexp.MustCompile(`^(tcp|udp|sctp)://`)
 )
 
-// isServiceLink recognizes the variables that Kubernetes adds to a pod for each Service in its
-// namespace. They are not settings.
+// isServiceLink reports whether a variable is a Kubernetes service link rather than a setting. Kubernetes injects such variables for each
+// Service in the pod's namespace.
 func isServiceLink(name, value string) bool {
 	return serviceLinkName.MatchString(name) || (strings.HasSuffix(name, "_PORT") && serviceLinkURL.MatchString(value))
 }
 
-// replacements has advice for unused variables, keyed by the name prefix after RABBITMQ_. Most come from Bitnami's
-// image. Warren ignores them because applying them would change the name, secret or cluster of an existing node.
+// replacements holds advice for ignored variables. The prefixes match a variable's name without the leading RABBITMQ_. Most of the
+// variables come from Bitnami's image. Warren ignores them because they would change the name, secret or cluster of an existing node.
 var replacements = []struct{ prefixes, advice string }{
 	{"CLUSTER_NODE_NAME NODE_TYPE", "to join a cluster, set WARREN_SEEDS to the hosts of the other nodes and WARREN_SECRET to the same secret on all nodes"},
 	{"ERL_COOKIE", "use WARREN_SECRET"},

@@ -14,7 +14,7 @@ func TestEveryRabbitMQVariableIsUsedOrCausesAWarning(t *testing.T) {
 	m.files["/password"] = secret
 	m.environment = map[string]string{
 		"RABBITMQ_DEFAULT_USER": "app", "RABBITMQ_PASSWORD_FILE": "/password", "RABBITMQ_REGION": "west", "RABBITMQ_EMPTY": "", "OTHER": "1",
-		// Kubernetes adds these for Services named rabbitmq, rabbitmq-node and rabbitmq-dist.
+		// Kubernetes adds these variables for Services named rabbitmq, rabbitmq-node and rabbitmq-dist.
 		"RABBITMQ_SERVICE_HOST": "10.0.0.1", "RABBITMQ_SERVICE_PORT": "5672", "RABBITMQ_SERVICE_PORT_HTTP_STATS": "15672",
 		"RABBITMQ_PORT": "tcp://10.0.0.1:5672", "RABBITMQ_PORT_5672_TCP": "tcp://10.0.0.1:5672", "RABBITMQ_PORT_5672_TCP_ADDR": "10.0.0.1",
 		"RABBITMQ_PORT_5672_TCP_PORT": "5672", "RABBITMQ_PORT_5672_TCP_PROTO": "tcp",

@@ -44,7 +44,7 @@ type integer interface {
 	~int | ~int64 | ~uint16 | ~uint32 | ~uint64
 }
 
-// number parses an integer. The parameter named unlimited is the value to store for "infinity".
+// number parses an integer. The last argument is the value to store for "infinity".
 func number[T integer](to *T, unlimited T) *value[T] {
 	return &value[T]{to: to, kind: "number", parse: func(s string) (T, error) {
 		if s == infinity {
@@ -75,7 +75,7 @@ func size[T integer](to *T) *value[T] {
 	}}
 }
 
-// sizeOrInfinity parses a size. The parameter named unlimited is the value to store for "infinity".
+// sizeOrInfinity parses a size. The last argument is the value to store for "infinity".
 func sizeOrInfinity[T integer](to *T, unlimited T) *value[T] {
 	v := size(to)
 	parse := v.parse
@@ -237,7 +237,7 @@ type choice[T any] struct {
 }
 
 func oneOf[T any](to *T, choices ...choice[T]) *value[T] {
-	var list []string // the choices shown in help and errors, without "" and RabbitMQ's module names
+	var list []string // choices to show in help and errors; excludes "" and RabbitMQ's module names
 	for _, c := range choices {
 		if c.word != "" && !strings.HasPrefix(c.word, "rabbit_") {
 			list = append(list, c.word)
@@ -294,7 +294,7 @@ func channels(to *uint16) *value[uint16] {
 	return v
 }
 
-// addresses parses comma-separated addresses. The parameter named nowhere is the value to store for "none".
+// addresses parses comma-separated addresses. The last argument is the value to store for "none".
 func addresses(to *string, nowhere string) *value[string] {
 	one := address(new(string)).parse
 	return &value[string]{to: to, kind: "addresses", parse: func(s string) (string, error) {
@@ -312,7 +312,7 @@ func addresses(to *string, nowhere string) *value[string] {
 	}}
 }
 
-// address parses a listen address: host:port, or only a port as in RabbitMQ's files.
+// address parses a listen address of the form host:port. Like RabbitMQ, it also accepts a bare port.
 func address(to *string) *value[string] {
 	return &value[string]{to: to, kind: "address", parse: func(s string) (string, error) {
 		if s == "" {

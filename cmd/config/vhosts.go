@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// vhosts returns the defaults for new virtual hosts. Each default spans several keys, so only files can set them.
+// vhosts returns the settings that define defaults for new virtual hosts. These settings are file-only, because each spans several keys.
 func (s *Settings) vhosts() []Setting {
 	v := &s.Node.NewVHosts
 	return []Setting{
@@ -43,7 +43,7 @@ func lines(found []conf.Setting) string {
 // keyGroup holds the values of the keys that share a name, such as default_users.<name>.*.
 type keyGroup struct {
 	name   string
-	values map[string]string // by the last word of the key
+	values map[string]string // values indexed by the last word of their key
 }
 
 // keyGroups groups keys of the form <prefix>.<name>.<field> by name, and converts each group by calling read.
@@ -76,7 +76,7 @@ func keyGroups[T any](to *[]T, read func(keyGroup) (T, error)) *value[[]T] {
 	}}
 }
 
-// pattern compiles the value of the group's key that ends in the given word. It returns nil if that key is not set.
+// pattern compiles t.values[word] as a pattern. It returns nil if that value is not set.
 func (t keyGroup) pattern(word string) (*pattern.Pattern, error) {
 	text, ok := t.values[word]
 	if !ok {

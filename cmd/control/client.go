@@ -38,7 +38,7 @@ type Client struct {
 	user     *url.Userinfo
 	http     http.Client
 
-	// Dry, if set, enables dry-run mode: mutating requests are passed to it instead of being sent.
+	// Dry, if set, enables dry-run mode. The client then passes mutating requests to Dry instead of sending them.
 	Dry func(method, path string)
 	// Warn, if set, receives the warnings that the node attaches to a response.
 	Warn func(text string)
@@ -73,7 +73,7 @@ func NewRemote(address string, secure *tls.Config) (*Client, error) {
 	}}, nil
 }
 
-// Place returns the node's data directory, or its URL without credentials.
+// Place returns the data directory of a local node, or the URL of a remote node. The URL omits the credentials.
 func (c *Client) Place() string { return c.location }
 
 // IsLocal reports whether the client uses the control socket of a node on this machine.
@@ -85,7 +85,7 @@ func Path(segments ...string) string {
 	b.WriteString("/api")
 	for _, s := range segments {
 		b.WriteByte('/')
-		if s == "." || s == ".." { // escape the dots, so that an object with this name is not taken for a relative path
+		if s == "." || s == ".." { // escape the dots, so that the name is not mistaken for a relative path
 			b.WriteString(strings.Repeat("%2E", len(s)))
 		} else {
 			b.WriteString(url.PathEscape(s))
@@ -122,7 +122,7 @@ func (c *Client) Put(ctx context.Context, path string, v any) (created bool, err
 	return code == http.StatusCreated, err
 }
 
-// Post sends a JSON value, and decodes the response unless into is nil.
+// Post sends v as JSON. If the last argument is not nil, the response is decoded into it.
 func (c *Client) Post(ctx context.Context, path string, v, into any) error {
 	return c.Request(ctx, http.MethodPost, path, v, into)
 }
@@ -143,7 +143,7 @@ func (c *Client) Request(ctx context.Context, method, path string, v, into any) 
 	return nil
 }
 
-// Upload posts JSON text and returns the node's report, which is empty if the node sends none.
+// Upload posts JSON text and returns the node's report, which may be empty.
 func (c *Client) Upload(ctx context.Context, path string, text []byte) ([]byte, error) {
 	b, _, err := c.do(ctx, http.MethodPost, path, text, http.Header{"Prefer": {"return=representation"}})
 	return b, err
@@ -159,7 +159,7 @@ func (c *Client) Send(ctx context.Context, method, path string, v any) error {
 	return err
 }
 
-// Delete sends a DELETE request. A non-empty reason is passed on to any clients that the request disconnects.
+// Delete sends a DELETE request. If the request disconnects clients, they receive the optional reason.
 func (c *Client) Delete(ctx context.Context, path, reason string) error {
 	header := http.Header{}
 	if reason != "" {
@@ -173,7 +173,7 @@ func (c *Client) do(ctx context.Context, method, path string, body []byte, heade
 	return c.exchange(ctx, method, path, bytes.NewReader(body), header)
 }
 
-// Exchange sends a request whose body, which may be nil, is streamed. It returns the body of the response.
+// Exchange sends a request with a streamed body and returns the response body. The request body may be nil.
 func (c *Client) Exchange(ctx context.Context, method, path string, header http.Header, body io.Reader) ([]byte, error) {
 	b, _, err := c.exchange(ctx, method, path, body, header)
 	return b, err
@@ -201,7 +201,7 @@ func (c *Client) exchange(ctx context.Context, method, path string, body io.Read
 	}
 	resp, err := c.http.Do(r)
 	if err != nil {
-		var addressed *url.Error // unwrap url.Error, whose text has a request URL that the user never typed
+		var addressed *url.Error // unwrap url.Error, because its text shows an internal URL that the user never typed
 		if errors.As(err, &addressed) {
 			err = addressed.Err
 		}
@@ -213,7 +213,7 @@ func (c *Client) exchange(ctx context.Context, method, path string, body io.Read
 		return nil, 0, fmt.Errorf("invalid response from the node at %s: %w", c.location, err)
 	}
 	for _, warning := range resp.Header.Values("Warning") {
-		if text, err := strconv.Unquote(strings.TrimPrefix(warning, "299 - ")); err == nil && c.Warn != nil { // the node sends code 299; ignore other Warning headers, which come from proxies
+		if text, err := strconv.Unquote(strings.TrimPrefix(warning, "299 - ")); err == nil && c.Warn != nil { // the node uses warning code 299; ignore other Warning headers, which come from proxies
 			c.Warn(text)
 		}
 	}

@@ -1,6 +1,5 @@
-// Package control is the HTTP client for a running node. It connects to the control socket in the node's data
-// directory, or to the node's HTTP API. The package also creates that socket for the node, and defines the
-// status types that both sides share.
+// Package control is an HTTP client for a running node. It connects either to the node's HTTP API or to the control socket in the node's
+// data directory. The node uses this package to create that socket. The client and the node share the status types defined here.
 package control
 
 import (
@@ -23,7 +22,7 @@ type Status struct {
 	Version   string   `json:"version"`
 	ClusterID string   `json:"cluster_id"`
 	Level     uint64   `json:"level"` // the cluster's active level
-	Known     uint64   `json:"known"` // the highest level that the node supports
+	Known     uint64   `json:"known"` // highest cluster level supported by the node
 	Ready     bool     `json:"ready"` // whether the node serves clients
 	AMQP      string   `json:"amqp"`
 	Meta      Meta     `json:"meta"`
@@ -49,7 +48,7 @@ type Member struct {
 	Zone    string `json:"zone"`
 	Alive   bool   `json:"alive"`
 	Drained bool   `json:"drained"`
-	Level   uint64 `json:"level"` // the highest level that the member supports
+	Level   uint64 `json:"level"` // highest cluster level supported by the member
 }
 
 // Group is the node's view of a queue group. Term, Last, Applied and Level are 0 if the node has no replica.
@@ -59,12 +58,12 @@ type Group struct {
 	Replicas  []string `json:"replicas"`
 	Target    []string `json:"target"` // the desired replica set
 	Preferred string   `json:"preferred"`
-	Size      int      `json:"size"` // the desired number of replicas, given enough nodes
+	Size      int      `json:"size"` // desired number of replicas; a small cluster may have fewer
 	Term      uint64   `json:"term"`
 	Last      uint64   `json:"last"`    // last log index
 	Applied   uint64   `json:"applied"` // last applied index
 	Level     uint64   `json:"level"`   // the group's active level
-	Damaged   string   `json:"damaged"` // why the local replica is closed and awaits a rebuild; empty if it is healthy
+	Damaged   string   `json:"damaged"` // error that closed the local replica, which now awaits a rebuild; empty if the replica is healthy
 }
 
 // Queue describes the placement of a queue.
@@ -72,7 +71,7 @@ type Queue struct {
 	VHost  string `json:"vhost"`
 	Name   string `json:"name"`
 	ID     uint64 `json:"id"`
-	Group  uint64 `json:"group"` // 0 for a transient queue; the Home field then names its node
+	Group  uint64 `json:"group"` // queue group ID; 0 for a transient queue, whose node is in the Home field
 	Home   string `json:"home"`
 	Leader string `json:"leader"`
 }
@@ -88,7 +87,7 @@ func (s *Status) Role() string {
 	return "meta group non-voter"
 }
 
-// Led reports whether queue groups exist and each has a leader.
+// Led reports whether every queue group has a leader. It reports false if there are no groups.
 func (s *Status) Led() bool {
 	return len(s.Groups) > 0 && !slices.ContainsFunc(s.Groups, func(g Group) bool { return g.Leader == "" })
 }
@@ -103,7 +102,7 @@ func (s *Status) Leads() (n int) {
 	return n
 }
 
-// Get fetches the status of the node that runs on the data directory dir.
+// Get fetches the status of the local node whose data directory is dir.
 func Get(ctx context.Context, dir string) (*Status, error) { return NewClient(dir).Status(ctx) }
 
 // Status fetches the node's status.

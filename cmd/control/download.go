@@ -9,7 +9,7 @@ import (
 	"net/url"
 )
 
-// refusalBytes is how much of an error response Download reads.
+// refusalBytes is the maximum number of bytes that Download reads from an error response.
 const refusalBytes = 64 << 10
 
 // Download returns the response body as a stream. The caller must close it.

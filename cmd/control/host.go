@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// HostName returns this machine's name without its domain, which is the default node name.
+// HostName returns this machine's name without the domain. The result is the default node name.
 func HostName() (string, error) {
 	host, err := os.Hostname()
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"net/http"
 )
 
-// Self is a minimal node status, whose cost does not depend on the number of queues.
+// Self is a minimal node status. The cost of computing it does not depend on the number of queues.
 type Self struct {
 	Name  string `json:"name"`
 	Ready bool   `json:"ready"` // whether the node serves clients
@@ -45,15 +45,15 @@ func (c *Client) Authenticate(ctx context.Context, who Credentials) error {
 	return c.Post(ctx, Path("warren", "authenticate"), who, nil)
 }
 
-// Setting is one configuration value that the node was started with.
+// Setting is one value from the node's startup configuration.
 type Setting struct {
 	Key   string `json:"key"`
 	Value string `json:"value"`
-	From  string `json:"from"` // a file and its line, a variable, a flag, or default
+	From  string `json:"from"` // source of the value: a file and line, a variable, a flag, or "default"
 }
 
-// Renewal is the request body of /reset and /join. The node either sends an empty response and restarts, or
-// responds with a message that explains why there is nothing to do.
+// Renewal is the request body of /reset and /join. Normally the node sends an empty response and restarts. If there is nothing to do, the
+// response gives the reason instead.
 type Renewal struct {
 	Force bool   `json:"force,omitempty"` // applies only to a reset
 	Other string `json:"other,omitempty"` // a member of the cluster to join

@@ -11,10 +11,10 @@ import (
 	"sync"
 )
 
-// socketPathMax is the longest path of a Unix socket on macOS. Linux allows 107 bytes.
+// socketPathMax is the maximum length of a Unix socket path on macOS. Linux allows 107 bytes.
 const socketPathMax = 103
 
-// Listen creates the control socket in a data directory. Closing the listener removes it.
+// Listen creates the control socket in a data directory. Closing the listener removes the socket.
 func Listen(dir string) (net.Listener, error) {
 	path := filepath.Join(dir, Socket)
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -53,7 +53,7 @@ func dial(ctx context.Context, dir string) (net.Conn, error) {
 	return (&net.Dialer{}).DialContext(ctx, "unix", address)
 }
 
-// socketAddress returns a path to the socket in dir that fits in a socket address. It is valid until
+// socketAddress returns a path to the control socket in dir. The path is short enough for a Unix socket address, and stays valid until
 // release is called.
 func socketAddress(dir string) (address string, release func(), err error) {
 	address = filepath.Join(dir, Socket)

@@ -14,7 +14,7 @@ const syncEvery = 32 << 20
 
 var errFileExists = errors.New("it already exists; use --force to replace it")
 
-// atomicFile is a file with mode 0600 that appears under its name only when it is complete and durable.
+// atomicFile is a file that appears under its final name only when it is complete and durable. Its mode is 0600.
 type atomicFile struct {
 	temp     *os.File
 	path     string
@@ -44,7 +44,7 @@ func checkReplaceable(path string, replace bool) error {
 		return nil
 	case err != nil:
 		return errors.Unwrap(err)
-	case !info.Mode().IsRegular(): // a rename would replace the device or link itself
+	case !info.Mode().IsRegular(): // a rename would replace the device or symlink instead of writing to it
 		return errors.New("it is not a regular file; name a file, or use - and redirect the output")
 	case !replace:
 		return errFileExists
@@ -70,7 +70,7 @@ func (f *atomicFile) commit() error {
 	if err := errors.Join(<-f.synced, f.temp.Sync(), f.temp.Close()); err != nil {
 		return err
 	}
-	// Prefer a hard link, which cannot overwrite a file created in the meantime. Not all file systems support links.
+	// Prefer a hard link to a rename, because a link cannot overwrite a file created in the meantime. Some file systems lack hard links.
 	if f.replace || os.Link(f.temp.Name(), f.path) != nil {
 		if err := checkReplaceable(f.path, f.replace); err != nil {
 			return err

@@ -61,8 +61,8 @@ func awaitCommands() []*command {
 	}
 }
 
-// isReady queries a node that may not be listening on its socket yet. The data directory cannot be identified until the
-// node listens, so each call searches for it again.
+// isReady reports whether a starting node is ready. The tool can find the node's data directory only after the node listens on its socket,
+// so each call repeats the search.
 func (c *call) isReady() (bool, error) {
 	node, err := c.find()
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// A node's data directory cannot be identified until the node listens on its socket.
+// The tool can find a node's data directory only after the node listens on its socket.
 func TestWaitRepeatsTheNodeLookup(t *testing.T) {
 	t.Setenv("WARREN_DATA", "")
 	t.Chdir(t.TempDir())

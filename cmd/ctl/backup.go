@@ -20,7 +20,7 @@ import (
 const (
 	// backupLogEvery is how often progress is reported if standard error is not a terminal.
 	backupLogEvery = 10 * time.Second
-	// omittedWarnings limits how many omitted queues are listed on standard error. --verify lists all of them.
+	// omittedWarnings is the maximum number of warnings about queues omitted from a backup. The --verify flag lists all such queues.
 	omittedWarnings = 10
 )
 
@@ -102,7 +102,7 @@ func (c *call) takeBackup(path string, query url.Values, force bool) (err error)
 	return c.printResult("Backed up "+backupTotals(s), backupJSON(s))
 }
 
-// downloadBackup streams a backup from the node to w, verifying it during the copy.
+// downloadBackup streams a backup from the node to w, and verifies the backup during the copy.
 func (c *call) downloadBackup(request string, w io.Writer) (*backup.Summary, error) {
 	body, err := c.node.Download(c.ctx, request)
 	if r, ok := errors.AsType[*control.Refusal](err); ok && isMissing(err) {
@@ -116,7 +116,7 @@ func (c *call) downloadBackup(request string, w io.Writer) (*backup.Summary, err
 	defer body.Close()
 	s, err := c.scanBackup("backing up", io.TeeReader(body, w))
 	if write, ok := errors.AsType[*os.PathError](err); ok {
-		err = write // writing the file failed, which TeeReader reported as a read error
+		err = write // TeeReader reported a failed write as a read error, so return the write error
 	}
 	switch {
 	case err != nil && c.ctx.Err() != nil:

@@ -37,7 +37,7 @@ func cell(v any) string {
 	return fmt.Sprint(v)
 }
 
-// inner formats a nested value. Unlike cell, it quotes strings.
+// inner formats a value nested in a list or object. Unlike the cell function, it quotes strings.
 func inner(v any) string {
 	if s, ok := v.(string); ok {
 		return strconv.Quote(s)

@@ -161,7 +161,7 @@ func isCommand(name, short, banner string, is func(*control.Self) (bool, string)
 	}
 }
 
-// alarms returns the alarms of all nodes, or only of the target node if local is true.
+// alarms returns the alarms of all nodes. If local is true, it returns only the target node's alarms.
 func (c *call) alarms(local bool) (name string, list []alarm, err error) {
 	if name, err = c.nodeName(); err != nil {
 		return "", nil, err

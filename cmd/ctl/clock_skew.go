@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// nodeClock is the "clock" field of a node in /api/warren/cluster, in milliseconds.
+// nodeClock is the "clock" field of a node in /api/warren/cluster. Times are in milliseconds.
 type nodeClock struct {
 	Offset int64 `json:"offset"`
 	Skew   int64 `json:"skew"`
 }
 
-// nodeClocks holds the clocks of the nodes that report one, by node name.
+// nodeClocks maps node names to clocks. It omits nodes that do not report a clock.
 type nodeClocks map[string]nodeClock
 
 // text returns the clock section of cluster_status, or "" if no node reports its clock.

@@ -18,7 +18,7 @@ type clusterStatus struct {
 	flags   []row
 	control *control.Status // nil if the user is not an administrator
 
-	tolerance *failureTolerance // nil if the node did not report it
+	tolerance *failureTolerance // nil if the node did not report its failure tolerance
 	clocks    nodeClocks
 }
 
@@ -51,8 +51,8 @@ func clusterCommand() *command {
 	}
 }
 
-// reconcileLiveness makes every section use the same view of which nodes are running. Gossip takes slightly longer
-// than the node list to notice a stopped node.
+// reconcileLiveness makes all sections of the status agree on which nodes are running. They can disagree because a stopped node shows up as
+// down in the node list slightly earlier than in gossip.
 func (s *clusterStatus) reconcileLiveness() {
 	s.overview.Listeners = nil
 	runs := make(map[string]bool)

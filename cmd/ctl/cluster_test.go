@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// Gossip and the listener list can still show a node that was just killed. All sections must agree that it is down.
+// Gossip and the listener list can still show a node that was just killed. All sections of the output must report the node as down.
 func TestClusterStatusDoesNotContradictItself(t *testing.T) {
 	at := func(name string) []listener { return []listener{{Node: name, Protocol: "amqp", Port: 5672}} }
 	s := clusterStatus{

@@ -9,17 +9,17 @@ import (
 
 // command describes one subcommand. Names follow RabbitMQ's tools.
 type command struct {
-	use     string // usage line, which starts with the name
+	use     string // usage line, starting with the command's name
 	alias   string
 	short   string // one-sentence description
-	long    string // further paragraphs, separated by blank lines
+	long    string // additional help paragraphs, separated by blank lines
 	section section
 	tools   programs // the RabbitMQ tools that have the command
 
 	minArgs, maxArgs int // a negative maxArgs means no limit
-	defaultTimeout   int // seconds; applies if --timeout is not given; 0 means one minute
+	defaultTimeout   int // default for --timeout, in seconds; 0 means one minute
 	columns          []string
-	offline          bool   // the command does not contact a node
+	offline          bool   // true if the command does not contact a node
 	format           string // default for --formatter; "" means a table or text
 
 	flags func(f *pflag.FlagSet)
@@ -34,7 +34,7 @@ func (c *command) name() string {
 // selectsColumns reports whether the command's arguments name the columns to show.
 func (c *command) selectsColumns() bool { return c.columns != nil && c.maxArgs < 0 }
 
-// section is the topic under which the help lists a command.
+// section is a heading in the help's list of commands.
 type section string
 
 const (
@@ -60,7 +60,7 @@ const (
 	notSupported  section = "RabbitMQ commands that are not supported"
 )
 
-// sections returns the sections in the order in which the help shows them.
+// sections returns the help sections in display order.
 func sections() []section {
 	return []section{
 		help, nodes, clustering, replication, users, access, vhosts, queues, messages, connections, policies, parameters,
@@ -71,7 +71,7 @@ func sections() []section {
 // hasStubs reports whether the section's commands only print an explanation.
 func (s section) hasStubs() bool { return s == noEffect || s == notSupported }
 
-// commands returns the commands available under the tool's program name, each with fresh flags.
+// commands returns the commands for the tool's program name, such as rabbitmqctl. Each call creates new flag variables.
 func (t *Tool) commands() []*command {
 	return slices.DeleteFunc(allCommands(), func(c *command) bool { return !t.has(c) })
 }

@@ -97,7 +97,7 @@ const welcome = "Done. Don't forget to grant the user permissions to some virtua
 func TestCommandsSendTheExpectedRequests(t *testing.T) {
 	const missing = `404 {"error":"Object Not Found","reason":"Not Found"}`
 	for _, c := range []struct {
-		args    string // split at spaces; _ stands for an empty argument
+		args    string // space-separated arguments; "_" stands for an empty argument
 		answers map[string]string
 		asked   string // the expected requests, one per line
 		out     string

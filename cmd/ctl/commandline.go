@@ -10,7 +10,8 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/cmdline"
 )
 
-// flagsThatMayBeEmpty returns the flags that accept "", because it is a valid value or cannot change what the command acts on.
+// flagsThatMayBeEmpty returns the flags that accept "". For these flags, an empty value is either valid or cannot change the command's
+// target.
 func (c *command) flagsThatMayBeEmpty() []string {
 	names := append([]string{
 		"routing-key", "exchange", "description", "tags", "default-queue-type", "type", "formatter", "temp-dir",
@@ -18,7 +19,7 @@ func (c *command) flagsThatMayBeEmpty() []string {
 		"from-password-file", "from-cacert", "from-cert", "from-key",
 	}, ignored()...)
 	if c.name() == "backup" {
-		names = append(names, "queue") // let the node reject an empty --queue, so the exit code is 69 as in earlier releases
+		names = append(names, "queue") // the node rejects an empty --queue, which gives exit code 69 as in earlier releases
 	}
 	return names
 }
@@ -39,8 +40,8 @@ func (c *command) mayBeEmpty(i int) bool {
 	return c.selectsColumns() && i >= c.minArgs
 }
 
-// checkCommandLine refuses input that could make a command act on something other than what was meant.
-// It runs before every command, and before a node is contacted.
+// checkCommandLine rejects input that could make a command act on the wrong target. It runs for every command, before any request to a
+// node.
 func (c *call) checkCommandLine(flags *pflag.FlagSet, args []string) error {
 	if c.section.hasStubs() {
 		return nil
@@ -76,8 +77,8 @@ func checkMissingValues(flags *pflag.FlagSet, typed []string) (err error) {
 	return err
 }
 
-// checkVHostApplies handles --vhost on commands that always apply to all virtual hosts. Wrapper scripts pass the flag to every command, so
-// it is rejected only if the command would remove or grant something in other virtual hosts.
+// checkVHostApplies handles --vhost on commands that always apply to all virtual hosts. It normally tolerates the flag, because wrapper
+// scripts pass it to every command. It returns an error if the command would remove or grant something in other virtual hosts.
 func (c *call) checkVHostApplies() error {
 	if !c.changed("vhost") {
 		return nil

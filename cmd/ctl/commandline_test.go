@@ -72,7 +72,7 @@ func TestEveryCommandRefusesAmbiguousInput(t *testing.T) {
 func TestDryRunsSendNoMutatingRequests(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, c := range allCommands() {
-		if c.offline || c.section == healthChecks || c.section == observability || c.name() == "migrate" { // migrate has its own tests
+		if c.offline || c.section == healthChecks || c.section == observability || c.name() == "migrate" { // the migrate command has its own tests
 			continue
 		}
 		t.Run(c.name(), func(t *testing.T) {
@@ -95,7 +95,7 @@ func readOnlyNode(t *testing.T) http.HandlerFunc {
 	}
 }
 
-// Older nodes ignore a filter for the empty routing key, as this fake node does, so the tool must filter the messages itself.
+// This fake node imitates older nodes, which ignore a filter for the empty routing key. The tool must filter the messages itself.
 func TestEmptyRoutingKeyFilterWorksWithOlderNodes(t *testing.T) {
 	const path = "/api/warren/queues/%2F/q/messages"
 	f := &fake{answers: map[string]string{

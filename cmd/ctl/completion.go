@@ -45,7 +45,7 @@ func (t *Tool) completer(c *command) cobra.CompletionFunc {
 	}
 }
 
-// completable drops names with control characters, which the shell would print or split.
+// completable drops names with control characters. The shell would print those characters or split the name at them.
 func completable(names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return strings.ContainsFunc(name, isControl) })
 }
@@ -60,7 +60,7 @@ func (c *command) arguments() []string {
 	return kinds
 }
 
-// known fetches the names of the objects of the given kind that start with the prefix `begun`. It returns nil on a timeout.
+// known fetches the object names of the given kind, filtered by the prefix typed so far. It returns nil on a timeout.
 func (t *Tool) known(kind string, c *command, begun string) []string {
 	path := map[string][]string{
 		"username": {"users"}, "vhost": {"vhosts"}, "queue": {"queues", t.vhost}, "queue_name": {"queues", t.vhost}, "stream": {"queues", t.vhost},
@@ -98,8 +98,8 @@ func (t *Tool) known(kind string, c *command, begun string) []string {
 	return names
 }
 
-// manyNames returns the names that have the given prefix. If there are too many, it returns only the first and last 100 in sort order. The
-// shell completes up to the longest common prefix, which is the same for this subset as for the full list.
+// manyNames returns the names with the given prefix. From a long list, it returns only the first 100 and the last 100 in sort order. This
+// subset has the same longest common prefix as the full list, so the shell's completion is still correct.
 func manyNames(ctx context.Context, node *control.Client, path, begun string) (names []string) {
 	query := url.Values{
 		"columns": {"name"}, "disable_stats": {"true"}, "sort": {"name"}, "page": {"1"}, "page_size": {"100"},

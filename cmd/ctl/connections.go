@@ -54,7 +54,7 @@ func connectionCommands() []*command {
 	}
 }
 
-// closing holds the options that select which connections to close, and at what rate.
+// closing holds the options for closing connections: the selection criteria and the rate.
 type closing struct {
 	global bool
 	limit  int

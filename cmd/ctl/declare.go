@@ -14,12 +14,12 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// declareCommands returns the commands that manage queues, exchanges and bindings, like rabbitmqadmin's.
+// declareCommands returns the rabbitmqadmin-style commands that manage queues, exchanges and bindings.
 func declareCommands() []*command {
 	return []*command{declareQueue(), declareExchange(), deleteExchange(), declareBinding(), deleteBinding(), publishCommand()}
 }
 
-// declared holds the flags that queues and exchanges have in common.
+// declared holds the flags common to queue and exchange declarations.
 type declared struct {
 	transient, autoDelete bool
 	arguments             string
@@ -31,7 +31,7 @@ func (d *declared) flags(f *pflag.FlagSet) {
 	f.StringVar(&d.arguments, "arguments", "{}", "optional arguments (x-arguments), as a JSON object")
 }
 
-// body builds the request body from the command line and the extra arguments in `more`.
+// body builds the request body from the command line and the given extra arguments.
 func (d *declared) body(more map[string]any) (map[string]any, error) {
 	given, err := parseObject(d.arguments)
 	if err != nil {

@@ -21,7 +21,7 @@ func definitionCommands() []*command {
 	shared := func(f *pflag.FlagSet) {
 		f.StringVar(&format, "format", "json", "file format; only json is supported")
 		f.StringVar(&vhost, "only-vhost", "", "use the single-virtual-host format, which has only the exchanges, queues, "+
-			"bindings, policies and parameters of this virtual host") // not named --vhost, which rabbitmqctl ignores here
+			"bindings, policies and parameters of this virtual host") // not named --vhost, because rabbitmqctl ignores --vhost for this command
 	}
 	return []*command{
 		backupCommand(),
@@ -66,7 +66,7 @@ func checkFormat(format string) error {
 	return badArgument("Bad argument: Format should be either json or erlang")
 }
 
-// definitionsPath returns the API path of a virtual host's definitions, or of all definitions if vhost is empty.
+// definitionsPath returns the API path of a virtual host's definitions. If vhost is empty, the path covers all definitions.
 func definitionsPath(vhost string) string {
 	if vhost == "" {
 		return control.Path("definitions")
@@ -129,7 +129,7 @@ func (c *call) importFrom(path, vhost string, pauseLinks bool) error {
 	return c.reportImport(response, err)
 }
 
-// reportImport prints the skipped entries and the warnings of an import. Its error lists the entries that failed.
+// reportImport prints an import's warnings and skipped entries. The returned error lists the failed entries.
 func (c *call) reportImport(response []byte, err error) error {
 	if refusal, ok := errors.AsType[*control.Refusal](err); ok {
 		response = refusal.Body
@@ -166,7 +166,7 @@ func noteLines(notes []defs.ImportNote, count int) (lines []string) {
 	return lines
 }
 
-// queuesIn counts the queues in a definitions file. They are a measure of progress, because creating them takes most of an import.
+// queuesIn counts the queues in a definitions file. Progress is measured in queues, because creating them takes most of the import time.
 func queuesIn(b []byte) int {
 	var d struct{ Queues []json.RawMessage }
 	if json.Unmarshal(b, &d) != nil {

@@ -15,10 +15,10 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// checkQueueTTL is the TTL of the test queue, in case check_delivery fails to delete it.
+// checkQueueTTL makes the test queue expire if check_delivery fails to delete the queue.
 const checkQueueTTL = 10 * time.Minute
 
-// deliveryCommand returns check_delivery, which connects over AMQP as an application does.
+// deliveryCommand returns the check_delivery command, which connects over AMQP like an application.
 func deliveryCommand() *command {
 	return &command{
 		use: "check_delivery <amqp address>", minArgs: 1, maxArgs: 1, section: healthChecks, tools: 0, defaultTimeout: 30, offline: true,
@@ -54,8 +54,8 @@ func (c *call) checkDelivery(address string) error {
 	return c.failed(fmt.Sprintf("Delivery check failed at %s: %v", at, err), map[string]any{"address": at})
 }
 
-// deliveryURI parses an AMQP URI, and also returns its host and port. It is more lenient than the parser for shovel URIs: a missing host
-// means localhost, the virtual host may contain slashes, and other clients' query parameters only cause a warning.
+// deliveryURI parses an AMQP URI and also returns its host and port. It is more lenient than the parser for shovel URIs. A missing host
+// means localhost, and the virtual host may contain slashes. Query parameters meant for other client libraries cause only a warning.
 func (c *call) deliveryURI(address string) (uri amqpclient.URI, hostPort string, err error) {
 	u, err := url.Parse(address)
 	if err != nil {
@@ -96,7 +96,7 @@ func (c *call) dial(uri amqpclient.URI) (*amqpclient.Conn, error) {
 	return amqpclient.Dial(c.ctx, uri, amqpclient.Config{Name: "warrenctl check_delivery", TLS: secure})
 }
 
-// roundTrip returns the time from publishing a message to its delivery.
+// roundTrip publishes a message and returns the time until its delivery.
 func (c *call) roundTrip(uri amqpclient.URI) (time.Duration, error) {
 	conn, err := c.dial(uri)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// deprecationCommands returns the commands that report features deprecated in RabbitMQ. Warren still supports them.
+// deprecationCommands returns the commands that report RabbitMQ's deprecated features. Warren still supports those features.
 func deprecationCommands() []*command {
 	return []*command{
 		{

@@ -24,7 +24,8 @@ func (c *call) healthy(path ...string) (ok bool, reason string, err error) {
 	return err == nil, "", err
 }
 
-// expiringCertificates returns one line per expiring certificate file, or "" if the check failed for another reason.
+// expiringCertificates formats the response of a failed health check, with one line per expiring certificate file. It returns "" if the
+// check failed for another reason.
 func expiringCertificates(body []byte) (lines string) {
 	var check struct {
 		Expired []struct {
@@ -138,7 +139,7 @@ func diagnosticCommands() []*command {
 	}
 }
 
-// healthCheck returns a command that runs a health check of the HTTP API.
+// healthCheck returns a command that calls one of the HTTP API's health checks.
 func healthCheck(name string, of programs, short, banner, passed string, path ...string) *command {
 	return &command{
 		use: name, section: healthChecks, tools: of, short: short,

@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// Dry runs are computed on the client from GET requests, and control.Client.Dry suppresses all other requests.
-// A dry run therefore does not depend on the node's version.
+// The client computes a dry run's result from GET requests, and control.Client.Dry suppresses all other requests. Dry runs therefore work
+// with any node version.
 
 // wouldDo prints the result of a dry run. The given fields are added to JSON output.
 func (c *call) wouldDo(text string, fields row) error {

@@ -131,7 +131,7 @@ func metadataRows(s *control.Status) []row {
 	return rows
 }
 
-// report runs the status and list commands in turn, with all columns.
+// report runs each status command and each list command, showing all columns.
 func (c *call) report() error {
 	names, err := c.names("vhosts")
 	if err != nil {

@@ -82,7 +82,7 @@ func (c *call) showEvent(line json.RawMessage, wanted *regexp.Regexp) error {
 		At                    int64
 		Who, From, What, Node string
 		Details               map[string]string
-		Changes               []map[string]string // the changes that this audit entry combines
+		Changes               []map[string]string // the individual changes merged into this audit entry
 	}
 	if err := decode(line, &change); err != nil {
 		return err

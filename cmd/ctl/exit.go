@@ -26,7 +26,7 @@ const (
 type failure struct {
 	code int
 	text string
-	bare bool // print the text without a prefix
+	bare bool // if set, the text is printed without a prefix
 	json any  // printed instead of the text if --formatter is json
 }
 
@@ -51,7 +51,7 @@ type misuse string
 
 func (m misuse) Error() string { return string(m) }
 
-// badArgument is an invalid argument that rabbitmqctl reports as a data error.
+// badArgument is the error for an invalid argument, in the cases where rabbitmqctl exits with exitData.
 type badArgument string
 
 func (b badArgument) Error() string { return string(b) }

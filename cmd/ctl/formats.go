@@ -73,7 +73,7 @@ var (
 	plainNumber  = regexp.MustCompile(`^-\d+(\.\d+)?$`)
 )
 
-// withoutFormula prefixes an apostrophe if a spreadsheet would treat text as a formula. Negative numbers are exempt.
+// withoutFormula prepends an apostrophe if a spreadsheet would treat text as a formula. It leaves negative numbers unchanged.
 func withoutFormula(text string) string {
 	if formulaStart.MatchString(text) && !plainNumber.MatchString(text) {
 		return "'" + text

@@ -60,7 +60,7 @@ func (t *Tool) list(explainStubs bool) string {
 	return b.String()
 }
 
-// helpOn returns the help of one command, or the overview for the root.
+// helpOn returns the help text for cmd. For the root command, it returns the overview.
 func (t *Tool) helpOn(cmd *cobra.Command) string {
 	if !cmd.HasParent() {
 		return t.overview() + "\n"
@@ -103,7 +103,7 @@ func (t *Tool) helpOn(cmd *cobra.Command) string {
 	return b.String()
 }
 
-// findCommand returns the table entry of cmd, or nil for a command that is not in the table.
+// findCommand returns cmd's entry in the command table, or nil if there is no entry.
 func findCommand(cmd *cobra.Command) *command {
 	for _, c := range allCommands() {
 		if c.use == cmd.Use {

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// joiningCommands returns the commands that join separately started nodes into a cluster, or reset a node.
+// joiningCommands returns the commands for resetting a node and for joining separately started nodes into a cluster.
 func joiningCommands() []*command {
 	return []*command{
 		{

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// Running RabbitMQ's usual reset and join_cluster sequence must not harm a cluster that was already formed with --seeds.
+// RabbitMQ scripts usually run "reset" and then "join_cluster". That sequence must not harm a cluster already formed with --seeds.
 func TestAMemberWithSeedsRejoinsAfterAReset(t *testing.T) {
 	nodes := startNodes(t, "a", "b")
 	a, b := nodes[0], nodes[1]

@@ -96,7 +96,7 @@ func adminCommand(name string, of programs, in section, short, banner string, do
 func drain(c *call) error  { return c.maintain(http.MethodPut) }
 func revive(c *call) error { return c.maintain(http.MethodDelete) }
 
-// maintain changes the maintenance mode of the target node. With --url, --node can select another cluster member.
+// maintain turns maintenance mode on or off for the target node. If --url is given, --node can select another cluster member.
 func (c *call) maintain(method string) error {
 	name, err := c.targetNodeName()
 	if err != nil {
@@ -121,7 +121,7 @@ func (c *call) sendAdminCommand(method, value string, what ...string) error {
 	return c.node.Send(c.ctx, method, control.Path(append([]string{"warren", "nodes", name}, what...)...), body)
 }
 
-// targetNodeName returns the node that a command acts on. With --url, --node can name any member of the cluster.
+// targetNodeName returns the name of the command's target node. If --url is given, --node can select any cluster member.
 func (c *call) targetNodeName() (string, error) {
 	if c.url == "" || c.target.node == "" || c.target.node == defaultNodeName {
 		return c.nodeName()
@@ -138,7 +138,7 @@ func (c *call) targetNodeName() (string, error) {
 	return "", &failure{code: exitUnavailable, text: fmt.Sprintf("Node %s is not a member of the cluster. cluster_status lists the members.", c.target.node)}
 }
 
-// stop asks the node to exit and, if wait is set, waits until it no longer responds.
+// stop asks the node to exit. If wait is true, it blocks until the node stops responding.
 func (c *call) stop(wait bool) error {
 	err := c.node.Post(c.ctx, "/stop", nil, nil)
 	if errors.Is(err, control.ErrUnreachable) && c.ctx.Err() == nil {

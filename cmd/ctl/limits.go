@@ -64,7 +64,7 @@ func limitCommands() []*command {
 	}
 }
 
-// setLimits applies the limits from a JSON document, and clears the limits that it omits.
+// setLimits applies the limits in a JSON document and clears all other limits.
 func (c *call) setLimits(document, kind, of string, all []string, missing error) error {
 	limits, err := parseObject(document)
 	if err != nil {
@@ -95,7 +95,7 @@ func orMissing(err, missing error) error {
 	return err
 }
 
-// listLimits returns a command that prints limits in the JSON format used to set them.
+// listLimits returns a command that prints limits as JSON, in the format accepted by setLimits.
 func listLimits(use, of string, in section) *command {
 	var global bool
 	name := "guest"
@@ -135,7 +135,7 @@ func listLimits(use, of string, in section) *command {
 			if len(found) == 0 && of == "user" {
 				return c.printResult("{}", map[string]any{})
 			}
-			if len(found) == 0 { // Ansible's module expects an empty line
+			if len(found) == 0 { // Ansible's RabbitMQ module expects an empty line
 				return c.printResult("", []any{})
 			}
 			for _, f := range found {

@@ -142,7 +142,7 @@ func described(list []listener) []map[string]any {
 	return out
 }
 
-// protocol maps an alias of a protocol to the name that listeners report.
+// protocol converts a protocol alias to the name reported by listeners.
 func protocol(name string) string {
 	name = strings.ToLower(name)
 	switch name {

@@ -10,17 +10,17 @@ import (
 // listing describes the source and the columns of a list command.
 type listing struct {
 	path     func(c *call, args []string) []string // path segments under /api
-	fetch    func(c *call) ([]row, error)          // used instead of path and query if several requests are needed
+	fetch    func(c *call) ([]row, error)          // replaces the path and query fields if the listing needs several requests
 	defaults []string                              // the default columns; if nil, all columns are always shown
-	query    func(asked []string) string           // optional query string for the requested columns
+	query    func(asked []string) string           // if set, builds the query string for the requested columns
 	banner   func(c *call, args []string)
-	from     map[string]string         // API field names, for columns that are named differently
+	from     map[string]string         // maps a column name to its API field name, if the two differ
 	keep     func(c *call, r row) bool // optional row filter
 	shape    func(r row)               // post-processes a row
 	headless bool                      // omit the table header
 }
 
-// lists sets up command c to print the listing. If columns are selectable, the command's arguments select them.
+// lists makes c print the listing. If the listing has selectable columns, c takes the column names as arguments.
 func (l listing) lists(c command) *command {
 	if l.defaults != nil {
 		c.maxArgs = -1

@@ -12,7 +12,7 @@ func inVHost(segment string) func(*call, []string) []string {
 	return func(c *call, _ []string) []string { return []string{segment, c.vhost} }
 }
 
-// bannerFunc returns a function that prints a banner. The optional function `of` supplies the format arguments.
+// bannerFunc returns a function that prints a banner. The optional callback supplies the format arguments.
 func bannerFunc(format string, of func(*call, []string) []any) func(*call, []string) {
 	return func(c *call, args []string) {
 		if of == nil {

@@ -68,9 +68,8 @@ func liveCommands() []*command {
 	}
 }
 
-// columnsQuery returns a function that builds the ?columns= query from the requested columns plus the fields in
-// `always`. Without that query, listing 100,000 queues would take gigabytes of memory. madeOf maps each computed
-// column to the API fields it needs.
+// columnsQuery returns a function that builds the ?columns= query. Without that query, listing 100,000 queues would take gigabytes of
+// memory. The first argument lists the fields to add to every query. madeOf maps each computed column to its source fields in the API.
 func columnsQuery(always string, madeOf map[string]string) func(asked []string) string {
 	return func(asked []string) string {
 		wanted := columns(always)
@@ -81,8 +80,8 @@ func columnsQuery(always string, madeOf map[string]string) func(asked []string) 
 	}
 }
 
-// inOtherVHost reports whether a listed queue is outside the requested virtual host. That happens if the virtual host
-// is named "detailed", because /api/queues/detailed lists the queues of all virtual hosts.
+// inOtherVHost reports whether a listed queue is outside the requested virtual host. That happens for a virtual host named "detailed". Its
+// path, /api/queues/detailed, is also an endpoint that lists the queues of all virtual hosts.
 func inOtherVHost(listed any, requested string) bool {
 	return requested == "detailed" && listed != requested
 }
@@ -167,8 +166,8 @@ func channelPID(consumer row) any {
 	return pid(channel["node"], channel["name"])
 }
 
-// pagedOut returns how many messages a transient queue has paged to disk, or nil if the queue reported no counts.
-// Replicated queues, recognized by having a leader, keep all messages on disk and never page.
+// pagedOut returns the number of messages paged to disk by a transient queue, or nil if the queue reported no counts. A queue with a leader
+// is replicated, so it keeps all messages on disk and never pages.
 func pagedOut(r row) any {
 	all, hasAll := r["messages"].(float64)
 	inMemory, hasInMemory := r["messages_ram"].(float64)
@@ -181,7 +180,7 @@ func pagedOut(r row) any {
 	return max(0, all-inMemory)
 }
 
-// oldestAge returns the age of a queue's oldest message in seconds, or nil if there is none.
+// oldestAge returns the age in seconds of a queue's oldest message, or nil if there is no such message.
 func oldestAge(r row) any {
 	first := 0.0
 	for _, column := range []string{"oldest_ready_at", "oldest_unacknowledged_at"} {
@@ -201,8 +200,8 @@ func nameIn(v any) any {
 	return m["name"]
 }
 
-// pid derives a short identifier without spaces, formatted like an Erlang process ID. Scripts extract it from a table
-// and pass it to close_connection.
+// pid derives a short identifier in the format of an Erlang process ID. The identifier has no spaces, because scripts extract it from a
+// table and pass it to close_connection.
 func pid(node, name any) any {
 	if name == nil {
 		return nil

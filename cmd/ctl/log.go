@@ -14,7 +14,7 @@ import (
 
 const (
 	logEvery  = 500 * time.Millisecond // interval between polls
-	logAtOnce = 10_000                 // lines requested per poll; more than a node keeps in memory
+	logAtOnce = 10_000                 // number of lines requested per poll; exceeds the size of a node's in-memory log
 	year      = 365 * 24 * 60 * 60     // seconds
 )
 
@@ -81,7 +81,7 @@ type logged struct {
 	Next  uint64
 }
 
-// log returns a node's newest log lines. `most` limits their number, and lines up to the cursor `after` are skipped.
+// log returns a node's newest log lines after the given cursor. The last argument limits the number of lines.
 func (c *call) log(node string, after uint64, most int) (part logged, err error) {
 	query := url.Values{"after": {strconv.FormatUint(after, 10)}, "lines": {strconv.Itoa(most)}}
 	err = c.node.Get(c.ctx, control.Path("warren", "nodes", node, "log")+"?"+query.Encode(), &part)

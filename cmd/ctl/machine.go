@@ -73,7 +73,7 @@ func machineCommands() []*command {
 	}
 }
 
-// settingsFrom prints source=value for each setting whose source, such as a flag or variable, matches the predicate.
+// settingsFrom prints source=value for each setting whose source satisfies the predicate. Flags and variables are examples of sources.
 func (c *call) settingsFrom(banner, what string, there func(from string) bool) error {
 	name, err := c.nodeName()
 	if err != nil {

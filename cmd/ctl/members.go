@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// stillRunningHint is appended to RabbitMQ's error text, because in Warren stop_app only enters maintenance mode.
+// stillRunningHint is appended to RabbitMQ's error text. Warren's stop_app only enters maintenance mode, so the node keeps running.
 const stillRunningHint = "\nIn Warren, stop_app is not enough: the node's process must have exited. " +
 	"To remove a running node, run stop_app and then reset on its machine."
 
@@ -29,7 +29,7 @@ func memberCommands() []*command {
 			},
 			run: func(c *call, args []string) error {
 				err := forgetNode(c, args[0], force)
-				if offline && errors.Is(err, control.ErrUnreachable) { // with --offline, RabbitMQ edits a stopped node's files; Warren cannot
+				if offline && errors.Is(err, control.ErrUnreachable) { // RabbitMQ's --offline edits a stopped node's files, which Warren does not support
 					return &failure{code: exitUnavailable, text: "--offline is not supported: removing a node requires a running majority of the cluster. " +
 						"Start this node (it does not wait for its peers), or run the command on a running node."}
 				}
@@ -63,7 +63,7 @@ func memberCommands() []*command {
 // awaitEvery is the polling interval of commands that wait.
 const awaitEvery = 200 * time.Millisecond
 
-// until polls until the condition holds, fails or times out.
+// until calls the condition function repeatedly. It stops when the function returns true or an error, or when the command times out.
 func (c *call) until(holds func() (bool, error)) error {
 	for {
 		if done, err := holds(); done || err != nil {
@@ -75,8 +75,8 @@ func (c *call) until(holds func() (bool, error)) error {
 	}
 }
 
-// critical lists the queues and components that, if this node stopped, would lose their quorum or have to wait for a
-// lagging replica.
+// critical lists the queues and components that depend on this node. Without it, they would lose their quorum or wait for a lagging
+// replica.
 func (c *call) critical() (names []string, err error) {
 	_, err = c.node.Read(c.ctx, control.Path("health", "checks", "node-is-quorum-critical"))
 	r, refused := errors.AsType[*control.Refusal](err)
@@ -89,7 +89,7 @@ func (c *call) critical() (names []string, err error) {
 		}
 	}
 	if json.Unmarshal(r.Body, &found) != nil || len(found.Queues) == 0 {
-		return nil, err // a request error, as opposed to a failed check
+		return nil, err // the request itself failed, so the check has no result
 	}
 	for _, q := range found.Queues {
 		names = append(names, q.Name)

@@ -41,8 +41,8 @@ func atHome(s *control.Status) bool {
 	return len(s.Groups) == 12
 }
 
-// A drained node closes its connections with RabbitMQ's message, refuses new ones and leads no groups. A revived node
-// serves clients and regains its leaderships.
+// A drained node closes its connections with RabbitMQ's error text, refuses new connections and leads no groups. A revived node serves
+// clients and leads its groups again.
 func TestDrainAndRevive(t *testing.T) {
 	nodes := startNodes(t, "a", "b", "c")
 	a, b := nodes[0], nodes[1]

@@ -25,7 +25,7 @@ func (c *call) memory(node string) (parts map[string]uint64, total uint64, err e
 		switch v := v.(type) {
 		case float64:
 			parts[name] = uint64(v)
-		case map[string]any: // the total is reported once per measuring method; use the largest
+		case map[string]any: // the node reports one total per measurement method; use the largest total
 			for _, n := range v {
 				if n, ok := n.(float64); ok {
 					total = max(total, uint64(n))

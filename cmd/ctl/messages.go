@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// selection selects messages in a queue or in a delayed-message exchange.
+// selection holds the criteria for selecting messages in a queue or a delayed-message exchange.
 type selection struct {
 	key, header, text             string
 	dead, unacknowledged, delayed bool
@@ -29,7 +29,7 @@ type selection struct {
 // pageMessages is the maximum number of messages that a node lists in one response.
 const pageMessages = 500
 
-// selectionHelp is part of the help of every command that changes selected messages.
+// selectionHelp is the help text shared by all commands that change selected messages.
 const selectionHelp = "Use the options to select messages; a message must match all of them. --dry-run counts the selected messages. " +
 	"Without a selection, the command applies to all ready messages. It always skips unacknowledged messages."
 
@@ -86,7 +86,7 @@ func (s *selection) kind() string {
 	return "queues"
 }
 
-// body returns the selection as a request body. The paging arguments `after` and `limit` are used only when selecting by filter.
+// body returns the selection as a request body. The arguments control paging, and apply only to a selection by filter.
 func (s *selection) body(after uint64, limit int) map[string]any {
 	if len(s.numbers) > 0 {
 		return map[string]any{"numbers": s.numbers, "state": s.state()}
@@ -245,8 +245,8 @@ type operated struct {
 	Next               *uint64
 }
 
-// operate applies an operation to the selected messages in batches. It processes at most as many messages as the
-// queue held at the start, so messages that return to the queue cannot cause an endless loop.
+// operate applies an operation to the selected messages in batches. The total is capped at the queue's initial length. Otherwise, messages
+// that come back to the queue could cause an endless loop.
 func (c *call) operate(what, pastTense, queue string, s selection, to map[string]any) error {
 	if err := s.resolve(c); err != nil {
 		return err
@@ -284,7 +284,7 @@ func (c *call) operate(what, pastTense, queue string, s selection, to map[string
 	return c.printResult(text, map[string]any{"result": "ok", "done": sum.Done, "unacknowledged": sum.Held, "held": sum.Held}) // "held" is the deprecated name of "unacknowledged"
 }
 
-// operateOnce processes one batch of at most `limit` selected messages, with numbers greater than `after`.
+// operateOnce processes one batch of selected messages. The batch starts after the given message number, and limit caps its size.
 func (c *call) operateOnce(what, queue string, s selection, to map[string]any, after uint64, limit int) (one operated, err error) {
 	var page browsed
 	if s.emptyKey {
@@ -390,7 +390,8 @@ func requeueMessages() *command {
 	}
 }
 
-// confirm asks the user for confirmation on the terminal, and fails if it cannot ask. --yes and --dry-run skip the question.
+// confirm prompts the user for confirmation on the terminal. It fails if prompting is impossible. The --yes and --dry-run flags skip the
+// prompt.
 func (c *call) confirm(yes bool, question string, args ...any) error {
 	if yes || c.dryRun {
 		return nil

@@ -99,7 +99,7 @@ func (o *migrateOptions) configure(c *call) (err error) {
 	if o.Source.API, err = o.from.remote(o.from.url); err == nil {
 		err = o.from.describe(&o.Source)
 	}
-	if err != nil { // the error names flags such as --url, but the source's flags start with --from-
+	if err != nil { // the error mentions flags such as --url, but the source broker's flags have the prefix --from-
 		return misuse(strings.ReplaceAll(err.Error(), "--", "--from-"))
 	}
 	o.Target.API = c.node
@@ -112,7 +112,7 @@ func (t *target) describe(e *migrate.Endpoint) (err error) {
 		return err
 	}
 	if e.User, e.Password = e.API.Login(); e.API.IsLocal() {
-		e.Password, err = t.userPassword() // the control socket needs no password, but the user in --to-amqp does
+		e.Password, err = t.userPassword() // the user in --to-amqp needs a password, even though the control socket does not
 	}
 	return err
 }
@@ -152,7 +152,7 @@ func (c *call) migrate(o *migrateOptions) error {
 	return &failure{code: exitUnavailable, text: "The migration is incomplete. Fix the causes listed above, and run the same command again."}
 }
 
-// migrationFailure converts err to a failure. It keeps the error text, which identifies the broker that failed.
+// migrationFailure converts err to a *failure. It keeps the error text, because the text says which broker failed.
 func (c *call) migrationFailure(err error, outcome string) error {
 	f := &failure{code: exitUnavailable, text: err.Error() + "\n" + outcome}
 	refusal, refused := errors.AsType[*control.Refusal](err)
@@ -168,7 +168,7 @@ func (c *call) migrationFailure(err error, outcome string) error {
 	return f
 }
 
-// showMigration shows the progress on standard error until done is called: a bar on a terminal, and lines elsewhere.
+// showMigration shows the progress on standard error until done is called. It draws a bar on a terminal and prints plain lines otherwise.
 func (c *call) showMigration(m *migrate.Migration) (done func()) {
 	if c.terse() {
 		return func() {}

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/migrate"
 )
 
-// listedObjects limits how many objects the text report lists per difference. JSON output lists all of them.
+// listedObjects is the maximum number of objects listed per difference in the text report. JSON output has no limit.
 const listedObjects = 10
 
 // migrationReport is the JSON output of migrate.
@@ -82,7 +82,7 @@ func progressText(p migrate.Progress, terminal bool) string {
 	return text + "\n"
 }
 
-// comparisonText lists the queues that have messages or a note, and the totals.
+// comparisonText formats the queue comparison and its totals. It omits queues with neither messages nor a note.
 func comparisonText(r *migrate.Result, definitionsOnly bool) string {
 	var rows []row
 	var notes strings.Builder

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// mqttStateCommands list and delete retained messages and MQTT sessions. RabbitMQ has no such commands.
+// mqttStateCommands returns the commands that list and delete retained messages and MQTT sessions. RabbitMQ has no such commands.
 func mqttStateCommands() []*command {
 	var filter string
 	return []*command{

@@ -109,7 +109,7 @@ func TestCommandsAgainstARealNode(t *testing.T) {
 		t.Errorf("list_connections: %q", out)
 	}
 
-	// Listings show the owner of an exclusive queue and its exclusive consumer.
+	// Listings show an exclusive queue's owner and the queue's exclusive consumer.
 	if _, err := ch.QueueDeclare("mine", false, false, true, false, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -167,7 +167,7 @@ func TestCommandsAgainstARealNode(t *testing.T) {
 	}
 }
 
-// publishUnderAlarm checks that an alarm blocks and notifies a publisher, which resumes afterward.
+// publishUnderAlarm checks that a publisher is blocked and notified during an alarm, and resumes after the alarm clears.
 func publishUnderAlarm(t *testing.T, n realNode, c *amqp.Connection, ch *amqp.Channel) {
 	t.Helper()
 	blockings := c.NotifyBlocked(make(chan amqp.Blocking, 2))
@@ -285,7 +285,7 @@ func TestCommandsAgainstThreeRealNodes(t *testing.T) {
 	nodes := startNodes(t, "n1", "n2", "n3")
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
 
-	// Limits, listing connections and closing them all work across the cluster.
+	// Connection limits apply across the cluster. The commands that list and close connections also cover all nodes.
 	n1.do(t, "add_vhost", "v")
 	n1.do(t, "set_permissions", "-p", "v", "guest", ".*", ".*", ".*")
 	n1.do(t, "set_vhost_limits", "-p", "v", `{"max-connections":1}`)
@@ -318,7 +318,7 @@ func TestCommandsAgainstThreeRealNodes(t *testing.T) {
 	refused(t, err, 530, "number of channels opened for user 'guest' has reached the maximum allowed user limit of 1")
 	n2.do(t, "clear_user_limits", "guest", "all")
 
-	// An alarm on n2 blocks publishes to n2's queues, whichever node the client uses. Queues on n1 are unaffected.
+	// An alarm on n2 blocks publishing to n2's queues, even for clients of other nodes. Queues on n1 are unaffected.
 	_, ch2, err := open(n2)
 	must(t, err)
 	for name, ch := range map[string]*amqp.Channel{"q1": ch1, "q2": ch2} {

@@ -66,7 +66,7 @@ func (a alarm) String() string {
 type nodeJSON struct {
 	Name           string     `json:"name"`
 	Running        bool       `json:"running"`
-	OS             string     `json:"os"` // a GOOS value; nodes of the first release do not send it
+	OS             string     `json:"os"` // a GOOS value; empty if the node runs Warren's first release
 	OSPid          string     `json:"os_pid"`
 	Processors     int        `json:"processors"`
 	Uptime         int64      `json:"uptime"`

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// observerCommand returns the live terminal view that replaces RabbitMQ's observer.
+// observerCommand returns the replacement for RabbitMQ's observer command, a live view in the terminal.
 func observerCommand() *command {
 	var interval int
 	return &command{
@@ -50,7 +50,7 @@ func observerCommand() *command {
 // headLines is the number of fixed lines in the view.
 const headLines = 12
 
-// screen returns the terminal size, or 0 columns and a fixed page height if out is not a terminal.
+// screen returns the terminal size. If out is not a terminal, it returns 0 columns and a fixed number of lines.
 func screen(out any) (columns, lines int) {
 	if f, ok := out.(*os.File); ok {
 		if columns, lines, ok := terminalSize(f); ok {
@@ -60,7 +60,7 @@ func screen(out any) (columns, lines int) {
 	return 0, 40
 }
 
-// redraw returns the output that replaces the previous view, clipped so that it neither wraps nor scrolls.
+// redraw returns the terminal output that replaces the previous view with text. It clips the text to prevent wrapping and scrolling.
 func redraw(text string, columns, lines int) string {
 	var b strings.Builder
 	b.WriteString("\x1b[H")
@@ -131,7 +131,7 @@ type observed struct {
 	} `json:"connections"`
 }
 
-// observe takes one sample. `most` limits the number of queues and of connections.
+// observe takes one sample. The argument limits both the number of queues and the number of connections.
 func (c *call) observe(most int) (*observed, error) {
 	o := &observed{At: time.Now().Format(time.TimeOnly)}
 	if err := c.node.Get(c.ctx, control.Path("overview"), &o.Cluster); err != nil {
@@ -153,7 +153,7 @@ func (c *call) observe(most int) (*observed, error) {
 	return o, c.busiest(control.Path("connections"), "recv_oct_details.rate", most, &o.Connections)
 }
 
-// busiest fetches the items of a list that have the highest rate.
+// busiest fetches the top items of an API list, ranked by the given rate.
 func (c *call) busiest(path, rate string, most int, into any) error {
 	page := struct {
 		Items any `json:"items"`

@@ -37,7 +37,7 @@ func (o *options) flags(f *pflag.FlagSet) {
 	}
 }
 
-// ignored returns the flags of RabbitMQ's tools that are accepted for compatibility but have no effect.
+// ignored returns the RabbitMQ flags that have no effect. They are accepted for compatibility.
 func ignored() []string {
 	return []string{
 		"erlang-cookie", "rabbitmq-home", "script-name", "file", "printer", "data-dir", "mnesia-dir",

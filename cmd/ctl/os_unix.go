@@ -11,17 +11,17 @@ import (
 	"github.com/warrenmq/warren/cmd/config"
 )
 
-// configuredDataDir returns the data directory that `warren server` would use here, or "".
+// configuredDataDir returns the data directory that `warren server` would use on this machine, or "" if it is unknown.
 func configuredDataDir() string {
 	settings := config.New()
-	_ = settings.Load(config.Machine()) // the directory is set even if other settings are invalid or unreadable
+	_ = settings.Load(config.Machine()) // Load sets the directory even if other settings are invalid or unreadable
 	return settings.Node.DataDir
 }
 
 // configuredPlugins returns the plugins enabled by the local configuration files and environment variables.
 func configuredPlugins() []string {
 	settings := config.New()
-	_ = settings.Load(config.Machine()) // the plugins are known even if other settings are invalid or unreadable
+	_ = settings.Load(config.Machine()) // Load sets the plugins even if other settings are invalid or unreadable
 	return settings.Node.Protocols.Configured()
 }
 

@@ -7,7 +7,7 @@ func configuredDataDir() string { return "" }
 
 func configuredPlugins() []string { return nil }
 
-// terminalSize always reports a non-terminal, because a Windows console may not interpret escape sequences.
+// terminalSize treats every file as a non-terminal, because some Windows consoles do not interpret escape sequences.
 func terminalSize(*os.File) (columns, lines int, ok bool) { return 0, 0, false }
 
 func processExists(pid int) bool {

@@ -48,7 +48,7 @@ func (c *call) rows(columns []string, rows []row) error {
 	return err
 }
 
-// printResult prints text, or v if the formatter is json or erlang.
+// printResult prints v if the formatter is "json" or "erlang", and prints text otherwise.
 func (c *call) printResult(text string, v any) error {
 	switch c.formatted() {
 	case "json":
@@ -83,12 +83,12 @@ func (c *call) printJSON(v any) error {
 	return err
 }
 
-// message prints text, which JSON output carries in the "message" field.
+// message prints text. In JSON output, the text goes in the "message" field.
 func (c *call) message(text string) error {
 	return c.printResult(text, map[string]any{"message": text})
 }
 
-// printValue prints text, which JSON output carries in the "value" field.
+// printValue prints text. In JSON output, the text goes in the "value" field.
 func (c *call) printValue(text string) error {
 	v := map[string]any{"result": "ok", "value": text}
 	if c.formatter == "json" {
@@ -101,7 +101,7 @@ func (c *call) printValue(text string) error {
 	return c.printResult(text, v)
 }
 
-// result prints a text result, which machine-readable formats put in a message field.
+// result formats and prints a result. In machine-readable output, the text goes in the "message" field.
 func (c *call) result(format string, args ...any) error {
 	text := fmt.Sprintf(format, args...)
 	return c.printResult(text, map[string]any{"result": "ok", "message": text})

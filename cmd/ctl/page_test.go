@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// The management UI shows the equivalent command beside each button, written as ctl("name", ...) in its source. Those
-// commands, flags and arguments must exist.
+// Beside each button, the management UI shows the equivalent warrenctl command. The UI's source writes these commands as ctl("name", ...).
+// The tool must accept each command with its flags and arguments.
 func TestCommandsShownInTheUIExist(t *testing.T) {
 	files, err := filepath.Glob("../../broker/management/ui/static/*/*.js")
 	must(t, err)
@@ -45,7 +45,7 @@ func TestCommandsShownInTheUIExist(t *testing.T) {
 	}
 }
 
-// callsOf returns the argument expressions of every call of a JavaScript function, with named arrays expanded.
+// callsOf returns the argument expressions of every call to a JavaScript function. It expands array variables into their elements.
 func callsOf(function, source string) (calls [][]string) {
 	for _, at := range regexp.MustCompile(`\b`+function+`\(`).FindAllStringIndex(source, -1) {
 		var arguments []string
@@ -62,7 +62,7 @@ func callsOf(function, source string) (calls [][]string) {
 	return calls
 }
 
-// listAt returns the expressions of the list that starts at the offset begin.
+// listAt returns the elements of the list at the given offset in source.
 func listAt(source string, begin int) (list []string) {
 	depth, quote := 0, byte(0)
 	for i := begin; depth >= 0; i++ {
@@ -93,8 +93,8 @@ var (
 	givesOptions = regexp.MustCompile(`^\.\.\.(inVHost|living)\(`)
 )
 
-// namesIn returns the possible string values of an expression. For a variable, these are all values that the source
-// assigns to a property of the same name.
+// namesIn returns the possible string values of an expression. For a variable, it collects all values assigned to any property with the
+// variable's name.
 func namesIn(expression, source string) (names []string) {
 	if regexp.MustCompile(`^\w+$`).MatchString(expression) {
 		expression = strings.Join(regexp.MustCompile(`\b`+expression+`: "\w+"`).FindAllString(source, -1), " ")
@@ -105,7 +105,7 @@ func namesIn(expression, source string) (names []string) {
 	return names
 }
 
-// refuses returns why the command would reject the UI's arguments, or "".
+// refuses returns the command's reason for rejecting the UI's arguments, or "" if the arguments are valid.
 func (c *command) refuses(words []string) string {
 	own, shared := pflag.NewFlagSet("", pflag.ContinueOnError), pflag.NewFlagSet("", pflag.ContinueOnError)
 	if c.flags != nil {

@@ -102,7 +102,7 @@ func (c *call) permit(user, vhost string, patterns []string) error {
 	return c.userOrVHost(err, user, vhost)
 }
 
-// userOrVHost determines whether an error was caused by a missing user or a missing virtual host.
+// userOrVHost makes an error more specific by checking which object is missing: the user or the virtual host.
 func (c *call) userOrVHost(err error, user, vhost string) error {
 	if !isBad(err, "vhost_or_user_not_found") {
 		return err

@@ -97,7 +97,7 @@ func pluginCommands() []*command {
 	}
 }
 
-// withBuiltIn returns the names of the built-in plugins and the given ones, sorted.
+// withBuiltIn adds the built-in plugins to names and returns the sorted result.
 func withBuiltIn(names []string) []string {
 	return slices.Sorted(slices.Values(append(management.PluginNames(), names...)))
 }
@@ -138,7 +138,7 @@ func (c *call) checkPlugins(names []string) error {
 	return &failure{code: exitUnavailable, text: text, json: map[string]any{"result": "error", "message": text}}
 }
 
-// warnOfFailures prints a warning for each of the named plugins that is enabled but failed to start.
+// warnOfFailures checks the named plugins and warns about each enabled plugin that failed to start.
 func (c *call) warnOfFailures(status plugins.Status, names []string) {
 	for _, name := range names {
 		if why := status.Failures[name]; why != "" {
@@ -149,14 +149,14 @@ func (c *call) warnOfFailures(status plugins.Status, names []string) {
 
 func (c *call) enablePlugins(change plugins.Change) error {
 	c.warnOfUnsupported(func(name string) bool { return slices.Contains(change.Enable, name) })
-	// Also accept the sharding plugin: scripts enable it to get the x-modulus-hash exchange type, which Warren has built in.
+	// Also accept the sharding plugin. Scripts enable it to get the x-modulus-hash exchange type, which is built into Warren.
 	if absent := plugins.Without(change.Enable, withBuiltIn(append(plugins.Names(), management.ShardingPlugin))); len(absent) > 0 {
 		return &failure{code: exitData, text: "The following plugins were not found: " + strings.Join(absent, ", ")}
 	}
 	return c.changePlugins(change, true)
 }
 
-// changePlugins applies a change and reports it in RabbitMQ's words.
+// changePlugins applies a change and prints the same messages as RabbitMQ.
 func (c *call) changePlugins(change plugins.Change, listAll bool) error {
 	state, err := c.pluginState(slices.Concat(change.Enable, change.Disable))
 	if err != nil {

@@ -13,12 +13,12 @@ import (
 	"github.com/warrenmq/warren/cmd/plugins"
 )
 
-// pluginState reads and changes a node's plugins. If the node is stopped, it works directly on the data directory.
+// pluginState reads and changes a node's enabled plugins. For a stopped node, it accesses the data directory directly.
 type pluginState struct {
 	*call
 	online, offline bool // --online and --offline
-	// strict is set if the command names an optional plugin. A command that names only built-in plugins,
-	// which are always active, succeeds without a node or a data directory.
+	// strict is set if the command's arguments include an optional plugin. Otherwise the command succeeds even without a node or a data
+	// directory, because built-in plugins are always active.
 	strict bool
 
 	running bool // the node answered
@@ -60,15 +60,15 @@ func (s *pluginState) status() (status plugins.Status, err error) {
 	return plugins.Status{Explicit: choices.Explicit(configuredPlugins())}, s.unlessHarmless(err)
 }
 
-// mayUseFiles reports whether the command may fall back to the data directory after a request failed with err. That requires the node to be
-// unreachable, or too old to have the endpoint (404).
+// mayUseFiles reports whether the command may fall back to the data directory after a request failed with err. The fallback is allowed if
+// the node is unreachable, or if its version lacks the endpoint (404).
 func (s *pluginState) mayUseFiles(err error) bool {
 	refusal, refused := errors.AsType[*control.Refusal](err)
 	absent := (errors.Is(err, control.ErrUnreachable) && s.ctx.Err() == nil) || (refused && refusal.Code == http.StatusNotFound)
 	return absent && !(s.online && s.strict)
 }
 
-// remoteStatus reads the status from /api/nodes, which does not distinguish enabled plugins from their dependencies.
+// remoteStatus reads the status from /api/nodes. That endpoint does not distinguish explicitly enabled plugins from their dependencies.
 func (s *pluginState) remoteStatus() (status plugins.Status, err error) {
 	name, err := s.nodeName()
 	if err != nil {
@@ -81,7 +81,7 @@ func (s *pluginState) remoteStatus() (status plugins.Status, err error) {
 	return plugins.Status{Explicit: active, Running: active}, err
 }
 
-// change applies a command, and returns the state before and after it.
+// change applies a plugin change and returns the old and the new status.
 func (s *pluginState) change(change plugins.Change) (before, after plugins.Status, err error) {
 	if before, err = s.status(); err != nil {
 		return before, before, err
@@ -121,8 +121,8 @@ func (s *pluginState) save(change plugins.Change) error {
 	return choices.Apply(change).Save(dir)
 }
 
-// unlessHarmless ignores a missing, read-only or inaccessible data directory if the command names only built-in
-// plugins.
+// unlessHarmless returns nil if err is harmless, and err otherwise. A missing, read-only or inaccessible data directory is harmless if the
+// command involves only built-in plugins.
 func (s *pluginState) unlessHarmless(err error) error {
 	if !s.strict && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)) {
 		return nil
@@ -130,7 +130,7 @@ func (s *pluginState) unlessHarmless(err error) error {
 	return err
 }
 
-// active returns the running plugins or, for a stopped node, those that would run.
+// active returns the running plugins. For a stopped node, it returns the plugins that would run after a start.
 func (s *pluginState) active(status plugins.Status) []string {
 	if s.running {
 		return withBuiltIn(status.Running)

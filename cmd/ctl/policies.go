@@ -71,7 +71,7 @@ func clearPolicy(path, name, short, clearing string) *command {
 	}
 }
 
-// matchingPolicies lists the policies whose pattern matches a name, highest priority first.
+// matchingPolicies returns a command that lists the policies matching a given name, highest priority first.
 func matchingPolicies() *command {
 	kind := "queue"
 	l := listing{

@@ -7,9 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// printable escapes invalid UTF-8 and all control characters except newline and tab, so that a terminal does not
-// interpret them. All human-readable output passes through printable, because any client of the broker can choose
-// object names.
+// printable escapes invalid UTF-8 and all control characters except newline and tab, so that a terminal does not interpret them. All
+// human-readable output passes through printable, because any client can put escape sequences in an object's name.
 func printable(text string) string {
 	var b strings.Builder
 	for text != "" {
@@ -29,7 +28,7 @@ func printable(text string) string {
 	return b.String()
 }
 
-// isControl reports whether r is a control character. That includes those that change the text direction, such as U+202E.
+// isControl reports whether r is a control character. Bidirectional controls such as U+202E count too.
 func isControl(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
 
 // printableJSON escapes the control characters that JSON allows unescaped: DEL, C1 and the bidirectional

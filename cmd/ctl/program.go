@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// programs is a bit set of RabbitMQ tool names, each of which offers its own commands.
+// programs is a bit set of RabbitMQ's command-line tools. Each tool offers its own set of commands.
 type programs uint8
 
 const (
@@ -40,8 +40,8 @@ func programOf(name string) programs {
 	return 0
 }
 
-// has reports whether the program offers a command. Warren's own programs offer every command, but nest the
-// rabbitmq-plugins commands under `plugins`, because their names would be ambiguous at the top level.
+// has reports whether the program offers a command. Warren's own programs offer every command. They nest the rabbitmq-plugins commands
+// under `plugins`, because a name such as "list" would be ambiguous at the top level.
 func (t *Tool) has(c *command) bool {
 	if is := programOf(t.Program); is != 0 {
 		return c.tools&is != 0

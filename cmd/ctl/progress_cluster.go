@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// Moving replicas and leaders takes time. On a terminal, a command shows a progress bar and waits for the
-// move to finish. In a script it returns immediately, as RabbitMQ's tools do.
+// Moving replicas and leaders takes time. On a terminal, a command shows a progress bar and waits for the move to finish. In a script, the
+// command returns immediately, like RabbitMQ's tools.
 
 // awaitGroups shows progress until all groups have reached their target state.
 func (c *call) awaitGroups(what string, settled func() (done, all int, err error)) error {
@@ -46,8 +46,8 @@ func (c *call) awaitReplicas() error {
 	})
 }
 
-// showRebalanceProgress shows progress until the returned function is called. A group counts as done once its
-// preferred node is the leader, or if that node is ineligible for leadership.
+// showRebalanceProgress shows progress until the returned function is called. A group counts as done if its preferred leader either leads
+// the group or is ineligible for leadership.
 func (c *call) showRebalanceProgress() (ended func()) {
 	if !isTerminal(c.Err) || c.dryRun {
 		return func() {}
@@ -59,7 +59,7 @@ func (c *call) showRebalanceProgress() (ended func()) {
 	}
 	first := true
 	return c.showProgress("moving leaders", func() (done int, err error) {
-		if first { // showProgress measures from the first count, so start the bar at 0
+		if first { // showProgress uses the first count as its baseline, so report 0 first
 			first = false
 			return 0, nil
 		}

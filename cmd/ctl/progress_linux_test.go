@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// terminal opens a pseudo-terminal, and also returns a function that reads everything written to it.
+// terminal opens a pseudo-terminal. The returned function reads everything written to the terminal.
 func terminal(t *testing.T) (side *os.File, written func() string) {
 	t.Helper()
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
@@ -27,7 +27,7 @@ func terminal(t *testing.T) (side *os.File, written func() string) {
 	must(t, err)
 	read := make(chan string, 1)
 	go func() {
-		b, _ := io.ReadAll(master) // ends with an error when the other side is closed
+		b, _ := io.ReadAll(master) // ignore the error, which is expected when the other side closes
 		read <- string(b)
 	}()
 	return side, func() string {
@@ -36,7 +36,7 @@ func terminal(t *testing.T) (side *os.File, written func() string) {
 	}
 }
 
-// moving is a fake node in the middle of a rebalance. Each poll finds one more move complete.
+// moving is a fake node in the middle of a rebalance. It completes one move per poll.
 type moving struct {
 	mu   sync.Mutex
 	home int

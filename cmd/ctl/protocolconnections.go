@@ -21,14 +21,14 @@ const (
 	mqttColumns = `pid protocol host port peer_host peer_port ssl ssl_protocol ssl_key_exchange ssl_cipher ssl_hash vhost user
 		client_id conn_name user_property connection_state ssl_login_name recv_cnt recv_oct send_cnt send_oct send_pend
 		clean_sess will_msg retainer_pid exchange prefetch messages_unconfirmed messages_unacknowledged`
-	// extraMQTTColumns are specific to Warren. --verbose omits them, so that it shows the same columns as in RabbitMQ.
+	// extraMQTTColumns are specific to Warren. To match RabbitMQ's output, --verbose omits them.
 	extraMQTTColumns = "node subscriptions messages_dropped"
 
 	mqttColumnsHelp = "`will_msg` is `true` for a client that has a will, and `retainer_pid` is always empty. " +
 		"`messages_dropped` counts the QoS 0 messages that were dropped because the client read too slowly."
 )
 
-// protocolConnectionCommands list the connections of one protocol with the columns of RabbitMQ's plugin commands.
+// protocolConnectionCommands returns the commands that list connections by protocol. The columns match RabbitMQ's plugin commands.
 func protocolConnectionCommands() []*command {
 	return append(sessionCommands(),
 		protocolListing{
@@ -91,7 +91,7 @@ func (p protocolListing) command() *command {
 	return cmd
 }
 
-// erlangValue is a value that RabbitMQ's tables show in Erlang's syntax.
+// erlangValue is a value shown in Erlang syntax in RabbitMQ's tables.
 type erlangValue struct {
 	text string
 	json any

@@ -88,7 +88,7 @@ func TestSTOMPAndMQTTClientsAreVisible(t *testing.T) {
 		check(command, n.do(t, strings.Fields(command)...), patterns...)
 	}
 
-	// Counters are updated after the response is written, so wait for each line.
+	// Counters are updated only after the response is written, so poll until each expected line appears.
 	await := func(url string, wanted ...string) {
 		t.Helper()
 		for _, want := range wanted {

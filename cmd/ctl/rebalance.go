@@ -16,7 +16,7 @@ type rebalanced struct {
 	LargestGroup int  `json:"largest_group"`
 	Nodes        []leaderShare
 	Pending      []pendingMove
-	oldVersion   bool // the node's version is too old to balance leader counts
+	oldVersion   bool // set if the node's version is too old to balance leader counts
 }
 
 type leaderShare struct {
@@ -62,7 +62,7 @@ func rebalanceCommand() *command {
 	}
 }
 
-// rebalance repeats its request until no leader is moving or the command times out. Each request blocks for up to a few seconds.
+// rebalance repeats its request until all leader moves finish or the command times out. Each request blocks for up to a few seconds.
 func (c *call) rebalance(request map[string]string) (*rebalanced, error) {
 	defer c.showRebalanceProgress()()
 	var last *rebalanced
@@ -85,7 +85,8 @@ func (c *call) rebalance(request map[string]string) (*rebalanced, error) {
 	return last, err
 }
 
-// rebalanceFirstRelease calls the first release's API endpoint, which only undoes manual leadership transfers.
+// rebalanceFirstRelease is the fallback for nodes running Warren's first release. Their API endpoint only undoes manual leadership
+// transfers.
 func (c *call) rebalanceFirstRelease(m matching) (*rebalanced, error) {
 	c.warn("this node runs an older version that cannot spread leaders evenly; run the command on an upgraded node")
 	if err := c.node.Post(c.ctx, control.Path("rebalance", "queues"), nil, nil); err != nil {
@@ -140,7 +141,7 @@ func (c *call) showRebalanced(r *rebalanced) error {
 	return f
 }
 
-// notes returns remarks on the result table: what changed, and why the leader counts still differ between nodes.
+// notes returns the remarks printed with the result table. They describe the changes and explain any remaining imbalance.
 func (r *rebalanced) notes() (notes []string) {
 	if r.oldVersion {
 		return nil

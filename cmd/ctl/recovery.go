@@ -18,7 +18,7 @@ type recoveryPlan struct {
 	Group   uint64
 	Queues  int
 	Missing []string
-	Source  string `json:"heir"` // the recovery source, read from the deprecated field that all versions send
+	Source  string `json:"heir"` // the recovery source; uses the deprecated JSON name, because all versions send that name
 
 	Corrupt           []string
 	UnreadableEntries uint64   `json:"unreadable_entries"`

@@ -163,8 +163,8 @@ func growToCountCommand() *command {
 		})
 }
 
-// growing returns a command that adds replicas. The begin callback takes the command's first argument, fills in the
-// request body and returns the API path.
+// growing returns a command that adds replicas. The callback receives the command's first argument, fills in the request body and returns
+// the API path.
 func growing(use string, of programs, short string, begin func(c *call, to, strategy string, body map[string]any) (path string, err error)) *command {
 	var m matching
 	return &command{

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/cmd/restore"
 )
 
-// maxListed limits the conflicts and incomplete queues in text output. JSON output has all of them.
+// maxListed is the maximum number of conflicts or incomplete queues listed in text output. JSON output has no limit.
 const maxListed = 50
 
 func restoreCommand() *command {
@@ -61,7 +61,7 @@ func (c *call) restore(path, tempDir string, opts restore.Options) error {
 	}
 	progress := restoreProgress{call: c, size: info.Size(), terminal: isTerminal(c.Err)}
 	opts.User, _ = c.node.Login()
-	opts.DryRun, c.node.Dry = c.dryRun, nil // stop suppressing POSTs: even a dry run sends one to check the restore
+	opts.DryRun, c.node.Dry = c.dryRun, nil // allow POST requests again, because even a dry run needs a POST to check the restore
 	opts.Progress = progress.show
 	opts.Warn = func(text string) { progress.clear(); c.warn(text) }
 	result, err := restore.Run(c.ctx, c.node, file, opts)
@@ -84,7 +84,7 @@ type restoreJSON struct {
 	*restore.Result
 }
 
-// openForRestore opens a backup so that it can be read several times. It copies a pipe to a private temporary file.
+// openForRestore opens a backup for repeated reading. If the backup comes from a pipe, it is copied to a private temporary file.
 func (c *call) openForRestore(path, tempDir string) (file *os.File, closeFile func(), err error) {
 	from := c.In
 	if path == "-" && isTerminal(from) {
@@ -107,7 +107,7 @@ func (c *call) openForRestore(path, tempDir string) (file *os.File, closeFile fu
 	if err != nil {
 		return nil, nil, &failure{code: exitData, text: fmt.Sprintf("Cannot create a temporary file: %v. Choose another directory with --temp-dir.", err)}
 	}
-	unlinked := os.Remove(spool.Name()) == nil // remove it while open, so that a kill leaves no copy (fails on Windows)
+	unlinked := os.Remove(spool.Name()) == nil // unlink the open file, so that a killed process leaves no copy behind (fails on Windows)
 	closeFile = func() {
 		spool.Close()
 		if !unlinked {
@@ -167,7 +167,7 @@ func restoreRefusal(err error) error {
 	return &failure{code: code, text: message, json: map[string]any{"result": "error", "message": message}}
 }
 
-// incompleteRestore returns an error that describes how far a failed restore got and how to continue.
+// incompleteRestore returns the error for a partly completed restore. The text reports the progress and explains how to continue.
 func (c *call) incompleteRestore(r *restore.Result, err error) error {
 	code, message := exitUnavailable, "The restore is incomplete: "+err.Error()
 	if !errors.Is(err, restore.ErrIncomplete) {
@@ -218,8 +218,7 @@ func restoreSummary(r *restore.Result, dryRun bool) string {
 	return text
 }
 
-// restoreProgress shows how much of the file a restore has read: as a bar on a terminal, and otherwise as a line
-// every few seconds.
+// restoreProgress shows a restore's progress through the file. It draws a bar on a terminal, and otherwise prints a line every few seconds.
 type restoreProgress struct {
 	*call
 	size     int64

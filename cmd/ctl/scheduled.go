@@ -93,7 +93,7 @@ func listScheduled() *command {
 	}
 }
 
-// eachScheduled visits up to limit messages, and reports whether more follow.
+// eachScheduled calls visit for each scheduled message, up to the given limit. It reports whether more messages remain.
 func (c *call) eachScheduled(t *scheduleTarget, name string, limit int, visit func(row)) (more bool, err error) {
 	after := new("")
 	for after != nil && limit > 0 {
@@ -154,14 +154,15 @@ func reschedule() *command {
 
 const dueTimeForms = "now, a duration from now such as +90m, a time such as 2030-01-31T09:00:00Z, or milliseconds since 1970"
 
-// minDueMillis rejects due times given in Unix seconds. Read as milliseconds, they are in 1970 and would release messages at once.
+// minDueMillis is the lowest valid due time. It catches times given in Unix seconds by mistake. As milliseconds, such a time lies in 1970
+// and would release the messages immediately.
 const minDueMillis = 100_000_000_000
 
 // parseDueTime returns Unix milliseconds.
 func parseDueTime(text string, now time.Time) (due int64, ok bool) {
 	switch {
 	case text == "now":
-		return 0, true // 0 means now, by the leader's clock
+		return 0, true // 0 means the current time on the leader's clock
 	case text != "" && text[0] == '+':
 		d, err := time.ParseDuration(text)
 		return now.Add(d).UnixMilli(), err == nil

@@ -53,7 +53,7 @@ func TestScriptsOfACluster(t *testing.T) {
 	runScripts(t, "cluster", nodes[0], map[string]string{"B": nodes[1].Dir})
 }
 
-// runScripts runs the scripts of a testdata directory in order, because they share one node.
+// runScripts runs the scripts in a testdata directory. They run one at a time, because they share one node.
 func runScripts(t *testing.T, suite string, n live.Node, more map[string]string) {
 	conn, err := amqp.Dial("amqp://guest:guest@" + n.AMQP)
 	must(t, err)
@@ -121,7 +121,7 @@ func until(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// explains runs a command in this process, and checks its exit code and that it prints exactly one line.
+// explains runs a command in this process and checks its exit code. The command must print exactly one line.
 func explains(ts *testscript.TestScript, _ bool, args []string) {
 	var out, errs strings.Builder
 	tool := Tool{Program: args[1], In: strings.NewReader(""), Out: &out, Err: &errs}
@@ -180,7 +180,7 @@ func TestEveryCommandIsInAScript(t *testing.T) {
 	}
 }
 
-// ranBy returns the command that a script line runs, or "". It ignores command names that appear only as arguments.
+// ranBy returns the command invoked by a script line, or "" if there is none. A command name used as an argument does not count.
 func ranBy(line string, names []string) string {
 	words := strings.Fields(strings.TrimPrefix(line, "! "))
 	if len(words) == 0 || !slices.Contains([]string{"exec", "exits", "explains"}, words[0]) {

@@ -9,11 +9,11 @@ import (
 
 const hidden = "(hidden)"
 
-// jsonURI matches the scheme and the rest of a URI in a JSON string, in which slashes may be escaped.
+// jsonURI matches a URI inside a JSON string, and captures the scheme and the rest separately. Slashes may be escaped.
 var jsonURI = regexp.MustCompile(`(\w+:\\?/\\?/)((?:[^"\\]|\\.)*)`)
 
-// hideURISecrets removes credentials and query strings from the URIs in a JSON value.
-// If the value is not valid JSON, the end of a URI cannot be found, so the whole value is hidden.
+// hideURISecrets removes credentials and query strings from the URIs in a JSON value. It hides the whole value if the JSON is invalid,
+// because it then cannot find the end of a URI.
 func hideURISecrets(value string) string {
 	if jsonURI.MatchString(value) && strings.ContainsAny(value, "@?") && !json.Valid([]byte(value)) {
 		return hidden
@@ -35,8 +35,8 @@ func hideURISecrets(value string) string {
 	})
 }
 
-// hidePasswords redacts the arguments for use in an error message. It hides the value of --password and any address
-// that may contain a password. The whole address is hidden, because it may be malformed.
+// hidePasswords redacts the arguments for use in an error message. It hides the value of --password and any address that may contain a
+// password. It hides the whole address, because the password cannot be located in a malformed address.
 func hidePasswords(args []string) []string {
 	shown := slices.Clone(args)
 	for i, arg := range args {

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// sessionCommands list the sessions and links of AMQP 1.0 connections.
+// sessionCommands returns the commands that list the sessions and links of AMQP 1.0 connections.
 func sessionCommands() []*command {
 	const directions = "The client publishes on an `incoming` link and consumes on an `outgoing` link."
 	sessions := listing{
@@ -43,7 +43,7 @@ func sessionCommands() []*command {
 	}
 }
 
-// amqp10Sessions returns each session together with the columns of its connection.
+// amqp10Sessions returns one row per session. The row includes the columns of the session's connection.
 func (c *call) amqp10Sessions() (all []row, err error) {
 	var found []row
 	if err := c.node.Get(c.ctx, control.Path("connections")+"?columns=name,protocol,container_id,vhost,user,node", &found); err != nil {
@@ -67,7 +67,7 @@ func (c *call) amqp10Sessions() (all []row, err error) {
 	return all, nil
 }
 
-// amqp10Links returns each link together with the columns of its session and connection.
+// amqp10Links returns one row per link. The row includes the columns of the link's session and connection.
 func (c *call) amqp10Links() (all []row, err error) {
 	sessions, err := c.amqp10Sessions()
 	for _, s := range sessions {

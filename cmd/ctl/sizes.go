@@ -56,7 +56,7 @@ func diskFreeLimit(args []string) (string, error) {
 	return strconv.FormatInt(n, 10), nil
 }
 
-// size parses a size in rabbitmqctl's units. Unlike in the configuration, single-letter units are powers of two.
+// size parses a size in rabbitmqctl's units. Single-letter units are powers of two here, but not in configuration files.
 func size(s string) (int64, bool) {
 	digits := strings.TrimRightFunc(s, func(r rune) bool { return r < '0' || r > '9' })
 	n, err := strconv.ParseInt(digits, 10, 64)

@@ -142,7 +142,7 @@ func (s *nodeStatus) text(unit string) string {
 	return b.String()
 }
 
-// document returns the status with rabbitmqctl's keys, except those specific to Erlang.
+// document returns the status as a map with the same keys as rabbitmqctl's output. Erlang-specific keys are omitted.
 func (s *nodeStatus) document() map[string]any {
 	n := s.node
 	memory := map[string]any{"total": map[string]any{"rss": n.MemUsed}, "strategy": "rss"}
@@ -170,7 +170,7 @@ func osName(goos string) string {
 	return cmp.Or(map[string]string{"linux": "Linux", "darwin": "macOS", "freebsd": "FreeBSD"}[goos], goos, "unknown")
 }
 
-// watermarkText formats the memory watermark, and explains a relative value.
+// watermarkText formats the memory watermark. It adds an explanation if the watermark is relative.
 func watermarkText(setting string) string {
 	if strings.Contains(setting, ".") {
 		return setting + " of available memory"

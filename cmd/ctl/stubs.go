@@ -4,8 +4,8 @@ import (
 	"strings"
 )
 
-// stubCommands are the RabbitMQ commands that do not apply to Warren. Each prints one line with the reason and
-// the alternative. A stub exits with 0 if the command's goal is already met, and with 64 otherwise.
+// stubCommands returns stubs for the RabbitMQ commands that do not apply to Warren. Each stub prints one line with the reason and an
+// alternative. The exit code is 0 if the command's goal is already met, and 64 otherwise.
 func stubCommands() []*command {
 	return append([]*command{
 		{
@@ -28,7 +28,7 @@ func stubCommands() []*command {
 // unsupported returns the error for an operation that Warren does not support.
 func unsupported(why string) error { return &failure{code: exitUsage, text: why} }
 
-// offlineStubs are the stubs that only print an explanation and contact no node.
+// offlineStubs returns the stubs that print an explanation without contacting a node.
 func offlineStubs() []*command {
 	const erlang = "Warren has no Erlang runtime"
 	const sources = "source tracking cannot be changed at runtime; set track_auth_attempt_source and restart the node"

@@ -24,7 +24,7 @@ import (
 // defaultNodeName is RabbitMQ's default node name. Scripts pass it to mean the local node.
 const defaultNodeName = "rabbit"
 
-// target holds the flags that select a node and how to connect to it.
+// target holds the flags for selecting a node and connecting to it.
 type target struct {
 	data string // the data directory of a node on this machine
 	node string // node name, in the form that RabbitMQ's tools accept
@@ -49,7 +49,7 @@ func (t *target) flags(f *pflag.FlagSet, env func(string) string) {
 	f.StringVar(&t.key, "key", env("WARREN_KEY"), "PEM file of the private key for --cert (env WARREN_KEY)")
 	f.BoolVar(&t.insecure, "insecure", false, "do not verify the node's TLS certificate")
 	for _, name := range []string{"data", "url", "username", "password-file", "cacert", "cert", "key"} {
-		f.Lookup(name).DefValue = "" // keep the environment out of the help: WARREN_URL can contain a password
+		f.Lookup(name).DefValue = "" // hide this default from the help, because it comes from the environment and may contain a password
 	}
 }
 
@@ -84,9 +84,9 @@ func (t *target) find() (*control.Client, error) {
 	return t.remote("http://" + net.JoinHostPort(cmp.Or(host, wanted), "15672"))
 }
 
-// dataDir returns the local node's data directory. The candidates are, in order, the directories used by
-// `warren server`, by the OS packages and container images, and by `warren dev`. It picks the first candidate with a
-// running node, or else the first that a node has used before.
+// dataDir returns the local node's data directory. It tries the directory of `warren server`, then the directory of the OS packages and
+// container images, and then the directory of `warren dev`. It picks the first directory with a running node. If no node is running, it
+// picks the first previously used directory.
 func (t *target) dataDir() string {
 	if t.data != "" {
 		return t.data

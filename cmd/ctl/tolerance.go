@@ -61,7 +61,7 @@ func (t *failureTolerance) text() string {
 	return strings.Join(lines, "\n") + "\n\n"
 }
 
-// groupList formats group IDs, and abbreviates a long list. The JSON output has all of them.
+// groupList formats group IDs and abbreviates a long list. JSON output always has the full list.
 func groupList(ids []uint64) string {
 	const shown = 12
 	if len(ids) <= shown {

@@ -142,19 +142,19 @@ func (t *Tool) misused(cmd *cobra.Command, why string) *failure {
 		why, strings.Join(t.rawArgs, " "), t.usage(cmd))}
 }
 
-// commonUsage is the part of every usage line between the program and the command.
+// commonUsage appears in every usage line, between the program name and the command name.
 const commonUsage = " [--node <node>] [--timeout <timeout>] [--quiet] "
 
 func (t *Tool) usage(cmd *cobra.Command) string {
 	return t.Program + commonUsage + parentPrefix(cmd) + cmd.Use
 }
 
-// invocation returns what the user types to run cmd, such as "warrenctl plugins list".
+// invocation returns the full command line for cmd, such as "warrenctl plugins list".
 func (t *Tool) invocation(cmd *cobra.Command) string {
 	return t.Program + " " + parentPrefix(cmd) + cmd.Name()
 }
 
-// parentPrefix returns "plugins " or "completion " for their subcommands, and "" for other commands.
+// parentPrefix returns "plugins " or "completion " if cmd is a subcommand of one of those commands. Otherwise it returns "".
 func parentPrefix(cmd *cobra.Command) string {
 	if cmd.HasParent() && cmd.Parent().HasParent() {
 		return cmd.Parent().Name() + " "
@@ -199,7 +199,7 @@ func (t *Tool) ordered(global *pflag.FlagSet, args []string) []string {
 func takesNext(global *pflag.FlagSet, arg string) bool {
 	var f *pflag.Flag
 	if name, long := strings.CutPrefix(arg, "--"); long {
-		f = global.Lookup(name) // finds nothing for --flag=value, which already includes its value
+		f = global.Lookup(name) // the lookup fails for --flag=value, which is correct because that form needs no further argument
 	} else {
 		letters := arg[1:]
 		for i := range letters {

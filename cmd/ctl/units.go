@@ -21,7 +21,7 @@ func checkUnit(unit string) error {
 	return nil
 }
 
-// in formats a byte count in a unit, with up to four decimal places.
+// in formats a byte count using the given unit, with up to four decimal places.
 func in(n uint64, unit string) string {
 	unit = strings.ToLower(unit)
 	if unit == "bytes" {

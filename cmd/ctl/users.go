@@ -104,7 +104,7 @@ func (c *call) changeUser(name string, change func(user) user) error {
 	return c.succeeded(c.putUser(name, change(u)))
 }
 
-// secret returns the second argument, or reads a line from standard input if it is missing.
+// secret returns args[1]. If that argument is missing, it reads a line from standard input instead.
 func (c *call) secret(args []string) (string, error) {
 	if len(args) == 2 {
 		return args[1], nil
@@ -112,7 +112,7 @@ func (c *call) secret(args []string) (string, error) {
 	return c.firstLine("Password")
 }
 
-// firstLine reads a secret from standard input. `what` names the secret in errors.
+// firstLine reads a secret from standard input. The argument describes the secret for error messages.
 func (c *call) firstLine(what string) (string, error) {
 	var b strings.Builder
 	one := make([]byte, 1)

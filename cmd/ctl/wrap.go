@@ -11,7 +11,7 @@ const (
 	indent    = "   "
 )
 
-// wrap breaks text into lines of at most helpWidth columns. `first` prefixes line 1, and `rest` prefixes the others.
+// wrap breaks text into lines of at most helpWidth columns. The other arguments are the prefixes of the first line and of later lines.
 func wrap(text, first, rest string) string { return wrapWords(strings.Fields(text), first, rest) }
 
 func wrapWords(words []string, first, rest string) string {
@@ -31,7 +31,7 @@ func wrapWords(words []string, first, rest string) string {
 	return b.String() + line + "\n"
 }
 
-// wrapUsage wraps a usage line. It does not break inside brackets, unless their content needs more than a line.
+// wrapUsage wraps a usage line. It keeps bracketed text together, unless that text is longer than a line.
 func wrapUsage(usage string) string {
 	var words []string
 	depth := 0

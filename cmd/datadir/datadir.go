@@ -1,7 +1,7 @@
-// Package datadir manages a node's data directory: its lock, the node's identity, the saved seed
-// addresses, the markers for a reset and for fencing, and the replacement of corrupt Raft stores.
+// Package datadir manages a node's data directory. It handles the lock, the node's identity, the saved seed addresses, and the marker files
+// for resets and fencing. It also replaces corrupt Raft stores.
 //
-// After a crash at any point, the next Open either succeeds or returns an error that tells the operator what to do.
+// After a crash at any point, the next Open either succeeds or returns an error with instructions for the operator.
 package datadir
 
 import (
@@ -21,15 +21,15 @@ import (
 // format is the version of the data directory's layout:
 //
 //	node.json   the node's identity: format, name, incarnation, epoch
-//	lock        held by the process that uses the directory, and contains its ID
-//	meta/       the meta group: raft.db, snapshots, the cluster's id
-//	            (meta.renewed/ replaces it from when it is found corrupt until a later start)
-//	log/        the shared log of all queue groups; a separate disk may be mounted there
-//	groups/     vote and term of the queue groups, their snapshots
+//	lock        locked by the running process; contains the process ID
+//	meta/       the meta group: raft.db, snapshots, the cluster ID
+//	            (if meta/ is corrupt, meta.renewed/ is used instead until a later start)
+//	log/        the shared log of all queue groups; may be the mount point of a separate disk
+//	groups/     the queue groups' votes, terms and snapshots
 //	transient/  spilled messages of transient queues; emptied at every start
-//	last.seeds  the other nodes' last addresses, if no seeds are configured (seeds.go)
-//	fenced      after another process was found running as this node (fenced.go)
-//	reset.json  from a reset until the directory is emptied (reset.go)
+//	last.seeds  the other nodes' last known addresses, if no seeds are configured (seeds.go)
+//	fenced      marker: another process was found running as this node (fenced.go)
+//	reset.json  marker: a reset has not finished emptying the directory (reset.go)
 const format = 1
 
 // identity is the content of node.json.
@@ -140,7 +140,7 @@ func (d *Dir) writeIdentity() error {
 	return replaceFile(filepath.Join(d.path, "node.json"), append(b, '\n'))
 }
 
-// hasData reports whether a file or a non-empty directory exists. A newly mounted disk counts as empty.
+// hasData reports whether the given path is a file or a non-empty directory. A newly mounted disk counts as empty.
 func hasData(part string) bool {
 	entries, err := os.ReadDir(part)
 	if errors.Is(err, os.ErrNotExist) {
@@ -169,7 +169,7 @@ func (d *Dir) notWritable(err error) error {
 	return fmt.Errorf("data directory %s is not writable: %w", d.path, withoutPath(err))
 }
 
-// withoutPath removes the path from an error of package os, because the caller's message names it.
+// withoutPath strips the path from an os package error, because the caller's message already includes the path.
 func withoutPath(err error) error {
 	var pe *os.PathError
 	if errors.As(err, &pe) {
@@ -181,5 +181,5 @@ func withoutPath(err error) error {
 // Incarnation identifies this directory's contents. It changes when the directory is emptied.
 func (d *Dir) Incarnation() string { return d.id.Incarnation }
 
-// Epoch returns how many times the node has started with the current incarnation.
+// Epoch returns the process epoch: the number of node starts since the directory was created or last emptied.
 func (d *Dir) Epoch() uint64 { return d.id.Epoch }

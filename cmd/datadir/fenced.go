@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// fencedFile marks the data directory of a process that was fenced by another process running as the same node. Without the marker, the
-// fenced process would be restarted automatically, get a higher epoch, and fence the other one. The two would keep taking turns, each with
-// votes and log entries that the other lacks.
+// fencedFile is the marker file left by a fenced process. A process is fenced when another process runs as the same node. Without the
+// marker, an automatic restart would give the fenced process a higher epoch, and it would fence the other process. The two would keep
+// taking turns, and each would lack the other's votes and log entries.
 const fencedFile = "fenced"
 
 // MarkFenced makes Open refuse the directory until an operator deletes the marker.

@@ -15,22 +15,21 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// keyNewestLost stores the highest ID of a group that may have lost its data on this node. The key is written when the hard state is
-// re-created while part of the log is also lost.
+// keyNewestLost is the key of a group ID. Groups up to that ID may have lost their data on this node. The key is written if the node loses
+// both its hard state and part of its log.
 var keyNewestLost = []byte("Forgetful")
 
-// noGroup is the ID under which keyNewestLost is stored. No queue group has it.
+// noGroup is a reserved group ID, under which keyNewestLost is stored.
 const noGroup = 0
 
-// openHardState opens the store of the queue groups' votes and terms, and re-creates it if it is corrupt (see
-// group.VotesLost). In a single-node cluster that has also lost part of its log, openHardState fails instead, because
-// there is no other node to resynchronize from.
+// openHardState opens the store of the queue groups' votes and terms. A corrupt store is re-created (see group.VotesLost). However,
+// openHardState fails if part of the log is lost too and the cluster has only one node. No other node could restore the data.
 func (s *Stores) openHardState() (err error) {
 	path := s.path("groups.db")
 	s.HardState, err = s.OpenHardState(path)
 	if errors.Is(err, log.ErrCorrupt) {
 		alone, e := group.Alone(s.ServerID, s.Meta.Log, s.Meta.Snapshots)
-		complete, e2 := meta.Released(s.Meta) // if false, the meta store is incomplete and `alone` is unreliable
+		complete, e2 := meta.Released(s.Meta) // an incomplete meta store makes the result of group.Alone unreliable
 		if e = errors.Join(e, e2); e != nil || ((alone || !complete) && s.Log.Damaged() != nil) {
 			return errors.Join(err, e)
 		}
@@ -47,13 +46,13 @@ func (s *Stores) openHardState() (err error) {
 	return nil
 }
 
-// MayHaveLost is called for a group that has no data on this node. It reports whether the reason may be data loss.
+// MayHaveLost reports whether this node may have lost the group's data. Call it only for a group with no local data.
 func (s *Stores) MayHaveLost(id uint64) bool {
 	newest, err := s.HardState.Group(noGroup).GetUint64(keyNewestLost)
 	return err == nil && id <= newest && s.Log.Damaged() != nil
 }
 
-// BoundLoss records that an earlier data loss does not affect groups created from now on. Pass all groups that exist now.
+// BoundLoss records that an earlier data loss cannot affect future groups. The argument must list all existing groups.
 func (s *Stores) BoundLoss(groups []meta.GroupInfo) error {
 	votes := s.HardState.Group(noGroup)
 	if newest, err := votes.GetUint64(keyNewestLost); err != nil || newest < math.MaxUint64 {
@@ -66,7 +65,7 @@ func (s *Stores) BoundLoss(groups []meta.GroupInfo) error {
 	return votes.SetUint64(keyNewestLost, newest)
 }
 
-// recreateHardState atomically replaces corrupt votes and terms with new ones.
+// recreateHardState atomically replaces the corrupt store of votes and terms with a new store.
 func (s *Stores) recreateHardState(path string) error {
 	groups, err := s.storedGroups()
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// When a node loses its votes and part of its log, any existing group may be affected, but no group created later.
+// If a node loses its votes and part of its log, any existing group may be affected. Groups created later are not affected.
 func TestGroupsCreatedAfterALossAreIntact(t *testing.T) {
 	dir := t.TempDir()
 	entries := filepath.Join(dir, "log")

@@ -11,9 +11,9 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// openMeta opens this node's copy of the meta group. If the copy is corrupt, openMeta creates an empty copy next to
-// it, and the other nodes demote and resynchronize this node (see meta.Lose). The corrupt copy is kept until then,
-// because it may be readable on a later start, and a single-node cluster has no other copy.
+// openMeta opens this node's meta group store. If the store is corrupt, openMeta creates an empty store next to it. The other nodes then
+// demote and resynchronize this node (see meta.Lose). The corrupt store is kept until the demotion, because it may be readable on a later
+// start. In a single-node cluster, it is also the only copy.
 func (s *Stores) openMeta() error {
 	path := s.path("meta")
 	renewed := path + ".renewed"
@@ -25,7 +25,7 @@ func (s *Stores) openMeta() error {
 	err := s.openStores(path)
 	switch {
 	case err == nil:
-		return os.RemoveAll(renewed) // the original copy is readable, and any replacement has never voted
+		return os.RemoveAll(renewed) // the original store is readable, and no vote was cast from a replacement store
 	case !errors.Is(err, meta.ErrCorrupt) && !errors.Is(err, log.ErrCorrupt):
 		return err
 	}
@@ -45,8 +45,8 @@ func (s *Stores) openStores(path string) error {
 	return err
 }
 
-// replaceMeta replaces the corrupt meta store at `path` with the new one at `renewed`, but only once the leader has demoted this node.
-// After the demotion, the old store must never be used.
+// replaceMeta replaces the corrupt meta store with the re-created store. It does nothing until the leader has demoted this node. After the
+// demotion, the old store must never be used again.
 func (s *Stores) replaceMeta(path, renewed string) error {
 	stores, closer, err := s.OpenMeta(renewed)
 	if err != nil {

@@ -11,15 +11,15 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// resetFile marks all data in the directory as invalid. No node runs on the directory while the file exists. Each
-// start first empties the directory, so an interrupted reset is always completed.
+// resetFile marks all data in the directory as invalid. A starting node that finds this file empties the directory before using it. An
+// interrupted reset is therefore always completed.
 const resetFile = "reset.json"
 
-// Plan describes how a node finds its cluster after a reset. With the zero value, the configuration decides.
+// Plan describes how a node finds its cluster after a reset. The zero value means that the node follows its configuration.
 type Plan struct {
 	Alone   bool   `json:"alone,omitempty"`   // form a single-node cluster
-	Cluster string `json:"cluster,omitempty"` // join the cluster with this ID, and no other
-	Through Seed   `json:"through,omitzero"`  // a member of that cluster
+	Cluster string `json:"cluster,omitempty"` // ID of the only cluster that the node may join
+	Through Seed   `json:"through,omitzero"`  // a member of the cluster to join
 }
 
 // MarkForReset makes the next start empty the data directory.
@@ -31,7 +31,7 @@ func (d *Dir) MarkForReset(then Plan) error {
 	return d.notWritable(err)
 }
 
-// finishReset empties a directory that is marked for reset, and gives it a new identity.
+// finishReset completes a pending reset. It empties the directory and gives the node a new identity.
 func (d *Dir) finishReset() error {
 	marker := filepath.Join(d.path, resetFile)
 	b, err := os.ReadFile(marker)
@@ -61,7 +61,7 @@ func (d *Dir) finishReset() error {
 	return log.OSFS().SyncDir(d.path)
 }
 
-// removeData removes only Warren's files. The top-level directories stay, because each may be a mount point or a link to another disk.
+// removeData removes only Warren's files. It keeps the top-level directories, because they may be mount points or symlinks to other disks.
 func (d *Dir) removeData() error {
 	for _, part := range []string{"log", "meta", "groups"} {
 		if err := clearDir(filepath.Join(d.path, part)); err != nil {
@@ -95,7 +95,7 @@ func clearDir(path string) error {
 // Plan returns the plan of the last reset, or the zero value after ClearPlan.
 func (d *Dir) Plan() Plan { return d.id.Bootstrap }
 
-// ClearPlan records that the node belongs to a cluster. From now on, the meta group's data identifies that cluster.
+// ClearPlan discards the plan once the node belongs to a cluster. From then on, the meta group's data identifies the cluster.
 func (d *Dir) ClearPlan() error {
 	if d.id.Bootstrap == (Plan{}) {
 		return nil

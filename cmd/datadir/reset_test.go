@@ -11,7 +11,7 @@ func TestInterruptedResetIsFinishedByTheNextStart(t *testing.T) {
 	ours := []string{"log/1.seg", "meta/raft.db", "meta.renewed/raft.db", "groups/1/snapshot", "groups.db"}
 	foreign := []string{"secret", "groups.db.copy", "log/lost+found/1"}
 	then := Plan{Cluster: "c", Through: Seed{"n1:7946", "n1"}}
-	for gone := range len(ours) + 1 { // how many files the interrupted reset removed
+	for gone := range len(ours) + 1 { // gone is the number of files already removed when the reset was interrupted
 		dir := t.TempDir()
 		open := func() *Dir {
 			t.Helper()

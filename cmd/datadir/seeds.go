@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// SeedsFile holds the last known addresses of the other nodes, for a node without configured seeds. It has
-// the format of a seed file of package membership, with each node's name as the line's comment.
+// SeedsFile holds the last known addresses of the other nodes. A node uses it if no seeds are configured. The file has the seed file format
+// of the membership package. Each line ends with the node's name as a comment.
 const SeedsFile = "last.seeds"
 
 // Seed is a line of the SeedsFile.
@@ -46,8 +46,8 @@ func (d *Dir) SaveSeeds(seeds []Seed) error {
 	return replaceFile(filepath.Join(d.path, SeedsFile), b)
 }
 
-// UpdateSeeds refreshes the saved seeds. `others` maps the name of every other member to its address, or to "" if unknown. A saved host
-// name is kept in addition to the member's address, because the name may stay valid longer.
+// UpdateSeeds refreshes the saved seeds. The map gives each other member's address by name, or "" if the address is unknown. A saved host
+// name is kept alongside the member's IP address, because the host name may stay valid longer.
 func UpdateSeeds(saved []Seed, others map[string]string) (seeds []Seed) {
 	for _, s := range saved {
 		address, member := others[s.Node]

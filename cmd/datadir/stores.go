@@ -20,7 +20,7 @@ type HardState interface {
 	Close() error
 }
 
-// Stores opens the Raft stores next to the shared log, and replaces those that are corrupt.
+// Stores opens all Raft stores other than the shared log. It replaces corrupt stores.
 type Stores struct {
 	Path     string   // the data directory
 	ServerID string   // this node's Raft server ID
@@ -37,7 +37,7 @@ type Stores struct {
 	closers   []io.Closer
 }
 
-// Open opens the stores. Call Close even if it fails.
+// Open opens the stores. Call Close even if Open fails.
 func (s *Stores) Open() error {
 	if err := s.Log.Damaged(); err != nil && len(s.Log.Corrupt()) > 0 {
 		s.Logger.Error("log corruption detected, affected groups unknown; resynchronizing all queue group replicas on this node", "error", err)
@@ -61,8 +61,8 @@ func (s *Stores) Close() (err error) {
 
 func (s *Stores) path(name string) string { return filepath.Join(s.Path, name) }
 
-// checkComplete fails if part of the data directory is missing, for example because a disk is not mounted. A replica
-// that has lost its log or its votes must not vote.
+// checkComplete fails if part of the data directory is missing, for example because a disk is not mounted. Starting anyway would be unsafe,
+// because a replica must not vote after losing its log or its votes.
 func (s *Stores) checkComplete() error {
 	votes, ok := s.HardState.(interface{ Groups() []uint64 })
 	if !ok {

@@ -1,12 +1,10 @@
 // Package encrypted reads and writes the rabbitmq.conf values that begin with "encrypted:".
 //
-// The prefix is followed by Base64 of a 16-byte salt, the cipher's initialization vector and the
-// ciphertext. The plaintext is an Erlang term in the external term format, with PKCS #7 padding.
-// PBKDF2 derives the key from the passphrase and the salt. The format is RabbitMQ's and has no
-// checksum, so a wrong key is detected only because the result is not a valid term.
+// The rest of the value is Base64. It encodes a 16-byte salt, the cipher's initialization vector and the ciphertext. The plaintext is an
+// Erlang term in the external term format, with PKCS #7 padding. PBKDF2 derives the key from the passphrase and the salt. RabbitMQ's format
+// has no checksum, so the only sign of a wrong key is an invalid term.
 //
-// The package knows nothing about settings or files. No input makes it panic, and no error
-// contains a secret.
+// The package knows nothing about settings or files. It never panics on bad input, and its errors never contain a secret.
 package encrypted
 
 import (

@@ -15,7 +15,7 @@ import (
 	"slices"
 )
 
-// Key holds the parameters of RabbitMQ's config_entry_decoder. An encrypted value does not record them.
+// Key holds the parameters of RabbitMQ's config_entry_decoder. These parameters are not stored in the encrypted value.
 type Key struct {
 	Passphrase string
 	Cipher     string // one of Ciphers
@@ -52,7 +52,7 @@ func Ciphers() []string { return slices.Sorted(maps.Keys(ciphers)) }
 // Hashes returns the Erlang names of the supported hashes.
 func Hashes() []string { return slices.Sorted(maps.Keys(hashes)) }
 
-// Validate checks that a key can be derived from k.
+// Validate checks that k's parameters are usable for deriving an encryption key.
 func (k Key) Validate() error {
 	switch {
 	case ciphers[k.Cipher].block == nil:
@@ -68,10 +68,10 @@ func (k Key) Validate() error {
 // keyed is a cipher with its key. Each encrypted value has its own salt, and therefore its own key.
 type keyed struct {
 	cipher.Block
-	counter bool // CTR mode instead of CBC
+	counter bool // true for CTR mode, false for CBC mode
 }
 
-// unitBytes returns the padding block size. RabbitMQ pads even in modes that do not need it.
+// unitBytes returns the block size for padding. RabbitMQ pads the plaintext even if the cipher mode needs no padding.
 func (c keyed) unitBytes() int {
 	if c.counter {
 		return 1

@@ -22,7 +22,7 @@ type form uint8
 const (
 	octets     form = iota // <<"text">>
 	characters             // "text"
-	bare                   // an atom or a number, which is encoded as a binary
+	bare                   // an unquoted atom or number, encoded as an Erlang binary
 )
 
 // ParseTerm parses "text" and <<"text">> as rabbitmqctl does. Any other input is taken literally.
@@ -83,7 +83,7 @@ func (t Term) encode() []byte {
 	return append(b, tagNil)
 }
 
-// decodeTerm decodes exactly one term. A failure here is how a wrong key is detected.
+// decodeTerm decodes exactly one Erlang term. Callers treat a failure as the sign of a wrong key.
 func decodeTerm(b []byte) (Term, bool) {
 	if len(b) < 2 || b[0] != version {
 		return Term{}, false
@@ -117,7 +117,7 @@ func decodeTerm(b []byte) (Term, bool) {
 	return Term{strconv.Itoa(int(n)), bare}, ok && len(rest) == 0
 }
 
-// sized returns the bytes after a length prefix, if their length matches it exactly.
+// sized strips a length prefix and returns the remaining bytes. It fails unless their length equals the prefix's value.
 func sized(b []byte, lengthBytes int) ([]byte, bool) {
 	if len(b) < lengthBytes {
 		return nil, false

@@ -14,8 +14,8 @@ func Categories() []string {
 	return []string{"connection", "channel", "queue", "user", "ra", "definitions"}
 }
 
-// least returns the minimum level that the output logs. As in RabbitMQ, a level set for a category overrides the output's level. A level
-// set with SetLevel overrides both, unless the category is disabled.
+// least returns the output's minimum log level. As in RabbitMQ, a category's level overrides the output's own level. SetLevel overrides
+// both, unless the category is disabled.
 func (o output) least() slog.Level {
 	own, ofItsOwn := o.logs.categories[o.category]
 	switch {
@@ -29,7 +29,7 @@ func (o output) least() slog.Level {
 	return o.level
 }
 
-// WithAttrs extracts the category from attrs, so that it is written once, at the end of each line.
+// WithAttrs stores the category separately from the other attrs, so that each line shows the category only once, at the end.
 func (o output) WithAttrs(attrs []slog.Attr) slog.Handler {
 	if i := slices.IndexFunc(attrs, func(a slog.Attr) bool { return a.Key == categoryKey }); i >= 0 {
 		o.category = attrs[i].Value.String()

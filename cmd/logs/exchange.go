@@ -15,7 +15,7 @@ type Line struct {
 	JSON  bool
 }
 
-// publishedLines limits the lines that wait to be published. Further lines are dropped and counted.
+// publishedLines is the maximum number of lines waiting to be published. Further lines are dropped and counted.
 const publishedLines = 1024
 
 // exchange buffers log lines until they are published.
@@ -27,7 +27,7 @@ type exchange struct {
 
 var errUnpublished = errors.New("log lines are written faster than they can be published to the log exchange")
 
-// Write receives one formatted log line from the `leveled` handler, which has already stored the line's level.
+// Write receives one formatted log line. The calling handler (see leveled) has already stored the line's level.
 func (x *exchange) Write(line []byte) (int, error) {
 	level := "debug"
 	switch {

@@ -37,7 +37,7 @@ func openFile(f File) (*rotating, error) {
 	return r, r.open()
 }
 
-// open opens the file for appending. The caller holds mu or has the only reference.
+// open opens the file for appending. The caller must hold mu, unless r is not shared yet.
 func (r *rotating) open() error {
 	file, err := os.OpenFile(r.Name, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o640)
 	if err != nil {
@@ -55,7 +55,8 @@ func (r *rotating) open() error {
 	return nil
 }
 
-// Write rotates if necessary and writes one line, which is never split. If rotation fails, the old file stays in use.
+// Write writes one line, first rotating the file if necessary. A line is never split across files. If rotation fails, the old file stays in
+// use.
 func (r *rotating) Write(line []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -70,7 +71,7 @@ func (r *rotating) Write(line []byte) (int, error) {
 	return n, errors.Join(err, errWrite)
 }
 
-// next renumbers the current and the rotated files, and deletes the oldest.
+// next shifts the numbers of the current file and the rotated files, and deletes the oldest file.
 func (r *rotating) next() error {
 	for i := r.Keep - 1; i >= 0; i-- {
 		from := r.Name

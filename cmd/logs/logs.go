@@ -44,8 +44,8 @@ type Config struct {
 	InFile,
 	InSyslog,
 	InExchange Output
-	File   File   // disabled if the name is empty
-	Syslog Syslog // disabled if the address is empty
+	File   File   // file output; disabled if the file name is empty
+	Syslog Syslog // syslog output; disabled if the address is empty
 	// Publish enables the log exchange output; see Logs.Published.
 	Publish bool
 	// Categories holds per-category levels, which override the levels of the outputs.
@@ -54,7 +54,7 @@ type Config struct {
 
 // Logs is the set of open log outputs.
 type Logs struct {
-	level    slog.LevelVar // applies to all outputs after SetLevel is called
+	level    slog.LevelVar // level for all outputs; used only after a call to SetLevel
 	set      atomic.Bool
 	outs     []slog.Handler
 	queued   []*nonblocking // the writers for the console and the file
@@ -63,7 +63,7 @@ type Logs struct {
 	exchange *exchange      // nil if disabled
 	recent   recent
 
-	console bool // whether the console is an output
+	console bool // whether console output is enabled
 
 	categories map[string]slog.Level // shared with Config.Categories; read-only
 }
@@ -84,7 +84,8 @@ type output struct {
 
 func (o output) Enabled(_ context.Context, l slog.Level) bool { return l >= o.least() }
 
-// Handle writes a line. slog discards write errors, so failed lines are counted and reported after the next successful write.
+// Handle writes a line. Because slog discards write errors, Handle counts the failed lines. It reports the count after the next successful
+// write.
 func (o output) Handle(ctx context.Context, r slog.Record) error {
 	if o.category != "" {
 		r.AddAttrs(slog.String(categoryKey, o.category))
@@ -138,7 +139,7 @@ func Open(cfg Config) (*Logs, error) {
 	return l, nil
 }
 
-// addNonblocking adds an output for w, wrapped so that a blocked write to w does not block logging.
+// addNonblocking adds an output that writes to w. Logging continues even if a write to w blocks.
 func (l *Logs) addNonblocking(w io.Writer, o Output) {
 	n := &nonblocking{w: w}
 	n.lost = &l.add(n, o).lost
@@ -146,7 +147,7 @@ func (l *Logs) addNonblocking(w io.Writer, o Output) {
 }
 
 func (l *Logs) add(w io.Writer, o Output) *sink {
-	options := &slog.HandlerOptions{Level: slog.LevelDebug} // accept all levels here; the wrapping output does the filtering
+	options := &slog.HandlerOptions{Level: slog.LevelDebug} // accept all levels here, because the output type does the filtering
 	var h slog.Handler = slog.NewTextHandler(w, options)
 	if o.JSON {
 		h = slog.NewJSONHandler(w, options)

@@ -20,17 +20,16 @@ const (
 
 var errStalled = errors.New("the log output is not responding")
 
-// nonblocking keeps an output that stalls, such as a file on a frozen disk or a full pipe, from
-// blocking the goroutines that log. Normally Write returns when the line is written. Once a line
-// takes longer than writeWait, lines are queued in order until the output has caught up.
+// nonblocking protects logging goroutines from a stalled output, such as a hung disk or a full pipe. Normally Write waits until the line is
+// written. If a line takes longer than writeWait, later lines are queued in order until the output catches up.
 type nonblocking struct {
 	w    io.Writer
-	lost *atomic.Uint64 // counts lines that could not be written after Write had returned
+	lost *atomic.Uint64 // number of queued lines whose background write failed
 
 	mu      sync.Mutex
 	queue   []*queuedLine
 	bytes   int           // total size of the queued lines and the line being written
-	drained chan struct{} // closed when the queue is empty again; nil while it is empty
+	drained chan struct{} // closed when the queue becomes empty; nil while the queue is empty
 }
 
 type queuedLine struct {

@@ -15,7 +15,7 @@ const recentBytes = 256 << 10
 type recent struct {
 	mu    sync.Mutex
 	lines tail.Lines
-	ever  uint64 // total number of lines, including evicted ones
+	ever  uint64 // number of lines ever logged, including evicted lines
 }
 
 // Write stores one newline-terminated line.
@@ -30,14 +30,14 @@ func (r *recent) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// Recent returns the newest lines. `most` limits their number, and lines up to the cursor `after` are skipped. It also returns the total
-// number of lines ever logged, which is the cursor for the next call.
+// Recent returns the newest lines after the given cursor. The second argument limits the number of lines. The second result is the number
+// of lines ever logged, and serves as the cursor for the next call.
 func (l *Logs) Recent(after uint64, most int) (lines []string, ever uint64) {
 	r := &l.recent
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n := uint64(max(0, most))
-	if after <= r.ever { // a larger cursor dates from before a restart, and is ignored
+	if after <= r.ever { // ignore a cursor beyond the end, because it dates from before a restart
 		n = min(n, r.ever-after)
 	}
 	for _, line := range r.lines.Newest(int(n)) {
@@ -46,8 +46,7 @@ func (l *Logs) Recent(after uint64, most int) (lines []string, ever uint64) {
 	return lines, r.ever
 }
 
-// Places lists the destinations as RabbitMQ does: the file name, "<stdout>" for the console, "<syslog>" and
-// "<exchange>".
+// Places lists the log destinations in RabbitMQ's notation: a file name, "<stdout>" (the console), "<syslog>" or "<exchange>".
 func (l *Logs) Places() (places []string) {
 	if l.file != nil {
 		places = append(places, l.file.Name)
@@ -64,8 +63,8 @@ func (l *Logs) Places() (places []string) {
 	return places
 }
 
-// remember keeps the newest lines in memory, in the format of the first output. It keeps a line if any output accepts
-// it.
+// remember adds an in-memory buffer of the newest lines, in the format of the first output. The buffer gets every line accepted by any
+// output.
 func (l *Logs) remember(outputs []Output) {
 	o := Output{Level: slog.LevelInfo}
 	for i, other := range outputs {

@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// Schedule is a rotation schedule in the syntax of RabbitMQ's log.file.rotation.date: $D0 is every midnight, $D16 every
-// day at 16:00, $W0D23 Sundays at 23:00, $M1D0 the first of each month, and $H30 half past every hour. The zero value
-// never rotates.
+// Schedule is a rotation schedule in the syntax of RabbitMQ's log.file.rotation.date. Examples are $D0 (daily at midnight), $D16 (daily at
+// 16:00), $W0D23 (Sundays at 23:00), $M1D0 (the first of each month) and $H30 (hourly at minute 30). The zero value means no rotation.
 type Schedule struct {
 	set                        bool
 	month, week, hour, minutes int // -1 matches any value
@@ -53,7 +52,7 @@ func (s Schedule) After(t time.Time) time.Time {
 		return time.Time{}
 	}
 	next := time.Date(t.Year(), t.Month(), t.Day(), t.Hour(), s.minutes, 0, 0, t.Location())
-	for range 24 * 366 * 3 { // three years cover the rarest schedule, a 31st on a given weekday
+	for range 24 * 366 * 3 { // search 3 years, enough for the rarest schedule: the 31st of a month on a given weekday
 		if next.After(t) && s.on(next) {
 			return next
 		}

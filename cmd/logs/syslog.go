@@ -44,8 +44,8 @@ func ParseFacility(name string) (Facility, error) {
 }
 
 const (
-	syslogLines   = 4096            // buffered lines; further lines are dropped and counted
-	syslogTimeout = 5 * time.Second // limits connecting, and writing one line
+	syslogLines   = 4096            // maximum number of buffered lines; further lines are dropped and counted
+	syslogTimeout = 5 * time.Second // timeout for connecting, and for writing one line
 	syslogPause   = time.Second     // delay between attempts
 	syslogMost    = 32 << 10        // maximum line size in bytes, so that a line fits in a datagram
 )
@@ -78,7 +78,7 @@ type record struct {
 
 func (r *record) current() *record { return r }
 
-// leveled is a handler that passes each record's level to its writer, which otherwise sees only bytes.
+// leveled is a slog.Handler that passes each record's level to the underlying writer. A plain io.Writer would see only bytes.
 type leveled struct {
 	slog.Handler
 	to *record
@@ -98,7 +98,7 @@ func (h leveled) WithGroup(name string) slog.Handler { return leveled{h.Handler.
 
 var errSyslogBehind = errors.New("the syslog server is too slow or unreachable")
 
-// Write receives one formatted log line from the `leveled` handler, which has already stored the line's level.
+// Write receives one formatted log line. The calling handler (see leveled) has already stored the line's level.
 func (s *syslog) Write(line []byte) (int, error) {
 	select {
 	case s.lines <- s.frame(line, time.Now()):
@@ -108,7 +108,7 @@ func (s *syslog) Write(line []byte) (int, error) {
 	}
 }
 
-// frame adds the syslog header to a line, and framing for stream transports.
+// frame adds the syslog header to a line. For stream transports such as TCP, it also adds message framing.
 func (s *syslog) frame(line []byte, now time.Time) []byte {
 	severity := 7
 	switch {
@@ -155,7 +155,7 @@ func (s *syslog) run() {
 				}
 			}
 		case <-s.stopping:
-			for len(s.lines) > 0 && s.send(<-s.lines) { // send what is left, because the last lines before an exit matter most
+			for len(s.lines) > 0 && s.send(<-s.lines) { // send the remaining lines, because the last lines before an exit matter most
 			}
 			return
 		}

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// On each transport, the server receives the lines at or above its level, with the correct header.
+// On each transport, the server receives the lines at or above the configured level. Each line has the correct header.
 func TestSyslog(t *testing.T) {
 	host, err := os.Hostname()
 	if err != nil {

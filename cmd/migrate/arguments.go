@@ -16,10 +16,10 @@ import (
 	"github.com/warrenmq/warren/cmd/migrate/internal/fieldtypes"
 )
 
-// nameArguments lists the arguments whose value is a name. For these, "undefined" in the export is a string, not AMQP's void value.
+// nameArguments lists the arguments whose value is a name. In these arguments, an exported "undefined" is a string, not AMQP's void value.
 var nameArguments = []string{"alternate-exchange", "hash-header", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-queue-type"}
 
-// recoverTypes restores the AMQP types of the arguments in RabbitMQ's export, and reports any type it has to guess.
+// recoverTypes restores the AMQP types of the arguments in RabbitMQ's definitions export. It reports every guessed type.
 func (m *Migration) recoverTypes(ctx context.Context, f file) error {
 	if m.source.isWarren() {
 		return nil // Warren's export already has the types
@@ -37,7 +37,7 @@ func (m *Migration) recoverTypes(ctx context.Context, f file) error {
 	if err != nil {
 		return err
 	}
-	keys := make(map[string][]string) // one JSON text can stand for several bindings that differ in argument types
+	keys := make(map[string][]string) // bindings that differ only in argument types can have the same JSON text
 	for _, e := range listed {
 		keys[bindingText(e)] = append(keys[bindingText(e)], e.String("properties_key"))
 	}
@@ -106,7 +106,7 @@ func setArguments(e spec.Object, table wire.Table) {
 	}
 }
 
-// listAtSource lists the source's objects of one kind in the selected virtual hosts. Numbers keep their exact text.
+// listAtSource lists the source broker's objects of one kind in the selected virtual hosts. It preserves the exact text of JSON numbers.
 func (m *Migration) listAtSource(ctx context.Context, kind string) ([]spec.Object, error) {
 	path := control.Path(kind)
 	if m.cfg.VHost != "" {

@@ -21,7 +21,7 @@ const dialTimeout = 30 * time.Second
 // broker describes the source or the target of a migration.
 type broker struct {
 	Endpoint
-	title, flag string // for errors: the broker's display name, and the flag that sets its AMQP address
+	title, flag string // display name and name of the AMQP address flag, both for error messages
 
 	id          string // identifies the cluster
 	level       uint64 // Warren's cluster level
@@ -52,8 +52,8 @@ type queueName struct{ vhost, name string }
 
 func (q queueName) String() string { return fmt.Sprintf("queue %q in vhost %q", q.name, q.vhost) }
 
-// listedQueue is a queue as listed by the HTTP API. RabbitMQ's listed counts can be stale or missing, so only the
-// totals field can prove that the queue is empty.
+// listedQueue is a queue as listed by the HTTP API. RabbitMQ's message counts in this list can be stale or missing. Only listedQueue.totals
+// can prove that the queue is empty.
 type listedQueue struct {
 	VHost      string `json:"vhost"`
 	Name       string `json:"name"`
@@ -93,7 +93,7 @@ func inspect(ctx context.Context, e Endpoint, title, flag string) (*broker, erro
 		}
 		return b, err
 	}
-	var status control.Status // not internal_cluster_id: an earlier import may have copied that from the source
+	var status control.Status // do not use internal_cluster_id, which an earlier import may have copied from the source
 	err = b.get(ctx, control.Path("warren", "status"), &status)
 	b.id, b.level = status.ClusterID, status.Level
 	return b, err
@@ -162,8 +162,8 @@ func hasPassword(address string) bool {
 	return set
 }
 
-// listenerURI combines the host of the HTTP API with the port of an AMQP listener.
-// If the HTTP API uses TLS, the listener must too, so that the password is not unexpectedly sent in cleartext.
+// listenerURI combines the host of the HTTP API with the port of an AMQP listener. If the HTTP API uses TLS, only a TLS listener qualifies.
+// This keeps the password from being sent in cleartext unexpectedly.
 func (b *broker) listenerURI() (string, error) {
 	api := &url.URL{Scheme: "http", Host: "localhost"}
 	if !b.API.IsLocal() {
@@ -195,7 +195,7 @@ func (b *broker) listenerURI() (string, error) {
 	return "", fmt.Errorf("%s reports no listener for %s; set its AMQP address with %s", b.title, protocols[0], b.flag)
 }
 
-// dial connects to a virtual host. The error is fatal unless the broker refused the login.
+// dial connects to a virtual host. All errors are fatal, except for a refused login.
 func (b *broker) dial(ctx context.Context, vhost string) (*amqpclient.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -203,7 +203,7 @@ func (b *broker) dial(ctx context.Context, vhost string) (*amqpclient.Conn, erro
 	if _, refused := errors.AsType[*amqpclient.Error](err); refused {
 		return nil, fmt.Errorf("%s refused the AMQP login: %w", b.title, err)
 	} else if err != nil {
-		// Use %v, so that a dial timeout is not mistaken for the command's timeout.
+		// Use %v instead of %w, so that a dial timeout is not mistaken for the command's timeout.
 		return nil, fatal{fmt.Errorf("cannot connect to %s at %s: %v; if that address is wrong, set %s", b.title, b.uri, err, b.flag)}
 	}
 	return conn, nil

@@ -11,7 +11,7 @@ import (
 
 const pollInterval = 250 * time.Millisecond
 
-// Result is the comparison at the end of a migration. Its counts include earlier runs with the same state file.
+// Result compares the source with Warren at the end of a migration. The counts include earlier runs with the same state file.
 type Result struct {
 	Moved       int64                    `json:"moved"`
 	Duplicates  int64                    `json:"duplicates"`
@@ -40,8 +40,8 @@ type QueueResult struct {
 	Duplicates int64  `json:"duplicates"`
 	Remaining  int64  `json:"remaining"`           // messages still at the source
 	InWarren   int64  `json:"in_warren"`           // ready messages
-	Missing    int64  `json:"missing,omitempty"`   // messages that were dropped, disappeared, or were skipped in a stream
-	Uncounted  bool   `json:"uncounted,omitempty"` // Remaining is only an estimate
+	Missing    int64  `json:"missing,omitempty"`   // messages dropped, vanished, or skipped in a stream queue
+	Uncounted  bool   `json:"uncounted,omitempty"` // true if Remaining is only an estimate
 	Note       string `json:"note,omitempty"`
 }
 
@@ -51,8 +51,8 @@ func (r *Result) OK() bool {
 		!slices.ContainsFunc(r.Queues, func(q QueueResult) bool { return q.Status != Complete })
 }
 
-// compare counts delayed messages first, then unacknowledged or pending ones, then ready ones. Messages change state in that same order, so
-// one that is released, requeued or dead-lettered during the comparison is caught by a later count.
+// compare counts messages in the order of their state changes: first delayed, then unacknowledged or pending, then ready. A message may be
+// released, requeued or dead-lettered during the comparison. With this order, a later count still includes that message.
 func (m *Migration) compare(ctx context.Context, result *Result) error {
 	if err := m.compareDelayed(ctx, result); err != nil {
 		return err

@@ -22,7 +22,7 @@ type file map[string]any
 // between the two clusters would then treat every message as a loop.
 var identityParameters = []string{"cluster_name", "internal_cluster_id", "imported_definition_hash_value"}
 
-// overwritten lists the sections of a definitions file whose entries replace existing objects when imported.
+// overwritten lists sections of a definitions file. Importing an entry from one of these sections replaces the existing object.
 var overwritten = []string{"vhosts", "users", "permissions", "topic_permissions", "global_parameters", "policies", "parameters"}
 
 func parseFile(text []byte) (file, error) {
@@ -51,21 +51,21 @@ func (f file) find(section, vhost, name string) spec.Object {
 	return nil
 }
 
-// keep filters a section down to the entries for which wanted returns true. It does not modify the original slice.
+// keep filters a section, keeping the entries accepted by the callback. It does not modify the original slice.
 func (f file) keep(section string, wanted func(spec.Object) bool) {
 	if list, ok := f[section].([]any); ok {
 		f[section] = slices.DeleteFunc(slices.Clone(list), func(e any) bool { return !wanted(spec.ObjectOf(e)) })
 	}
 }
 
-// entryID identifies an entry within one of the overwritten sections.
+// entryID identifies an entry within a section. It is used for the sections in the overwritten variable.
 type entryID struct{ vhost, name, qualifier string }
 
 func idOf(e spec.Object) entryID {
 	return entryID{e.String("vhost"), e.String("name") + e.String("user"), e.String("component") + e.String("exchange")}
 }
 
-// selectDefinitions returns the part of the source's definitions that belongs to the selected virtual hosts.
+// selectDefinitions returns the source's definitions for the selected virtual hosts.
 func (m *Migration) selectDefinitions() file {
 	f := maps.Clone(m.source.definitions)
 	vhost := m.cfg.VHost
@@ -89,8 +89,8 @@ func (m *Migration) selectDefinitions() file {
 	return f
 }
 
-// protectTarget removes entries that must not overwrite objects in Warren, and reports users that will be overwritten. Only the first run
-// of a migration overwrites objects. Later runs keep them, because the operator may have edited them since.
+// protectTarget removes the entries that must not overwrite objects in Warren. It also reports which users will be overwritten. Only the
+// first run of a migration overwrites objects, because the operator may edit them between runs.
 func (m *Migration) protectTarget(selected file) file {
 	f := maps.Clone(selected)
 	for _, section := range overwritten {

@@ -9,15 +9,15 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// DelayedMessages counts the messages that wait in a delayed message exchange of the source.
+// DelayedMessages counts the messages waiting in one delayed message exchange on the source broker.
 type DelayedMessages struct {
 	VHost    string `json:"vhost"`
 	Exchange string `json:"exchange"`
 	Messages int64  `json:"messages"`
-	Note     string `json:"note,omitempty"` // why the count may be too low
+	Note     string `json:"note,omitempty"` // explanation, if the count may be too low
 }
 
-// countDelayed returns an entry for each delayed message exchange that the source has now.
+// countDelayed returns the current count for each delayed message exchange on the source broker.
 func (m *Migration) countDelayed(ctx context.Context) (list []DelayedMessages, err error) {
 	var exchanges []struct{ VHost, Name, Type string }
 	if err := m.source.get(ctx, control.Path("exchanges")+"?columns=vhost,name,type&disable_stats=true", &exchanges); err != nil {
@@ -42,7 +42,7 @@ func (m *Migration) countDelayed(ctx context.Context) (list []DelayedMessages, e
 	return list, nil
 }
 
-// planDelayedMessages reports the exchanges that hold delayed messages, which cannot be read over AMQP.
+// planDelayedMessages reports the exchanges that hold delayed messages. Such messages cannot be read over AMQP.
 func (m *Migration) planDelayedMessages(ctx context.Context) error {
 	list, err := m.countDelayed(ctx)
 	for _, d := range list {
@@ -76,8 +76,8 @@ func (m *Migration) compareDelayed(ctx context.Context, result *Result) error {
 	return nil
 }
 
-// checkOtherNodes returns a note that lists the other source nodes on which no run has yet found the exchange empty. Each RabbitMQ node
-// must be checked separately, because it counts only the delayed messages that were published through it.
+// checkOtherNodes returns a note listing the other source nodes that still need a check. A node needs a check until some migration run
+// finds the exchange empty there. Each RabbitMQ node counts only the delayed messages published through that node.
 func (m *Migration) checkOtherNodes(ctx context.Context, d DelayedMessages) (note string, err error) {
 	var nodes []struct{ Name string }
 	if err := m.source.get(ctx, control.Path("nodes")+"?columns=name", &nodes); err != nil {

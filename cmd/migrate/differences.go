@@ -14,14 +14,14 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// olderThan reports whether the broker is RabbitMQ before major.minor. It returns false if the version is unparsable.
+// olderThan reports whether the broker runs a RabbitMQ version older than major.minor. It returns false if the version is unparsable.
 func (b *broker) olderThan(major, minor int) bool {
 	version := make([]int, 2)
 	_, err := fmt.Sscanf(b.overview.Version, "%d.%d", &version[0], &version[1])
 	return err == nil && !b.isWarren() && slices.Compare(version, []int{major, minor}) < 0
 }
 
-// describeDefinitions reports behavior differences that the import cannot warn about, because they depend on the source broker.
+// describeDefinitions reports the behavior differences that depend on the source broker. Warren's import cannot detect these differences.
 func (m *Migration) describeDefinitions(imported file, after *topology.Topology) {
 	for _, e := range imported.entries("parameters") {
 		m.describeLink(e)
@@ -83,8 +83,8 @@ func objectName(kind string, e spec.Object) string {
 	return fmt.Sprintf("%s %q in vhost %q", kind, e.String("name"), e.String("vhost"))
 }
 
-// describeLink reports how to switch a shovel or federation upstream to Warren without missing messages. A link that
-// reads from an exchange creates its own queue, so it misses everything published before its first start.
+// describeLink explains how to switch a shovel or federation upstream to Warren without losing messages. If the link reads from an
+// exchange, it creates its own queue on its first start. It therefore misses all earlier messages.
 func (m *Migration) describeLink(e spec.Object) {
 	const overlap = "wait until it runs in Warren and has caught up at the source, remove it at the source, and migrate again; " +
 		"messages from an exchange arrive twice while both run, but are lost if you stop the source's link first"
@@ -123,7 +123,7 @@ func (m *Migration) describeRouting(selected file) {
 	}
 }
 
-// pluginDifferences has the plugins whose settings or state are not part of the definitions.
+// pluginDifferences lists the plugins that keep settings or state outside the definitions.
 var pluginDifferences = map[string]string{
 	"rabbitmq_auth_backend_http":   externalLogins,
 	"rabbitmq_auth_backend_ldap":   externalLogins,
@@ -143,7 +143,7 @@ func (m *Migration) describePlugins(ctx context.Context) error {
 		return nil
 	}
 	var nodes []struct{ Applications []struct{ Name string } }
-	if err := m.source.get(ctx, control.Path("nodes")+"?columns=name,applications", &nodes); err != nil { // without "name", RabbitMQ may return [] instead of an object
+	if err := m.source.get(ctx, control.Path("nodes")+"?columns=name,applications", &nodes); err != nil { // without the "name" column, RabbitMQ may return [] instead of an object
 		return err
 	}
 	seen := make(map[string]bool)
@@ -186,7 +186,7 @@ func (m *Migration) describeClients(ctx context.Context) error {
 	return m.describePlugins(ctx)
 }
 
-// describeQueue reports what moving a queue's messages will do. existing is the queue in Warren before the import.
+// describeQueue reports the effects of moving a queue's messages. The last argument is the queue's state in Warren before the import.
 func (m *Migration) describeQueue(j *job, existing listedQueue) {
 	add := func(kind Kind, applies bool, text string) {
 		if applies {

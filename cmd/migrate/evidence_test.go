@@ -71,7 +71,7 @@ func TestQueueIsCompleteOnlyIfCountsProveIt(t *testing.T) {
 	}
 }
 
-// cannedSource serves responses by path. Health checks fail, as they do for a missing listener.
+// cannedSource returns a fake source broker with a fixed response for each path. Health checks fail, as if the listener were missing.
 func cannedSource(t *testing.T, responses map[string]string) *broker {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.Contains(r.URL.Path, "health") {

@@ -31,7 +31,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// startPair starts two clusters of one node each. A second Warren stands in for RabbitMQ.
+// startPair starts two single-node Warren clusters. The source cluster stands in for RabbitMQ.
 func startPair(t *testing.T) (source, target live.Node) {
 	logger := slog.New(slog.DiscardHandler)
 	settings := []control.Setting{{Key: "max_message_size", Value: "4KiB"}}
@@ -46,7 +46,7 @@ type side struct {
 	api   *control.Client // the control socket
 }
 
-// scene is the fixture of one test, which migrates its own virtual host.
+// scene is the fixture of one test. Each test migrates its own virtual host.
 type scene struct {
 	t              *testing.T
 	source, target side
@@ -108,7 +108,7 @@ func (s side) publish(exchange, key string, messages ...amqp.Publishing) {
 	}
 }
 
-// fill declares a queue from the JSON body of a PUT, and publishes the numbers from first up to end.
+// fill declares a queue and publishes one message for each number in [first, end). declaration is the JSON body of the PUT request.
 func (s side) fill(queue, declaration string, first, end int) {
 	s.t.Helper()
 	s.put(declaration, "queues", s.vhost, queue)
@@ -167,7 +167,7 @@ func (s *scene) prepare() *Migration {
 	return m
 }
 
-// migrate runs a migration to its end, and checks that it leaves no temporary object behind.
+// migrate runs a migration to completion and checks that no temporary objects remain.
 func (s *scene) migrate(wantOK bool) *Result {
 	s.t.Helper()
 	m := s.prepare()
@@ -200,8 +200,8 @@ func wantFinding(t *testing.T, p *Plan, kind Kind, object, text string) {
 	}
 }
 
-// interrupt runs a migration through a proxy in front of Warren. After the given number of bytes, the proxy
-// cuts the connection if crash is set, and otherwise cancels the migration.
+// interrupt runs a migration through a proxy in front of Warren, and stops it after the given number of bytes. If crash is set, the proxy
+// cuts the connection. Otherwise the migration is canceled.
 func (s *scene) interrupt(bytes int64, crash bool) error {
 	s.t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

@@ -13,16 +13,16 @@ import (
 const (
 	// leaderTimeout is how long a queue at the source may take to elect a leader and recover.
 	leaderTimeout = 30 * time.Second
-	// countTimeout is how long RabbitMQ waits for a leader's count before it reports the queue as empty.
+	// countTimeout is RabbitMQ's timeout for getting a message count from a queue's leader. On a timeout, RabbitMQ reports an empty queue.
 	countTimeout = 250 * time.Millisecond
-	// countAttempts limits the retries of a slow count, because network latency alone can exceed countTimeout.
+	// countAttempts limits the attempts in recountIfSlow. On a slow network, every attempt can exceed countTimeout.
 	countAttempts = 5
 )
 
 var errNoLeader = errors.New("it has no leader at the source, or is still recovering; start its RabbitMQ nodes and migrate again")
 
-// awaitLeader waits until the source can count a queue correctly. RabbitMQ reports a quorum queue or stream
-// without a leader as empty. While a quorum queue recovers, it reports old counts, and can deliver messages out of order.
+// awaitLeader waits until the source can report a queue's length correctly. RabbitMQ reports a leaderless quorum queue or stream as empty.
+// A recovering quorum queue reports old counts and can deliver messages out of order.
 func (v *mover) awaitLeader(ctx context.Context, j *job) error {
 	if (j.listed.Type != "quorum" && !j.isStream()) || v.source.isWarren() {
 		return nil
@@ -35,7 +35,7 @@ func (v *mover) awaitLeader(ctx context.Context, j *job) error {
 			j.problem = ""
 		}
 		switch {
-		case ready, err != nil && !hasStatus(err, http.StatusInternalServerError): // 500: a member's node has just stopped
+		case ready, err != nil && !hasStatus(err, http.StatusInternalServerError): // status 500 means that a queue member's node has just stopped
 			return err
 		case time.Now().After(deadline), !hasLeader && (failedBefore || v.leaderTimedOut):
 			v.leaderTimedOut = true
@@ -47,7 +47,7 @@ func (v *mover) awaitLeader(ctx context.Context, j *job) error {
 	}
 }
 
-// recountIfSlow repeats a count that was slow and returned 0, because RabbitMQ reports 0 if the leader does not respond in time.
+// recountIfSlow calls read again if a slow call returned 0. RabbitMQ reports 0 messages if the leader does not respond in time.
 func recountIfSlow(read func() (count, error)) (c count, err error) {
 	for range countAttempts {
 		began := time.Now()
@@ -63,11 +63,11 @@ type leaderCheck struct {
 	source *broker
 	queue  queueName
 	stream bool
-	// lastIndex is the index that the leader must apply. It is set once, because a busy leader never catches up with its newest index.
+	// lastIndex is the Raft index that the leader must apply. It is set only once, because a busy leader would never reach a moving target.
 	lastIndex float64
 }
 
-// ready reports whether the queue's leader and a majority of its members are running, and the queue has recovered.
+// ready reports whether the queue has recovered and has a running leader. A majority of the queue's members must be running too.
 func (c *leaderCheck) ready(ctx context.Context) (bool, error) {
 	var q struct {
 		State           string
@@ -78,22 +78,22 @@ func (c *leaderCheck) ready(ctx context.Context) (bool, error) {
 		return false, err
 	case q.Online != nil && len(q.Online) <= len(q.Members)/2: // RabbitMQ 3.10 does not report a lost majority in q.State
 		return false, nil
-	case c.stream, len(q.Online) < len(q.Members): // skip c.recovered, whose request RabbitMQ 4.2 would fail
+	case c.stream, len(q.Online) < len(q.Members): // skip c.recovered, because its request fails on RabbitMQ 4.2 in these cases
 		return true, nil
 	}
 	return c.recovered(ctx)
 }
 
-// recovered reports whether a leader has applied its log. It returns true if RabbitMQ is too old to expose this.
+// recovered reports whether the leader has applied its log. It also returns true if the RabbitMQ version does not report Raft indexes.
 func (c *leaderCheck) recovered(ctx context.Context) (bool, error) {
 	var members []struct {
 		State string `json:"Raft State"`
-		// The indexes of a member that is not running are empty strings.
+		// For a stopped member, RabbitMQ reports the indexes as empty strings.
 		LastIndex any `json:"Last Log Index"`
 		Applied   any `json:"Last Applied"`
 	}
 	err := c.source.get(ctx, control.Path("queues", "quorum", c.queue.vhost, c.queue.name, "status"), &members)
-	if hasStatus(err, http.StatusNotFound) || hasStatus(err, http.StatusBadRequest) { // 400 if a name contains a slash
+	if hasStatus(err, http.StatusNotFound) || hasStatus(err, http.StatusBadRequest) { // RabbitMQ returns 400 if a name contains a slash
 		return true, nil
 	} else if err != nil {
 		return false, err

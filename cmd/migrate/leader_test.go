@@ -16,7 +16,7 @@ import (
 
 const allOnline = `{"state":"running","members":["a","b"],"online":["a","b"]}`
 
-// poll holds RabbitMQ's responses to one check. A number stands for an error status, and "" for a request that must not be made.
+// poll holds RabbitMQ's responses to one check. A number is an HTTP error status. An empty string means that no request is expected.
 type poll struct{ queue, raft string }
 
 func scriptedSource(t *testing.T, polls ...poll) *broker {
@@ -74,7 +74,7 @@ func TestAQueueIsCountedOnlyWithALeader(t *testing.T) {
 	down, leaderless, idle := poll{`{"state":"down"}`, ""}, raftState("pre_vote", 7, 7), raftState("leader", 8, 8)
 	for name, c := range map[string]struct {
 		kind     string
-		timedOut bool   // the wait for another queue's leader has timed out
+		timedOut bool   // whether the wait for another queue's leader has already timed out
 		problem  string // the problem already recorded for this queue
 		polls    []poll
 		want     string // expected text in the error; "" means no error

@@ -12,15 +12,15 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// ledger holds a Warren queue's counters of received and dropped messages.
-// Unlike the queue length, they do not depend on consumers or dead-lettering.
+// ledger holds a Warren queue's counters of received and dropped messages. Unlike the queue length, the counters do not decrease when
+// messages are consumed or dead-lettered.
 type ledger struct {
 	Stored      int64            `json:"stored"`
 	Discarded   map[string]int64 `json:"discarded"`
 	DeadLetters map[string]int64 `json:"dead_letters"`
 }
 
-// ledger fetches a queue's ledger. It returns nil if the cluster does not keep ledgers yet.
+// ledger fetches a queue's message counters. It returns nil if the cluster does not keep these counters yet.
 func (b *broker) ledger(ctx context.Context, name queueName) (*ledger, error) {
 	if b.level < level.Fourth {
 		return nil, nil
@@ -40,7 +40,8 @@ func (b *broker) ledger(ctx context.Context, name queueName) (*ledger, error) {
 	return q.Ledger, nil
 }
 
-// setBaseline records Warren's counts before a pass. It keeps the old baseline while previously moved messages are unverified.
+// setBaseline records Warren's message counts before a pass. It keeps the old baseline if messages from an earlier pass are still
+// unverified.
 func (v *mover) setBaseline(ctx context.Context, j *job) (err error) {
 	if j.Unchecked {
 		return nil
@@ -57,7 +58,7 @@ func (v *mover) setBaseline(ctx context.Context, j *job) (err error) {
 
 func (j *job) hasLedgers() bool { return j.Ledger != nil && j.targetLedger != nil }
 
-// surplus returns the number of messages that arrived in Warren minus the number moved. Negative means missing.
+// surplus returns the number of messages received by Warren minus the number moved. A negative result means that messages are missing.
 func (j *job) surplus() int64 {
 	if j.hasLedgers() {
 		return j.targetLedger.Stored - j.Ledger.Stored - j.Moved - j.Duplicates
@@ -65,8 +66,8 @@ func (j *job) surplus() int64 {
 	return j.target.messages - j.Before - j.Moved - j.Duplicates
 }
 
-// dropped describes the messages that Warren has dropped from the queue since the baseline, by reason.
-// The lost count excludes messages that consumers rejected or that would also have expired at the source.
+// dropped describes Warren's drops from the queue since the baseline, grouped by reason. A dropped message does not count as lost if a
+// consumer rejected it, or if it would also have expired at the source.
 func (j *job) dropped() (reasons string, lost int64) {
 	if !j.hasLedgers() {
 		return "", 0

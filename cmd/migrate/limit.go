@@ -80,14 +80,14 @@ func (m *Migration) planLimits(ctx context.Context) (map[queueName]*policy, erro
 			continue
 		}
 		definition := make(map[string]any)
-		maps.Copy(definition, replaced.Definition) // keep the settings of the policy that the temporary one overrides
+		maps.Copy(definition, replaced.Definition) // the temporary policy overrides the existing policy, so copy the existing settings
 		definition["delivery-limit"] = raisedLimit
 		raises[q] = &policy{q.vhost, m.temporaryNameFor(q), "^" + regexp.QuoteMeta(q.name) + "$", "quorum_queues", replaced.Priority + 1, definition, route}
 	}
 	return raises, nil
 }
 
-// raiseLimit raises the source queue's delivery limit, so that the migration's requeues cannot drop a message.
+// raiseLimit raises the source queue's delivery limit. Otherwise the source could drop messages requeued by the migration.
 func (m *Migration) raiseLimit(ctx context.Context, j *job) error {
 	if j.raise == nil {
 		return nil
@@ -108,8 +108,8 @@ func (m *Migration) raiseLimit(ctx context.Context, j *job) error {
 	return nil
 }
 
-// restoreLimit removes the temporary policy once the queue is empty. Removing it earlier could drop messages whose delivery counts are
-// already above the original limit.
+// restoreLimit removes the temporary policy once the queue is empty. Remaining messages may already exceed the original delivery limit, so
+// an earlier removal could drop them.
 func (m *Migration) restoreLimit(ctx context.Context, j *job) error {
 	if !j.Raised || j.source.messages > 0 {
 		return nil

@@ -10,8 +10,9 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// findListeners fills in the listeners that RabbitMQ's overview omits if statistics are off. A failed listener health
-// check lists the node's protocols or ports, but does not pair them, so only standard ports are recognized.
+// findListeners discovers the listeners if RabbitMQ's overview omits them, which happens with statistics disabled. It reads the node's
+// protocols and ports from failed listener health checks. The checks do not pair protocols with ports, so only standard ports are
+// recognized.
 func (b *broker) findListeners(ctx context.Context) error {
 	var active struct {
 		Protocols []string
@@ -22,7 +23,7 @@ func (b *broker) findListeners(ctx context.Context) error {
 		if refusal, refused := errors.AsType[*control.Refusal](err); refused && refusal.Code == http.StatusServiceUnavailable && json.Valid(refusal.Body) {
 			err = json.Unmarshal(refusal.Body, &active)
 		} else if refused {
-			return nil // an old RabbitMQ or a proxy refused the check; the operator must give the address
+			return nil // an old RabbitMQ or a proxy refused the check, so the operator must specify the AMQP address
 		}
 		if err != nil {
 			return b.readError(err)

@@ -1,8 +1,8 @@
-// Package migrate moves the definitions and messages of a running RabbitMQ cluster to Warren.
+// Package migrate moves the definitions and messages of a running RabbitMQ cluster (the source) to Warren.
 //
-// It is a client of both brokers. Prepare reads them and reports what will behave differently. Run imports the
-// definitions, moves each queue's messages over AMQP, and compares the counts. A message is acknowledged at the
-// source only after Warren has confirmed it, so an interruption can duplicate messages but cannot lose them.
+// The package is a client of both brokers. Prepare inspects the brokers and reports differences in behavior. Run imports the definitions,
+// moves each queue's messages over AMQP, and compares the message counts. A message is acknowledged at the source only after Warren has
+// confirmed it. An interruption can therefore duplicate messages but cannot lose them.
 package migrate
 
 import (
@@ -21,10 +21,10 @@ import (
 )
 
 const (
-	// rounds limits how many times the queues are emptied. Later rounds pick up messages that arrived in the meantime,
-	// and the limit ends the migration even if a publisher never stops.
+	// rounds is the maximum number of times that each source queue is drained. Later rounds pick up newly arrived messages. The limit
+	// ensures that the migration ends even if a publisher never stops.
 	rounds = 3
-	// cleanupTimeout bounds the removal of temporary objects, which also happens after an interruption.
+	// cleanupTimeout is the time limit for removing temporary objects. The cleanup runs even after an interruption.
 	cleanupTimeout = 15 * time.Second
 )
 
@@ -32,7 +32,7 @@ const (
 type Endpoint struct {
 	API            *control.Client
 	User, Password string      // HTTP API credentials; empty for the control socket
-	AMQP           string      // an AMQP URI; if empty, the broker's listeners are used
+	AMQP           string      // AMQP URI; if empty, it is derived from the broker's listeners
 	TLS            *tls.Config // for AMQP
 }
 
@@ -42,15 +42,16 @@ type Config struct {
 	StateFile      string
 
 	VHost           string         // the only virtual host to migrate; "" for all
-	Queues          *regexp.Regexp // the queues whose messages are moved; nil for all
+	Queues          *regexp.Regexp // selects the queues whose messages are moved; nil selects all queues
 	SkipDefinitions bool
 	SkipMessages    bool
-	Parallel        int // queues that are moved at the same time; at least 1
-	// IgnoreDeliveryLimit moves a queue even if another interruption could push messages past the source's delivery limit.
+	Parallel        int // number of queues moved concurrently; at least 1
+	// IgnoreDeliveryLimit moves a queue even if its messages are close to the source's delivery limit. Another interruption could drop
+	// them.
 	IgnoreDeliveryLimit bool
-	// NoAMQP10 reads each message once, over AMQP 0-9-1. That is faster, but the source converts AMQP 1.0 messages.
+	// NoAMQP10 reads each message only once, over AMQP 0-9-1. That is faster, but AMQP 1.0 messages can lose fields in the conversion.
 	NoAMQP10 bool
-	// AcceptMissing reports undelivered stream offsets and messages that are missing in Warren without failing.
+	// AcceptMissing lets a migration succeed despite undelivered stream offsets or messages missing in Warren. Both are still reported.
 	AcceptMissing bool
 }
 
@@ -67,10 +68,10 @@ type Migration struct {
 
 	state        *state
 	moved, total atomic.Int64
-	blocked      sync.Map // maps a *job to the reason why Warren blocks its messages
+	blocked      sync.Map // maps each blocked *job to Warren's reason for blocking it
 }
 
-// Prepare reads both brokers and the state file, and fills in the Plan. It changes nothing.
+// Prepare inspects both brokers and the state file, and fills in the Plan. It changes nothing.
 func Prepare(ctx context.Context, cfg Config) (*Migration, error) {
 	m := &Migration{cfg: cfg}
 	var err error
@@ -100,7 +101,7 @@ func Prepare(ctx context.Context, cfg Config) (*Migration, error) {
 // Progress describes the current run.
 type Progress struct {
 	Moved, Total  int64  // Total is 0 until the queues are counted
-	Blocked       bool   // Warren has a resource alarm or a full quota
+	Blocked       bool   // whether Warren is blocking publishes because of a resource alarm or an exhausted quota
 	BlockedReason string // as Warren reports it
 }
 
@@ -114,8 +115,8 @@ func (m *Migration) Progress() Progress {
 	return p
 }
 
-// Run carries out the migration. Canceling ctx stops it without causing duplicates.
-// After an error, a new migration with the same state file continues where this one stopped.
+// Run performs the migration. Canceling ctx stops the migration without causing duplicates. To resume after an error, start a new migration
+// with the same state file.
 func (m *Migration) Run(ctx context.Context) (result *Result, err error) {
 	if m.state, err = openState(m.cfg.StateFile, m.header); err != nil {
 		return nil, err
@@ -135,7 +136,7 @@ func (m *Migration) Run(ctx context.Context) (result *Result, err error) {
 		if j.record, err = m.state.load(j.queueName); err != nil {
 			return nil, err
 		}
-		if !m.isSampled(j) && j.Pass == nil { // a sampled count, or one after an interrupted pass, may include moved messages
+		if !m.isSampled(j) && j.Pass == nil { // if the count is sampled or a pass was interrupted, the count may include moved messages
 			j.expected = expectation{messages: j.Moved + j.listed.totals.all(), shared: j.listed.totals.Unacked.n > 0}
 		}
 	}
@@ -151,7 +152,7 @@ func (m *Migration) Run(ctx context.Context) (result *Result, err error) {
 	return result, nil
 }
 
-// moveAll alternates between counting all queues and emptying those that have messages. It ends with a count.
+// moveAll repeatedly counts the messages in all queues and drains the non-empty queues. The last step is always a count.
 func (m *Migration) moveAll(ctx context.Context) error {
 	reachable := slices.DeleteFunc(slices.Clone(m.jobs), func(j *job) bool { return j.problem != "" })
 	if len(reachable) > 0 {
@@ -178,12 +179,12 @@ func (m *Migration) moveAll(ctx context.Context) error {
 	}
 }
 
-// fatal marks an error that stops the whole migration. Any other error of a job stops only its queue.
+// fatal marks an error that stops the whole migration. Other errors stop only the affected queue.
 type fatal struct{ error }
 
 func (f fatal) Unwrap() error { return f.error }
 
-// each runs a step for every job, on Config.Parallel pairs of connections.
+// each calls step for every job. It uses Config.Parallel workers, each with its own connections to the two brokers.
 func (m *Migration) each(ctx context.Context, jobs []*job, step func(*mover, context.Context, *job) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)

@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	// window limits the unacknowledged messages per queue, and therefore the duplicates that one interruption can
-	// cause.
+	// window is the maximum number of unacknowledged messages per queue. It also limits the duplicates caused by one interruption.
 	window = 1000
-	// stopTimeout bounds the wait for confirms after an interruption, and for a killed run's consumer to disappear.
+	// stopTimeout limits the wait for confirms after an interruption. It also limits the wait for the source to drop a killed run's
+	// consumer.
 	stopTimeout = 30 * time.Second
-	// refusalTimeout is how long Warren may nack or return a queue's messages before the migration skips the queue.
+	// refusalTimeout is the time after which a queue is skipped if Warren keeps nacking or returning its messages.
 	refusalTimeout = 30 * time.Second
 
 	deliveryLimitProblem = "an interruption could exceed its delivery limit at the source, which then drops or dead-letters messages; " +
@@ -39,7 +39,7 @@ var (
 		`turn that off with an operator policy that sets "message-deduplication" to false, migrate again, and then clear the policy`)
 )
 
-// job is the migration of one queue. One goroutine uses it at a time.
+// job is the migration of one queue. It is not safe for concurrent use.
 type job struct {
 	queueName
 	record
@@ -47,19 +47,19 @@ type job struct {
 	atSource, atTarget queue.Settings
 	expected           expectation
 	acceptMissing      bool
-	raise              *policy // policy that raises the source queue's delivery limit, if possible
+	raise              *policy // policy for raising the source queue's delivery limit; nil if not applicable
 
-	problem        string // why its messages cannot be moved
-	counted        bool   // the source and target counts are up to date
+	problem        string // reason why the queue's messages cannot be moved
+	counted        bool   // whether the source and target message counts are up to date
 	source, target count
-	deleted        bool    // the source no longer has the queue
-	lastOffset     int64   // a stream's last offset at the latest count
-	streamLength   int64   // according to the source's latest sample
-	targetLedger   *ledger // Warren's ledger at the latest count, if record.Ledger is set
+	deleted        bool    // whether the queue has been deleted at the source
+	lastOffset     int64   // last offset of a stream, as of the latest count
+	streamLength   int64   // length of a stream, according to the source's latest statistics
+	targetLedger   *ledger // Warren's message counters as of the latest count; valid if record.Ledger is set
 	freeBytes      *int64  // bytes left under the queue's length limit in Warren; nil until the first pass
 }
 
-// count holds a queue's numbers of ready messages and consumers. For a stream, it counts the messages not yet copied.
+// count holds a queue's ready message count and consumer count. For a stream, the message count covers only uncopied messages.
 type count struct{ messages, consumers int64 }
 
 func (j *job) isStream() bool { return j.listed.Type == "stream" }
@@ -78,7 +78,7 @@ type mover struct {
 	vhost    string
 	from, to *amqpclient.Conn
 
-	leaderTimedOut bool // a wait for a leader has timed out, so do not wait again for other queues
+	leaderTimedOut bool // set once a wait for a leader has timed out; later queues then skip the wait
 }
 
 func (v *mover) connect(ctx context.Context, vhost string) (err error) {
@@ -97,13 +97,13 @@ func (v *mover) connect(ctx context.Context, vhost string) (err error) {
 func (v *mover) disconnect() {
 	for _, conn := range []*amqpclient.Conn{v.from, v.to} {
 		if conn != nil {
-			_ = conn.Close() // each pass has already closed its channels and checked the result
+			_ = conn.Close() // ignore the error, because each pass has already checked the close of its channels
 		}
 	}
 	v.from, v.to = nil, nil
 }
 
-// lost returns an error if a connection failed for a reason that is not specific to one queue.
+// lost returns an error if a connection has failed, unless the failure is specific to one queue.
 func (v *mover) lost() error {
 	for title, conn := range map[string]*amqpclient.Conn{v.source.title: v.from, v.target.title: v.to} {
 		if conn == nil || conn.Err() == nil {
@@ -116,8 +116,8 @@ func (v *mover) lost() error {
 	return nil
 }
 
-// checkDistinct checks that the two AMQP addresses lead to different clusters, so that messages are not moved in a loop. A source in a
-// container or behind a proxy reports its internal AMQP port, and from this machine that port may lead to Warren instead.
+// checkDistinct checks that the two AMQP addresses lead to different clusters. Otherwise messages would be moved in a loop. This can happen
+// if the source runs in a container or behind a proxy. It then reports its internal AMQP port, which on this machine may be Warren's port.
 func (v *mover) checkDistinct(ctx context.Context, _ *job) error {
 	probe := v.temporaryName() + ".probe"
 	_, err := forward.Call[*wire.QueueDeclareOk](ctx, v.to, &wire.QueueDeclare{Queue: probe, Exclusive: true})
@@ -168,13 +168,13 @@ func countQueue(ctx context.Context, conn *amqpclient.Conn, name string) (count,
 	return count{int64(ok.MessageCount), int64(ok.ConsumerCount)}, nil
 }
 
-// survey counts a queue, and accounts for a pass that did not end cleanly.
+// survey counts a queue's messages. If the last pass was interrupted, it also records that pass's outcome.
 func (v *mover) survey(ctx context.Context, j *job) error {
 	if err := v.count(ctx, j); err != nil {
 		return err
 	}
 	if p := j.Pass; p != nil {
-		// Wait until the source notices that the interrupted run's consumer is gone. Only then does it requeue the messages in flight.
+		// Wait for the source to drop the consumer of the interrupted run. Only then does the source requeue the in-flight messages.
 		for deadline := time.Now().Add(stopTimeout); !j.isStream() && j.source.consumers > p.SourceConsumers && time.Now().Before(deadline); {
 			if err := cmp.Or(pause(ctx, pollInterval), v.count(ctx, j)); err != nil {
 				return err
@@ -191,15 +191,15 @@ func (v *mover) survey(ctx context.Context, j *job) error {
 	return cmp.Or(v.deleteExchange(ctx, j), v.restoreLimit(ctx, j))
 }
 
-// closeInterruptedPass assumes that every message that left the source was moved. The final comparison then reports
-// extra messages in Warren as duplicates, and missing ones as a mismatch.
+// closeInterruptedPass estimates the progress of an interrupted pass. It assumes that all messages gone from the source were moved. The
+// final comparison then reports extra messages in Warren as duplicates, and missing messages as a mismatch.
 func (j *job) closeInterruptedPass() {
 	taken := j.Pass.Source - j.source.messages
 	switch {
 	case j.isStream():
 		taken = 0 // the stream is copied again from its last saved offset
 	case j.hasLedgers() && (j.Pass.SourceConsumers > 0 || j.drainsItself()):
-		taken = min(taken, j.surplus()) // count only what reached Warren; the rest was consumed or expired
+		taken = min(taken, j.surplus()) // count only the messages that reached Warren; the others were consumed or have expired
 	case j.Pass.SourceConsumers > 0:
 		taken = min(taken, j.target.messages-j.Pass.Target) // the other consumers took the rest
 	}
@@ -208,7 +208,7 @@ func (j *job) closeInterruptedPass() {
 	j.Pass, j.Interrupted = nil, true
 }
 
-// exchange returns the name of the temporary fanout exchange used to publish messages with their original routing keys.
+// exchange returns the name of the job's temporary fanout exchange. Publishing through it preserves the original routing keys.
 func (v *mover) exchange(j *job) string { return v.temporaryNameFor(j.queueName) }
 
 func (v *mover) declareExchange(ctx context.Context, j *job) error {
@@ -239,7 +239,7 @@ func (v *mover) deleteExchange(ctx context.Context, j *job) error {
 	return v.state.save(j)
 }
 
-// move moves the messages that a queue has now. A stream is copied in several passes, each of which saves its offset.
+// move moves a queue's current messages. It copies a stream in several passes and saves the offset after each pass.
 func (v *mover) move(ctx context.Context, j *job) (err error) {
 	if err := v.count(ctx, j); err != nil || j.source.messages == 0 {
 		return err
@@ -266,8 +266,8 @@ func (v *mover) move(ctx context.Context, j *job) (err error) {
 	}
 }
 
-// room returns how many messages a pass may move, or 0 for no limit. It keeps the queue in Warren within its
-// length limit, so that the queue does not drop its oldest messages.
+// room returns the maximum number of messages for the next pass, or 0 for no limit. More messages would exceed the Warren queue's length
+// limit, and the queue would drop its oldest messages.
 func (v *mover) room(ctx context.Context, j *job) (messages int64, err error) {
 	s := &j.atTarget
 	if j.freeBytes == nil {
@@ -295,8 +295,8 @@ func (v *mover) room(ctx context.Context, j *job) (messages int64, err error) {
 // targetDropsDuplicates reports whether a node of the target may apply deduplication to migrated messages.
 func (m *Migration) targetDropsDuplicates() bool { return m.target.level < level.Fourth }
 
-// checkDeduplication rejects a target queue with deduplication enabled, because such a queue confirms messages that
-// it drops. The check queries Warren instead of using the plan, since a policy may have changed in the meantime.
+// checkDeduplication rejects a target queue with deduplication enabled, because such a queue can drop a message and still confirm it. The
+// check queries Warren, because a policy may have changed since the plan was made.
 func (v *mover) checkDeduplication(ctx context.Context, j *job) error {
 	if !v.targetDropsDuplicates() {
 		return nil
@@ -328,8 +328,9 @@ func (v *mover) admit(j *job, m *forward.Message) error {
 	return nil
 }
 
-// checkProperties rejects properties that cannot be decoded. Other checks can be left to Warren, because it confirms all earlier messages
-// before it rejects one. Older Warren releases may not send those confirms, so their common checks are also made here.
+// checkProperties rejects properties that cannot be decoded. It leaves other checks to Warren, which confirms all earlier messages before
+// rejecting a message. Older Warren releases may omit those confirms. For such a target, checkProperties also performs the common checks
+// itself.
 func (v *mover) checkProperties(m *forward.Message) error {
 	view, err := message.Parse(m.Properties)
 	if err != nil || v.target.level >= level.Fourth {
@@ -345,7 +346,7 @@ func refusedMessage(cause error) error {
 	return fmt.Errorf("its next message is refused by Warren (%w); remove the cause or the message, and migrate again", cause)
 }
 
-// refusalIn returns the error with which Warren refused a publish, or nil if a pass failed for another reason.
+// refusalIn extracts Warren's refusal of a publish from err. It returns nil if the pass failed for another reason.
 func refusalIn(err error, source *gate) error {
 	e, closed := errors.AsType[*amqpclient.Error](err)
 	if !closed || e.Code == wire.ConnectionForced || source.failed.Load() {
@@ -354,7 +355,8 @@ func refusalIn(err error, source *gate) error {
 	return refusedMessage(e)
 }
 
-// runPass forwards messages once. The state file shows the pass as open until its outcome is certain.
+// runPass runs one pass, which forwards messages from the source to Warren. The state file marks the pass as open until its outcome is
+// certain.
 func (v *mover) runPass(ctx context.Context, j *job) error {
 	if err := v.checkDeduplication(ctx, j); err != nil {
 		return err
@@ -421,7 +423,7 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 				refusal = fmt.Errorf("Warren does not accept its messages: %s", s.Reason) //lint:ignore ST1005 Warren is a name
 				stop()
 			case j.isStream() && source.stream.progress.NextOffset > j.lastOffset, !j.isStream() && s.Forwarded >= j.source.messages:
-				stop() // ending the pass with the Limit option instead could requeue messages
+				stop() // do not use the Limit option for this, because it could requeue messages
 			}
 		},
 	})
@@ -437,7 +439,7 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 	return cmp.Or(v.state.save(j), refused, refusal, source.refusal)
 }
 
-// closePass records a pass whose acknowledgements have all reached the source.
+// closePass records a completed pass. All acknowledgements must have reached the source.
 func (j *job) closePass(stats forward.Stats, source *gate) {
 	if j.isStream() {
 		p := source.stream.progress

@@ -24,11 +24,11 @@ type Plan struct {
 	Source      string         `json:"source"` // product and version
 	SourceAMQP  string         `json:"source_amqp,omitempty"`
 	TargetAMQP  string         `json:"target_amqp,omitempty"`
-	Resumed     bool           `json:"resumed"`     // an earlier run has imported the definitions
-	Definitions map[string]int `json:"definitions"` // entries to import, by section
+	Resumed     bool           `json:"resumed"`     // whether an earlier run has imported the definitions
+	Definitions map[string]int `json:"definitions"` // number of entries to import, by section
 	Queues      int            `json:"queues"`
-	Messages    int64          `json:"messages"`            // according to the source's statistics
-	Uncounted   int            `json:"uncounted,omitempty"` // queues whose length the source does not report
+	Messages    int64          `json:"messages"`            // number of messages, according to the source's statistics
+	Uncounted   int            `json:"uncounted,omitempty"` // number of queues with no reported length
 	Findings    []Finding      `json:"findings"`
 
 	findingAt map[[2]string]int
@@ -44,7 +44,7 @@ const (
 	Differs     Kind = "differs"      // something that will behave differently
 )
 
-// Finding reports one problem or behavior difference, and the objects that it affects.
+// Finding describes one problem or behavior difference and lists the affected objects.
 type Finding struct {
 	Kind    Kind     `json:"kind"`
 	Text    string   `json:"text"`
@@ -117,7 +117,7 @@ func (m *Migration) plan(ctx context.Context) (err error) {
 	return m.planDelayedMessages(ctx)
 }
 
-// planQueues creates a job per selected queue. `before` is the source's topology, and `after` is Warren's post-import.
+// planQueues creates a job for each selected queue. It takes the source's topology and Warren's expected topology after the import.
 func (m *Migration) planQueues(ctx context.Context, before, after *topology.Topology) error {
 	queues, err := m.sourceQueues(ctx)
 	if err != nil {
@@ -192,7 +192,8 @@ func (m *Migration) selects(q listedQueue) bool {
 	return (m.cfg.VHost == "" || q.VHost == m.cfg.VHost) && (m.cfg.Queues == nil || m.cfg.Queues.MatchString(q.Name))
 }
 
-// checkAccess logs in to a source virtual host. The returned function gives the reason a queue is unreadable, or "".
+// checkAccess logs in to a virtual host at the source. The returned function explains why a queue is unreadable, or returns "" if it is
+// readable.
 func (m *Migration) checkAccess(ctx context.Context, vhost string) (func(queue string) string, error) {
 	user := m.source.uri.User()
 	granted := m.source.definitions.find("permissions", vhost, user)
@@ -216,7 +217,7 @@ func (m *Migration) checkAccess(ctx context.Context, vhost string) (func(queue s
 	}
 	readable, err := pattern.Compile(cmp.Or(granted.String("read"), "^$"))
 	return func(queue string) string {
-		if granted == nil || err != nil || readable.Match(queue) { // if unsure, assume access; the source checks it on the actual read
+		if granted == nil || err != nil || readable.Match(queue) { // if in doubt, assume read permission; the source enforces permissions anyway
 			return ""
 		}
 		return fmt.Sprintf("user %q may not read it; run this at the source: %s", user, remedy)
@@ -227,8 +228,8 @@ func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''
 
 var maxMessageSizeSetting = regexp.MustCompile(`\{max_message_size,<<"([^"]+)">>\}`)
 
-// readMaxMessageSize returns Warren's max_message_size. If the node does not report it, the result is
-// wire.BodySizeMax, and rejecting oversized messages is left to the node.
+// readMaxMessageSize returns Warren's max_message_size, or wire.BodySizeMax if the node does not report the setting. The node still rejects
+// oversized messages in that case.
 func (m *Migration) readMaxMessageSize(ctx context.Context) (uint64, error) {
 	text, err := m.target.API.Read(ctx, control.Path("config", "effective"))
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cmd/migrate/internal/dualread"
 )
 
-// sourceDeliveryLimit returns the delivery limit that applies to the migration's requeues. It is negative if none does.
+// sourceDeliveryLimit returns the delivery limit for messages requeued by the migration. A negative result means no limit.
 func (m *Migration) sourceDeliveryLimit(j *job) int64 {
 	limited := j.listed.Type == "quorum" && j.raise == nil && j.atSource.DeliveryLimit.Set
 	if !limited || (m.source.isWarren() && m.source.level >= level.Fourth) {
@@ -19,7 +19,7 @@ func (m *Migration) sourceDeliveryLimit(j *job) int64 {
 	return j.atSource.DeliveryLimit.N
 }
 
-// conversion says why a queue's AMQP 1.0 messages cannot be kept intact, or returns "".
+// conversion returns the reason why a queue's AMQP 1.0 messages must be converted, or "" if they stay intact.
 func (m *Migration) conversion(j *job) string {
 	var reason string
 	switch {
@@ -73,7 +73,7 @@ func (v *mover) newReader(j *job, plain forward.OpenSource) reader {
 	return reader{q.Open, q}
 }
 
-// busy reports whether the reader may hold messages that it has not delivered.
+// busy reports whether the reader may still hold undelivered messages.
 func (r reader) busy() bool { return r.queue != nil && !r.queue.Idle() }
 
 func (v *mover) dualConfig(j *job) dualread.Config {
@@ -85,8 +85,8 @@ func (v *mover) dualConfig(j *job) dualread.Config {
 	}
 }
 
-// lastOffset10 finds the end of a stream over AMQP 1.0, after an unconvertible message made RabbitMQ close the 0-9-1
-// connection.
+// lastOffset10 finds the end of a stream over AMQP 1.0. It is the fallback if RabbitMQ closes the 0-9-1 connection on an unconvertible
+// message.
 func (v *mover) lastOffset10(ctx context.Context, j *job) (int64, error) {
 	v.disconnect()
 	if err := v.connect(ctx, j.vhost); err != nil {

@@ -11,7 +11,7 @@ import (
 // backlog is the size of the messages to move.
 type backlog struct {
 	bytes   int64
-	partial bool // the source does not report the size of some queues
+	partial bool // set if the source did not report the size of every queue
 }
 
 func (b backlog) with(j *job) backlog {
@@ -19,7 +19,7 @@ func (b backlog) with(j *job) backlog {
 	return backlog{b.bytes + q.ReadyBytes, b.partial || j.isStream() || (q.Messages > 0 && q.ReadyBytes == 0)}
 }
 
-// planQuotas reports the storage quotas that could block the migration. `existing` holds the queues already in Warren.
+// planQuotas reports the storage quotas that could block the migration. It takes the queues already in Warren into account.
 func (m *Migration) planQuotas(ctx context.Context, after *topology.Topology, existing []listedQueue) error {
 	var all backlog
 	needed, used := make(map[string]backlog), make(map[string]int64)

@@ -14,7 +14,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// rescuer saves a message to a file if one more requeue would drop it. The file is kept until Warren confirms the message.
+// rescuer saves a message to a file if the source would drop the message on the next requeue. The file is kept until Warren confirms the
+// message.
 type rescuer struct {
 	forward.Source
 	dir   string

@@ -15,11 +15,11 @@ const (
 	offsetHeader   = "x-migrated-offset"
 )
 
-// rewriter addresses messages to one queue in Warren, and to no other.
+// rewriter readdresses each message so that it reaches exactly one queue in Warren.
 //
-// The original exchange would route a message to all its queues again. The default exchange would replace the
-// routing key, which consumers and dead-letter exchanges depend on, and would follow the CC header. So a message goes
-// through a fanout exchange that is bound only to its queue, unless the default exchange reproduces it exactly.
+// The original exchange would route the message to all bound queues again. The default exchange would honor the CC header and would need a
+// new routing key. Consumers and dead-letter exchanges depend on the original key. So the message goes through a fanout exchange bound only
+// to the target queue. The default exchange is used only if it leaves the message unchanged.
 type rewriter struct {
 	queue, exchange string
 	stream          bool
@@ -41,7 +41,7 @@ func (r *rewriter) rewrite(m *forward.Message) error {
 	if err != nil {
 		return err
 	}
-	if m.Redelivered { // the source added the delivery count headers; Warren's count restarts at zero
+	if m.Redelivered { // these delivery count headers come from the source, and Warren counts from zero again
 		p.DropHeader("x-delivery-count")
 		p.DropHeader("x-acquired-count")
 	}

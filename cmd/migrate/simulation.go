@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// simulation is an in-memory stand-in for a cluster's definitions. Running the real import against it gives
-// the real errors and warnings, and the effective settings of each queue, without changing a broker.
+// simulation is an in-memory stand-in for a cluster's definitions. The real import code runs against it without changing any broker. This
+// yields the import's errors and warnings, and each queue's effective settings.
 type simulation struct {
 	mu       sync.RWMutex
 	topology *topology.Topology
@@ -62,7 +62,7 @@ func (s *simulation) PutUser(_ context.Context, u auth.User) error {
 	return nil
 }
 
-// The simulation need not store permissions or limits, because the import reads them back only to skip unchanged entries.
+// The simulation does not store permissions or limits. The import reads them only as an optimization, to skip unchanged entries.
 
 func (*simulation) Permissions() []auth.Permission                                 { return nil }
 func (*simulation) TopicPermissions() []auth.TopicPermission                       { return nil }

@@ -19,17 +19,17 @@ const (
 	// streamPass is the number of stream messages copied between offset checkpoints. It limits the duplicates after an
 	// interruption.
 	streamPass = 10_000
-	// emptyStreamTimeout is how long to wait for a message from a stream that the statistics report as empty.
+	// emptyStreamTimeout is how long to wait for a message if the statistics show a stream as empty.
 	emptyStreamTimeout = time.Second
 )
 
-// ackBatch is the number of acknowledgements sent together. Once 32 commands are pending for a quorum queue, a
-// RabbitMQ channel buffers acknowledgements, and loses them if the channel closes. That would duplicate messages
-// even after a clean stop. Batching keeps a full window of acknowledgements below 32 commands.
+// ackBatch is the number of acknowledgements sent together. A RabbitMQ channel buffers acknowledgements once 32 commands are pending for a
+// quorum queue. Closing the channel loses that buffer, which would duplicate messages even after a clean stop. With batching, a full window
+// of acknowledgements takes fewer than 32 commands.
 const ackBatch = window / 16
 
-// gate ends a pass cleanly at the first message that must not be sent. That message and all later
-// ones are requeued when the source closes. Read the gate's fields only after the pass has ended.
+// gate wraps a source and ends the pass cleanly at the first message that must not be forwarded. Closing the source requeues that message
+// and all later messages. Read the gate's fields only after the pass has ended.
 type gate struct {
 	forward.Source
 	admit  func(*forward.Message) error
@@ -40,7 +40,7 @@ type gate struct {
 	refusal  error
 	acks     []uint64 // acknowledgements that have not been sent yet
 	closing  atomic.Bool
-	failed   atomic.Bool // the source has failed, and may have missed acknowledgements
+	failed   atomic.Bool // set if the source has failed and may have missed acknowledgements
 }
 
 func (g *gate) before(open forward.OpenSource) forward.OpenSource {
@@ -95,8 +95,8 @@ func (g *gate) Close(ctx context.Context) error {
 	return err
 }
 
-// getter reads a queue with basic.get. It is needed for auto-delete queues: with basic.consume, the source would
-// delete the queue and its remaining messages as soon as the consumer stopped or crashed.
+// getter reads a queue with basic.get. Auto-delete queues need this. With basic.consume, a stop or crash of the consumer would delete the
+// queue and its remaining messages.
 type getter struct {
 	ch       *amqpclient.Channel
 	queue    string
@@ -161,8 +161,8 @@ func (g *getter) Cancel() error {
 
 func (g *getter) Close(ctx context.Context) error { return g.ch.Close(ctx) }
 
-// lastOffset returns the offset of a stream's newest message, or -1 for an empty stream. AMQP cannot query this, so
-// lastOffset consumes the last chunk, which the broker delivers in full before it confirms basic.cancel.
+// lastOffset returns the offset of a stream's newest message, or -1 for an empty stream. AMQP has no query for the offset, so lastOffset
+// consumes the last chunk. The broker delivers the whole chunk before it confirms basic.cancel.
 func lastOffset(ctx context.Context, conn *amqpclient.Conn, stream string, hasMessages bool) (last int64, err error) {
 	const largestChunk = 1<<16 - 1
 	source, err := forward.FromQueue(conn, forward.Subscription{Queue: stream, Arguments: wire.Table{streamOffset: "last"}})(ctx, largestChunk, false)

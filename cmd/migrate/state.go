@@ -23,12 +23,12 @@ var (
 // header identifies a migration.
 type header struct {
 	Version        int
-	ID             string // used in the names of the temporary user and exchanges
+	ID             string // migration ID, used in the names of the temporary user and exchanges
 	Source, Target string // cluster IDs
 	Imported       bool
 }
 
-// record is the progress of one queue, over all runs.
+// record holds one queue's progress across all runs of the migration.
 type record struct {
 	Before     int64 // the queue's message count in Warren, excluding the moved messages
 	Moved      int64 // moved messages, excluding duplicates
@@ -36,26 +36,26 @@ type record struct {
 	NextOffset int64 // stream offset below which all messages are copied
 	Requeues   int64 // number of passes that may have requeued messages at the source
 
-	Conversion string `json:",omitempty"` // why moved messages may have been converted between protocols
-	Raised     bool   `json:",omitempty"` // the temporary policy may exist at the source
+	Conversion string `json:",omitempty"` // reason why moved messages may have been converted between protocols
+	Raised     bool   `json:",omitempty"` // true if the temporary policy may exist at the source
 
 	// State files from earlier releases lack these fields.
-	Ledger       *ledger // baseline of the queue's ledger in Warren, like Before; nil if there was none
-	Skipped      int64   // stream offsets that were missing between the copied messages
-	AcceptedGaps int64   // undelivered offsets that the operator has accepted
+	Ledger       *ledger // baseline of the queue's message counters in Warren; nil if Warren had no counters
+	Skipped      int64   // number of stream offsets missing between the copied messages
+	AcceptedGaps int64   // number of undelivered offsets accepted by the operator
 	CopiedLength *int64  // the source stream's length when it was last fully copied
 
-	Unchecked   bool  // messages were moved since the counts last matched
-	Interrupted bool  // a pass has ended uncleanly since the counts last matched
-	Consumed    bool  // the queue has had consumers in Warren since the counts last matched
-	Exchange    bool  // the temporary exchange may exist
-	Pass        *pass // the pass that is running, or that did not end cleanly
+	Unchecked   bool  // whether messages were moved since the last successful comparison
+	Interrupted bool  // whether a pass was interrupted since the last successful comparison
+	Consumed    bool  // whether the Warren queue has had consumers since the last successful comparison
+	Exchange    bool  // true if the temporary exchange may exist
+	Pass        *pass // the running or interrupted pass, if any
 }
 
-// pass holds the counts from before messages were moved. After a crash, they show how far the pass got.
+// pass holds a queue's counts at the start of one attempt to move its messages. After a crash, they reveal the attempt's progress.
 type pass struct{ Source, SourceConsumers, Target int64 }
 
-// state is the state file. It is locked while it is open, and every write is synced. It holds no secrets.
+// state is an open, locked state file. Every write is synced. The file holds no secrets.
 type state struct{ db *bolt.DB }
 
 func open(path string, readOnly bool) (*state, error) {
@@ -69,7 +69,7 @@ func open(path string, readOnly bool) (*state, error) {
 	return &state{db}, nil
 }
 
-// readHeader returns the header of the migration between two clusters, or a new one if the file has none.
+// readHeader returns the stored header for a migration between the two clusters. If the file has no header, it returns a new header.
 func readHeader(path, source, target string) (h header, err error) {
 	h = header{Version: stateVersion, ID: strings.ToLower(rand.Text()[:8]), Source: source, Target: target}
 	if info, err := os.Stat(path); errors.Is(err, os.ErrNotExist) || (err == nil && info.Size() == 0) {

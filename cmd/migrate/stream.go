@@ -15,7 +15,7 @@ import (
 var errSilentStream = errors.New("the source does not deliver its newest messages, which may be compressed; " +
 	"publish an uncompressed message to it and migrate again")
 
-// countStream replaces the stream's length in j.source with the number of messages that are not copied yet.
+// countStream sets j.source.messages to the number of stream messages not yet copied.
 func (v *mover) countStream(ctx context.Context, j *job) (err error) {
 	if j.problem == errSilentStream.Error() {
 		return errSilentStream // do not wait for the stream again
@@ -26,7 +26,7 @@ func (v *mover) countStream(ctx context.Context, j *job) (err error) {
 		j.lastOffset, err = v.lastOffset10(ctx, j)
 	}
 	switch noReplica := amqpclient.HasCode(err, wire.PreconditionFailed); {
-	case noReplica && j.CopiedLength != nil && *j.CopiedLength == j.streamLength: // an earlier run copied all of it through another node
+	case noReplica && j.CopiedLength != nil && *j.CopiedLength == j.streamLength: // an earlier run copied the whole stream through another node
 		j.lastOffset = j.NextOffset - 1
 	case noReplica:
 		return fmt.Errorf("this node of the source cannot read it; migrate again with --from set to a node that has a replica: %w", err)
@@ -37,15 +37,15 @@ func (v *mover) countStream(ctx context.Context, j *job) (err error) {
 	case j.lastOffset+1 < j.NextOffset:
 		return errors.New("it ends before the offset that was already copied, so it may have been declared again; copy it with --queues and a new --state file")
 	}
-	stored := cmp.Or(j.streamLength, math.MaxInt64) // caps the count below, because retention may have removed old offsets
+	stored := cmp.Or(j.streamLength, math.MaxInt64) // upper bound for the count, because retention may have removed old offsets
 	j.source.messages = min(j.lastOffset+1-j.NextOffset, stored)
 	return nil
 }
 
-// streamProgress tracks the offsets of one pass. It never advances past a message that Warren has not confirmed.
+// streamProgress tracks the stream offsets of one pass. It never advances past an unconfirmed message.
 type streamProgress struct {
 	progress  record
-	confirmed map[uint64]bool // confirmed tags that follow an unconfirmed one
+	confirmed map[uint64]bool // tags confirmed out of order, ahead of an unconfirmed tag
 
 	mu       sync.Mutex // needed because send() runs on the receiving goroutine
 	inFlight []streamDelivery
@@ -74,14 +74,14 @@ func (s *streamProgress) confirm(tags []uint64) {
 	}
 }
 
-// advance records that the message at an offset of a stream was copied. Offsets must ascend.
+// advance records that the stream message at offset was copied. Calls must have increasing offsets.
 func (r *record) advance(offset int64) {
-	if r.NextOffset > 0 { // ignore a gap before the first message, which retention may have caused
+	if r.NextOffset > 0 { // ignore a gap before the first message, because retention can cause such a gap
 		r.Skipped += offset - r.NextOffset
 	}
 	r.NextOffset = offset + 1
 	r.Moved++
 }
 
-// gaps counts the offsets that the source did not deliver. j.Skipped misses gaps at either end, so the stream's length is used too.
+// gaps returns the number of undelivered offsets. j.Skipped omits gaps at the start and the end, so gaps also checks the stream's length.
 func (j *job) gaps() int64 { return max(j.Skipped, j.streamLength-j.Moved-j.source.messages) }

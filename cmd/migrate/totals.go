@@ -11,13 +11,14 @@ import (
 )
 
 const (
-	// sampleInterval is a little more than the interval at which RabbitMQ samples the length of quorum queues and streams.
+	// sampleInterval is slightly longer than RabbitMQ's sampling interval for the lengths of quorum queues and streams.
 	sampleInterval = 6 * time.Second
-	// sampleTimeout is how long the HTTP API and AMQP may disagree on a queue's length before the queue is reported as incomplete.
+	// sampleTimeout is how long to wait for the HTTP API and AMQP to agree on a queue's length. After that, the queue is reported as
+	// incomplete.
 	sampleTimeout = 15 * time.Second
 )
 
-// statistic is a number that the HTTP API may omit, or replace with null or an empty string.
+// statistic is an optional number in the HTTP API. It may be absent, null or an empty string.
 type statistic struct {
 	n     int64
 	known bool
@@ -32,7 +33,7 @@ func (s *statistic) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// totals counts all messages of a queue, including those that AMQP does not report.
+// totals holds a queue's message counts, including messages not visible over AMQP.
 type totals struct {
 	VHost, Name, State string
 
@@ -56,8 +57,8 @@ func (t totals) all() int64 {
 // withheld counts the messages that cannot be consumed: pending dead letters and scheduled messages not yet due.
 func (t totals) withheld() int64 { return t.all() - t.Ready.n - t.Unacked.n }
 
-// totalsQuery returns a query string that bypasses RabbitMQ's statistics database, which lags and can be disabled.
-// A classic queue then reports its current counts, and a quorum queue its latest sample.
+// totalsQuery returns a query string that bypasses RabbitMQ's statistics database. That database lags and can be disabled. With this query,
+// a classic queue reports its current counts, and a quorum queue reports its latest sample.
 func (b *broker) totalsQuery() string {
 	if b.isWarren() {
 		return totalsColumns
@@ -65,10 +66,10 @@ func (b *broker) totalsQuery() string {
 	return totalsColumns + "&disable_stats=true&enable_queue_totals=true"
 }
 
-// sourceQueues lists the selected queues with their totals. Streams have no totals.
+// sourceQueues lists the selected queues with their message totals. Streams have no totals.
 //
-// RabbitMQ's totals listing silently omits slow queues, and fails if a node stops. That listing is therefore not
-// used to determine which queues exist, and any queue missing from it is queried individually.
+// A listing with totalsQuery is unreliable: RabbitMQ silently omits slow queues, and the request fails if a node stops. So sourceQueues
+// gets the queue names from a separate listing, and fetches missing totals one queue at a time.
 func (m *Migration) sourceQueues(ctx context.Context) ([]listedQueue, error) {
 	queues, err := m.source.queues(ctx)
 	if err != nil {
@@ -107,7 +108,7 @@ func (m *Migration) isSampled(j *job) bool {
 	return !m.source.isWarren() && (j.isStream() || j.listed.Type == "quorum")
 }
 
-// awaitTotals updates the jobs' totals, waiting until the source's samples are newer than the last moved message.
+// awaitTotals updates the jobs' totals. It waits until the source's statistics reflect the last moved message.
 func (m *Migration) awaitTotals(ctx context.Context) error {
 	for began := time.Now(); ; {
 		waited := time.Since(began)
@@ -131,7 +132,8 @@ func (j *job) needsNewerSample(waited time.Duration) bool {
 	return waited < sampleInterval || (contradicts && waited < sampleTimeout)
 }
 
-// updateJobs applies a new list of the source's queues. It adds a job for each new queue, so that the comparison reports it.
+// updateJobs updates the jobs from a fresh list of the source's queues. Each new queue gets a job, so that it appears in the final
+// comparison.
 func (m *Migration) updateJobs(queues []listedQueue) {
 	unseen := make(map[queueName]*job, len(m.jobs))
 	for _, j := range m.jobs {

@@ -18,15 +18,15 @@ const temporaryPrefix = "warren-migrate-"
 // temporaryName is the name of the temporary user, and the prefix of the temporary exchanges.
 func (m *Migration) temporaryName() string { return temporaryPrefix + m.header.ID }
 
-// temporaryNameFor names a queue's temporary exchange in Warren, and its temporary policy at the source.
+// temporaryNameFor returns the name of a queue's temporary objects: the exchange in Warren and the policy at the source.
 func (m *Migration) temporaryNameFor(q queueName) string {
 	sum := sha256.Sum256([]byte(q.name))
 	return fmt.Sprintf("%s.%x", m.temporaryName(), sum[:12])
 }
 
-// createUser creates a temporary Warren user to publish the messages, unless the operator specified a user.
-// A dedicated user is unaffected by the import, needs no password from the operator, and has the impersonator tag.
-// Without that tag, Warren would reject messages that carry their original user-id.
+// createUser creates a temporary Warren user to publish the messages, unless the operator specified a user. The temporary user is
+// unaffected by the import and needs no password from the operator. It has the impersonator tag, so that Warren accepts messages with their
+// original user-id.
 func (m *Migration) createUser(ctx context.Context) error {
 	if m.target.namedUser {
 		return nil
@@ -45,7 +45,7 @@ func (m *Migration) createUser(ctx context.Context) error {
 			continue
 		}
 		granted[j.vhost] = true
-		// Ignore a 400, which means that the virtual host was not imported. That failure is reported later for each of its queues.
+		// Ignore status 400, which means that the virtual host was not imported. The failure is reported later, for each affected queue.
 		if _, err := m.target.API.Put(ctx, control.Path("permissions", j.vhost, name), permissions); err != nil && !hasStatus(err, http.StatusBadRequest) {
 			return fmt.Errorf("cannot give the temporary user %s access to vhost %q: %w", name, j.vhost, err)
 		}

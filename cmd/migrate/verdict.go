@@ -12,10 +12,10 @@ const (
 	acceptRemedy = "; if that is expected, migrate again with --accept-missing"
 )
 
-// expectation describes a source queue at the start of the run. The result must account for all of its messages.
+// expectation describes a source queue at the start of the run. The result must account for all messages in that queue.
 type expectation struct {
-	messages int64 // includes the messages that earlier runs moved
-	shared   bool  // other clients have consumed from the queue during this run
+	messages int64 // message count, including messages moved by earlier runs
+	shared   bool  // whether other clients have consumed from the queue during this run
 	surveyed bool
 }
 
@@ -31,7 +31,8 @@ func (j *job) compare() (q QueueResult, matches bool) {
 		return q, false
 	case !j.counted:
 		q.Remaining, q.Uncounted = j.listed.Messages, !t.known()
-		// Skipping a queue is harmless only if it is known to be empty, and is exclusive or server-named, so its client redeclares it.
+		// A skipped queue is harmless only if it is known to be empty and its client will redeclare it. Clients redeclare exclusive and
+		// server-named queues.
 		if q.Uncounted || q.Remaining > 0 || j.Unchecked || (!j.listed.Exclusive && !j.isServerNamed()) {
 			q.add(Incomplete, j.problem)
 		}

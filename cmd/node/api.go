@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// StandAlone reconfigures this node to run without the other nodes (see meta.StandAlone), and then stops it.
+// StandAlone reconfigures this node as a single-node cluster (see meta.StandAlone) and then stops the node.
 func (n *Node) StandAlone(ctx context.Context) error {
 	err := n.cluster.Meta.StandAlone(ctx)
 	if err == nil {
@@ -45,7 +45,7 @@ func (n *Node) Replicas() []*group.Group { return n.cluster.Host.Groups() }
 // MQTTState returns the store of the replicated MQTT state. test/sim uses it.
 func (n *Node) MQTTState() mqttstate.Store { return n.cluster.Meta.MQTT() }
 
-// Drain puts the node into maintenance mode until it is revived or restarted. It then serves no clients and leads no group.
+// Drain puts the node into maintenance mode, in which it serves no clients and leads no group. Revive or a restart ends the mode.
 func (n *Node) Drain(ctx context.Context) error { return n.drainer.Drain(ctx) }
 
 // Revive takes the node out of maintenance mode.
@@ -57,8 +57,8 @@ func (n *Node) Close(name, reason string) bool { return n.clients.Close(name, re
 // Channels counts the channels of a user.
 func (n *Node) Channels(user string) int { return n.clients.UserChannels(user) }
 
-// Readiness implements /healthz/ready. It returns nil if this node can take client traffic
-// and a rolling restart may proceed to the next node.
+// Readiness implements /healthz/ready. It returns nil if this node can accept client traffic and it is safe to restart the next node in a
+// rolling restart.
 func (n *Node) Readiness() error { return n.health.Readiness() }
 
 // Status returns this node's view of the cluster, including the leader of each queue.

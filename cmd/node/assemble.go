@@ -43,11 +43,11 @@ import (
 // metaGroup is the meta group's number among the Raft groups.
 const metaGroup = 0
 
-// lease is how long a leader may assume that it still leads after its followers respond. This is safe because followers wait longer, at
-// least Raft's heartbeat timeout of 1 s, before they elect another leader.
+// lease is the length of the Raft lease. A leader may rely on its followers' responses for this long. The value is safe because followers
+// wait at least 1 s, Raft's heartbeat timeout, before electing another leader.
 const lease = 700 * time.Millisecond
 
-// builder creates and starts a Node. It holds the components that the Node itself does not use after startup.
+// builder creates and starts a Node. It holds the components that Node needs only during startup.
 type builder struct {
 	*Node
 	started   time.Time
@@ -204,7 +204,7 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 		Clock:      b.clock.Now,
 
 		ClosedReplica: func(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error) {
-			return b.cluster.Host.ClosedReplica(ctx, serverID, group) // a closure, because Host does not exist yet
+			return b.cluster.Host.ClosedReplica(ctx, serverID, group) // wrapped in a closure, because b.cluster.Host does not exist yet
 		},
 		MQTTLimits: b.cfg.Protocols.MQTTLimits, Events: b.outboxes.Events,
 
@@ -225,7 +225,7 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 	return nil
 }
 
-// assembleAlarms creates the memory and disk monitor. Its alarms reach the other nodes with the connection heartbeats.
+// assembleAlarms creates the memory and disk monitor. The heartbeats between nodes carry the monitor's alarms.
 func (b *builder) assembleAlarms() (err error) {
 	if m, ok := b.cfg.resources().(*alarm.Machine); ok {
 		if err := m.CheckProc(); err != nil {
@@ -241,8 +241,8 @@ func (b *builder) assembleAlarms() (err error) {
 	return err
 }
 
-// announceAlarms sends this node's alarms to its peers. During a disk alarm, the node gives up leadership wherever
-// another node can take over, so publishing continues as long as a majority of nodes has free disk space.
+// announceAlarms sends this node's alarms to its peers. During a disk alarm, the node also transfers its leaderships where possible.
+// Publishing then continues as long as a majority of nodes has free disk space.
 func (n *Node) announceAlarms(k alarm.Kind) {
 	flags := uint32(k)
 	if n.ineligible.Is(nodestate.ShuttingDown) {
@@ -259,12 +259,12 @@ func (b *builder) onPeerAlarms(serverID string, alarms uint32) {
 	b.cluster.Alarms.Heard(serverID, alarm.Kind(alarms))
 }
 
-// linkTo connects to every member that joins, so that all nodes receive each other's alarms.
+// linkTo connects to each new member, so that all nodes receive each other's alarms.
 func (b *builder) linkTo(e membership.Event) {
 	if e.Kind != membership.Joined {
 		return
 	}
-	for _, id := range b.cluster.Meta.Forgotten() { // drop links to removed nodes, which often rejoin with a new disk
+	for _, id := range b.cluster.Meta.Forgotten() { // drop links to removed servers, because the new member often replaces one of them
 		b.conns.Forget(id)
 	}
 	if _, err := b.conns.Conn(e.Member.ID); err != nil {

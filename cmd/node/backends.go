@@ -28,7 +28,7 @@ const (
 	Cached                  // a cache in front of the backends in Auth.Cache
 )
 
-// Step is one entry in the chain of backends. One backend authenticates the client, and one authorizes it.
+// Step is one entry in the chain of backends. It names a backend for authentication and a backend for authorization.
 type Step struct{ Authenticates, Authorizes Backend }
 
 // Cache configures the Cached backend.
@@ -41,7 +41,7 @@ type Cache struct {
 // Service configures the connections to an HTTP service.
 type Service struct {
 	TLS     tlsfiles.Client
-	Connect time.Duration // connect timeout; 0: only the request timeout applies
+	Connect time.Duration // connect timeout; if 0, only the request timeout applies
 }
 
 // connectionsMax limits the connections to a service. Further requests wait.
@@ -91,12 +91,12 @@ func (a *Auth) Validate() error {
 	return a.Passwords.Validate()
 }
 
-// backends creates each backend once, even if several steps name it.
+// backends creates each backend only once, even if several steps use that backend.
 type backends struct {
 	auth   *Auth
 	logger *slog.Logger
 	made   map[Backend]auth.Backend
-	caches map[Backend]auth.Backend // keyed by the backend behind the cache
+	caches map[Backend]auth.Backend // caching wrappers, keyed by the underlying backend
 }
 
 // steps creates the backend chains for messaging clients and for the HTTP API.
@@ -128,8 +128,8 @@ func (b *backends) chain(of []Step) (steps []auth.Step, err error) {
 	return steps, nil
 }
 
-// get returns the backend of the given kind. For Cached, the second argument selects the underlying backend. A nil result stands for the
-// internal backend, which is never cached: a direct lookup is cheaper, and user changes must apply at once.
+// get returns the backend of the given kind, or nil for the internal backend. For Cached, the second argument selects the underlying
+// backend. The internal backend is never cached, because a direct lookup is cheaper and changes to users must apply immediately.
 func (b *backends) get(which, cached Backend) (auth.Backend, error) {
 	if which == Cached && cached == Internal {
 		which = Internal

@@ -27,7 +27,7 @@ func TestEachAuthBackendIsCreatedOnce(t *testing.T) {
 		t.Errorf("for the HTTP API: %+v", api)
 	}
 	service := steps[1].Authenticates
-	if steps[0].Authenticates.(*auth.Cache).Of != service || len(steps[0].Authorizes) != 1 || steps[0].Authorizes[0] != nil { // the cluster's users are never cached
+	if steps[0].Authenticates.(*auth.Cache).Of != service || len(steps[0].Authorizes) != 1 || steps[0].Authorizes[0] != nil { // the internal backend is never cached
 		t.Errorf("cached step: %+v", steps[0])
 	}
 	if len(steps[1].Authorizes) != 1 || steps[1].Authorizes[0] != nil {

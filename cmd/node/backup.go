@@ -13,8 +13,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// assembleCapture makes this node's replicas available to backups, and returns the functions with which this node takes
-// a backup.
+// assembleCapture makes this node's replicas available to backups. It returns the functions for taking a backup from this node.
 func (b *builder) assembleCapture() (management.CaptureFunc, management.CutFunc) {
 	service := capture.New(capture.Config{
 		Self: b.cluster.Self.Node, Group: b.cluster.Host.Group, Conn: b.conns.Conn, NodeName: security.NodeName,

@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// groupsPerNodeMax keeps a mistyped setting from exhausting memory, since each group has its own Raft instance.
+	// groupsPerNodeMax caps GroupsPerNode. Each group has its own Raft instance, so a mistyped value could exhaust memory.
 	groupsPerNodeMax = 1024
-	// stallTimeoutMin is long enough that a normal fsync on a healthy disk cannot stop the node.
+	// stallTimeoutMin is the minimum StallTimeout. With a shorter timeout, a normal fsync on a healthy disk could stop the node.
 	stallTimeoutMin = 100 * time.Millisecond
 )
 
@@ -73,7 +73,7 @@ func (c *Config) checkClientLimits() error {
 
 func (c *Config) checkFrameSizes() error {
 	const largest = 64 << 20
-	frame, initial := c.FrameMax, c.InitialFrameMax // 0 selects the default, and is left for ValidateLimits to check
+	frame, initial := c.FrameMax, c.InitialFrameMax // 0 selects the default; ValidateLimits checks that case
 	switch {
 	case frame != 0 && (frame < wire.FrameMinSize || frame > largest):
 		return c.invalid("frame-max", "%d is out of range; use %d to %d bytes", frame, max(initial, wire.FrameMinSize), largest)
@@ -112,7 +112,7 @@ func (c *Config) checkCertificates() error {
 	return errors.Join(errs...)
 }
 
-// listenerSetting is the flag of a listener and its comma-separated addresses.
+// listenerSetting holds a listener's flag name and comma-separated addresses.
 type listenerSetting struct{ flag, addresses string }
 
 // boundAddress is one address of a listener.
@@ -134,8 +134,8 @@ func (c *Config) checkListeners() error {
 	return err
 }
 
-// addListeners appends the listeners' addresses to the given slice. It checks that each address is local and that
-// no two share a port.
+// addListeners appends the listeners' addresses to the given slice. It checks that all addresses are local and that their ports do not
+// conflict.
 func (c *Config) addListeners(all []boundAddress, listeners ...listenerSetting) ([]boundAddress, error) {
 	var errs []error
 	for _, l := range listeners {
@@ -154,7 +154,7 @@ func (c *Config) addListeners(all []boundAddress, listeners ...listenerSetting) 
 					continue
 				}
 				blamed := this
-				if c.origin(this.flag).Default { // report the error on the setting that the operator wrote, not on a default
+				if c.origin(this.flag).Default { // blame the explicitly configured setting, not the default
 					blamed, other = other, this
 				}
 				errs = append(errs, c.invalid(blamed.flag, "address %s is also used by %s; give each listener its own port",
@@ -166,7 +166,7 @@ func (c *Config) addListeners(all []boundAddress, listeners ...listenerSetting) 
 	return all, errors.Join(errs...)
 }
 
-// localAddress resolves an address, and binds an ephemeral port to test that the host is this machine.
+// localAddress resolves an address and checks that it belongs to this machine. The check binds an ephemeral port.
 func localAddress(address string) (*net.TCPAddr, error) {
 	a, err := net.ResolveTCPAddr("tcp", address)
 	if err != nil || isWildcard(a) {

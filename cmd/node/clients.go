@@ -89,7 +89,7 @@ func (b *builder) serveClients(p *parts) error {
 			Meta: b.cluster.Meta, Definitions: b.definitions, Routes: b.routes, Edge: b.edge, Logger: b.cfg.Logger,
 		}.Run)
 	}
-	// Start shovels and federation links after the front ends that they connect to. Shutdown runs in reverse, so the links stop first.
+	// Shovels and federation links connect to the front ends, so start them afterward. Shutdown runs in reverse order and stops them first.
 	supervisor := b.links.Open(links.Config{
 		ClusterName: b.cfg.ClusterName, PredeclaredShovels: b.cfg.PredeclaredShovels, Dial: b.cfg.World.Dial, Local: local,
 		Meta: b.cluster.Meta, View: b.view, Edge: b.edge, Clock: b.clock, Events: b.outboxes.Events, Logger: b.cfg.Logger,

@@ -38,19 +38,19 @@ import (
 type Config struct {
 	Name    string
 	DataDir string
-	PIDFile string // holds the process ID while the node runs; "": none
+	PIDFile string // file that holds the process ID while the node runs; "" disables the file
 	Version string
 
 	Management     Management     // disabled without an address
 	Listen         string         // comma-separated AMQP addresses, or Nowhere; default: ":5672"
-	TLSListen      string         // comma-separated addresses for AMQP over TLS; "": none
+	TLSListen      string         // comma-separated addresses for AMQP over TLS; "" disables the listener
 	TLS            tlsfiles.Files // certificate files for TLSListen
 	Gossip         string         // default: "127.0.0.1:7946"
 	Peer           string         // gRPC address for other nodes; default: "127.0.0.1:7947"
-	Advertise      string         // host by which other nodes reach this one; default: derived from Gossip
+	Advertise      string         // host that other nodes use to reach this node; default: derived from Gossip
 	Seeds          []string       // gossip addresses (host:port), DNS names, or file:/path
-	Expect         int            // number of nodes that form the cluster; 0: only join an existing one
-	Secret         string         // cluster secret; without one, cluster ports must be on loopback
+	Expect         int            // number of nodes that form the cluster; if 0, the node only joins an existing cluster
+	Secret         string         // cluster secret; if empty, cluster ports must be on loopback
 	PeerFiles      security.Files // certificate for cluster connections; default: derived from Secret
 	Zone           string
 	LoopbackUsers  []string // users who may connect only from loopback; nil means "guest"
@@ -64,8 +64,8 @@ type Config struct {
 	Auth      Auth
 	First     First
 	NewVHosts NewVHosts
-	// Definitions reads the files to import before clients are served. They are imported once per cluster, and again
-	// when they change. It may be nil.
+	// Definitions, if set, returns the definitions files to import before the node serves clients. The files are imported once per cluster,
+	// and again if they change.
 	Definitions func(ctx context.Context) ([]Definitions, error)
 
 	// Client limits. Zero values select the defaults of broker/core and broker/protocol/amqp091.
@@ -79,7 +79,7 @@ type Config struct {
 	Prefetch        int
 	ConsumerTimeout time.Duration
 
-	// For AMQP 1.0 clients; zero values are the defaults of broker/protocol/amqp10.
+	// Limits for AMQP 1.0 clients. Zero values select the defaults of broker/protocol/amqp10.
 	MaxSessions     int // per connection
 	MaxLinks        int // per session
 	ForbidAddressV1 bool
@@ -90,7 +90,7 @@ type Config struct {
 	RelaxedRedeclare bool
 	// ReviseQueues lets a declaration update an existing queue where possible.
 	ReviseQueues bool
-	// PredeclaredShovels makes shovels wait for missing queues instead of declaring them, unless their definition says otherwise.
+	// PredeclaredShovels makes shovels wait for missing queues instead of declaring them. A shovel's definition can override this setting.
 	PredeclaredShovels bool
 
 	Sockets Sockets // socket options for AMQP clients
@@ -103,8 +103,8 @@ type Config struct {
 	// LeaderLocator is the default queue leader locator: "client-local" or "balanced".
 	LeaderLocator string
 
-	// ReplicateTransient also replicates the non-durable, non-exclusive queues that are declared through this node.
-	// They then survive the loss of the node and cluster restarts.
+	// ReplicateTransient enables replication for non-durable, non-exclusive queues declared through this node. Such queues then survive
+	// both a cluster restart and the loss of this node.
 	ReplicateTransient bool
 
 	// ClusterLimits limits the number of virtual hosts, queues and exchanges. It must be the same on all nodes.
@@ -114,17 +114,16 @@ type Config struct {
 	// all nodes.
 	CountReturns bool
 
-	// Queue group settings, with the defaults of cluster/meta. The meta leader's values apply, so they should be the
-	// same on all nodes.
-	GroupsPerNode int           // groups that each node adds
+	// Queue group settings. Zero values select the defaults of cluster/meta. Only the meta leader's values take effect, so all nodes should
+	// use the same values.
+	GroupsPerNode int           // number of queue groups created for each node
 	Replicas      int           // replicas per group
 	RebuildAfter  time.Duration // downtime after which a node's replicas are rebuilt elsewhere; negative: never
 	ForgetAfter   time.Duration // downtime after which a node is removed from the cluster; 0: never
 	MetaVoters    int           // maximum number of voters in the meta group
 
-	// Memory and disk limits, with the defaults of cluster/alarm. MemoryLimit, if set, is called with the watermark in
-	// bytes.
-	MemoryTotal   uint64 // memory available to the node; 0: detect
+	// Memory and disk limits. Zero values select the defaults of cluster/alarm. MemoryLimit, if set, is called with the watermark in bytes.
+	MemoryTotal   uint64 // memory available to the node; detected automatically if 0
 	Watermark     alarm.Limit
 	DiskFreeLimit alarm.Limit
 	MemoryLimit   func(bytes uint64)
@@ -140,42 +139,42 @@ type Config struct {
 	// the limit. Default: 16 MiB.
 	UnconfirmedBytes int
 
-	// UnfinishedBytes limits the partial messages and open transactions of one connection. A client that exceeds it is
-	// disconnected. The default depends on the node's memory.
+	// UnfinishedBytes limits one connection's memory for partial messages and open transactions. A client is disconnected if it exceeds the
+	// limit. The default depends on the node's memory.
 	UnfinishedBytes uint64
 	// UnfinishedTotal is like UnfinishedBytes, but for all connections together. Default: a quarter of the node's memory.
 	UnfinishedTotal uint64
 
-	// DeliveryWindow limits the bytes delivered to a consumer but not yet written to its socket. Default: 1 MiB. DeliveryBudget limits the
-	// sum over a connection's consumers, but every consumer is guaranteed a minimum window. Default: 16 MiB.
+	// DeliveryWindow limits the bytes assigned to a consumer but not yet written to its socket. Default: 1 MiB. DeliveryBudget limits the
+	// total for all consumers of a connection. Default: 16 MiB. Each consumer gets a minimum window regardless of the budget.
 	DeliveryWindow, DeliveryBudget int64
 
-	// PublishTimeout is how long a message may wait while its queue has no leader. After that, a publisher that uses confirms gets a
-	// basic.nack. Default: 30 s. Negative: no limit.
+	// PublishTimeout is how long a message may wait while its queue has no leader. On a timeout, a publisher in confirm mode gets a
+	// basic.nack. Default: 30 s. A negative value means no limit.
 	PublishTimeout time.Duration
 
-	// TransientBytes limits the memory for the messages of this node's transient queues. Once half of it is used, the oldest messages are
-	// spilled to disk. Default: an eighth of the node's memory, at most 64 MiB.
+	// TransientBytes limits the memory for messages in this node's transient queues. Above half the limit, the oldest messages are spilled
+	// to disk. Default: an eighth of the node's memory, at most 64 MiB.
 	TransientBytes uint64
 
 	// SnapshotRate limits the total rate at which this node sends snapshots. Default: 128 MiB per second.
 	SnapshotRate int64
 
-	// ScrubRate limits the rate at which the log is read to detect corruption early. Default: 4 MiB per second. A
-	// negative value disables scrubbing.
+	// ScrubRate limits the rate of scrubbing, which reads the log to detect corruption early. Default: 4 MiB per second. A negative value
+	// disables scrubbing.
 	ScrubRate int64
 
-	// The HTTP and HTTPS addresses for Prometheus and probes; "" disables a listener. HTTPS uses the certificate in
-	// MetricsFiles, or else the one in TLS.
+	// Metrics and MetricsTLS are the HTTP and HTTPS addresses for Prometheus and health probes. An empty address disables the listener.
+	// HTTPS uses the certificate in MetricsFiles, and falls back to the certificate in the TLS field.
 	Metrics, MetricsTLS string
 	MetricsFiles        tlsfiles.Files
 	MetricsPath         string // default: "/metrics"
-	MetricsPerObject    bool   // MetricsPath also serves per-object metrics
-	MetricsForUsers     bool   // metrics require a user with monitoring access
+	MetricsPerObject    bool   // if set, MetricsPath also serves per-object metrics
+	MetricsForUsers     bool   // if set, reading metrics requires a login with monitoring access
 	// Traces is the endpoint of an OpenTelemetry collector for message spans; "" disables tracing.
 	Traces string
 
-	StopTimeout time.Duration // limits the whole graceful shutdown; default: 18 s
+	StopTimeout time.Duration // time limit for the whole graceful shutdown; default: 18 s
 
 	Logger *slog.Logger
 	Log    Log // lets operators read and control Logger's output; may be nil
@@ -183,8 +182,8 @@ type Config struct {
 	ConfigFiles []string
 	// Settings lists the settings and their sources, for operators. It contains no secrets.
 	Settings []control.Setting
-	// Origins lets Check and Validate name a setting the way the operator wrote it. It is indexed by flag
-	// name. A setting without an entry is named by its flag.
+	// Origins records how the operator specified each setting, keyed by flag name. Check and Validate use that spelling in their errors.
+	// For a setting without an entry, they use the flag name.
 	Origins map[string]Origin
 
 	World World
@@ -232,8 +231,8 @@ type World struct {
 	Snapshots  func(dir string, group uint64) (raft.SnapshotStore, error)
 	// DropSnapshots deletes the snapshots of a group.
 	DropSnapshots  func(dir string, group uint64) error
-	SnapshotLimits group.SnapshotLimits // zero: the defaults of cluster/group
-	// Resources measures memory, and disk space in the directories that the node writes to.
+	SnapshotLimits group.SnapshotLimits // the zero value selects the defaults of cluster/group
+	// Resources measures the node's memory and the free disk space in the given directories.
 	Resources func(folders ...string) alarm.Resources
 	// WallClock reads the machine's wall clock.
 	WallClock func() time.Time
@@ -242,10 +241,10 @@ type World struct {
 	// NoControl disables the control socket.
 	NoControl bool
 
-	JoinTimeout time.Duration // limits the search for the cluster after join_cluster; default: 1 minute
+	JoinTimeout time.Duration // time limit for finding the cluster after join_cluster; default: 1 minute
 }
 
-// Identity is a node's identity, as stored in a data directory that this process has locked.
+// Identity is the node identity stored in a data directory. This process must hold the directory's lock.
 type Identity interface {
 	Incarnation() string
 	Epoch() uint64
@@ -318,8 +317,8 @@ func (c Config) Validate() error {
 
 // Events configures the event exchange and the message interceptors.
 type Events struct {
-	VHost        string // the event exchange's virtual host; "": the default one
-	AMQP10       bool   // events have the AMQP 1.0 format
+	VHost        string // the event exchange's virtual host; "" selects the default virtual host
+	AMQP10       bool   // whether events are published in AMQP 1.0 format
 	Interceptors message.Interceptors
 }
 
@@ -334,8 +333,8 @@ type Log interface {
 	SetLevel(name string) error
 	// Reopen reopens the log file, if any, after external rotation.
 	Reopen() error
-	// Recent returns the newest lines. `most` limits their number, and lines up to the cursor `after` are skipped. It also returns the
-	// total number of lines ever written, which is the cursor for the next call.
+	// Recent returns the newest lines after the given cursor. The second argument limits the number of lines. The second result is the
+	// number of lines ever logged, and serves as the cursor for the next call.
 	Recent(after uint64, most int) (lines []string, ever uint64)
 	// Places lists the log's destinations: file names, "<stdout>", "<syslog>" and "<exchange>".
 	Places() []string

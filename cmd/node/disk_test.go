@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// A message counts as one disk write per durable queue, regardless of replicas. Transient queues do not count.
+// A message counts as one disk write per durable queue, regardless of the number of replicas. Transient queues do not count.
 func TestEveryNodeReportsClusterWideDiskWrites(t *testing.T) {
 	check := func(err error) {
 		t.Helper()

@@ -22,8 +22,8 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/reset"
 )
 
-// assembleFeatures creates the features on top of the cluster components. The HTTP API and some features depend on each
-// other, so those features reach the API through closures.
+// assembleFeatures creates the features on top of the cluster components. Some features have a circular dependency with the HTTP API, so
+// they access the API through closures.
 func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 	b.quotas = quotas.New(b.cluster.Meta, usage.Config{Conn: b.conns.Conn, Others: b.view.QuotaPeers, Engines: b.cluster.Engines.All, Logger: b.cfg.Logger})
 	b.quotas.Register(b.server)

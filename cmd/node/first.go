@@ -15,12 +15,12 @@ type First struct {
 	VHost                  string   // default: "/"
 	QueueType              string   // default queue type
 	Configure, Write, Read string   // default: ".*"
-	// KeepEmpty stops an empty Password, Configure, Write or Read from being replaced by its default. An empty value grants no access.
+	// KeepEmpty disables the defaults for Password, Configure, Write and Read. An empty value then stays empty and grants no access.
 	KeepEmpty bool
 }
 
-// first sets the initial users and definitions of a new cluster. As in RabbitMQ, a cluster that imports definitions
-// starts without users and virtual hosts.
+// first sets the initial users and definitions of a new cluster. As in RabbitMQ, there is no default user or virtual host if definitions
+// are imported.
 func (n *Node) first(c *meta.Config) {
 	f := n.cfg.First
 	if n.cfg.Definitions != nil {

@@ -60,7 +60,7 @@ func TestImportedVHostsReplaceTheDefaultVHost(t *testing.T) {
 	}
 }
 
-// Nodes that start together with the same definitions import them once, and every node sees them.
+// Several nodes start together with the same definitions. Only one import happens, and every node sees the result.
 func TestNodesStartingTogetherImportDefinitionsOnce(t *testing.T) {
 	const file = `{"users":[{"name":"u","password_hash":"","tags":"administrator"}],"vhosts":[{"name":"/"}],"queues":[{"vhost":"/","name":"q","durable":true,"arguments":{}}]}`
 	log := &logRecorder{Handler: slog.NewTextHandler(io.Discard, nil)}

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/provision"
 )
 
-// CheckDefinitions reports a file that is not a JSON object. It does not check the entries.
+// CheckDefinitions returns an error if any file is not a JSON object. It does not check the entries.
 func CheckDefinitions(files []Definitions) error {
 	decoded, err := provision.Decode(provisionFiles(files))
 	for _, f := range decoded {
@@ -22,8 +22,8 @@ func CheckDefinitions(files []Definitions) error {
 	return err
 }
 
-// MayHaveImported reports whether an existing node may already have imported files that CheckDefinitions now refuses. The first release
-// accepted invalid Unicode. Such a node can still start, because it does not import unchanged files again.
+// MayHaveImported reports whether an existing node may have imported the files before CheckDefinitions began to reject them. Warren's first
+// release accepted invalid Unicode. The node can still start, because it does not import unchanged files again.
 func MayHaveImported(dataDir string, files []Definitions) bool {
 	if _, err := os.Stat(filepath.Join(dataDir, "node.json")); err != nil {
 		return false

@@ -14,8 +14,8 @@ import (
 // spareFiles is the number of file descriptors reserved for the log, cluster connections, snapshots and HTTP.
 const spareFiles = 4096
 
-// withinFiles lowers the connection limits to fit the open file limit (0 if unknown). Otherwise clients could use up
-// all file descriptors, and the node would stop when the log failed to open its next segment.
+// withinFiles lowers the connection limits to fit the given open file limit, which is 0 if unknown. Without this cap, clients could use up
+// all file descriptors. The log would then fail to open its next segment, and the node would stop.
 func (c Config) withinFiles(most uint64) Config {
 	if most == 0 {
 		return c
@@ -40,10 +40,10 @@ func (c *Config) resources() alarm.Resources {
 	return r
 }
 
-// assumedMemory sizes the buffers of a node that cannot measure its memory.
+// assumedMemory is the memory size used for sizing buffers if the real size cannot be measured.
 const assumedMemory = 4 << 30
 
-// usableMemory is how much memory the node may use. The alarms log a warning if it cannot be measured.
+// usableMemory returns the amount of memory available to the node. If the measurement fails, the alarm monitor logs a warning.
 func (c *Config) usableMemory() uint64 {
 	if _, total, err := c.resources().Memory(); err == nil {
 		return total
@@ -51,9 +51,8 @@ func (c *Config) usableMemory() uint64 {
 	return assumedMemory
 }
 
-// partialMessageLimits returns the memory limits for partially received messages and open transactions, per connection and
-// in total. RabbitMQ has no such limit, so the defaults must be high enough for applications that publish on many channels
-// at once.
+// partialMessageLimits returns the per-connection and total memory limits for partially received messages and open transactions. RabbitMQ
+// has no such limits, so existing applications may publish on many channels at once. The defaults must allow for that.
 func (c *Config) partialMessageLimits() (one, all uint64) {
 	total := c.usableMemory()
 	if one = c.UnfinishedBytes; one == 0 {
@@ -74,7 +73,7 @@ func (c *Config) transientBytes() uint64 {
 	return min(c.usableMemory()/8, 64<<20)
 }
 
-// coreLimits returns the settings of the core, without its dependencies.
+// coreLimits returns a core.Config with the settings filled in and the dependencies unset.
 func (c *Config) coreLimits() core.Config {
 	cfg := core.Config{
 		Node: c.Name, PublishTimeout: c.PublishTimeout, ConsumerTimeout: c.ConsumerTimeout,
@@ -109,7 +108,7 @@ func (c *Config) amqp10() amqp10.Config {
 	}
 }
 
-// validateClientLimits runs the checks of the packages that serve clients.
+// validateClientLimits validates the client limits by calling the checks in the client-facing packages.
 func (c *Config) validateClientLimits() error {
 	return errors.Join(c.amqp091().Validate(), c.amqp10().Validate(), c.coreLimits().ValidateLimits(), c.listenerConfig(new(stats.Node)).Validate())
 }

@@ -29,7 +29,7 @@ func TestD26LogLinesArePublishedToLogExchange(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var ch *amqp.Channel
-	for { // retry, because the node declares the exchange shortly after startup
+	for { // retry, because the exchange does not exist until shortly after startup
 		if ch, err = conn.Channel(); err != nil {
 			t.Fatal(err)
 		}

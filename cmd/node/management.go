@@ -18,17 +18,17 @@ import (
 type Management struct {
 	Listen    string         // "": none
 	TLSListen string         // "": none
-	TLS       tlsfiles.Files // for TLSListen; defaults to the AMQP listener's certificate
+	TLS       tlsfiles.Files // certificate for TLSListen; defaults to the AMQP listener's certificate
 	Front     management.Front
 	// ClusterTags and NodeTags are informational. The global parameter cluster_tags overrides ClusterTags.
 	ClusterTags, NodeTags map[string]string
-	MaxBodyBytes          int64         // limits a request body; default: 20 MB
+	MaxBodyBytes          int64         // maximum size of a request body; default: 20 MB
 	SessionTimeout        time.Duration // lifetime of a management UI login; 0: no limit
 	// SignIn lists the identity providers for the management UI. If it is nil, users log in with passwords.
 	SignIn    []oauth2.SignInConfig
 	Passwords bool // allow password logins in addition to SignIn
 	management.Restrictions
-	URL string // the UI's URL, for redirects from a provider; default: taken from the request
+	URL string // UI address to which an identity provider redirects; default: taken from the request
 	// GlobalSamples is the sample retention for the node and its virtual hosts. BasicSamples is the retention for
 	// queues, clients and exchanges. Nil selects the defaults of broker/observe.
 	GlobalSamples, BasicSamples stats.Retention
@@ -60,7 +60,7 @@ func (b *builder) serveManagement(ctx context.Context) error {
 		MaxHeaderBytes:    managementHeaderBytes,
 		ReadHeaderTimeout: managementHeaderTime, ReadTimeout: managementReadTime,
 		WriteTimeout: managementWriteTime, IdleTimeout: managementIdleTime,
-		ErrorLog: slog.NewLogLogger(b.cfg.Logger.Handler(), slog.LevelDebug), // debug level: mostly noise from non-HTTP clients
+		ErrorLog: slog.NewLogLogger(b.cfg.Logger.Handler(), slog.LevelDebug), // log at debug level, because these errors are mostly noise from non-HTTP clients
 	}
 	return b.endpoints.Management.Serve(ctx, server, managementConns, managementStopTime)
 }

@@ -12,7 +12,7 @@ import (
 // metricsConns limits concurrent connections to the metrics port.
 const metricsConns = 100
 
-// startMetrics serves metrics and probes. It runs first, because probes must work during startup.
+// startMetrics starts serving metrics and health probes. It runs first, because the probes must work during startup.
 func (b *builder) startMetrics(p *parts) error {
 	replication := cluster.Figures{
 		Self: b.cluster.Self.Node, Log: b.log, Host: b.cluster.Host, Meta: b.cluster.Meta, Edge: b.edge,

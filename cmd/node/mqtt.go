@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/janitor"
 )
 
-// startMQTT creates the MQTT front end. It must be started before its listeners, so that it stops after them.
+// startMQTT starts the MQTT front end. Call it before starting the MQTT listeners, so that the front end stops after them.
 func (b *builder) startMQTT(p *parts, broker *core.Broker) (listener.Handler, error) {
 	settings := validOr(b.cfg.Protocols.MQTTSettings, mqtt.DefaultConfig())
 	server, err := mqtt.New(broker, mqtt.Cluster{Store: b.cluster.Meta.MQTT(), TakeOver: b.roster.TakeOver, CertName: b.cfg.Auth.CertLogin}, settings)
@@ -38,8 +38,8 @@ func (b *builder) mqttConverter() convert.Converter {
 	return convert.Converter{Exchange: settings.Exchange, Sparkplug: settings.Sparkplug}
 }
 
-// mqttJanitor returns the janitor, which publishes will messages. MQTT state is cluster-wide, so the janitor runs even
-// on a node without MQTT clients.
+// mqttJanitor returns the component that publishes MQTT Last Will messages. MQTT state is cluster-wide, so the janitor runs even on a node
+// without MQTT clients.
 func (b *builder) mqttJanitor(broker *core.Broker) *janitor.Janitor {
 	store, publisher := b.cluster.Meta.MQTT(), janitor.Publisher{Broker: broker, Users: b.logins.Checker, Converter: b.mqttConverter()}
 	return janitor.New(janitor.Config{Store: store, Leads: store.Leads, Publish: publisher.Publish, Logger: b.cfg.Logger})

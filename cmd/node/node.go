@@ -1,8 +1,8 @@
-// Package node assembles a node from its components, starts them in order, and stops them in
-// reverse order. It is the only package that knows all of the components.
+// Package node assembles a node from its components, starts them in order, and stops them in reverse order. It is the only package that
+// knows all of the components.
 //
-// Features live in the packages under internal, and each receives only its own dependencies. To add one, create it in
-// features.go, and list its Run method in start.go and its Collect method in metrics.go.
+// Features live in the packages under internal/, and each feature receives only its own dependencies. To add a feature, create it in
+// features.go. Then register its Run method in start.go and its Collect method in metrics.go.
 package node
 
 import (
@@ -32,7 +32,7 @@ import (
 type Node struct {
 	cfg     Config
 	halt    context.CancelFunc // starts a graceful shutdown
-	closers []io.Closer        // in the order they were opened
+	closers []io.Closer        // open resources, in the order of opening
 
 	cluster     view.Components
 	view        *view.View
@@ -52,8 +52,8 @@ type Node struct {
 
 // Run runs a node until ctx ends or a component fails. It restarts the node after a reset or join command.
 //
-// If the node does not stop within Config.StopTimeout, Run returns an error and the process should exit. The data
-// directory stays open and locked until then, or until the remaining components have stopped.
+// If the node does not stop within Config.StopTimeout, Run returns an error and the process should exit. In that case the data directory
+// stays open and locked until the process exits or the remaining components stop.
 func Run(ctx context.Context, cfg Config) error {
 	if err := cfg.Validate(); err != nil {
 		return err
@@ -89,8 +89,8 @@ func (n *Node) run(ctx context.Context, afterReset bool) error {
 		}
 	}
 	if err != nil {
-		// An essential component has failed, possibly the disk, so return without waiting for the other components to stop. Publishes that
-		// are still in flight are never confirmed.
+		// An essential component has failed, possibly because of the disk. Return without waiting for the other components to stop.
+		// In-flight publishes are never confirmed.
 		go func() {
 			if p.stopAll(n.cfg.StopTimeout) != nil {
 				p.finishStopping()
@@ -106,10 +106,10 @@ func (n *Node) run(ctx context.Context, afterReset bool) error {
 		}
 		n.ineligible.Set(nodestate.ShuttingDown, true)
 		n.announceAlarms(n.cluster.Alarms.Short(n.cluster.Self.Node))
-		left = n.drainer.TransferLeadership(context.WithoutCancel(ctx)) // so that the peers need not wait for an election timeout
+		left = n.drainer.TransferLeadership(context.WithoutCancel(ctx)) // a transfer saves the peers from waiting for an election timeout
 	}
 	err = p.stopAll(n.cfg.StopTimeout - time.Since(stopping))
-	left.Report(n.cfg.Logger, n.drainer.TransferFailureLevel()) // logged late, when it is known whether the peers are stopping too
+	left.Report(n.cfg.Logger, n.drainer.TransferFailureLevel()) // log only now, because the level depends on whether the peers are stopping too
 	if err != nil {
 		return n.abandonStop(p, err)
 	}
@@ -118,9 +118,8 @@ func (n *Node) run(ctx context.Context, afterReset bool) error {
 	return err
 }
 
-// abandonStop gives up on a shutdown that has timed out, and returns the error. Raft may still be running, so the
-// stores are closed in the background once all components have stopped. If the process exits first, the next start
-// performs normal crash recovery.
+// abandonStop stops waiting for a timed-out shutdown and returns the error. Raft may still be running, so a goroutine closes the stores
+// after all components have stopped. If the process exits first, the next start performs normal crash recovery.
 func (n *Node) abandonStop(p *parts, timeout error) error {
 	if n.disk.Stalled() {
 		timeout = fmt.Errorf("%w: %w", timeout, diskwatch.ErrStalled)

@@ -19,7 +19,7 @@ import (
 	"github.com/warrenmq/warren/cmd/process"
 )
 
-// open acquires the data directory, ports and other resources that can be misconfigured, and creates the components.
+// open acquires the resources that depend on the configuration, such as the data directory and the ports. It also creates the components.
 func (b *builder) open() (err error) {
 	b.view = view.New(&b.cluster)
 	b.endpoints = endpoints.New(endpoints.Config{
@@ -41,7 +41,7 @@ func (b *builder) open() (err error) {
 	if b.discovery, err = discovery.New(b.cfg.Seeds, b.cfg.Expect, b.cfg.DataDir, b.dir); err != nil {
 		return err
 	}
-	if b.cfg.PIDFile != "" { // written after locking the directory, so it cannot overwrite a running node's file
+	if b.cfg.PIDFile != "" { // the directory is locked by now, so this cannot overwrite a running node's PID file
 		if f, err := process.WritePID(b.cfg.PIDFile); err != nil {
 			b.cfg.Logger.Warn("cannot write the PID file", "error", err)
 		} else {
@@ -76,7 +76,7 @@ func (b *builder) openPorts() (err error) {
 		return fmt.Errorf("cluster: %w", err)
 	}
 	b.closers = append(b.closers, b.endpoints.Peers)
-	if w.Gossip == nil { // gossip binds its port later, so detect a conflict now
+	if w.Gossip == nil { // gossip does not bind its port until later, so check for a conflict now
 		probe, err := w.Listen(b.cfg.Gossip)
 		if err != nil {
 			return fmt.Errorf("gossip: %w", err)
@@ -86,7 +86,7 @@ func (b *builder) openPorts() (err error) {
 	return b.openPlugins()
 }
 
-// listenHTTP opens the listeners of an HTTP service, and closes them when the node stops.
+// listenHTTP opens the listeners of an HTTP service. They are closed when the node stops.
 func (b *builder) listenHTTP(plain, secure string, files tlsfiles.Files) (httpserver.Service, error) {
 	files.Logger = b.cfg.Logger
 	s, err := httpserver.Listen(b.cfg.World.Listen, plain, secure, files)
@@ -109,7 +109,7 @@ func (b *builder) openDisk() (err error) {
 	if b.log, err = log.Open(w.FS, b.cfg.path("log"), log.Config{
 		SegmentBytes: w.Segments, CacheBytes: b.cfg.CacheBytes, StallTimeout: b.cfg.StallTimeout, ScrubBytes: b.cfg.ScrubRate,
 		Thin: queue.Thin, Logger: b.cfg.Logger, Spare: b.view.CanRebuild, RepairRecords: true,
-		// A replica whose log is unreadable neither serves nor votes until the other replicas have rebuilt it.
+		// If a replica's log is unreadable, the replica stops serving and voting until it has been rebuilt from the other replicas.
 		OnCorrupt: func(id uint64, cause error) { b.cluster.Host.Corrupt(id, cause) },
 	}); err != nil {
 		return err

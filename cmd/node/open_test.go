@@ -19,7 +19,7 @@ func TestStartupWithMissingOrCorruptStores(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		complaint = ""
-		log := writer(func(line string) { // stop the node once it tries to resynchronize, since it has no peers
+		log := writer(func(line string) { // the node has no peers, so stop it as soon as it tries to resynchronize
 			if strings.Contains(line, "resynchronizing from the other nodes") {
 				complaint = line
 				stop()
@@ -74,7 +74,7 @@ func TestStartupWithMissingOrCorruptStores(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	flip("groups.db", 40, 41) // the node can safely lose its votes, because it is the only voter
+	flip("groups.db", 40, 41) // the node is the only voter, so losing its hard state is safe
 	for range 2 {
 		if err := run(); err != nil || led == 0 {
 			t.Errorf("with corrupt hard state, the node leads %d groups: %v", led, err)

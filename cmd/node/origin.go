@@ -2,11 +2,11 @@ package node
 
 import "fmt"
 
-// Origin says where a setting was set, so that an error can point to it.
+// Origin identifies the source of a setting, for use in error messages.
 type Origin struct {
 	Name    string // the key, variable or flag
-	Place   string // file and line, or the RABBITMQ_* variable that stands for the key; "" otherwise
-	Default bool   // the operator has not set it
+	Place   string // file and line, or the RABBITMQ_* variable that set the key; "" for other sources
+	Default bool   // true if the operator has not configured the setting
 }
 
 // Prefix names the setting at the start of an error, as in "warren.conf:3: frame_max".
@@ -35,7 +35,7 @@ func (c *Config) origin(flag string) Origin {
 	return Origin{Name: "--" + flag}
 }
 
-// invalid returns an error about a setting, which is identified by its flag name.
+// invalid returns an error about the setting with the given flag name.
 func (c *Config) invalid(flag, format string, args ...any) error {
 	return fmt.Errorf("%s: %w", c.origin(flag).Prefix(), fmt.Errorf(format, args...))
 }

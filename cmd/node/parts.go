@@ -22,8 +22,8 @@ type part struct {
 	name string
 	stop context.CancelFunc
 	done chan struct{}
-	// store is true for a component that Raft reads and writes. Raft panics if a store fails, so a store keeps running until all components
-	// started after it have stopped, even if the shutdown has timed out.
+	// store is true for a Raft store. Raft panics if a store fails. A store therefore stops only after all later components have stopped,
+	// even if the shutdown has timed out.
 	store bool
 }
 
@@ -31,7 +31,7 @@ func newParts(logger *slog.Logger) *parts {
 	return &parts{logger: logger, failed: make(chan error, 1)}
 }
 
-// start runs a component until stopAll is called. If the component returns before that, the node stops.
+// start runs a component until stopAll is called. If the component returns early, the node stops.
 func (p *parts) start(name string, run func(context.Context) error) {
 	ctx, stop := context.WithCancel(context.Background())
 	one := &part{name: name, stop: stop, done: make(chan struct{})}
@@ -62,8 +62,8 @@ func (p *parts) startStore(name string, run func(context.Context) error) {
 	p.running[len(p.running)-1].store = true
 }
 
-// failure returns the error of the first component that failed, or nil. The process should then exit, but with a
-// stalled disk its supervisor may have to kill it.
+// failure returns the error of the first failed component, or nil. After a failure, the process should exit. If a stalled disk blocks the
+// exit, the supervisor may have to kill the process.
 func (p *parts) failure() error {
 	if err := p.broken.Load(); err != nil {
 		return *err
@@ -71,8 +71,8 @@ func (p *parts) failure() error {
 	return nil
 }
 
-// stopAll stops the parts in reverse order, waiting for each, under one overall timeout. On timeout, it cancels all
-// remaining parts except the stores, and returns an error. The caller must then call finishStopping.
+// stopAll stops the parts one at a time, in reverse order. If the overall timeout expires, stopAll cancels all remaining parts except the
+// stores and returns an error. The caller must then call finishStopping.
 func (p *parts) stopAll(within time.Duration) error {
 	deadline := time.NewTimer(within)
 	defer deadline.Stop()
@@ -101,7 +101,7 @@ func (p *parts) finishStopping() {
 	}
 }
 
-// waitFor waits for a startup event or for ctx to end. It returns an error if a component fails first.
+// waitFor blocks until a startup event occurs or ctx ends. It returns an error if a component fails first.
 func (p *parts) waitFor(ctx context.Context, event <-chan struct{}) error {
 	select {
 	case <-event:

@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/cmd/plugins/runner"
 )
 
-// Protocols configures the optional protocols. With the zero value they are off, until rabbitmq-plugins turns them on.
+// Protocols configures the optional protocols. The zero value leaves them all disabled until rabbitmq-plugins enables them.
 type Protocols struct {
 	// Plugins lists the plugins to enable on their default ports. Setting a listener address also enables
 	// the protocol, but only on that address.
@@ -30,18 +30,18 @@ type Protocols struct {
 	MQTTSettings      mqtt.Config      // zero: mqtt.DefaultConfig
 	MQTTLimits        mqttstate.Limits // limits the replicated state; must be the same on all nodes
 
-	// Origins lists the web origins that may open a WebSocket, unless the protocol has its own list.
+	// Origins lists the web origins allowed to open a WebSocket. A protocol's own list takes precedence.
 	Origins []string
 	// NoManagementWebSockets removes the /ws paths from the management port.
 	NoManagementWebSockets bool
 
-	// Invalid maps a plugin to the errors from parsing its settings. A plugin with an entry does not start.
+	// Invalid holds the parse errors in the settings, by plugin. A plugin with errors does not start.
 	Invalid map[string]error
 }
 
 // Listeners are the ports of a protocol. Addresses are comma separated.
 type Listeners struct {
-	Listen    string // "": the default port, if the plugin is enabled explicitly; Nowhere: disabled
+	Listen    string // address, or Nowhere to disable; if "", an explicitly enabled plugin uses its default port
 	TLSListen string // "": none
 	Sockets   Sockets
 	Proxy     bool // require the PROXY protocol from Auth.Proxy.Sources
@@ -56,7 +56,7 @@ type WebListeners struct {
 	HSTS       string         // the Strict-Transport-Security header
 
 	Origins       []string
-	Binary        bool          // STOMP sends binary instead of text messages
+	Binary        bool          // send STOMP frames as binary WebSocket messages instead of text
 	IdleTimeout   time.Duration // 0: none
 	MaxFrameBytes int64         // if 0, only the protocol's own limits apply
 }
@@ -65,11 +65,11 @@ type WebListeners struct {
 type transport struct {
 	plugin      string
 	protocol    string // the plugin that provides the front end
-	flag        string // the prefix of the flags
+	flag        string // prefix of the flag names
 	title       string
 	defaultPort string
 	*Listeners
-	web *WebListeners // nil: plain TCP and TLS
+	web *WebListeners // nil for listeners without WebSocket
 }
 
 func (p *Protocols) transports() []transport {
@@ -81,7 +81,7 @@ func (p *Protocols) transports() []transport {
 	}
 }
 
-// enablingFlags maps each configured plugin to the flag name of a setting that enables it.
+// enablingFlags maps each configured plugin to the setting that enables it. Settings are identified by flag name.
 func (p *Protocols) enablingFlags() map[string]string {
 	flags := make(map[string]string)
 	for _, name := range p.Plugins {
@@ -98,7 +98,7 @@ func (p *Protocols) enablingFlags() map[string]string {
 	return flags
 }
 
-// Configured returns the plugins that the configuration turns on, without their dependencies.
+// Configured returns the plugins enabled in the configuration, excluding their dependencies.
 func (p *Protocols) Configured() []string { return slices.Sorted(maps.Keys(p.enablingFlags())) }
 
 // UsesTLS reports whether a protocol has a TLS listener.
@@ -112,8 +112,8 @@ func (p Protocols) withDefaults() Protocols {
 	return p
 }
 
-// requiredPlugins returns the plugins whose failure prevents startup: those enabled by a flag or a WARREN_* variable. Plugins enabled in a
-// file are excluded. Earlier releases ignored such settings, and the same file must still work after an upgrade.
+// requiredPlugins returns the plugins enabled by a flag or a WARREN_* variable. If one of them fails, the node does not start. Plugins
+// enabled in a file are not required: earlier releases ignored those settings, and an upgrade must not break a working file.
 func (c *Config) requiredPlugins() (names []string) {
 	for name, flag := range c.Protocols.enablingFlags() {
 		if c.origin(flag).Place == "" {
@@ -123,7 +123,7 @@ func (c *Config) requiredPlugins() (names []string) {
 	return plugins.WithDependencies(names)
 }
 
-// protocolPort is a port with the flag that configures it.
+// protocolPort pairs a port with its configuration flag.
 type protocolPort struct {
 	runner.Port
 	flag string
@@ -217,7 +217,7 @@ func (c *Config) checkRequiredPlugins() error {
 	return cmp.Or(c.Protocols.webSocketOptions(plugins.WebAMQP).Validate(), c.pluginErrors(c.requiredPlugins()))
 }
 
-// pluginErrors returns the errors that would keep the named plugins from starting, except ports in use.
+// pluginErrors returns the errors that would prevent the named plugins from starting. It does not check whether their ports are in use.
 func (c *Config) pluginErrors(names []string) error {
 	problems, ports := c.Protocols.invalidPlugins(), c.protocolPorts()
 	c.markClashes(ports)

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cmd/plugins/runner"
 )
 
-// frontEnds connects the optional plugins to the protocol servers. It is filled in before the first client is accepted.
+// frontEnds connects the optional plugins to the protocol servers. Its fields are set before the node accepts clients.
 type frontEnds struct {
 	server   *listener.Server
 	handlers map[string]listener.Handler // by plugin
@@ -44,7 +44,7 @@ func (b *builder) openPlugins() (err error) {
 		} {
 			cfg.Mounts = append(cfg.Mounts, runner.Mount{Plugin: m.plugin, Path: m.path, New: func() (*listener.WebSocket, error) {
 				ws, err := b.newWebSocket(m.plugin)
-				return ws, errors.Join(p.Invalid[m.options], err) // fail closed: the invalid setting may restrict access
+				return ws, errors.Join(p.Invalid[m.options], err) // fail closed: the invalid setting may be meant to restrict access
 			}})
 		}
 	} else {
@@ -78,7 +78,7 @@ func (b *builder) startPlugins(p *parts, broker *core.Broker, sockets *listener.
 	return nil
 }
 
-// validOr returns the defaults if the settings are invalid, so that the node can start. The affected plugin stays off.
+// validOr returns settings if they are valid, and defaults otherwise. The node can then start, but the misconfigured plugin stays off.
 func validOr[T interface{ Validate() error }](settings, defaults T) T {
 	if settings.Validate() != nil {
 		return defaults

@@ -24,7 +24,7 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// greetings are the first bytes that a client of each protocol sends, and the start of a successful response.
+// greetings maps each protocol to a client's first bytes and the expected prefix of the response.
 var greetings = map[string]struct{ send, want, subprotocol string }{
 	"stomp": {"CONNECT\naccept-version:1.2\n\n\x00", "CONNECTED\n", "v12.stomp"},
 	"mqtt":  {"\x10\x0c\x00\x04MQTT\x04\x02\x00\x00\x00\x00", "\x20\x02\x00\x00", "mqtt"},
@@ -36,10 +36,10 @@ type route struct {
 	protocol, address string
 	proxy             bool
 	tls               *tls.Config
-	path              string // the WebSocket path; "": no WebSocket
+	path              string // WebSocket path, or "" if the route does not use WebSocket
 }
 
-// connect logs in, or for AMQP receives the first frame.
+// connect opens a connection and logs in. For AMQP, it only waits for the server's first frame.
 func (r route) connect(t *testing.T) (net.Conn, error) {
 	c, err := net.Dial("tcp", r.address)
 	if err != nil {
@@ -94,17 +94,17 @@ func upgrade(c net.Conn, url, subprotocol string) (net.Conn, error) {
 
 // protocolNode is a node that serves every protocol on every transport.
 type protocolNode struct {
-	live.Node // its HTTP address includes the path prefix
+	live.Node // the node's HTTP address includes the path prefix
 	routes    map[string]route
 }
 
-// startProtocolNode starts the node and checks that it reports its listeners.
+// startProtocolNode starts a protocolNode and checks the listeners that the node reports.
 func startProtocolNode(t *testing.T) protocolNode {
 	dir, ca := t.TempDir(), tlstest.NewCA(t)
 	files := tlsfiles.Files{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), CA: filepath.Join(dir, "ca.pem")}
 	ca.Write(t, files, "n1", time.Now())
 	secure := &tls.Config{RootCAs: ca.Roots(), ServerName: "localhost"}
-	a, err := ports.Addresses(8) // fixed ports: draining closes them, and another process could take an ephemeral one
+	a, err := ports.Addresses(8) // fixed ports, because another process could take an ephemeral port while the node is drained
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -135,10 +135,10 @@ func (b *builder) assembleEdge(hexIncarnation string) error {
 	return nil
 }
 
-// lead serves a group that this node leads, after verifying that no forced recovery has made the local replica stale.
+// lead serves a group as its leader. It first verifies that the local replica is not stale after a forced recovery.
 func (b *builder) lead(ctx context.Context, g *group.Group, term uint64) {
 	select {
-	case <-b.clock.Ready(): // the clock becomes ready after the meta group does
+	case <-b.clock.Ready(): // the clock is ready only after the meta group is ready
 	case <-ctx.Done():
 		return
 	}
@@ -158,8 +158,8 @@ func (b *builder) newLiveness() *cluster.Liveness {
 	return l
 }
 
-// current blocks until this node has applied every acknowledged metadata change. It has no timeout of its own, to keep dead-lettered
-// messages in order: if one of them timed out here, the next could overtake it.
+// current blocks until this node has applied every acknowledged metadata change. It sets no timeout, because dead letters must stay in
+// order. If a dead letter timed out here, the next one could overtake it.
 func (b *builder) current(ctx context.Context) error {
 	return b.cluster.Meta.Lease().Await(ctx, time.Now())
 }

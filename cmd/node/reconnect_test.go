@@ -13,9 +13,9 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// A client loses its connection and redeclares its auto-delete queue through another node while the old queue is being deleted. The new
-// queue must survive, with one exception that RabbitMQ shares: if the leader notices the old consumer's loss between the client's declare
-// and consume, the queue is deleted. The client then gets an error and retries.
+// A client loses its connection. While its auto-delete queue is being deleted, the client redeclares the queue through another node. The
+// new queue must survive. As in RabbitMQ, there is one exception: the leader may notice the loss of the old consumer between queue.declare
+// and basic.consume. The queue is then deleted, and the client gets an error and retries.
 func TestAutoDeleteQueueRedeclaredAfterReconnectSurvives(t *testing.T) {
 	nodes := live.Start(t, node.Config{}, "a", "b", "c")
 	for _, durable := range []bool{true, false} {

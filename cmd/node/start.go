@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/outboxes"
 )
 
-// start starts the components in order, and returns when clients are served.
+// start starts the components in order. It returns once the node accepts clients.
 func (b *builder) start(ctx context.Context, p *parts, afterReset bool) error {
 	if err := b.startMetrics(p); err != nil {
 		return err
@@ -78,7 +78,7 @@ func (b *builder) start(ctx context.Context, p *parts, afterReset bool) error {
 	return b.serveClients(p)
 }
 
-// startQueues starts the components that need the node to belong to a cluster.
+// startQueues starts the components that require cluster membership.
 func (b *builder) startQueues(p *parts) {
 	p.start("spilling of transient messages", b.spiller.Run)
 	p.start("discard warnings", b.removals.Run)
@@ -86,7 +86,7 @@ func (b *builder) startQueues(p *parts) {
 	p.start("queue groups", b.cluster.Host.Run)
 	p.start("edge", b.edge.Run)
 	p.start("definitions", b.definitions.Run)
-	// Start the outboxes before the core, so that they stop after it and can send events for connections closed at shutdown.
+	// Start the outboxes before the core. They then stop after the core, and can send events for the connections closed during shutdown.
 	b.eventExchange.Watch()
 	forEvents, forTraces := outboxes.Targets(b.routes, b.edge, b.cluster.Alarms)
 	p.start("events", func(ctx context.Context) error { return b.outboxes.Events.Run(ctx, forEvents) })
@@ -100,11 +100,11 @@ func (b *builder) startQueues(p *parts) {
 	p.start("groups", cluster.NewGroups(b.cluster.Self.Node, b.cluster.Meta, b.cluster.Host, b.cfg.Logger).Run)
 }
 
-// joinTimeout is how long a node searches for the cluster after a join command. It accepts no admin commands meanwhile.
+// joinTimeout limits the search for the cluster after a join command. The node accepts no admin commands during the search.
 const joinTimeout = time.Minute
 
-// awaitCluster blocks until the node belongs to a cluster or must stop. If an empty node cannot find the cluster that
-// join_cluster named, the node restarts as a single-node cluster.
+// awaitCluster blocks until the node has joined a cluster or must stop. If an empty node cannot find the target of join_cluster, it
+// restarts as a single-node cluster.
 func (b *builder) awaitCluster(ctx context.Context, p *parts) error {
 	if !b.discovery.Joining {
 		return p.waitFor(ctx, b.cluster.Meta.Formed())

@@ -35,7 +35,7 @@ func (g gatedTerm) SetUint64(key []byte, value uint64) error {
 	return g.StableStore.SetUint64(key, value)
 }
 
-// watchedFolder signals when the data directory is released, which is the last step of shutdown.
+// watchedFolder signals the last step of shutdown, the release of the data directory.
 type watchedFolder struct {
 	Identity
 	released chan struct{}

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// filesOver returns the TLS settings of an HTTP listener. A listener without its own certificate inherits the AMQP
-// listener's settings, but the HTTP listener's own client certificate requirements always apply.
+// filesOver returns the TLS settings of an HTTP listener. If the listener has no certificate, it inherits the AMQP listener's settings. It
+// always keeps its own requirements for client certificates.
 func filesOver(own, amqp tlsfiles.Files) tlsfiles.Files {
 	if own.Cert != "" {
 		return own
@@ -25,8 +25,8 @@ func filesOver(own, amqp tlsfiles.Files) tlsfiles.Files {
 	return own
 }
 
-// metricsTLS returns the metrics listener's certificate. It does not inherit the AMQP listener's
-// requirement for client certificates.
+// metricsTLS returns the TLS settings of the metrics listener. This listener does not inherit the AMQP listener's requirement for client
+// certificates.
 func (c *Config) metricsTLS() tlsfiles.Files {
 	amqp := c.TLS
 	amqp.ClientCerts = tlsfiles.NoClientCerts

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// A node with a collector exports spans that belong to the message's trace.
+// If a trace collector is configured, the node exports its spans as part of the message's trace.
 func TestSpansJoinTheMessageTrace(t *testing.T) {
 	endpoint, spans := tracetest.Collect(t)
 	n := live.Start(t, node.Config{Traces: endpoint}, "n1")[0]

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/provision"
 )
 
-// NewVHosts holds the defaults for new virtual hosts, selected by name patterns.
+// NewVHosts holds the defaults for new virtual hosts. Each default applies to the virtual hosts that match its name pattern.
 type NewVHosts struct {
 	Limits   []VHostLimits // the first match applies
 	Policies []VHostPolicy // all matches apply
@@ -30,7 +30,7 @@ type VHostPolicy struct {
 // VHostUser grants a user permissions in new virtual hosts. The user is created if it does not exist.
 type VHostUser struct {
 	VHosts     *pattern.Pattern
-	Permission auth.Permission // its VHost field is ignored
+	Permission auth.Permission // Permission.VHost is ignored
 	Password   string          // "": no password
 	Tags       []string
 }

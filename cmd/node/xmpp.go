@@ -12,12 +12,12 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/gateway"
 )
 
-// XMPP holds the settings of the XMPP gateway, which is off while Server is empty.
+// XMPP configures the XMPP gateway. The gateway is disabled if Server is empty.
 type XMPP struct {
 	xmpp.Config
 	UseTLS     bool
 	TLS        tlsfiles.Client
-	ServerName string // expected in the server's certificate; "": the host of Server
+	ServerName string // name expected in the server's certificate; defaults to the host of Server
 }
 
 func (x *XMPP) tlsConfig() (*tls.Config, error) {

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/atomicfile"
 )
 
-// The files in the data directory that hold Choices, in the format of RabbitMQ's enabled_plugins.
+// Choices are stored in these files in the data directory. The files have the format of RabbitMQ's enabled_plugins.
 const (
 	enabledFile  = "enabled_plugins"
 	disabledFile = "disabled_plugins"
@@ -19,8 +19,8 @@ const (
 
 // Choices are the plugins that an operator has enabled or disabled with rabbitmq-plugins.
 type Choices struct {
-	// Enabled can also list built-in plugins, although they are always active. Tools such as Ansible expect a plugin that they have enabled
-	// to appear in the list.
+	// Enabled can include built-in plugins, although these are always active. After enabling a plugin, tools such as Ansible expect to find
+	// it in the list.
 	Enabled []string
 	// Disabled holds optional plugins that stay off even if the configuration turns them on.
 	Disabled []string
@@ -35,9 +35,9 @@ type Change struct {
 
 // Status describes the plugins of a node.
 type Status struct {
-	Explicit []string          `json:"explicit"` // enabled by name or by a listener setting
+	Explicit []string          `json:"explicit"` // plugins enabled by name or by a listener setting
 	Running  []string          `json:"running"`  // optional plugins only
-	Failures map[string]string `json:"failures"` // why an enabled plugin is not running
+	Failures map[string]string `json:"failures"` // error for each enabled plugin that is not running
 }
 
 // Enabled returns the optional plugins that are enabled explicitly or as dependencies.
@@ -55,13 +55,13 @@ func (c Choices) Apply(change Change) Choices {
 	}
 }
 
-// Explicit returns the explicitly enabled plugins, by applying c to the plugins enabled in the configuration.
+// Explicit applies c to the configured plugins and returns the resulting list of explicitly enabled plugins.
 func (c Choices) Explicit(configured []string) []string {
 	return union(c.Enabled, Without(configured, c.Disabled))
 }
 
-// Pruned returns c without the Disabled entries for plugins that the configuration does not enable. If such an entry were kept, enabling
-// the plugin in the configuration later would have no effect.
+// Pruned returns c without redundant Disabled entries. An entry is redundant if the configuration does not enable the plugin. Keeping the
+// entry would override a later attempt to enable the plugin in the configuration.
 func (c Choices) Pruned(configured []string) Choices {
 	c.Disabled = among(c.Disabled, configured)
 	return c
@@ -83,7 +83,7 @@ func Load(dir string) (Choices, error) {
 	return Choices{enabled, disabled}, errors.Join(errEnabled, errDisabled)
 }
 
-// Save writes the choices to a data directory, which must exist.
+// Save writes the choices to an existing data directory.
 func (c Choices) Save(dir string) error {
 	if err := write(filepath.Join(dir, disabledFile), c.Disabled); err != nil {
 		return err

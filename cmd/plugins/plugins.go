@@ -1,8 +1,8 @@
-// Package plugins decides which optional protocols a node runs. Each protocol has the name of the RabbitMQ
-// plugin that provides it. The configuration turns protocols on, and the choices that an operator makes with
-// rabbitmq-plugins, which are kept in the data directory, override it.
+// Package plugins decides which optional protocols a node runs. Each protocol is named after the corresponding RabbitMQ plugin. Protocols
+// are enabled in the configuration. An operator can override the configuration with rabbitmq-plugins, and these choices are stored in the
+// data directory.
 //
-// The package opens no listeners. The node and the command-line tool share it.
+// The package opens no listeners. Both the node and the command-line tool use it.
 package plugins
 
 import (
@@ -49,7 +49,7 @@ func Names() (names []string) {
 // IsOptional reports whether name is an optional plugin.
 func IsOptional(name string) bool { return slices.Contains(Names(), name) }
 
-// WithDependencies returns the optional plugins among names, and the plugins that they need.
+// WithDependencies returns the named optional plugins and their dependencies.
 func WithDependencies(names []string) (all []string) {
 	for _, p := range Optional() {
 		if slices.Contains(names, p.Name) {
@@ -59,7 +59,7 @@ func WithDependencies(names []string) (all []string) {
 	return union(all)
 }
 
-// WithDependents returns names, and the plugins that need one of them.
+// WithDependents returns the named plugins and all plugins that depend on them.
 func WithDependents(names []string) []string {
 	all := slices.Clone(names)
 	for _, p := range Optional() {
@@ -75,7 +75,7 @@ var (
 	word    = regexp.MustCompile(`\w+`)
 )
 
-// Parse returns the names in a comma-separated list or in the text of an enabled_plugins file, which is an Erlang list.
+// Parse returns the plugin names in text. It accepts a comma-separated list or the Erlang list of an enabled_plugins file.
 func Parse(text string) []string { return word.FindAllString(comment.ReplaceAllString(text, ""), -1) }
 
 // Without returns the names that are not in remove.

@@ -8,12 +8,13 @@ import (
 
 const (
 	touchBytes = 256 << 20 // maximum amount of idle heap that releaseHeap reallocates
-	touchPiece = 32 << 10  // size of each allocation: takes whole pages, but fits most gaps in the heap
-	// basePadding is the most that Go skips to randomize the heap's start address. It counts as idle, but cannot be allocated.
+	touchPiece = 32 << 10  // allocation size: a multiple of the page size, and small enough for most gaps in the heap
+	// basePadding is the maximum padding that Go adds to randomize the heap's start address. The padding counts as idle heap, but cannot be
+	// allocated.
 	basePadding = 4 << 20
 )
 
-// ReleaseMemory returns unused heap and the resident pages of mapped files to the system.
+// ReleaseMemory returns memory to the operating system: the unused heap and the resident pages of mapped files.
 func ReleaseMemory() {
 	releaseMapped()
 	releaseHeap()
@@ -21,11 +22,11 @@ func ReleaseMemory() {
 
 // releaseHeap returns all of the unused heap to the system.
 //
-// debug.FreeOSMemory alone can leave megabytes unreleased. Go's scavenger searches a 4 MiB chunk only below its starting
-// point, marks the chunk as empty, and then skips it until something in it is freed. To clear these marks, releaseHeap
+// debug.FreeOSMemory alone can leave megabytes unreleased. Go's scavenger may start in the middle of a 4 MiB chunk and search only
+// downward. It then marks the whole chunk as empty, and skips the chunk until memory there is freed. To clear these marks, releaseHeap
 // allocates the idle heap and frees it again. That memory is never written, so it does not become resident.
 func releaseHeap() {
-	runtime.GC() // an extra collection, because it takes two to empty a sync.Pool
+	runtime.GC() // emptying a sync.Pool takes two collections, so run an extra one
 	pieces := make([]strings.Builder, min(usableIdleHeap(), touchBytes)/touchPiece)
 	for i := range pieces {
 		pieces[i].Grow(touchPiece) // unlike make, Grow does not zero the memory
@@ -34,8 +35,8 @@ func releaseHeap() {
 	debug.FreeOSMemory()
 }
 
-// usableIdleHeap returns how many bytes can be allocated in touchPiece units without growing the heap. A unit needs four contiguous pages,
-// so in the worst case each used page leaves an unusable gap of three pages. Those gaps are subtracted.
+// usableIdleHeap returns the number of bytes that can be allocated in touchPiece units without growing the heap. A unit needs four
+// contiguous pages. The result assumes the worst case: an unusable gap of three pages next to each used page.
 func usableIdleHeap() uint64 {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)

@@ -1,4 +1,4 @@
-// These tests measure resident memory, which the race detector's shadow memory would inflate.
+// These tests measure resident memory. The race detector's shadow memory would inflate the results.
 
 //go:build !race
 
@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// Operators release the heap when memory is already low, so doing so must not increase resident memory.
+// Releasing the heap must not increase resident memory, because operators do it when memory is already low.
 func TestReleasingTheHeapDoesNotMakeIdlePagesResident(t *testing.T) {
 	const idle = 128 << 20
 	runtime.KeepAlive(make([]byte, idle))
@@ -38,7 +38,7 @@ func TestReleasingTheHeapDoesNotMakeItLarger(t *testing.T) {
 		pages[i] = make([]byte, 8<<10)
 	}
 	for i := range pages {
-		if i%4 != 0 || i > len(pages)/2 { // leaves gaps that nothing large fits into
+		if i%4 != 0 || i > len(pages)/2 { // leave gaps too small for a large allocation
 			pages[i] = nil
 		}
 	}

@@ -1,5 +1,4 @@
-// Package process manages the server's operating system process: its PID file, its open files, and returning memory to
-// the system.
+// Package process manages the server's OS process. It writes the PID file, counts open files and returns memory to the system.
 package process
 
 import (

@@ -16,11 +16,11 @@ import (
 
 // definition is one entry of a definitions file.
 type definition struct {
-	list   string // the list that it is in, such as "queues"
+	list   string // name of the containing array, such as "queues"
 	fields map[string]any
 }
 
-// lists names the top-level arrays of a definitions file, each with the fields that identify its entries.
+// lists describes the top-level arrays of a definitions file: each array's name and the key fields of its entries.
 var lists = []struct {
 	name, noun string
 	key        []string
@@ -73,7 +73,7 @@ func (d definition) text(field string) string {
 	return s
 }
 
-// with returns a copy of d in which a field has another value.
+// with returns a copy of d with field set to value.
 func (d definition) with(field string, value any) definition {
 	fields := make(map[string]any, len(d.fields)+1)
 	maps.Copy(fields, d.fields)
@@ -112,9 +112,9 @@ func (d definition) String() string {
 	return b.String()
 }
 
-// equal compares two definitions of one object. It ignores the paused state of a shovel or upstream. It ignores values that are stored
-// twice: virtual host limits (also a parameter) and x-queue-type (also in "type", and an import may add it). It also ignores the extra
-// fields of an exact export (see export.exact), which can change when a client redeclares the same queue.
+// equal compares two definitions of one object. It ignores three things. The first is the paused state of a shovel or upstream. The second
+// is redundant values: virtual host limits duplicate a parameter, and x-queue-type duplicates "type" (an import may add the argument). The
+// third is the extra fields described at export.exact. They can change when a client redeclares a queue.
 func (d definition) equal(other definition) bool {
 	a, b := maps.Clone(d.fields), maps.Clone(other.fields)
 	for _, fields := range []map[string]any{a, b} {
@@ -151,7 +151,7 @@ func (d definition) ends() (source, destination restore.Name) {
 		restore.Name{VHost: d.vhost(), Name: d.text("destination"), Exchange: d.text("destination_type") == "exchange"}
 }
 
-// isContent reports whether d is virtual host content: a parameter, policy, exchange, queue or binding.
+// isContent reports whether d is an object inside a virtual host: a parameter, policy, exchange, queue or binding.
 func (d definition) isContent() bool {
 	return slices.Contains([]string{"parameters", "policies", "exchanges", "queues", "bindings"}, d.list)
 }
@@ -166,10 +166,10 @@ func (d definition) mayApplyTo(queue string) bool {
 	}
 	expression, _ := policy["pattern"].(string)
 	p, err := pattern.Compile(expression)
-	return policy["apply-to"] != "exchanges" && (err != nil || p.Match(queue)) // keep an invalid pattern, for the import to report
+	return policy["apply-to"] != "exchanges" && (err != nil || p.Match(queue)) // an invalid pattern matches, so the import reports it
 }
 
-// scope is the part of a backup that is restored. Its zero value is everything.
+// scope selects the part of a backup to restore. The zero value selects everything.
 type scope struct{ vhost, queue string }
 
 // has reports whether a queue or an exchange is in the scope.
@@ -178,7 +178,7 @@ func (s scope) has(n restore.Name) bool {
 	return s.vhost == "" || (n.VHost == s.vhost && queueMatches)
 }
 
-// withAutoDeleted adds the auto-delete exchanges that may disappear when the given queues and exchanges are deleted.
+// withAutoDeleted returns the deleted queues and exchanges, plus any auto-delete exchanges that may disappear with them.
 func withAutoDeleted(deleted map[restore.Name]bool, all []definition) map[restore.Name]bool {
 	autoDelete, sources := make(map[restore.Name]bool), make(map[restore.Name][]restore.Name)
 	for _, d := range all {

@@ -12,11 +12,11 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// effectCheck finds the definitions in a plan, such as policies, that would change existing queues indirectly.
+// effectCheck finds a plan's indirect changes to existing queues, such as the effects of a new policy.
 type effectCheck struct {
 	*planner
 	before    *model
-	survivors []restore.Name // existing objects that the plan keeps: queues, and exchanges that have bindings
+	survivors []restore.Name // existing queues and binding sources that the plan does not delete
 }
 
 func (p *planner) checkEffects() {
@@ -45,8 +45,8 @@ func (p *planner) checkEffects() {
 	c.checkQueueBindings()
 }
 
-// permits reports whether a change to an existing queue stays in the plan, and records it as a warning or a conflict. `selected` means that
-// the change comes from the part of the backup that the user selected. --overwrite allows only such changes.
+// permits reports whether the plan may make a change to an existing queue. It records the change as a warning or a conflict. selected is
+// true if the change comes from the user's selection within the backup. --overwrite allows only selected changes.
 func (p *planner) permits(change string, selected bool) bool {
 	switch {
 	case p.opts.KeepDefinitions:
@@ -120,7 +120,7 @@ func describeDifference(before, after map[string]string) string {
 	return strings.Join(parts, ", ")
 }
 
-// checkParameters checks new parameters. Shovels and upstreams need no check, because they are created as paused.
+// checkParameters checks new parameters. Shovels and upstreams need no check, because the restore creates them in the paused state.
 func (c effectCheck) checkParameters() {
 	unlimited := make(map[string]bool)
 	c.definitions = slices.DeleteFunc(c.definitions, func(d definition) bool {
@@ -136,13 +136,14 @@ func (c effectCheck) checkParameters() {
 		return true
 	})
 	for i, d := range c.definitions {
-		if d.list == "vhosts" && unlimited[d.vhost()] { // the vhost entry holds a copy of the dropped limits
+		if d.list == "vhosts" && unlimited[d.vhost()] { // also drop the copy of the limits in the vhost entry
 			c.definitions[i] = d.with("limits", nil)
 		}
 	}
 }
 
-// parameterEffect describes a parameter's effect and the affected queues and exchanges (nil if there are none).
+// parameterEffect returns a verb for a parameter's effect, and a predicate that matches the affected queues and exchanges. The predicate is
+// nil if the parameter affects nothing.
 func (c effectCheck) parameterEffect(d definition) (verb string, affects func(restore.Name) bool) {
 	switch {
 	case d.isParameter(spec.VHostLimitsComponent):
@@ -172,8 +173,8 @@ func (c effectCheck) checkExchangeBindings() {
 	})
 }
 
-// checkQueueBindings finds bindings that the plan would add to existing queues. A resumed restore skips the check, because there such
-// bindings are expected: the first run may have created the queues but not yet their bindings.
+// checkQueueBindings finds bindings that the plan would add to existing queues. A resumed restore skips the check, because the first
+// attempt may have created the queues without their bindings.
 func (c effectCheck) checkQueueBindings() {
 	if c.resuming {
 		return
@@ -198,7 +199,7 @@ func (c effectCheck) checkPauses() {
 		old, exists := c.before.objects[q.Name]
 		switch {
 		case !q.Paused || !exists || c.deleted[q.Name] || old.fields["paused"] == true:
-		case c.cluster.queues[q.Name].State == restore.Partial: // an earlier run already decided whether to pause the queue
+		case c.cluster.queues[q.Name].State == restore.Partial: // an earlier restore attempt already decided whether to pause the queue
 			c.queues[i].Paused = false
 		default:
 			c.queues[i].Paused = c.permits(fmt.Sprintf("the backup would pause the existing %v", q.Name), true)

@@ -16,7 +16,7 @@ func parseDefinitions(text []byte) ([]definition, error) {
 	return e.definitions, err
 }
 
-// planFor plans the restore of queue "q" from the backup's and the cluster's definitions, all in virtual host "v".
+// planFor plans the restore of queue "q" in virtual host "v". saved holds the backup's definitions, and live holds the cluster's.
 func planFor(t *testing.T, saved, live string, opts Options) plan {
 	t.Helper()
 	parse := func(lists string) export {

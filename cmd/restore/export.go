@@ -12,7 +12,7 @@ import (
 type export struct {
 	definitions []definition
 	exclusive   []definition // exclusive queues and their bindings
-	exact       bool         // includes argument types and the order of bindings; earlier releases wrote neither
+	exact       bool         // true if argument types and binding order are included; earlier releases omit both
 }
 
 func parseExport(text []byte) (e export, err error) {
@@ -37,7 +37,7 @@ func (d definition) isTypedBinding() bool {
 	return d.list == "bindings" && d.fields["typed_arguments"] != nil
 }
 
-// adapt reconciles the backup's definitions with the cluster's if only one of them includes argument types (see export.exact).
+// adapt makes the backup's definitions comparable with the cluster's when only one side includes argument types (see export.exact).
 func (e export) adapt(live export, queues []restore.Queue) error {
 	switch {
 	case !live.exact && slices.ContainsFunc(e.definitions, definition.isTypedBinding):
@@ -45,7 +45,7 @@ func (e export) adapt(live export, queues []restore.Queue) error {
 	case e.exact || !live.exact:
 		return nil
 	}
-	// The backup lacks argument types. Copy them from an object in the cluster that is identical apart from the types.
+	// The backup lacks argument types. If the cluster has an otherwise identical object, copy the types from that object.
 	existing, paused := make(map[string]definition), make(map[restore.Name]bool)
 	for _, d := range live.definitions {
 		if d.fields["typed_arguments"] != nil || d.fields["legacy_arguments"] != nil {

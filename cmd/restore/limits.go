@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// ErrLimit means that the restore was refused because it would hit a cluster limit midway, possibly after deleting queues.
+// ErrLimit means that the restore was refused. It would have hit a cluster limit midway, possibly after deleting queues.
 var ErrLimit = errors.New("the backup exceeds a limit of the cluster")
 
 // checkLimits returns an error if the cluster would refuse to import the definitions of a plan.
@@ -33,8 +33,8 @@ func (p *plan) checkLimits(c cluster) error {
 	return p.checkQueueLimits(c)
 }
 
-// checkClusterLimits checks the limits on the numbers of virtual hosts, exchanges and queues in the whole cluster. A
-// cluster can be above a limit already, which matters only if the restore declares an object of that kind.
+// checkClusterLimits checks the cluster-wide limits on virtual hosts, exchanges and queues. An already exceeded limit is an error only if
+// the restore declares an object of the limited kind.
 func (p *plan) checkClusterLimits(c cluster) error {
 	removed, existing := p.removed(c), make(map[string]bool)
 	for _, d := range c.definitions {
@@ -85,8 +85,8 @@ func (d definition) isSkippedExchange() bool {
 	return d.list == "exchanges" && (name == "" || strings.HasPrefix(name, "amq."))
 }
 
-// checkQueueLimits checks max-queues the way the import does. A virtual host without a limit gets the backup's limit
-// only after its queues are created. If the new queues would exceed the limit, none of them is created.
+// checkQueueLimits checks max-queues by the same rules as the import. If a virtual host has no limit, the import creates the queues before
+// it sets the backup's limit. If the new queues would exceed an existing limit, the import creates none of them.
 func (p *plan) checkQueueLimits(c cluster) error {
 	limits, queues, existing := make(map[string]int64), make(map[string]int64), make(map[string]bool)
 	deleted := make(map[[2]string]bool)
@@ -129,7 +129,7 @@ func (d definition) limits() map[string]any {
 	return limits
 }
 
-// queueLimit returns the max-queues limit of a virtual host. A negative limit means none.
+// queueLimit returns the max-queues limit of a virtual host. A negative value means unlimited.
 func (d definition) queueLimit() (limit int64, set bool) {
 	number, _ := d.limits()["max-queues"].(json.Number)
 	limit, err := number.Int64()

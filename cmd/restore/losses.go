@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/restore"
 )
 
-// lossHorizon is the time allowed for restoring and starting consumers. A message that expires sooner counts as lost.
+// lossHorizon is the time allowed to finish the restore and start the consumers. A message that expires sooner counts as lost.
 const lossHorizon = time.Hour
 
 // LossError lists the queues that would lose restored messages because the cluster differs from the backup.
@@ -22,7 +22,8 @@ type LossError struct{ Losses []string }
 
 func (e *LossError) Error() string { return strings.Join(e.Losses, "; ") }
 
-// risk is a queue that has stricter limits or fewer dead-letter routes after the restore than in the backup.
+// risk describes a queue that may lose messages. Compared with the backup, the restored queue has stricter limits or fewer dead-letter
+// routes.
 type risk struct {
 	name       restore.Name
 	saved, now queue.Settings
@@ -31,10 +32,10 @@ type risk struct {
 	// These fields describe the queue's messages in the backup.
 	messages, bytes, deadLetters int64
 	oldest                       time.Duration // age of the oldest message at the end of lossHorizon
-	expiring                     bool          // some message's per-message TTL expires within lossHorizon
+	expiring                     bool          // true if any per-message TTL expires within lossHorizon
 }
 
-// findRisks compares each planned queue's settings in the backup with its settings after the restore.
+// findRisks compares the backed-up and post-restore settings of each queue in the plan.
 func findRisks(p *plan, saved, live export) (risks []*risk) {
 	before, after := newModel(saved.definitions), newModel(live.definitions, p.definitions, p.bindings)
 	gaps := make(map[deadLetterRoutes]string) // a cache, because many queues share one dead-letter exchange
@@ -78,8 +79,8 @@ func (r deadLetterRoute) targets(m *model) []restore.Name {
 
 type deadLetterRoutes struct{ saved, now deadLetterRoute }
 
-// gap describes a queue that dead letters would no longer reach, or returns "". It also returns "" if the dead-letter
-// route has been changed and the new route reaches any queue.
+// gap describes a dead-letter target queue that would become unreachable. It returns "" if all targets stay reachable, or if the route has
+// changed and still reaches at least one queue.
 func (r deadLetterRoutes) gap(before, after *model) string {
 	reached := make(map[restore.Name]bool)
 	for _, n := range r.now.targets(after) {
@@ -146,7 +147,7 @@ func (r *risk) add(m *backup.Message, now time.Time) {
 	case backup.DeadLettered:
 		r.deadLetters++
 		return
-	case backup.Scheduled: // queue limits apply to a scheduled message only once it is due
+	case backup.Scheduled: // a scheduled message is exempt from queue limits until it is due
 		age = min(now.Add(lossHorizon).Sub(time.UnixMilli(m.Due)), lossHorizon)
 		if age < 0 {
 			return
@@ -177,7 +178,8 @@ func (r *risk) loss() string {
 	return ""
 }
 
-// checkLosses returns a *LossError, or adds warnings to the plan. It reads the file only if a queue is at risk.
+// checkLosses reports expected message losses, either as a *LossError or as warnings in the plan. It reads the backup file only if a queue
+// is at risk.
 func (r *run) checkLosses(ctx context.Context, p *plan) error {
 	if len(p.risks) == 0 {
 		return nil

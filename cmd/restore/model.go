@@ -17,7 +17,7 @@ import (
 // model computes effective settings and routes from a set of definitions.
 type model struct {
 	objects  map[restore.Name]definition   // queues and exchanges
-	from     map[restore.Name][]definition // bindings by source, in order; a binding in two merged lists appears twice
+	from     map[restore.Name][]definition // ordered bindings by source; merging lists can create duplicates
 	policies map[policyScope]policy.Set
 	origins  map[*policy.Policy]definition
 }
@@ -68,7 +68,7 @@ func (d definition) policy() *policy.Policy {
 	}
 }
 
-// withNumbers copies a JSON object, and converts its numbers to the types that package policy reads.
+// withNumbers copies a JSON object and converts its numbers to the types expected by the policy package.
 func withNumbers(v any) spec.Object {
 	object := maps.Clone(spec.ObjectOf(v))
 	for key, value := range object {
@@ -135,8 +135,8 @@ func (m *model) routingType(exchange restore.Name) string {
 	return x.RoutingType()
 }
 
-// reach returns the queues that a message can reach from an exchange. A nil key stands for any routing key. For exchange types other than
-// direct and topic, every binding is assumed to match, so the result may include queues that the message would not reach.
+// reach returns the queues that a message can reach from an exchange. A nil key stands for any routing key. The result may include extra
+// queues, because only direct and topic bindings are evaluated. All other bindings are assumed to match.
 func (m *model) reach(exchange restore.Name, key *string) (queues []restore.Name) {
 	seen := make(map[restore.Name]bool)
 	for next := []restore.Name{exchange}; len(next) > 0; next = next[1:] {

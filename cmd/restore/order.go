@@ -2,17 +2,16 @@ package restore
 
 import "github.com/warrenmq/warren/broker/restore"
 
-// maxPasses limits how many times the file is read. A common delay topology chains 28 queues, and each needs its own pass.
+// maxPasses limits the passes over the backup file. A common delay topology chains 28 queues, and each queue needs its own pass.
 const maxPasses = 32
 
-// loadOrder assigns queues to passes over the file. A restored queue may immediately forward dead letters or delayed
-// messages, so its target queues are loaded in an earlier pass. Otherwise forwarded messages would overtake the
-// targets' restored backlogs.
+// loadOrder decides which pass over the file loads each queue. A restored queue may immediately forward dead letters or delayed messages.
+// Its targets are loaded in an earlier pass, so that forwarded messages cannot overtake restored messages.
 type loadOrder struct {
 	model  *model
 	filled map[restore.Name]bool   // the queues that have records to load
-	pass   map[restore.Name]int    // each queue's pass; 0 while being computed, to end the recursion in a cycle
-	after  map[deadLetterRoute]int // caches, per route, the first pass after all its target queues are loaded
+	pass   map[restore.Name]int    // pass number by queue; provisionally 0, so that recursion stops at a cycle
+	after  map[deadLetterRoute]int // cache: earliest pass that starts with all of a route's targets loaded
 }
 
 // loadPasses returns the queues of each pass.
@@ -21,7 +20,7 @@ func loadPasses(m *model, queues []restore.Queue) (passes [][]restore.Queue) {
 	for _, q := range queues {
 		o.filled[q.Name] = q.Records() > 0
 	}
-	// Visit queues with a TTL or delay first. In a cycle, that loads them last, after the queues to which they forward messages.
+	// Start with the queues that have a TTL or delay. In a cycle, the first queue visited is loaded last, after its targets.
 	for _, q := range queues {
 		if q.Exchange || m.settings(q.Name).MessageTTL.Set {
 			o.passOf(q.Name)

@@ -15,11 +15,11 @@ type plan struct {
 
 	deletions   []restore.Queue // queues and exchanges
 	definitions []definition
-	bindings    []definition // imported after the "begin" step, or a routed message could take a stream offset
-	login       []definition // the user running the restore, imported last because its password may change
+	bindings    []definition // imported after the "begin" step, so that no routed message takes a stream offset
+	login       []definition // the restoring user; imported last, because the import may change the password
 	queues      []restore.Queue
-	passes      [][]restore.Queue // the same queues, in the order in which they are loaded
-	complete    int               // queues that an earlier run has restored
+	passes      [][]restore.Queue // the queues, grouped by load pass
+	complete    int               // number of queues restored by an earlier attempt
 }
 
 // cluster is the state of the target.
@@ -28,7 +28,7 @@ type cluster struct {
 	queues                    map[restore.Name]restore.Status // status of the queues being restored
 	defaultUser, defaultVHost string
 	maxImportBytes            int64
-	limits                    map[string]restore.Limit // keyed by definitions list, such as "queues"
+	limits                    map[string]restore.Limit // keyed by object kind, such as "queues"
 }
 
 type planner struct {
@@ -37,11 +37,11 @@ type planner struct {
 	backup   export
 	cluster  cluster
 	existing map[string]definition
-	used     map[string]bool // virtual hosts that have contents
+	used     map[string]bool // non-empty virtual hosts
 	resuming bool
 	deleted  map[restore.Name]bool
 	selected map[restore.Name]bool // the queues and exchanges in the scope
-	targets  map[restore.Name]bool // the selected queues, except those that an earlier run has filled
+	targets  map[restore.Name]bool // selected queues not yet loaded by an earlier attempt
 }
 
 func makePlan(opts Options, saved export, queues []restore.Queue, c cluster) plan {
@@ -100,21 +100,22 @@ func (p *planner) delete(n restore.Name) {
 	}
 }
 
-// addInside plans a definition that is in the scope, even an unchanged one, because the plan's deletions may remove the live copy.
+// addInside adds an in-scope definition to the plan. Unchanged definitions are added too, because the plan's deletions may remove them from
+// the cluster.
 func (p *planner) addInside(d definition) {
 	old, exists := p.existing[d.String()]
 	differs := exists && !d.equal(old)
 	isLogin := d.list == "users" && d.text("name") == p.opts.User
 	name, named := d.name()
 	if d.list == "vhosts" && p.opts.KeepDefinitions && len(old.limits()) > 0 {
-		d = d.with("limits", nil) // importing these would overwrite the vhost's existing limits
+		d = d.with("limits", nil) // do not overwrite the vhost's existing limits
 	}
 	switch {
 	case !differs:
 	case p.opts.KeepDefinitions && !(named && p.deleted[name]):
 		p.warnings = append(p.warnings, fmt.Sprintf("not restored: %v has a different definition", d))
 		return
-	case p.opts.Overwrite && named: // delete it first, because an import cannot change a queue or an exchange
+	case p.opts.Overwrite && named: // an import cannot change a queue or an exchange, so delete the object first
 		p.delete(name)
 	case !p.opts.Overwrite && !p.isUnusedDefault(d) && !(isLogin && p.resuming && p.opts.User == p.cluster.defaultUser):
 		p.conflicts = append(p.conflicts, fmt.Sprintf("%v has a different definition", d))
@@ -129,7 +130,7 @@ func (p *planner) addInside(d definition) {
 	}
 }
 
-// isUnusedDefault reports whether d is one of the objects that a cluster is created with, and nothing relies on it yet.
+// isUnusedDefault reports whether d is a default object of a new cluster and is still unused.
 func (p *planner) isUnusedDefault(d definition) bool {
 	switch d.list {
 	case "vhosts":
@@ -142,7 +143,8 @@ func (p *planner) isUnusedDefault(d definition) bool {
 	return false
 }
 
-// addNeeded adds a missing dependency from outside the scope. An existing one is kept, as other objects may rely on it.
+// addNeeded adds an out-of-scope dependency if the cluster lacks it. An existing dependency stays unchanged, because other objects may rely
+// on it.
 func (p *planner) addNeeded(d definition) {
 	old, exists := p.existing[d.String()]
 	switch {
@@ -153,8 +155,8 @@ func (p *planner) addNeeded(d definition) {
 	}
 }
 
-// keepBindings plans to re-create the existing bindings of objects that the restore deletes, as well as any
-// auto-delete exchanges that are deleted along with those bindings.
+// keepBindings makes the plan re-create the existing bindings of each deleted object. The plan also re-creates any auto-delete exchanges
+// that disappear with those bindings.
 func (p *planner) keepBindings() {
 	if len(p.deletions) == 0 {
 		return

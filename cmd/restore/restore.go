@@ -1,8 +1,8 @@
-// Package restore runs a restore from the command line: it verifies a backup, compares it with a cluster, and
-// sends it to one node over the HTTP API. Package broker/restore is the node's part.
+// Package restore is the command-line side of a restore. It verifies a backup, compares the backup with a cluster, and uploads it to one
+// node over the HTTP API. Package broker/restore is the server side.
 //
-// Nothing changes until the whole backup is verified and all conflicts are known. Every later step can be repeated,
-// so running the same restore again resumes it.
+// The cluster is not modified until the whole backup is verified and all conflicts are known. Every later step is idempotent, so running
+// the same restore again resumes it.
 package restore
 
 import (
@@ -25,47 +25,47 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// statusTimeout limits the query for what an interrupted restore has loaded.
+// statusTimeout is the timeout for querying the progress of an interrupted restore.
 const statusTimeout = 15 * time.Second
 
-// Node sends requests to a node's HTTP API. Its errors are those of control.Client.
+// Node sends requests to a node's HTTP API. It returns the same errors as control.Client.
 type Node interface {
 	Exchange(ctx context.Context, method, path string, header http.Header, body io.Reader) ([]byte, error)
 }
 
-// Options select what is restored. The callback fields must not be nil.
+// Options configures a restore. The callback fields must not be nil.
 type Options struct {
 	VHost, Queue string // Queue requires VHost
 	Overwrite    bool
 	DryRun       bool   // stop after the check for conflicts
-	User         string // the user that the requests log in as; "" on the control socket
+	User         string // user name for the HTTP requests; "" on the control socket
 
-	// KeepDefinitions leaves out the definitions that differ from existing ones or would change existing queues.
+	// KeepDefinitions skips a backed-up definition if it differs from the cluster's version or would change an existing queue.
 	KeepDefinitions bool
 	// AcceptLoss turns a LossError into warnings.
 	AcceptLoss bool
 
 	Warn func(text string)
-	// Progress reports how many bytes of the file a phase has read. Calls do not overlap.
+	// Progress is called with the current phase and the read offset in the file. It is never called concurrently.
 	Progress func(phase string, offset int64)
 }
 
-// Result describes how much of the backup is restored, including the work of earlier runs.
+// Result describes how much of the backup is restored, including the work of earlier attempts.
 type Result struct {
 	Definitions int            `json:"definitions"`
-	Replaced    int            `json:"replaced"`         // queues and exchanges that were deleted first
+	Replaced    int            `json:"replaced"`         // queues and exchanges deleted and re-created
 	Queues      int            `json:"queues"`           // fully restored queues
-	Skipped     int            `json:"already_complete"` // queues that were complete before this run
+	Skipped     int            `json:"already_complete"` // queues fully restored by an earlier attempt
 	Messages    uint64         `json:"messages"`         // messages in the fully restored queues
 	BodyBytes   uint64         `json:"body_bytes"`
 	Retained    restore.Counts `json:"mqtt_retained"`
 	Sessions    restore.Counts `json:"mqtt_sessions"`
 	Checkpoints restore.Counts `json:"link_checkpoints,omitzero"`
 	Incomplete  []Incomplete   `json:"incomplete"`
-	Failures    []string       `json:"failures"` // definitions, MQTT records and checkpoints that failed
+	Failures    []string       `json:"failures"` // errors from restoring definitions, MQTT records and checkpoints
 }
 
-// Incomplete is a queue that lacks messages of the backup.
+// Incomplete describes a queue that did not receive all of its messages from the backup.
 type Incomplete struct {
 	restore.Status
 	Messages uint64 `json:"messages"` // the queue's message count in the backup
@@ -79,7 +79,7 @@ func (e *ConflictError) Error() string { return strings.Join(e.Conflicts, "; ") 
 var (
 	// ErrNotInBackup means that the selected virtual host or queue is not in the backup.
 	ErrNotInBackup = errors.New("not in the backup")
-	// ErrIncomplete means that the restore ran to its end, but its Result lists failures.
+	// ErrIncomplete means that the restore finished with failures. The Result lists them.
 	ErrIncomplete = errors.New("some parts of the backup were not restored")
 )
 
@@ -90,13 +90,13 @@ type run struct {
 	file    io.ReadSeeker
 	summary *backup.Summary
 	scope   scope
-	queues  []restore.Queue // the backup's queues that are selected for the restore
+	queues  []restore.Queue // queues selected from the backup
 	status  map[restore.Name]restore.Status
 	result  Result
 }
 
-// Run restores a backup. If the result is nil, nothing was changed. In a dry run, the result predicts the
-// definitions, queues and messages.
+// Run restores a backup. A nil result means that nothing was changed. In a dry run, the result holds the expected numbers of definitions,
+// queues and messages.
 func Run(ctx context.Context, node Node, file io.ReadSeeker, opts Options) (*Result, error) {
 	r := &run{Options: opts, node: node, file: file, status: make(map[restore.Name]restore.Status)}
 	r.result.Incomplete, r.result.Failures = []Incomplete{}, []string{}
@@ -226,8 +226,8 @@ func (r *run) apply(ctx context.Context, p *plan) error {
 	if err := r.importDefinitions(ctx, p.bindings); err != nil {
 		return err
 	}
-	// Load the shovel and federation checkpoints before the slow queue upload. If the upload is interrupted, the restore may be resumed
-	// without --overwrite, and could then no longer replace them.
+	// Load the shovel and federation checkpoints before the slow queue upload, which may be interrupted. If the user then resumes without
+	// --overwrite, the restore can no longer replace the checkpoints.
 	if err := r.loadCheckpoints(ctx); err != nil {
 		return err
 	}
@@ -267,8 +267,8 @@ func (r *run) warnOfDeletedQueues(ctx context.Context) error {
 	return nil
 }
 
-// step runs a restore operation on a list of queues, and records their states. It sends a request even if the list
-// is empty, because the request also makes the node check the cluster level.
+// step runs a restore operation on the given queues and records their states. It sends a request even for an empty list, so that the node
+// checks the cluster level.
 func (r *run) step(ctx context.Context, operation string, queues []restore.Queue) (all restore.Report, err error) {
 	for more := true; more; more = len(queues) > 0 {
 		n := min(len(queues), restore.MaxQueues)
@@ -286,7 +286,7 @@ func (r *run) step(ctx context.Context, operation string, queues []restore.Queue
 	return all, nil
 }
 
-// post sends a request to a route under /api/warren/restore, and records the states of the queues in the response.
+// post sends a request to a path under /api/warren/restore and records the returned queue states.
 func (r *run) post(ctx context.Context, path, contentType string, body io.Reader) (report restore.Report, err error) {
 	response, err := r.node.Exchange(ctx, http.MethodPost, path, http.Header{"Content-Type": {contentType}}, body)
 	if refusal, ok := errors.AsType[*control.Refusal](err); ok && (refusal.Code == http.StatusNotFound || refusal.Code == http.StatusMethodNotAllowed) {
@@ -303,7 +303,7 @@ func (r *run) post(ctx context.Context, path, contentType string, body io.Reader
 	return report, nil
 }
 
-// importDefinitions returns only fatal errors, so that one invalid entry does not prevent restoring the messages.
+// importDefinitions imports the list and returns only fatal errors. One invalid entry must not block the restore of the messages.
 func (r *run) importDefinitions(ctx context.Context, list []definition) error {
 	if len(list) == 0 {
 		return nil

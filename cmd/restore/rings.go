@@ -8,16 +8,16 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// ring is an exchange that partitions messages across its bindings, so changing one binding affects all the others.
+// ring is an exchange that partitions messages across its bindings. A change to one binding affects all other bindings.
 type ring struct {
 	name                 restore.Name
 	kind                 string
-	saved, live, planned []definition // its bindings in the backup, the cluster and the plan
+	saved, live, planned []definition // the exchange's bindings in the backup, the cluster and the plan
 	// The number of bindings to exclusive queues, in the backup and in the cluster.
 	savedExclusive, liveExclusive int
 }
 
-// planRings replaces the planned bindings of each ring with bindings that preserve its mapping of keys to queues.
+// planRings adjusts the planned bindings of each ring to preserve the mapping from routing keys to queues.
 func (p *planner) planRings() {
 	saved, live, planned := newModel(p.backup.definitions), newModel(p.cluster.definitions), newModel(p.bindings)
 	savedExclusive, liveExclusive := newModel(p.backup.exclusive), newModel(p.cluster.exclusive)
@@ -61,7 +61,7 @@ func (p *planner) planRing(r ring) []definition {
 	if r.kind != topology.ConsistentHash {
 		return r.planned
 	}
-	if len(r.live) > 0 { // a ring without live bindings is created in order and needs no reordering
+	if len(r.live) > 0 { // with no existing bindings, the import already creates the right order
 		for i, d := range order {
 			order[i] = d.with("reorder", true)
 		}
@@ -69,8 +69,8 @@ func (p *planner) planRing(r ring) []definition {
 	return order
 }
 
-// arrange inserts the planned bindings into the list `fixed`, without reordering that list. Each added binding goes after the binding that
-// precedes it in the backup.
+// arrange inserts the planned bindings into `fixed` and keeps the order of the existing elements. Each inserted binding follows its
+// predecessor from the backup.
 func (r ring) arrange(fixed []definition) []definition {
 	isFixed, isPlanned := identities(fixed), identities(r.planned)
 	behind, predecessor := make(map[string][]definition), ""
@@ -88,7 +88,7 @@ func (r ring) arrange(fixed []definition) []definition {
 	return order
 }
 
-// keyWarning explains why a routing key might no longer reach the queue that holds its earlier messages.
+// keyWarning returns a warning if old and new messages with the same routing key could end up in different queues.
 func (r ring) keyWarning(order []definition, exact, inUse bool) string {
 	const consequence = ", so a key may go to another queue than its restored messages; if order matters, consume those before publishers start"
 	ordered, grows := r.kind == topology.ConsistentHash, len(order) > len(r.live)

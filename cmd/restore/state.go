@@ -12,12 +12,12 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// Format1Warning says what a backup in the first format lacks.
+// Format1Warning describes the data missing from a format 1 backup.
 const Format1Warning = "the backup has format 1, which clusters below level 4 write; " +
 	"it has no deduplication windows, unfinished MQTT QoS 2 exchanges or shovel progress"
 
-// checkFormat checks that the node can restore the backup. It must run first, because later requests have fields
-// that an older node may not recognize.
+// checkFormat verifies that the node can restore the backup. It must run first, because an older node may not recognize some fields of the
+// later requests.
 func (r *run) checkFormat(ctx context.Context) error {
 	report, err := r.step(ctx, "check", nil)
 	if err != nil {
@@ -46,8 +46,8 @@ func (r *run) restoresCheckpoint(c *backup.Checkpoint) bool {
 	return r.scope.queue == "" && r.scope.has(restore.Name{VHost: c.VHost})
 }
 
-// pauseShovels pauses the shovels whose checkpoints the restore overwrites. A running shovel would treat the restored
-// stream as new, and forward all of its messages again.
+// pauseShovels pauses each shovel whose checkpoint will be overwritten. A running shovel would treat the restored stream queue as new, and
+// would forward all messages again.
 func (r *run) pauseShovels(ctx context.Context) error {
 	for _, c := range r.summary.Checkpoints {
 		if !r.Overwrite || c.Kind != workerstate.Shovel || !r.restoresCheckpoint(&c) {
@@ -65,7 +65,7 @@ func (r *run) pauseShovels(ctx context.Context) error {
 	return nil
 }
 
-// loadCheckpoints sends the progress of the shovels and federation links in the scope.
+// loadCheckpoints uploads the checkpoints of the selected shovels and federation links.
 func (r *run) loadCheckpoints(ctx context.Context) error {
 	left := len(r.summary.Checkpoints)
 	if left == 0 || r.scope.queue != "" {

@@ -13,8 +13,8 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// keepAliveInterval is how often an upload sends an empty record while it skips a large part of the file. A node
-// closes an upload that is idle for a minute.
+// keepAliveInterval is the interval between empty keepalive records. An upload sends them while skipping a large part of the file, because
+// the node closes an upload after one idle minute.
 const keepAliveInterval = 10 * time.Second
 
 // loadQueues uploads the queues whose restore has begun but is not complete.
@@ -60,7 +60,7 @@ func (r *run) loadPass(ctx context.Context, queues []restore.Queue) error {
 	return err
 }
 
-// loadMQTT sends the retained messages and sessions in the scope.
+// loadMQTT uploads the selected MQTT sessions and retained messages.
 func (r *run) loadMQTT(ctx context.Context) error {
 	records := r.summary.Totals.Retained + r.summary.Totals.Sessions
 	if records == 0 {
@@ -93,10 +93,10 @@ func (r *run) reportMQTT(what string, c restore.Counts) {
 	}
 }
 
-// filter decides whether to send a record, and whether reading can stop after it.
+// filter reports whether to send a record and whether this is the last record needed.
 type filter func(backup.Record) (send, last bool)
 
-// upload rereads the file, and sends the records that pass the filter to the node, encoded as a separate backup.
+// upload rereads the file and filters its records. It encodes the chosen records as a new backup and sends that to the node.
 func (r *run) upload(ctx context.Context, phase string, choose filter) (restore.Report, error) {
 	copying, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -152,7 +152,7 @@ func (r *run) copyRecords(from io.Reader, to io.Writer, choose filter) error {
 	return writer.Close()
 }
 
-// progressReader reports how far a file was read, unless phase is empty. It fails when ctx ends.
+// progressReader reports the read offset in a file, unless phase is empty. Reads fail once ctx ends.
 type progressReader struct {
 	ctx    context.Context
 	file   io.Reader

@@ -30,7 +30,7 @@ Each new connection goes to the reachable node with the fewest connections.`,
 	return cmd
 }
 
-// runBalancers serves all ports until ctx ends or one of them fails.
+// runBalancers runs a load balancer on each port until ctx ends or a balancer fails.
 func runBalancers(ctx context.Context, nodes, ports []string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

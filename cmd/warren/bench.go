@@ -20,7 +20,7 @@ import (
 	"github.com/warrenmq/warren/cmd/bench"
 )
 
-// benchURLVariable is an alternative to --url that keeps the password out of the process list.
+// benchURLVariable is an alternative to --url. Unlike the flag, it does not expose the password in the process list.
 const benchURLVariable = "WARREN_BENCH_URL"
 
 // benchOptions are the flags of `warren bench`.
@@ -36,7 +36,7 @@ func benchCommand() *cobra.Command {
 		Use:   "bench",
 		Short: "Measure the throughput and latency of an AMQP 0-9-1 broker",
 		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) > 0 { // the error omits the argument, which is probably a URL with a password
+			if len(args) > 0 { // do not print the argument: it is probably a URL with a password
 				return errors.New("bench takes no arguments; pass the broker's address with --url")
 			}
 			return nil
@@ -60,7 +60,7 @@ func benchCommand() *cobra.Command {
 	return cmd
 }
 
-// register defines the flags, which benchHelp describes. The short flags match those of RabbitMQ PerfTest.
+// register defines the flags described in benchHelp. The short flags are the same as in RabbitMQ PerfTest.
 func (o *benchOptions) register(f *pflag.FlagSet) {
 	f.StringArrayVarP(&o.URLs, "url", "H", o.URLs, "Broker URLs")
 	f.StringVar(&o.caFile, "cacert", "", "Certificate authorities to trust")
@@ -106,7 +106,8 @@ func (o *benchOptions) resolve(flags *pflag.FlagSet) (err error) {
 	return err
 }
 
-// splitURLs splits comma-separated lists. A comma that is not followed by a scheme is part of a password or name.
+// splitURLs splits comma-separated lists of URLs. A comma is a separator only before a URL scheme, because passwords and names may contain
+// commas.
 func splitURLs(lists []string) (urls []string) {
 	for _, list := range lists {
 		for i, part := range strings.Split(list, ",") {
@@ -146,8 +147,8 @@ func (o *benchOptions) loadTLS() (*tls.Config, error) {
 }
 
 func runBench(cmd *cobra.Command, o *benchOptions) error {
-	// Ignore SIGPIPE, so that the benchmark deletes its queues even if its output is closed. A second Ctrl-C forces an exit. One that
-	// immediately follows the first is ignored, because timeout(1) and some other wrappers deliver each signal twice.
+	// Ignore SIGPIPE, so that the benchmark deletes its queues even if its output is closed. A second Ctrl-C forces an exit. Two signals in
+	// quick succession count as one, because timeout(1) and some other wrappers deliver each signal twice.
 	signal.Ignore(syscall.SIGPIPE)
 	defer context.AfterFunc(cmd.Context(), func() {
 		time.AfterFunc(time.Second, func() { signal.Reset(os.Interrupt, syscall.SIGTERM) })
@@ -163,7 +164,7 @@ func runBench(cmd *cobra.Command, o *benchOptions) error {
 	return errors.Join(err, result.WriteTable(cmd.OutOrStdout()))
 }
 
-// secondsFlag is a duration that also accepts a plain number of seconds, as PerfTest's -z does.
+// secondsFlag is a duration flag. Like PerfTest's -z, it also accepts a plain number of seconds.
 type secondsFlag time.Duration
 
 func (s *secondsFlag) String() string { return time.Duration(*s).String() }

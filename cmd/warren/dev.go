@@ -30,11 +30,11 @@ const (
 	devManagement = 15672
 	// devMetrics is the first node's Prometheus port.
 	devMetrics = 15692
-	// devMaxOffset is the largest port offset that leaves valid ports for nine nodes.
+	// devMaxOffset is the largest offset that keeps the ports of nine nodes in the valid range.
 	devMaxOffset = 1<<16 - devMetrics - 9
-	// devStopTimeout is how long a node may take to stop before it is killed.
+	// devStopTimeout is the time allowed for a graceful shutdown. After it, the node is killed.
 	devStopTimeout = 25 * time.Second
-	// restartPause is the delay before a node that exited is restarted.
+	// restartPause is the delay between a node's exit and its restart.
 	restartPause = 2 * time.Second
 )
 
@@ -115,10 +115,10 @@ func (d *dev) run(ctx context.Context) error {
 	return d.follow(ctx)
 }
 
-// follow restarts any node that exits, for example because the user killed it to try a failover.
+// follow restarts any node that exits. For example, the user may kill a node to try out failover.
 func (d *dev) follow(ctx context.Context) error {
 	d.following.Store(true)
-	ended := make(map[*devNode]time.Time) // exit times of the nodes that are not ready again yet
+	ended := make(map[*devNode]time.Time) // exit time of each node, kept until the node is ready again
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -166,7 +166,7 @@ func lockDataDir(data, page string) (*os.File, error) {
 	return lock, nil
 }
 
-// writeLock locks the file, and writes the process ID and the address of the management UI to it.
+// writeLock locks the file and records the process ID and the management UI address in it.
 func writeLock(lock *os.File, data, page string) error {
 	err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) {
@@ -286,7 +286,7 @@ func (d *dev) waitReady(ctx context.Context) error {
 // serves reports whether the node is ready for clients and knows the leader of every group.
 func (n *devNode) serves(ctx context.Context) bool {
 	c := control.NewClient(n.dir)
-	if self, err := c.Self(ctx); err != nil || self.PID != n.cmd.Process.Pid { // the responder may be another process in this directory
+	if self, err := c.Self(ctx); err != nil || self.PID != n.cmd.Process.Pid { // another process may own the control socket
 		return false
 	}
 	s, err := c.Status(ctx)

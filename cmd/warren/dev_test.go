@@ -34,7 +34,7 @@ func TestDevLocksItsDataDirectory(t *testing.T) {
 	third.Close()
 }
 
-// The exit reason comes from the process's own output, not from an earlier run's lines in the log file.
+// The exit reason must come from the output of the current process, not from older lines in the log file.
 func TestDevReportsWhyANodeExited(t *testing.T) {
 	d := dev{out: io.Discard}
 	for wrote, want := range map[string]string{
@@ -61,7 +61,7 @@ func TestDevSkipsProtocolPortsThatItCannotUse(t *testing.T) {
 	must(t, err)
 	defer busy.Close()
 	var out strings.Builder
-	d := dev{out: &out, offset: busy.Addr().(*net.TCPAddr).Port - 1884} // node2's MQTT port is busy, its STOMP port out of range
+	d := dev{out: &out, offset: busy.Addr().(*net.TCPAddr).Port - 1884} // node2 gets a busy MQTT port and an invalid STOMP port
 	flags := strings.Join(d.protocolFlags(&devNode{index: 1, name: "node2"}), " ")
 	if want := "--enabled-plugins rabbitmq_stomp,rabbitmq_mqtt,rabbitmq_web_amqp --stomp-listen none --mqtt-listen none"; flags != want {
 		t.Errorf("flags %s, want %s", flags, want)

@@ -11,14 +11,14 @@ import (
 	"github.com/warrenmq/warren/cmd/plugins"
 )
 
-// devProtocols are the optional protocols of a development cluster, with the first node's port.
+// devProtocols lists the optional protocols of a development cluster and their ports on the first node.
 var devProtocols = []struct {
 	name string
 	port int
 }{{"STOMP", 61613}, {"MQTT", 1883}}
 
-// protocolFlags chooses a node's STOMP and MQTT addresses and returns the corresponding flags. An unavailable port
-// is skipped with a warning, and its protocol is then served only over WebSocket.
+// protocolFlags chooses a node's STOMP and MQTT addresses and returns the corresponding flags. If a port is unavailable, protocolFlags
+// prints a warning, and the node serves that protocol only over WebSocket.
 func (d *dev) protocolFlags(n *devNode) []string {
 	flags := []string{"--enabled-plugins", strings.Join([]string{plugins.STOMP, plugins.MQTT, plugins.WebAMQP}, ",")}
 	for _, p := range devProtocols {
@@ -33,7 +33,7 @@ func (d *dev) protocolFlags(n *devNode) []string {
 	return flags
 }
 
-// unusable says why a node cannot listen on a port plus the offset, or returns "".
+// unusable checks whether a node can listen on port+d.offset. It returns a description of the problem, or "".
 func (d *dev) unusable(port int) string {
 	if port+d.offset > math.MaxUint16 {
 		return fmt.Sprintf("port %d is out of range", port+d.offset)

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/cmdline"
 )
 
-// checkCommandLines makes cmd and its subcommands refuse empty arguments, and repeated or empty flags.
+// checkCommandLines makes cmd and its subcommands reject empty arguments, empty flags and repeated flags.
 func checkCommandLines(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		checkCommandLines(sub)
@@ -26,6 +26,6 @@ func checkCommandLines(cmd *cobra.Command) {
 	}
 }
 
-// takesSettings reports whether cmd's flags are node settings. Repeating such a flag is only a warning (see package config). Existing start
-// scripts override settings by appending flags, and must keep working after an upgrade.
+// takesSettings reports whether cmd's flags are node settings. A repeated setting causes only a warning (see package config), because
+// existing start scripts override settings by appending flags. These scripts must keep working after an upgrade.
 func takesSettings(cmd *cobra.Command) bool { return cmd.Flags().Lookup("config") != nil }

@@ -35,7 +35,7 @@ func addHelpTopics(root *cobra.Command) {
 		}
 		return names, directive
 	}
-	// Subcommands inherit this template, so it lists the topics only for the root command.
+	// Subcommands inherit this template. The condition keeps the topic list out of their help.
 	root.SetUsageTemplate(root.UsageTemplate() + "{{if not .HasParent}}\n" + topicList() + "{{end}}")
 }
 
@@ -48,7 +48,7 @@ func topicList() string {
 	return b.String()
 }
 
-// setHelp replaces the generated help of a command, which would otherwise list a flag for every setting.
+// setHelp replaces a command's generated help with text. The generated help would list a flag for every setting.
 func setHelp(cmd *cobra.Command, text string) {
 	cmd.SetHelpFunc(func(cmd *cobra.Command, _ []string) { fmt.Fprint(cmd.OutOrStdout(), text) })
 }

@@ -62,7 +62,7 @@ func TestEveryFlagIsInExactlyOneHelpTopic(t *testing.T) {
 	}
 	serverCommand().Flags().VisitAll(func(f *pflag.Flag) {
 		want := 1
-		if f.Hidden { // deprecated flags appear in no topic
+		if f.Hidden { // help topics omit deprecated flags
 			want = 0
 		}
 		if len(topics[f.Name]) != want {

@@ -47,7 +47,7 @@ func logCommand() *cobra.Command {
 
 var errCorrupt = errors.New("the log is corrupt")
 
-// inspectLog prints a report on the log. folder is a data directory or the log directory inside it.
+// inspectLog prints a report on the shared log. The folder argument is a data directory or its log subdirectory.
 func inspectLog(out io.Writer, folder string, verify, ranges bool) error {
 	if below := filepath.Join(folder, "log"); isDirectory(below) {
 		folder = below

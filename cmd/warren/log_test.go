@@ -113,7 +113,8 @@ func TestVerifyFindsCorruptionOutsideTheLog(t *testing.T) {
 	}
 }
 
-// A corrupt meta store is kept next to its replacement. Once resynchronization has begun, the replacement is verified.
+// A corrupt meta store stays on disk next to its replacement. Once resynchronization has begun, verification checks the replacement
+// instead.
 func TestVerifyReportsCorruptMetaStoreUntilResynchronized(t *testing.T) {
 	folder := writeLog(t)
 	must(t, os.WriteFile(filepath.Join(folder, "meta", "meta.db"), make([]byte, 64<<10), 0o600))

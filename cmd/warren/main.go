@@ -30,7 +30,7 @@ func main() {
 		os.Exit(tool.Run(ctx, args))
 	}
 	if err := command().ExecuteContext(ctx); err != nil {
-		fmt.Fprintln(os.Stderr, "warren:", strings.ReplaceAll(err.Error(), "\n", "; ")) // joined errors also print as one line
+		fmt.Fprintln(os.Stderr, "warren:", strings.ReplaceAll(err.Error(), "\n", "; ")) // print joined errors on one line
 		if errors.Is(err, bench.ErrInterrupted) {
 			os.Exit(130) // the shell's exit code for SIGINT
 		}
@@ -38,8 +38,8 @@ func main() {
 	}
 }
 
-// asTool reports whether the binary should act as warrenctl. It does when it is invoked by the name of a RabbitMQ tool,
-// as `warren ctl`, or with a warrenctl command, as in `warren drain`.
+// asTool reports whether the binary should act as warrenctl. This applies to three invocations: under the name of a RabbitMQ tool, as
+// `warren ctl`, and with a warrenctl command such as `warren drain`.
 func asTool(args []string) (program string, rest []string, ok bool) {
 	name := filepath.Base(args[0])
 	switch {

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// setGCLimit makes Go collect garbage before the memory watermark is reached, so that only live memory raises the alarm.
-// GOMEMLIMIT, if set, takes precedence.
+// setGCLimit sets Go's memory limit below the watermark, so that uncollected garbage does not raise the memory alarm. GOMEMLIMIT, if set,
+// takes precedence.
 func setGCLimit(watermark uint64) {
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(garbageLimit(watermark))
@@ -21,12 +21,12 @@ func setGCLimit(watermark uint64) {
 // the process would then spend all its time collecting garbage.
 const garbageFloor = 64 << 20
 
-// minHeadroom covers the resident pages of the executable, which count toward the watermark but not toward Go's
-// memory limit. With less headroom, uncollected garbage could raise the memory alarm on a small node.
+// minHeadroom leaves room for the executable's resident pages. These pages count toward the watermark but not toward Go's memory limit.
+// With less headroom, uncollected garbage could raise the memory alarm on a small node.
 const minHeadroom = 48 << 20
 
-// garbageLimit returns the Go memory limit. It leaves a tenth of the watermark, and at least minHeadroom, for memory
-// that the Go runtime does not count.
+// garbageLimit returns the Go memory limit: the watermark minus headroom for memory outside the Go runtime. The headroom is 10% of the
+// watermark or minHeadroom, whichever is larger.
 func garbageLimit(watermark uint64) int64 {
 	headroom := min(max(watermark/10, minHeadroom), watermark)
 	return int64(min(max(watermark-headroom, garbageFloor), math.MaxInt64))
@@ -41,13 +41,13 @@ const (
 
 // heap holds the Go runtime's memory statistics, in bytes.
 type heap struct {
-	live      uint64 // in use at the last collection
-	spare     uint64 // garbage, and free memory not yet returned to the operating system
-	allocated uint64 // total since the process started
+	live      uint64 // bytes in use at the last collection
+	spare     uint64 // bytes of garbage, plus free bytes not yet returned to the operating system
+	allocated uint64 // total bytes allocated since the process started
 }
 
-// releaseIdleMemory returns memory left over from a busy period to the system, until ctx ends. Otherwise Go keeps as much
-// spare memory as it has in use.
+// releaseIdleMemory returns spare memory to the operating system after busy periods. By default, Go retains spare memory equal to the live
+// heap. The function runs until ctx ends.
 func releaseIdleMemory(ctx context.Context) {
 	tick := time.NewTicker(spareEvery)
 	defer tick.Stop()

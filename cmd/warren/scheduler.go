@@ -36,7 +36,7 @@ func (p *parallelism) observe(load float64, diskReads bool) {
 
 func (p *parallelism) single() bool { return p.calm == calmIntervals }
 
-// tuneScheduler adapts Go's scheduler to the load until ctx ends. The GOMAXPROCS environment variable disables it.
+// tuneScheduler adapts Go's scheduler to the load until ctx ends. Setting the GOMAXPROCS environment variable disables the tuning.
 func tuneScheduler(ctx context.Context, running *sync.WaitGroup, logger *slog.Logger) {
 	if os.Getenv("GOMAXPROCS") != "" {
 		return
@@ -79,7 +79,7 @@ func adaptParallelism(ctx context.Context) error {
 // usage is this process's resource use since it started.
 type usage struct {
 	cpu        time.Duration
-	blocksRead int64 // from disk, not from the page cache
+	blocksRead int64 // blocks read from disk, excluding page cache hits
 }
 
 func readUsage() (usage, error) {

@@ -17,7 +17,7 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"warren": main})
 }
 
-// TestScripts runs testdata/script, where $AMQP, $PEER and $GOSSIP are free addresses.
+// TestScripts runs the scripts in testdata/script. It sets $AMQP, $PEER and $GOSSIP to free addresses.
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{Dir: "testdata/script", RequireExplicitExec: true, Setup: func(env *testscript.Env) error {
 		for _, name := range []string{"AMQP", "PEER", "GOSSIP"} {
@@ -31,7 +31,7 @@ func TestScripts(t *testing.T) {
 	}})
 }
 
-// Every warren command, except those of warrenctl, must appear in a script.
+// Every warren command must appear in a script. The warrenctl commands are exempt.
 func TestEveryCommandIsInAScript(t *testing.T) {
 	files, err := filepath.Glob("testdata/script/*.txt")
 	must(t, err)

@@ -20,7 +20,7 @@ func serverCommand() *cobra.Command {
 	settings := config.New()
 	cmd := &cobra.Command{
 		Use:     "server",
-		Aliases: []string{"rabbitmq-server"}, // the command name that RabbitMQ's container image runs
+		Aliases: []string{"rabbitmq-server"}, // the command used by RabbitMQ's container image
 		Short:   "Run a node",
 		Args:    cobra.NoArgs,
 	}
@@ -57,7 +57,7 @@ func serverCommand() *cobra.Command {
 	return cmd
 }
 
-// reopenOnHangup reopens the log file on every SIGHUP, which log rotation tools send, until stop is called.
+// reopenOnHangup reopens the log file on every SIGHUP until stop is called. Log rotation tools send this signal.
 func reopenOnHangup(log *logs.Logs) (stop func()) {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)

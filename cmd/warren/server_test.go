@@ -34,7 +34,7 @@ func TestUnneededSpareMemoryIsReleased(t *testing.T) {
 	for _, tt := range []struct {
 		name        string
 		live, spare uint64 // MB
-		allocated   uint64 // MB since the last check
+		allocated   uint64 // MB allocated since the last check
 		want        bool
 	}{
 		{"after a busy time", 60, 50, 1, true},
@@ -141,7 +141,7 @@ func TestNodeRunsWithATypicalRabbitMQConf(t *testing.T) {
 	}
 }
 
-// A log rotation tool that cannot send a signal uses a command to reopen the log.
+// If a log rotation tool cannot send a signal, it can reopen the log with a command.
 func TestLogFileIsReopenedAfterRotation(t *testing.T) {
 	dir := t.TempDir()
 	file, data := filepath.Join(dir, "n.log"), filepath.Join(dir, "data")

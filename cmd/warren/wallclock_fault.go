@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// wallClock returns a clock for fault tests, offset by the duration (such as "-48h") stored in the file
-// $CLOCK_OFFSET_DIR/<node name>. A missing file means no offset. Update the file atomically, with a rename.
+// wallClock returns a skewed clock for fault tests. The file $CLOCK_OFFSET_DIR/<node name> holds the offset, such as "-48h". A missing file
+// means no offset. Update the file atomically, with a rename.
 func wallClock(node string) func() time.Time {
 	dir := os.Getenv("CLOCK_OFFSET_DIR")
 	if dir == "" {

@@ -1,5 +1,5 @@
-// Command warrenctl inspects and manages a running node and its cluster. When it is run through a link named
-// after one of RabbitMQ's tools, it acts as that tool.
+// Command warrenctl inspects and manages a running node and its cluster. If invoked through a symlink with the name of a RabbitMQ tool, it
+// acts as that tool.
 package main
 
 import (

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/test/compat/transcript"
 )
 
-// startBroker starts RabbitMQ when recording, and otherwise three Warren nodes.
+// startBroker starts three Warren nodes. When transcripts are being recorded, it starts RabbitMQ instead.
 func startBroker(t *testing.T) []*cluster.Node {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

@@ -24,7 +24,7 @@ type scenario struct {
 var generated = regexp.MustCompile(`(amq\.gen|amq\.dyn-|amq\.rabbitmq\.reply-to\.)[^\s"]+`)
 
 func TestScenarios(t *testing.T) {
-	rmq.SetSlogHandler(slog.DiscardHandler) // silence the client, whose Requester floods the log while it closes
+	rmq.SetSlogHandler(slog.DiscardHandler) // the client's Requester would flood the log while closing
 	var all []transcript.Scenario
 	for _, sc := range slices.Concat(addressScenarios(), deliveryScenarios(), streamScenarios(), conversionScenarios(), rabbitMQClientScenarios(), programScenarios()) {
 		all = append(all, transcript.Scenario{Name: sc.name, Differences: differences[sc.name], Run: func(s *transcript.Script) {

@@ -19,7 +19,7 @@ func describeMessage(m *amqp.Message) string {
 	return describe(sections)
 }
 
-// describe prints a value with its types, with sorted map keys and without the struct fields that are not set.
+// describe formats a value with type information. It sorts map keys and omits unset struct fields.
 func describe(value any) string {
 	switch v := value.(type) {
 	case nil:

@@ -10,7 +10,7 @@ var countRestarts = transcript.Difference{
 	Reference: failedOnce, Warren: "} Annotations={",
 }
 
-// differences lists, by scenario, where Warren intentionally differs from RabbitMQ.
+// differences lists Warren's intentional differences from RabbitMQ, by scenario.
 var differences = map[string][]transcript.Difference{
 	"login and virtual hosts": {{
 		Reason:    "ANONYMOUS is off unless the operator enables it",

@@ -45,7 +45,8 @@ func program(title, name string, url func(*cluster.Node) string, argv ...string)
 
 func tcpURL(n *cluster.Node) string { return "amqp://" + n.AMQP }
 
-// webSocketURL falls back to TCP when recording, because open-source RabbitMQ has no AMQP 1.0 over WebSocket.
+// webSocketURL returns a node's WebSocket URL. When recording transcripts, it returns a TCP URL, because open-source RabbitMQ does not
+// support AMQP 1.0 over WebSocket.
 func webSocketURL(n *cluster.Node) string {
 	if *record != "" {
 		return tcpURL(n)
@@ -63,7 +64,7 @@ func programScenarios() (all []scenario) {
 	return all
 }
 
-// TestWarrenOnly uses Proton to imitate Qpid JMS, sending the same frames as Qpid JMS for each feature.
+// TestWarrenOnly imitates Qpid JMS. For each feature, it uses Proton to send the frames that Qpid JMS would send.
 func TestWarrenOnly(t *testing.T) {
 	if *record != "" {
 		t.Skip("RabbitMQ lacks these features")

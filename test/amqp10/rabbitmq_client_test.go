@@ -102,7 +102,7 @@ func rabbitMQClientScenarios() []scenario {
 		}},
 		{"RabbitMQ client: requests and replies", func(s *script) {
 			s.declare("$q", "quorum")
-			// The client loses a direct reply that arrives before Publish returns, so the responder waits for this signal.
+			// The responder waits for this signal. The client would lose a direct reply that arrived before Publish returned.
 			registered := make(chan struct{}, 2)
 			defer close(registered)
 			responder, err := s.rabbitMQClient().NewResponder(s.ctx, rmq.ResponderOptions{

@@ -18,7 +18,7 @@ type script struct {
 	ctx context.Context
 }
 
-// declare creates a durable queue of the given type. The arguments are name, value pairs.
+// declare creates a durable queue of the given type. The queue arguments are passed as alternating names and values.
 func (s *script) declare(name, queueType string, arguments ...any) {
 	table := amqp091.Table{"x-queue-type": queueType}
 	for i := 0; i < len(arguments); i += 2 {
@@ -87,8 +87,8 @@ func (s *script) outcome(sender *amqp.Sender, m *amqp.Message) string {
 	return describeState(state)
 }
 
-// refusal sends an invalid message and describes the broker's response. RabbitMQ sometimes responds with "released" before it detaches the
-// link, so the message is resent until the response is something else.
+// refusal sends an invalid message and describes the broker's response. It retries on "released", because RabbitMQ sometimes sends that
+// outcome before detaching the link.
 func (s *script) refusal(sender *amqp.Sender, m *amqp.Message) string {
 	for {
 		if outcome := s.outcome(sender, m); outcome != "released" {
@@ -124,7 +124,7 @@ func (s *script) take(r *amqp.Receiver, count int) {
 	}
 }
 
-// bodies accepts messages up to the one with the body "end", and returns the bodies before it.
+// bodies accepts messages until it receives the body "end". It returns all earlier bodies.
 func (s *script) bodies(r *amqp.Receiver) (all []string) {
 	for {
 		m := s.next(r)
@@ -136,7 +136,7 @@ func (s *script) bodies(r *amqp.Receiver) (all []string) {
 	}
 }
 
-// result describes an error by its scope and condition. The description is left out, because clients do not act on it.
+// result returns an error's scope and condition. It omits the description field, because clients do not act on that text.
 func (s *script) result(err error) string {
 	if err == nil {
 		return "ok"

@@ -68,7 +68,7 @@ func streamScenarios() []scenario {
 	}
 }
 
-// publishOrders fills the stream $s. Its last message matches every filter of the scenarios.
+// publishOrders fills the stream $s. The last message matches every filter used in the scenarios.
 func (s *script) publishOrders() {
 	order := func(body, subject, region string, total int32) *amqp.Message {
 		m := withProperties(body, amqp.MessageProperties{Subject: &subject})

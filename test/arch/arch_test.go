@@ -14,8 +14,8 @@ import (
 
 const module = "github.com/warrenmq/warren/"
 
-// mayImport lists the packages of this module that a package may import. The longest matching prefix applies,
-// so X/internal/... follows the rule of X. An entry allows a package and everything below it.
+// mayImport maps a package prefix to its allowed imports from this module. The longest matching prefix applies, so X/internal/... follows
+// the rule of X. Allowing a package also allows its subpackages.
 var mayImport = map[string][]string{
 	"proto":           {},
 	"broker/wire":     {},

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// families are the headings under which a top-level folder's doc.go lists its folders.
+// families maps each top-level directory to the headings in its doc.go. The headings group the subdirectories.
 var families = map[string][]string{
 	"broker": {"Front ends and codecs", "Core", "Definitions", "Queues", "Links and backup", "Administration and observability"},
 	"cmd":    {"Programs", "Node", "Configuration", "Tools"},

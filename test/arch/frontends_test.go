@@ -15,7 +15,7 @@ func frontEnd(pkg string) string {
 	return name
 }
 
-// layeringError explains why the source of pkg must not import a package, or returns "".
+// layeringError returns an error message if pkg must not import the given package, and "" otherwise.
 func layeringError(pkg, imported string) string {
 	switch {
 	case under(pkg, "broker/core") && (imported == "broker/wire" || under(imported, "broker/listener")):

@@ -69,7 +69,7 @@ member: cn=users,ou=groups,dc=example,dc=com
 // directory is an OpenLDAP server with the entries above.
 type directory struct {
 	port, tlsPort int
-	ca            string // CA file for the server certificate, which is issued for localhost
+	ca            string // CA file for verifying the server's localhost certificate
 }
 
 func startDirectory(t *testing.T) directory {
@@ -148,15 +148,14 @@ func awaitListener(t *testing.T, address string) {
 	}
 }
 
-// These queries give members of the users group access to every name that does not contain "forbidden".
+// These queries let members of the "users" group access any resource without "forbidden" in its name.
 const (
 	vhostQuery    = `{'and', [{in_group, "cn=users,ou=groups,dc=example,dc=com"}, {'not', {equals, "${vhost}", "forbidden"}}]}`
 	resourceQuery = `{for, [{resource, exchange, {constant, true}}, {resource, queue, {'not', {match, "${name}", "forbidden|broken"}}}]}`
 	topicQuery    = `{'not', {match, "${routing_key}", "forbidden"}}`
 )
 
-// The test runs the same client against Warren and against RabbitMQ with rabbitmq_auth_backend_ldap, using the same
-// queries.
+// The test compares Warren with RabbitMQ's rabbitmq_auth_backend_ldap. Both brokers get the same client and the same queries.
 func TestB12LDAPBackendMatchesRabbitMQ(t *testing.T) {
 	d := startDirectory(t)
 	rabbit, err := cluster.RunRabbitMQWith(t.Context(), cluster.RabbitMQOptions{Size: 1, Plugins: []string{"rabbitmq_auth_backend_ldap"},
@@ -177,7 +176,7 @@ func TestB12LDAPBackendMatchesRabbitMQ(t *testing.T) {
 	}
 }
 
-// silent starts a server that accepts connections but never responds, and returns its address.
+// silent starts a server and returns its address. The server accepts connections but never responds.
 func silent(t *testing.T, port int) string {
 	t.Helper()
 	const address = "127.0.0.98"

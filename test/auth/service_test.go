@@ -22,7 +22,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// service is an HTTP auth backend that gives the user anna access to every name that does not contain "forbidden".
+// service is an HTTP auth backend. It lets the user anna access any resource without "forbidden" in its name.
 type service struct {
 	*httptest.Server
 	mu    sync.Mutex
@@ -67,7 +67,7 @@ func (s *service) questions() []string {
 	return all
 }
 
-// use runs operations that trigger every kind of auth request, and returns the reply codes of the refused ones.
+// use runs operations that trigger every kind of auth request. It returns the reply codes of the refused operations.
 func use(t *testing.T, addr string) (codes []int) {
 	t.Helper()
 	dial := func(user, password, vhost string) (*amqp.Connection, error) {

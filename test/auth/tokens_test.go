@@ -27,7 +27,7 @@ func tokensOf(p *idp.Provider) oauth2.Config {
 	return oauth2.Config{Servers: []oauth2.Server{{ID: idp.Audience}}, Providers: map[string]oauth2.Provider{"": {Issuer: p.URL}}}
 }
 
-// A client keeps working while the provider rotates its key. It refreshes its token, and is disconnected when the token
+// A client keeps working while the provider rotates the signing key. The client refreshes its token, and is disconnected when the token
 // expires.
 func TestB11SigningKeyRotation(t *testing.T) {
 	p := idp.New(t, true)

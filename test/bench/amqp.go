@@ -27,7 +27,7 @@ func (c amqpCluster) Connect(node int) (Client, error) {
 	return client, nil
 }
 
-// withChannel calls use with a channel on a new connection to a node, and then closes the connection.
+// withChannel connects to a node, opens a channel and passes it to the callback. It then closes the connection.
 func (s *session) withChannel(node int, use func(*amqp.Channel) error) error {
 	c, err := dialAMQP(s.Processes().Nodes[node].AMQP)
 	if err != nil {
@@ -48,7 +48,7 @@ func dialAMQP(addr string) (*amqpClient, error) {
 	return &amqpClient{conn: conn, ch: ch}, nil
 }
 
-// amqpClient is an amqp091-go connection with one channel. It makes one write per publish and one per acknowledgement.
+// amqpClient is an amqp091-go connection with one channel. Each publish and each acknowledgement is a separate socket write.
 type amqpClient struct {
 	conn        *amqp.Connection
 	ch          *amqp.Channel

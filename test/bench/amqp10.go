@@ -8,7 +8,7 @@ import (
 	amqp10 "github.com/Azure/go-amqp"
 )
 
-// amqp10Client is an Azure/go-amqp connection with one session. It makes one write per transfer and one per disposition.
+// amqp10Client is an Azure/go-amqp connection with one session. Each transfer and each disposition is a separate socket write.
 type amqp10Client struct {
 	conn    *amqp10.Conn
 	session *amqp10.Session
@@ -45,7 +45,7 @@ func (c *amqp10Client) Consume(ctx context.Context, t Topology, queue int, deliv
 	return nil
 }
 
-// Publisher attaches to the topology's first queue, because a link has one target.
+// Publisher attaches to the topology's first queue, because an AMQP 1.0 link has only one target.
 func (c *amqp10Client) Publisher(t Topology, window int, confirmed func(error)) (PublishFunc, error) {
 	ctx := context.Background() // no cancellation needed: closing the connection ends every call
 	sender, err := c.session.NewSender(ctx, t.address(0), nil)

@@ -10,7 +10,7 @@ func (l Limits) String() string {
 		number(micros(l.Sync)), number(micros(l.SyncCPU)), number(l.WriteBandwidth/1e6), number(micros(l.RoundTrip)))
 }
 
-// boundsTable compares Warren's results with what the physical limits of the machine allow.
+// boundsTable compares Warren's results with the physical limits of the machine.
 func (r *Report) boundsTable() string {
 	l := r.Limits
 	confirm := l.Sync + 2*l.RoundTrip // two round trips: client to leader, and leader to follower
@@ -44,7 +44,7 @@ func titleOf(workload string) string {
 	return workload
 }
 
-// The assumptions of the estimate for larger clusters, per node. docs/start/benchmarks.md explains them.
+// Per-node assumptions for estimating the performance of larger clusters. See docs/start/benchmarks.md.
 const (
 	assumedCores     = 4      // fully used CPU cores
 	assumedDisk      = 500e6  // bytes per second
@@ -53,7 +53,7 @@ const (
 	assumedSends     = 5      // network transfers per message, summed over all nodes
 )
 
-// estimateTable extrapolates the measured CPU costs to clusters whose nodes have their own hardware.
+// estimateTable extrapolates the measured CPU costs to clusters with one machine per node.
 func (r *Report) estimateTable() string {
 	byCPU := func(workload string) (string, float64) {
 		cost := math.Round(10*r.summary(IDWarren, workload, cpuPerMessage).median) / 10

@@ -13,7 +13,7 @@ const Nodes = 3
 // Prefetch is the number of unacknowledged messages that a consumer may hold.
 const Prefetch = 2000
 
-// The IDs of the brokers in flags and saved results.
+// Broker IDs, as used in flags and saved results.
 const (
 	IDRabbitMQ = "rabbitmq"
 	IDNATSSync = "nats-sync"
@@ -22,7 +22,7 @@ const (
 	IDWarren   = "warren"
 )
 
-// Broker is a broker under test. Each has one column in the results.
+// Broker is a broker under test. The results have one column per broker.
 type Broker struct {
 	ID      string `json:"id"`
 	Title   string `json:"title"`
@@ -35,14 +35,14 @@ type Broker struct {
 type Cluster interface {
 	Processes() *cluster.Set
 	Connect(node int) (Client, error)
-	// Leaders returns the node that leads each queue, or -1 for a queue that lacks a leader or a replica.
+	// Leaders returns the leader node of each queue. The value is -1 if the queue has no leader or is missing a replica.
 	Leaders(ctx context.Context, t Topology) ([]int, error)
 }
 
 // Client is one connection to a node. Its methods are not called concurrently.
 type Client interface {
-	// Declare creates a queue and its bindings, with this node as the leader. Queue 0 is declared
-	// before the others, and also creates the objects that they share.
+	// Declare creates a queue and its bindings, with the connected node as the leader. Queue 0 is declared first. That call also creates
+	// the objects shared by all queues.
 	Declare(ctx context.Context, t Topology, queue int) error
 	// Delete reverses Declare.
 	Delete(ctx context.Context, t Topology, queue int) error
@@ -54,8 +54,8 @@ type Messenger interface {
 	// Consume starts a consumer, which acknowledges each message and then calls delivered.
 	// For a transient topology, Consume creates the queue and sends no acknowledgements.
 	Consume(ctx context.Context, t Topology, queue int, delivered func(error)) error
-	// Publisher prepares the connection for up to window unconfirmed messages. It calls confirmed once per message,
-	// in the order of publishing, unless the topology is transient.
+	// Publisher prepares the connection for publishing. window limits the number of unconfirmed messages. Unless the topology is transient,
+	// the confirmed callback runs once per message, in publish order.
 	Publisher(t Topology, window int, confirmed func(error)) (PublishFunc, error)
 	Close() error
 }
@@ -103,10 +103,10 @@ func (t Topology) Queue(i int) string {
 	return t.id(i)
 }
 
-// id identifies a queue. With MQTT, it is the consumer's client ID.
+// id returns a queue's identifier. MQTT consumers use the identifier as their client ID.
 func (t Topology) id(queue int) string { return fmt.Sprintf("%s-%d", t.Name, queue) }
 
-// address returns the routing key, MQTT topic, STOMP destination or AMQP 1.0 address that leads directly to a queue.
+// address returns the direct address of a queue: a routing key, MQTT topic, STOMP destination or AMQP 1.0 address.
 func (t Topology) address(queue int) string {
 	switch t.Protocol {
 	case MQTT:

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// The names of the curves in flags and saved results.
+// Curve names, as used in flags and saved results.
 const (
 	curveSize        = "size"
 	curveLatency     = "latency"
@@ -26,10 +26,10 @@ func Curves() []string {
 }
 
 const (
-	probeRate = 500 // messages per second while the cost of queues and connections is measured
+	probeRate = 500 // publish rate for the queue and connection curves, in messages per second
 
 	maxConnections = 20_000
-	spareFiles     = 200 // file descriptors that the load generator needs besides the idle connections
+	spareFiles     = 200 // file descriptors reserved for uses other than idle connections
 	dialers        = 32
 
 	maxBacklog  = 10_000_000
@@ -51,11 +51,11 @@ type curveRun struct {
 	*session
 	duration  time.Duration
 	stepLimit time.Duration
-	reached   int // the queues, connections or messages that the cluster has so far
+	reached   int // number of queues, connections or messages created so far
 }
 
-// RunCurves measures the named curves on every broker of the report and adds the samples to the report.
-// A broker that reaches a limit ends its curve early, which is not an error.
+// RunCurves measures the named curves on every broker in the report and adds the samples to the report. If a broker reaches a limit, its
+// curve ends early without an error.
 func RunCurves(ctx context.Context, progress io.Writer, report *Report, names []string) error {
 	plan, err := curvePlan()
 	if err != nil {
@@ -78,7 +78,7 @@ func onCurve(b Broker, curve string) bool {
 	return (b.ID != IDNATS && b.ID != IDNATSSync) || (curve != curveQueues && curve != curveBacklog)
 }
 
-// mostConnections returns how many idle connections to open: maxConnections, or as many as the open file limit allows.
+// mostConnections returns the number of idle connections to open: maxConnections, capped by the open file limit.
 func mostConnections() (int, error) {
 	var files syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil {
@@ -90,7 +90,7 @@ func mostConnections() (int, error) {
 	return int(min(files.Cur, maxConnections+spareFiles)) - spareFiles, nil
 }
 
-// curvePlan groups the curves that share a cluster. A curve that reports memory use must start on a new cluster.
+// curvePlan divides the curves into groups. Each group runs on one cluster. A curve that reports memory use needs a fresh cluster.
 func curvePlan() ([][]curve, error) {
 	most, err := mostConnections()
 	if err != nil {
@@ -163,14 +163,14 @@ func (c *curveRun) probe(name string, queues int) Workload {
 	return Workload{Name: name, Queues: queues, Size: kib, Window: openWindow, Rate: probeRate}.withDefaults(c.duration)
 }
 
-// grown marks r as stopped early if the cluster did not reach x queues, connections or messages in time.
+// grown sets r.Stopped if the cluster did not reach x queues, connections or messages in time.
 func (c *curveRun) grown(r *Result, x int) {
 	if c.reached < x {
 		r.X, r.Stopped = c.reached, fmt.Sprintf("did not reach %s within %.0f s", integer(x), c.stepLimit.Seconds())
 	}
 }
 
-// atQueues adds queues, gives each a consumer, and publishes to them in turn.
+// atQueues adds queues with one consumer each, and publishes to the queues in round-robin order.
 func (c *curveRun) atQueues(ctx context.Context, queues int) (r Result, err error) {
 	w := c.probe(curveQueues, queues)
 	t := w.topology()
@@ -192,7 +192,7 @@ func (c *curveRun) atQueues(ctx context.Context, queues int) (r Result, err erro
 	return r, err
 }
 
-// atConnections adds idle connections, spread over the nodes. They close when the cluster is killed.
+// atConnections spreads additional idle connections over the nodes. The connections stay open until the cluster is killed.
 func (c *curveRun) atConnections(ctx context.Context, connections int) (Result, error) {
 	err := c.within(ctx, c.stepLimit+overheadLimit, func(context.Context) (err error) {
 		c.reached, err = dialEach(c.reached, connections, time.Now().Add(c.stepLimit), func(i int) error {

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// curveTitles holds the title of each curve's plot and of its x axis.
+// curveTitles holds the plot title and the x-axis label of each curve.
 var curveTitles = map[string]struct{ plot, x string }{
 	curveLatency:     {"Confirm latency against offered load", "Offered load (messages/s)"},
 	curveSize:        {"CPU time and memory against message size", "Message size (bytes)"},
@@ -31,12 +31,12 @@ func (r *Report) plot(curve string) plot {
 	return p
 }
 
-// points returns the valid points of a curve that a logarithmic axis can show.
+// points returns a curve's valid points. It omits points with X <= 0, because the x axis is logarithmic.
 func (r *Report) points(broker, curve string) []Result {
 	return slices.DeleteFunc(r.samples(broker, curve), func(s Result) bool { return s.Error != "" || s.X <= 0 })
 }
 
-// stopReason says why a broker's curve ends early, or returns "".
+// stopReason returns the reason for the early end of a broker's curve, or "" if the curve is complete.
 func (r *Report) stopReason(broker, curve string) string {
 	for _, s := range r.samples(broker, curve) {
 		if s.Error != "" {
@@ -49,7 +49,7 @@ func (r *Report) stopReason(broker, curve string) string {
 	return ""
 }
 
-// CurveTable renders the last point of each broker on a curve as Markdown. It returns "" if the curve was not measured.
+// CurveTable renders a Markdown table with each broker's last point on a curve. It returns "" if the curve was not measured.
 func (r *Report) CurveTable(curve string) string {
 	header := []string{"Broker", "Stopped early", curveTitles[curve].x}
 	figures := []figure{cpuPerMessage, memory}

@@ -9,8 +9,7 @@ import (
 	"github.com/warrenmq/warren/test/internal/httpcall"
 )
 
-// FeatureWorkloads returns the workloads of the feature table, which run only on Warren.
-// Each one fails if its feature has no effect.
+// FeatureWorkloads returns the Warren-only workloads of the feature table. A workload fails if its feature has no effect.
 func FeatureWorkloads(duration time.Duration) []Workload {
 	all := []Workload{
 		{Name: "dedup", Size: kib, custom: againstPlainQueue(deduplication)},
@@ -31,7 +30,7 @@ func FeatureWorkloads(duration time.Duration) []Workload {
 // measureFunc takes one sample of a feature workload.
 type measureFunc func(ctx context.Context, s *session, w Workload, r *Result) error
 
-// add adds the message count, duration and CPU time of another phase of the same load to r.
+// add merges another phase of the same load into r. It combines the message counts, durations and CPU times.
 func (r *Result) add(phase Result) {
 	count := r.Count + phase.Count
 	mean := func(a, b float64) float64 { return (a*float64(r.Count) + b*float64(phase.Count)) / float64(count) }
@@ -41,7 +40,7 @@ func (r *Result) add(phase Result) {
 	r.DeliveredPerSec = r.PerSec
 }
 
-// callAPI sends a request to a node's HTTP API, and decodes the response into response unless that is nil.
+// callAPI sends a request to a node's HTTP API. If response is not nil, it receives the decoded body.
 func callAPI(ctx context.Context, n *cluster.Node, method, path, body string, response any) error {
 	return httpcall.JSON(ctx, http.DefaultClient, method, "http://guest:guest@"+n.HTTP+"/api"+path, body, response)
 }

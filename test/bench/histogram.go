@@ -11,7 +11,7 @@ const (
 	subBuckets = 1 << subBits
 )
 
-// histogram counts durations in a fixed space, with an error of at most 1/subBuckets.
+// histogram records durations in constant memory. The relative error is at most 1/subBuckets.
 type histogram struct {
 	counts [64 * subBuckets]uint64
 	total  uint64

@@ -16,9 +16,9 @@ import (
 // Limits are the physical limits of the machine, measured without a broker.
 type Limits struct {
 	Sync           time.Duration `json:"sync_ns"`     // median time to overwrite 4 KiB and call fdatasync
-	SyncCPU        time.Duration `json:"sync_cpu_ns"` // the mean CPU time of that write and sync
+	SyncCPU        time.Duration `json:"sync_cpu_ns"` // mean CPU time to overwrite 4 KiB and call fdatasync
 	WriteBandwidth float64       `json:"write_bytes_per_second"`
-	RoundTrip      time.Duration `json:"round_trip_ns"` // the median for 1 KiB over loopback TCP
+	RoundTrip      time.Duration `json:"round_trip_ns"` // median round-trip time for 1 KiB over loopback TCP
 }
 
 const (
@@ -26,7 +26,7 @@ const (
 	limitSamples   = 2000
 )
 
-// MeasureLimits measures the disk that holds dir, and the loopback interface.
+// MeasureLimits measures the loopback interface and the disk that holds dir.
 func MeasureLimits(dir string) (l Limits, err error) {
 	f, err := os.CreateTemp(dir, "warren-bench-")
 	if err != nil {
@@ -60,7 +60,7 @@ func measureBandwidth(f *os.File) (float64, error) {
 	return bandwidthBytes / time.Since(start).Seconds(), nil
 }
 
-// measureSync overwrites existing blocks, which is the cheapest durable write because no metadata changes.
+// measureSync measures the cheapest possible durable write. It overwrites existing blocks, so no metadata changes.
 func measureSync(f *os.File) (latency, cpu time.Duration, err error) {
 	// Drop the file from the page cache: large pages left by the bandwidth test would make each small write more expensive.
 	if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil {

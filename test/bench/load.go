@@ -11,17 +11,17 @@ import (
 	"github.com/warrenmq/warren/test/internal/wait"
 )
 
-// maxConsumerConnections is a multiple of Nodes, so that the queues that share a connection have the same leader.
+// maxConsumerConnections is a multiple of Nodes, so that all queues on one connection have the same leader.
 const maxConsumerConnections = 4 * Nodes
 
-// load is the connected publishers and consumers of a workload.
+// load holds the connected publishers and consumers of a workload.
 type load struct {
 	workload   Workload
 	topology   Topology
 	body       []byte
 	clients    []Messenger
 	publishers []*publisher
-	fail       context.CancelCauseFunc // cancels the load with an error from a callback
+	fail       context.CancelCauseFunc // used by callbacks to cancel the load with an error
 
 	published, confirmed, delivered atomic.Int64
 }
@@ -35,7 +35,7 @@ type publisher struct {
 	latency histogram      // no lock: while messages are in flight, only the confirm callback uses it
 }
 
-// withLoad connects the clients of a workload to existing queues, calls use, and disconnects them.
+// withLoad connects a workload's clients to existing queues, runs the callback, and disconnects the clients.
 func withLoad(ctx context.Context, c Cluster, w Workload, t Topology, use func(context.Context, *load) error) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -51,7 +51,7 @@ func withLoad(ctx context.Context, c Cluster, w Workload, t Topology, use func(c
 	return errors.Join(err, closeAll(l.clients))
 }
 
-// connect opens a connection to a queue's leader or, if Workload.Apart is set, to the given follower (1 or 2).
+// connect opens a connection to a queue's leader. If Workload.Apart is set, it connects to the given follower (1 or 2) instead.
 func (l *load) connect(c Cluster, queue, follower int, clientID string) (Messenger, error) {
 	node := l.topology.Leader(queue)
 	if l.workload.Apart {
@@ -121,7 +121,7 @@ func (l *load) onDelivery(err error) {
 	l.delivered.Add(1)
 }
 
-// publish runs all publishers for the given duration, or until each has sent limit messages.
+// publish runs all publishers for the given duration. A publisher stops early once it has sent `limit` messages.
 func (l *load) publish(ctx context.Context, duration time.Duration, limit int) error {
 	ctx, cancel := context.WithTimeout(ctx, duration)
 	defer cancel()

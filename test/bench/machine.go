@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Machine describes the hardware and the system of a run.
+// Machine describes the hardware and operating system used for a benchmark run.
 type Machine struct {
 	CPU        string `json:"cpu"`
 	Cores      int    `json:"cores"`
@@ -24,7 +24,7 @@ var fileSystems = map[int64]string{
 	unix.EXT4_SUPER_MAGIC: "ext4", unix.XFS_SUPER_MAGIC: "XFS", unix.BTRFS_SUPER_MAGIC: "Btrfs", unix.OVERLAYFS_SUPER_MAGIC: "OverlayFS",
 }
 
-// Inspect describes this machine and the file system of dir, which will hold the brokers' data directories.
+// Inspect describes this machine and the file system of dir. The brokers' data directories will be created in dir.
 func Inspect(dir string) (Machine, error) {
 	m := Machine{CPU: runtime.GOARCH, Cores: runtime.NumCPU(), Go: runtime.Version()}
 	var fs unix.Statfs_t

@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// overheadLimit is the time that a measurement may take in addition to its duration.
+	// overheadLimit is the time allowed for a measurement beyond its configured duration.
 	overheadLimit = time.Minute
 	// featureLimit replaces overheadLimit for the feature workloads, which have several phases or a fixed number of messages.
 	featureLimit = 3 * time.Minute
-	// tailLimit caps the wait for work that follows the last delivery, such as replicating acknowledgements.
+	// tailLimit caps the wait for background work after the last delivery. Replicating acknowledgements is one example of such work.
 	tailLimit = 300 * time.Millisecond
-	// warmUpDeliveries limits the warm-up, so that a slow broker does not take seconds to drain it.
+	// warmUpDeliveries caps the number of warm-up deliveries. Without the cap, a slow broker would take seconds to drain them.
 	warmUpDeliveries = 500
 	// idleDelay lets a new cluster finish starting before its idle CPU use is measured.
 	idleDelay = time.Second
@@ -59,11 +59,11 @@ func (s *session) measure(ctx context.Context, w Workload) (r Result, err error)
 	return r, err
 }
 
-// measureMessages runs a workload on existing queues. The warm-up is drained first. The CPU time then covers exactly the
-// measured messages, from the first publish to the last acknowledgement, so a broker gains nothing by building a backlog.
+// measureMessages runs a workload on existing queues. It drains the warm-up messages first, so the CPU time covers only the measured
+// messages. The measurement lasts from the first publish to the last acknowledgement, so a broker gains nothing by building a backlog.
 func (s *session) measureMessages(ctx context.Context, w Workload, t Topology, r *Result) error {
 	return withLoad(ctx, s, w, t, func(ctx context.Context, l *load) error {
-		if t.Protocol == MQTT { // MQTT queues are created by subscribing, so they may have no leader yet
+		if t.Protocol == MQTT { // the subscriptions just created the MQTT queues, which may have no leader yet
 			if err := s.awaitLeaders(ctx, t); err != nil {
 				return err
 			}
@@ -84,7 +84,7 @@ func (s *session) measureMessages(ctx context.Context, w Workload, t Topology, r
 	})
 }
 
-// measureLoad publishes for the given duration, or until each publisher has sent limit messages, and then drains the load.
+// measureLoad publishes for the given duration, up to `limit` messages per publisher. It then waits for all confirms and deliveries.
 func (s *session) measureLoad(ctx context.Context, l *load, duration time.Duration, limit int, r *Result) error {
 	l.reset()
 	cpuBefore, err := s.awaitQuiet(ctx, tailLimit)
@@ -149,7 +149,7 @@ func (s *session) measureDeclares(ctx context.Context, w Workload, r *Result) er
 	return nil
 }
 
-// observe returns the cluster's CPU time while do() runs. It stores the elapsed time and the final memory use in r.
+// observe calls do() and returns the cluster's CPU time during the call. It stores the elapsed time and the final memory use in r.
 func (s *session) observe(r *Result, do func() error) (time.Duration, error) {
 	before, err := s.meter.CPU()
 	if err != nil {

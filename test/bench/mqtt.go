@@ -11,10 +11,10 @@ import (
 	"github.com/warrenmq/warren/test/mqttclient"
 )
 
-// mqttKeepAlive, in seconds, is longer than any measurement, so the clients need not send pings.
+// mqttKeepAlive is the keepalive interval in seconds. It is longer than any measurement, so the clients need not send pings.
 const mqttKeepAlive = 600
 
-// mqttClient is an MQTT 5.0 connection. It makes one write per packet.
+// mqttClient is an MQTT 5.0 connection. Each packet is a separate socket write.
 type mqttClient struct {
 	*mqttclient.Client
 	qos    uint8
@@ -43,7 +43,7 @@ func dialMQTT(addr, clientID string, qos uint8) (*mqttClient, error) {
 	return c, nil
 }
 
-// expect checks the type of a packet, and its reason code if it has one.
+// expect checks a packet's type and, if present, its reason code.
 func expect(p mqttclient.Packet, t packet.Type, reason packet.Reason) error {
 	if p.Type != t || (len(p.Reasons) > 0 && p.Reasons[0] != reason) {
 		return fmt.Errorf("got %q, want %v with reason code %v", p, t, reason)

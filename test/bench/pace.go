@@ -12,8 +12,8 @@ import (
 // minTick limits the pacer's wakeups. At higher rates, several messages become due per tick.
 const minTick = 100 * time.Microsecond
 
-// pacer spaces messages evenly. It uses a timerfd because time.Sleep can be a millisecond late,
-// which would be reported as the broker's latency.
+// pacer schedules messages at even intervals. It uses a timerfd, because time.Sleep can return a millisecond late. That delay would count
+// as broker latency.
 type pacer struct {
 	timer *os.File
 	start time.Time
@@ -34,7 +34,7 @@ func newPacer(rate int) (*pacer, error) {
 	return p, nil
 }
 
-// next waits until the next message is due and returns its intended send time, which is in the past if the caller is behind.
+// next waits until the next message is due and returns the intended send time. That time is in the past if the caller is behind schedule.
 func (p *pacer) next() (time.Time, error) {
 	p.sent++
 	due := p.start.Add(time.Duration(p.sent * int64(time.Second) / p.rate))

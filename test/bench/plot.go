@@ -20,7 +20,7 @@ const (
 	ink = "#767d87" // readable on light and dark pages, so the background can stay transparent
 )
 
-// style distinguishes a line by its dashes and by a color of the colorblind-safe Okabe-Ito palette.
+// style is a line's dash pattern and color. The colors come from the colorblind-safe Okabe-Ito palette.
 type style struct{ color, dashes string }
 
 var styles = map[string]style{
@@ -42,7 +42,7 @@ type plot struct {
 type series struct {
 	title   string
 	style   style
-	points  []Result // at least one, all with a positive X
+	points  []Result // never empty; every X is positive
 	stopped bool     // the broker hit a limit at the last point
 }
 
@@ -66,7 +66,7 @@ func (a axis) position(v float64) float64 {
 	return (v - a.low) / (a.high - a.low)
 }
 
-// roundUp returns the smallest number of the form 1, 2 or 5 times a power of ten that is at least v.
+// roundUp rounds v up to 1, 2 or 5 times a power of ten.
 func roundUp(v float64) float64 {
 	power := math.Pow(10, math.Floor(math.Log10(v)))
 	for _, factor := range []float64{1, 2, 5} {
@@ -87,7 +87,7 @@ func linearAxis(values []float64) axis {
 	return a
 }
 
-// logAxis has a tick at every power of ten, and also at 2 and 5 times those if the range is narrow.
+// logAxis returns an axis with a tick at every power of ten. A narrow range gets extra ticks, as in 1, 2, 5, 10, 20, 50.
 func logAxis(values []float64) axis {
 	const smallest, padding = 0.01, 1.25
 	a := axis{low: max(slices.Min(values), smallest) / padding, high: max(slices.Max(values), smallest) * padding, log: true}
@@ -115,7 +115,7 @@ func (p plot) values(of func(Result) float64) (values []float64) {
 	return values
 }
 
-// svg renders a plot that has at least one series.
+// svg renders the plot, which must have at least one series.
 func (p plot) svg() string {
 	var out strings.Builder
 	fmt.Fprintf(&out, `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%[2]d" viewBox="0 0 %[1]d %[2]d" role="img" font-family="sans-serif" font-size="12" fill="%[3]s">`+"\n",

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// connectLimit is how long a broker may take to accept the idle MQTT connections.
+	// connectLimit is the time limit for opening all idle MQTT connections.
 	connectLimit = 30 * time.Second
 	// settleDelay lets a broker free the memory used by the logins. RabbitMQ hibernates a connection's process after 1
 	// s, and Warren returns spare memory within 20 s.
@@ -51,8 +51,8 @@ func dial(c Cluster, t Topology, node int, clientID string) (Messenger, error) {
 	return c.Connect(node)
 }
 
-// measureIdleClients connects MQTT clients to a new cluster, each with a QoS 0 subscription to its own topic, and measures
-// how much the resident memory grows. Then every client must still receive a message on its topic.
+// measureIdleClients measures the resident memory used by idle MQTT clients on a new cluster. Each client subscribes to its own topic at
+// QoS 0. After the measurement, every client must still be able to receive a message.
 func (s *session) measureIdleClients(ctx context.Context, r *Result) (err error) {
 	most, err := mostConnections()
 	if err != nil {
@@ -106,8 +106,8 @@ func (s *session) measureIdleClients(ctx context.Context, r *Result) (err error)
 	return err
 }
 
-// dialEach calls do(i) for each i in [first, end), several at a time. It stops starting calls at the deadline, if one
-// is set, and returns the first index that it did not reach.
+// dialEach calls do(i) for each i in [first, end), several at a time. No call starts after the deadline, if one is set. dialEach returns
+// the first unprocessed index.
 func dialEach(first, end int, deadline time.Time, do func(i int) error) (int, error) {
 	var claimed atomic.Int64
 	err := wait.Parallel(dialers, func(int) error {

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Publish writes the results of a table run and a curves run into benchmarks.md, and saves the plots under docs.
+// Publish writes the results of RunTable and RunCurves to benchmarks.md and saves the plots under docs.
 func Publish(docs string, table, curves *Report) error {
 	if err := checkComplete(table, curves); err != nil {
 		return err
@@ -30,7 +30,7 @@ func Publish(docs string, table, curves *Report) error {
 	return write(docs, sections, files)
 }
 
-// PublishProtocols writes the table of an AMQP 1.0, MQTT and STOMP run into benchmarks.md, and leaves the other results there unchanged.
+// PublishProtocols updates only the table for AMQP 1.0, MQTT and STOMP in benchmarks.md.
 func PublishProtocols(docs string, r *Report) error {
 	if err := r.checkSamples(ProtocolWorkloads(0)); err != nil {
 		return err
@@ -39,14 +39,14 @@ func PublishProtocols(docs string, r *Report) error {
 	return write(docs, map[string]string{"protocols": r.setup() + r.sampling() + "\n" + r.Table()}, map[string]string{})
 }
 
-// withoutBefore returns a copy that omits the build given with -before, because the manual shows only the current build.
+// withoutBefore returns a copy of r without the results for the -before build. The manual shows only the current build.
 func (r *Report) withoutBefore() *Report {
 	current := *r
 	current.Brokers = slices.DeleteFunc(slices.Clone(r.Brokers), func(b Broker) bool { return b.ID == IDBefore })
 	return &current
 }
 
-// write fills the named sections of benchmarks.md, and writes the other files beside it.
+// write replaces the named sections of benchmarks.md and saves the given files next to that page.
 func write(docs string, sections, files map[string]string) error {
 	const page = "benchmarks.md"
 	text, err := os.ReadFile(filepath.Join(docs, page))

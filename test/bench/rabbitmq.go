@@ -12,11 +12,11 @@ import (
 // rabbitMQConfig disables statistics, which cost CPU time. The management plugin is needed only to report the queue leaders.
 const rabbitMQConfig = "management.disable_stats = true\nmanagement_agent.disable_metrics_collector = true\n"
 
-// rabbitMQProtocolConfig makes RabbitMQ use quorum queues for persistent MQTT sessions, and not drop QoS 0 messages.
+// rabbitMQProtocolConfig selects quorum queues for persistent MQTT sessions and stops RabbitMQ from dropping QoS 0 messages.
 var rabbitMQProtocolConfig = fmt.Sprintf("mqtt.durable_queue_type = quorum\nmqtt.prefetch = %d\nmqtt.mailbox_soft_limit = 0\n", Prefetch)
 
-// RabbitMQ returns a broker that runs the conda-forge installation in prefix, or Debian's if prefix is empty.
-// If protocols is set, it also serves MQTT and STOMP.
+// RabbitMQ returns a broker that runs the conda-forge installation in prefix. An empty prefix selects Debian's package. If protocols is
+// set, the broker also serves MQTT and STOMP.
 func RabbitMQ(prefix, version string, protocols bool) Broker {
 	o := cluster.RabbitMQOptions{Size: Nodes, Prefix: prefix, Discover: true, Plugins: []string{"rabbitmq_management"}, Config: rabbitMQConfig}
 	if protocols {

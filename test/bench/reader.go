@@ -39,8 +39,8 @@ func (r *reader) stop(conn io.Closer) error {
 	return conn.Close()
 }
 
-// sequence numbers the messages of one publisher, so that its consumer detects loss, duplicates, reordering and corruption.
-// A body starts with its number and the checksum of the remaining bytes.
+// sequence assigns numbers to one publisher's messages, so that the consumer can detect loss, duplicates, reordering and corruption. Each
+// body starts with the number and a checksum of the remaining bytes.
 type sequence struct {
 	count uint64
 	body  []byte

@@ -14,31 +14,31 @@ type Result struct {
 	Broker   string `json:"broker"`
 	Workload string `json:"workload"` // name of the workload or curve
 	Round    int    `json:"round,omitempty"`
-	Error    string `json:"error,omitempty"` // if set, the sample has no valid figures
+	Error    string `json:"error,omitempty"` // if set, the measured values are invalid
 
 	X       int    `json:"x,omitempty"`       // the position on a curve
-	Stopped string `json:"stopped,omitempty"` // why the broker's curve ends early at this point
+	Stopped string `json:"stopped,omitempty"` // reason for ending the curve early at this point
 
-	Count           int64         `json:"count"`                // number of deliveries or, if there are no consumers, of messages, declared queues or connections
+	Count           int64         `json:"count"`                // number of deliveries; without consumers, number of messages, declared queues or connections
 	Seconds         float64       `json:"seconds"`              // elapsed time up to the last confirm and the last delivery
 	PerSec          float64       `json:"per_second"`           // confirms per second while publishing, or queues declared per second
 	DeliveredPerSec float64       `json:"delivered_per_second"` // measured only while the publishers run
-	Backlog         int64         `json:"backlog"`              // deliveries of confirmed messages still pending when publishing ended
-	P50             time.Duration `json:"p50_ns"`               // from the intended send time to the confirm
+	Backlog         int64         `json:"backlog"`              // pending deliveries of confirmed messages at the end of publishing
+	P50             time.Duration `json:"p50_ns"`               // median latency from the intended send time to the confirm
 	P99             time.Duration `json:"p99_ns"`
 	CPU             float64       `json:"cpu_us"`        // CPU microseconds of all nodes, divided by Count
 	ClientCPU       float64       `json:"client_cpu_us"` // CPU microseconds of the load generator, divided by Count
 	IdlePercent     float64       `json:"idle_percent"`  // idle CPU use of all nodes, as a percentage of one core
-	NodeRSS         []int64       `json:"node_rss"`      // bytes per node when publishing ended
+	NodeRSS         []int64       `json:"node_rss"`      // resident bytes of each node at the end of publishing
 
-	// Total RSS growth of all nodes per connection, measured right after the last client connects and again after a pause.
+	// RSS growth per connection, summed over all nodes. It is measured right after the last client connects, and again after a pause.
 	KBPerNewConnection float64 `json:"kb_per_new_connection,omitempty"`
 	KBPerConnection    float64 `json:"kb_per_connection,omitempty"`
 
-	Baseline        *Result       `json:"baseline,omitempty"`           // the same load without the feature, or without the flooding tenant
-	RSSGrowth       int64         `json:"rss_growth,omitempty"`         // bytes on the node that grew most
+	Baseline        *Result       `json:"baseline,omitempty"`           // result of the same load without the feature or the flooding tenant
+	RSSGrowth       int64         `json:"rss_growth,omitempty"`         // largest RSS growth of any node, in bytes
 	RSSGrowthAtRest int64         `json:"rss_growth_at_rest,omitempty"` // like RSSGrowth, but after the nodes have been idle
-	MaxLateness     time.Duration `json:"max_lateness_ns,omitempty"`    // from the due time of a scheduled message to its delivery
+	MaxLateness     time.Duration `json:"max_lateness_ns,omitempty"`    // longest delay from a scheduled message's due time to its delivery
 }
 
 // megabytes returns the resident memory of all nodes.
@@ -67,12 +67,12 @@ type Report struct {
 	Brokers  []Broker      `json:"brokers"`
 	Rounds   int           `json:"rounds"`
 	Duration time.Duration `json:"duration_ns"`
-	// StepLimit is the time limit for adding the queues, connections or messages for a curve's next point.
+	// StepLimit is the time allowed to reach a curve's next point by adding queues, connections or messages.
 	StepLimit time.Duration `json:"step_limit_ns,omitempty"`
 	Samples   []Result      `json:"samples"`
 }
 
-// samples returns the samples of a broker for a workload or a curve, including the failed ones.
+// samples returns a broker's samples for a workload or curve, including failed samples.
 func (r *Report) samples(broker, workload string) []Result {
 	return slices.DeleteFunc(slices.Clone(r.Samples), func(s Result) bool { return s.Broker != broker || s.Workload != workload })
 }

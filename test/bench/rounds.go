@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// RunTable measures every workload on every broker of the report, once per round, and adds the samples to the report.
-// It prints each sample to progress. A failed sample does not end the run, but is part of the returned error.
-// Workloads with Once set run after the last round.
+// RunTable measures every workload on every broker once per round. It adds each sample to the report and prints it to progress. After a
+// failed sample, RunTable continues and includes the failure in the returned error. Workloads marked Once are measured after the last
+// round.
 func RunTable(ctx context.Context, progress io.Writer, report *Report, workloads []Workload) error {
 	repeated := slices.DeleteFunc(slices.Clone(workloads), func(w Workload) bool { return w.Once })
 	failures := []error{runRounds(ctx, progress, report, repeated)}
@@ -53,7 +53,7 @@ func order(brokers []Broker, round, rounds int) []Broker {
 	return slices.Concat(brokers[first:], brokers[:first])
 }
 
-// runTurn starts a cluster and measures workloads on it, up to and including the first one that fails.
+// runTurn starts a cluster and measures the workloads on it. It stops after the first failure.
 func runTurn(ctx context.Context, progress io.Writer, b Broker, round int, workloads []Workload) (samples []Result, err error) {
 	start := time.Now()
 	s, err := startSession(ctx, b)

@@ -20,11 +20,11 @@ const (
 	fullScheduleDuration = 2 * time.Second
 	// dueEvery means that about 1 in dueEvery scheduled messages becomes due during the measurement.
 	dueEvery = 250
-	// countLimit is how long to wait for the HTTP API to report the number of scheduled messages.
+	// countLimit is the time allowed for the HTTP API to report the expected number of scheduled messages.
 	countLimit = 15 * time.Second
 )
 
-// measureScheduling fills a queue on a new cluster with scheduled messages. An early delivery fails the sample.
+// measureScheduling publishes scheduled messages to a queue on a new cluster. The sample fails if a message is delivered early.
 func measureScheduling(ctx context.Context, s *session, w Workload, r *Result) error {
 	due := int(scheduledMessages / dueEvery * min(w.Measure, fullScheduleDuration) / fullScheduleDuration)
 	var lateness atomic.Int64 // the longest delay past a due time; written only by the consumer
@@ -36,7 +36,7 @@ func measureScheduling(ctx context.Context, s *session, w Workload, r *Result) e
 				delay = time.Second + rand.N(time.Second)
 			}
 			at := time.Now().Add(delay).UnixMilli()
-			return amqp.Table{"x-deliver-at": at, "due": at} // "due" is a copy, in case the broker removes x-deliver-at
+			return amqp.Table{"x-deliver-at": at, "due": at} // repeat the time in "due", in case the broker removes x-deliver-at
 		},
 		check: func(_ int, d *amqp.Delivery) error {
 			at, ok := d.Headers["due"].(int64)
@@ -65,7 +65,7 @@ func measureScheduling(ctx context.Context, s *session, w Workload, r *Result) e
 		if err != nil {
 			return err
 		}
-		var delivered atomic.Int64 // counted separately, so that deliveries do not affect the CPU time per message
+		var delivered atomic.Int64 // separate counter, because the CPU time is divided by publishes, not deliveries
 		err = consumer.Consume(ctx, t, 0, func(err error) {
 			delivered.Add(1)
 			if err != nil {

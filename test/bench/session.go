@@ -18,14 +18,14 @@ const (
 	startLimit  = 2 * time.Minute
 	leaderLimit = 10 * time.Second
 
-	// A cluster is quiet when it uses less than quietShare of one core during quietInterval.
+	// A cluster is quiet if its CPU use over quietInterval is below quietShare, a fraction of one core.
 	quietInterval = 40 * time.Millisecond
 	quietShare    = 0.15
 
 	declareConnections = 2 * Nodes
 )
 
-// session is a cluster that is being measured. Only one exists at a time, so brokers never compete for the CPU or the disk.
+// session is a cluster under measurement. Only one session exists at a time, so brokers never compete for the CPU or the disk.
 type session struct {
 	Cluster
 	meter cluster.Meter
@@ -63,8 +63,8 @@ func (s *session) within(ctx context.Context, limit time.Duration, do func(conte
 	}
 }
 
-// awaitQuiet waits until the cluster has finished its background work, but no longer than limit.
-// It returns the CPU time of the cluster at the start of the quiet interval.
+// awaitQuiet waits up to limit for the cluster to finish its background work. It returns the cluster's total CPU time as of the start of
+// the quiet interval.
 func (s *session) awaitQuiet(ctx context.Context, limit time.Duration) (time.Duration, error) {
 	before, err := s.meter.CPU()
 	for deadline := time.Now().Add(limit); err == nil && time.Now().Before(deadline); {
@@ -80,7 +80,7 @@ func (s *session) awaitQuiet(ctx context.Context, limit time.Duration) (time.Dur
 	return before, err
 }
 
-// isolate keeps the work left over from earlier measurements out of the next one.
+// isolate prevents leftover background work from affecting the next measurement.
 func (s *session) isolate(ctx context.Context) error {
 	if _, err := s.awaitQuiet(ctx, 3*time.Second); err != nil {
 		return err
@@ -96,8 +96,8 @@ func (s *session) isolate(ctx context.Context) error {
 	return nil
 }
 
-// eachQueue calls do() for each queue in [first, t.Queues), on a connection to the queue's leader. It stops starting
-// calls at the deadline, if one is set, and returns the number of queues handled before the first skipped one.
+// eachQueue calls do() for each queue in [first, t.Queues), on a connection to the queue's leader. No call starts after the deadline, if
+// one is set. eachQueue returns the number of consecutive queues handled, counting from first.
 func (s *session) eachQueue(t Topology, first int, deadline time.Time, do func(c Client, queue int) error) (int, error) {
 	skipped := make([]int, min(declareConnections, t.Queues-first))
 	var failed atomic.Bool
@@ -123,7 +123,7 @@ func (s *session) eachQueue(t Topology, first int, deadline time.Time, do func(c
 	return end - first, err
 }
 
-// declare creates the queues of a topology, unless its consumers do that.
+// declare creates a topology's queues, unless the consumers create their own queues.
 func (s *session) declare(ctx context.Context, t Topology) error {
 	if t.Transient || t.Protocol == MQTT {
 		return nil
@@ -158,7 +158,7 @@ func (s *session) awaitLeaders(ctx context.Context, t Topology) error {
 	}
 }
 
-// checkLeaders verifies that every queue has all its replicas and the leader that the clients expect.
+// checkLeaders verifies that every queue has the expected leader and a full set of replicas.
 func (s *session) checkLeaders(ctx context.Context, t Topology) error {
 	if t.Transient {
 		return nil

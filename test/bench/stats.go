@@ -10,7 +10,7 @@ import (
 // summary summarizes the samples of one metric.
 type summary struct {
 	median float64
-	spread float64 // half the range of the samples, as a share of the median
+	spread float64 // (max - min) / 2, as a fraction of the median
 	valid  int
 	failed int
 }
@@ -51,7 +51,7 @@ func (s summary) String() string {
 	return text
 }
 
-// number rounds a measured value to three significant digits, but to at most two decimal places.
+// number formats v with three significant digits and at most two decimal places.
 func number(v float64) string {
 	switch size := math.Abs(v); {
 	case size < 9.995:

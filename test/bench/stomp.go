@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/test/stompclient"
 )
 
-// stompClient is a STOMP 1.2 connection. It makes one write per frame.
+// stompClient is a STOMP 1.2 connection. Each frame is a separate socket write.
 type stompClient struct {
 	*stompclient.Client
 	reader reader

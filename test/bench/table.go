@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// figure is a quantity that a row of the table reports.
+// figure is the metric shown in a table row.
 type figure struct {
 	title        string
 	value        func(Result) float64
@@ -85,7 +85,7 @@ var rows = []row{
 	{"mqttidle", "Idle MQTT clients", connectRate},
 }
 
-// advantage returns how many times better a is than b.
+// advantage returns the factor by which a is better than b.
 func (f figure) advantage(a, b float64) float64 {
 	if f.moreIsBetter {
 		return a / b
@@ -93,7 +93,7 @@ func (f figure) advantage(a, b float64) float64 {
 	return b / a
 }
 
-// ratio returns how many times better a's median is than b's, or false if either is missing.
+// ratio returns the advantage of a's median over b's median. It returns false if either median is missing.
 func (f figure) ratio(a, b summary) (float64, bool) {
 	if a.median <= 0 || b.median <= 0 {
 		return 0, false
@@ -109,7 +109,7 @@ func (r *Report) has(broker string) bool {
 	return slices.ContainsFunc(r.Brokers, func(b Broker) bool { return b.ID == broker })
 }
 
-// Table renders the medians, their spread and the ratios against RabbitMQ as Markdown.
+// Table renders a Markdown table of the medians, the spreads and the ratios to RabbitMQ.
 func (r *Report) Table() string {
 	header := []string{"Workload", "Figure"}
 	var compared []string
@@ -130,7 +130,7 @@ func (r *Report) Table() string {
 	return markdownTable(lines, 2) + r.amqp10Cost()
 }
 
-// amqp10Cost compares Warren's CPU time per message in its two AMQP versions, if the run measured both.
+// amqp10Cost compares Warren's CPU time per message for AMQP 1.0 and AMQP 0-9-1, if the report covers both.
 func (r *Report) amqp10Cost() string {
 	ratio, ok := cpuPerMessage.ratio(r.summary(IDWarren, "amqp091", cpuPerMessage), r.summary(IDWarren, "amqp10", cpuPerMessage))
 	if !ok {

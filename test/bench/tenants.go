@@ -19,16 +19,15 @@ import (
 )
 
 const (
-	tenantRate   = 500 // messages per second of the measured tenant
-	tenantPhases = 4   // the run has this many phases with a flood, and as many without
+	tenantRate   = 500 // publish rate of the measured tenant, in messages per second
+	tenantPhases = 4   // number of flood phases, and also of baseline phases
 
 	floodRate        = 200       // messages per second
-	floodBytes       = 128 * kib // storage quota; small, so the flood reaches it soon despite being slowed
+	floodBytes       = 128 * kib // storage quota; small enough for a throttled flood to reach quickly
 	floodConnections = 2
-	// floodQueues is twice the number of groups that a node leads, so that some share a group with the measured tenant's queue.
+	// floodQueues is twice the number of groups led by one node. Some flooded queues therefore share a group with the measured queue.
 	floodQueues = 8
-	// The measurement begins once a flood has stayed within its quota for holdInterval. holdLimit limits the wait for
-	// that.
+	// The measurement begins once a flood has stayed within its quota for holdInterval. This must happen within holdLimit.
 	holdInterval = 500 * time.Millisecond
 	holdLimit    = 30 * time.Second
 )
@@ -37,7 +36,7 @@ const (
 type quota struct {
 	name    string
 	value   int
-	rate    float64 // the messages per second that the quota admits once it is reached
+	rate    float64 // messages per second still admitted after the quota is reached
 	minimum int64   // minimum number of confirms needed to reach the quota
 }
 
@@ -46,7 +45,7 @@ var (
 	storageQuota = quota{name: "max-stored-bytes", value: floodBytes, minimum: floodBytes / kib}
 )
 
-// measure alternates baseline phases, in which the measured tenant runs alone, with phases that add a flood.
+// measure alternates between baseline phases and flood phases. In a baseline phase, the measured tenant runs alone.
 func (q quota) measure(ctx context.Context, s *session, w Workload, r *Result) error {
 	t := w.topology()
 	if err := s.declare(ctx, t); err != nil {
@@ -86,8 +85,8 @@ func (q quota) measure(ctx context.Context, s *session, w Workload, r *Result) e
 	return s.delete(ctx, t)
 }
 
-// withFlood calls do() while the quota throttles a flood of publishes in a new virtual host. It then deletes the
-// virtual host, because the broker would otherwise keep reading the messages buffered in the flood's sockets.
+// withFlood floods a new virtual host with publishes, and calls do() while the quota throttles them. It then deletes the virtual host.
+// Otherwise the broker would keep reading the messages buffered in the flood's sockets.
 func (q quota) withFlood(ctx context.Context, n *cluster.Node, vhost string, do func() error) (err error) {
 	for _, put := range [][2]string{
 		{"/vhosts/" + vhost, "{}"},
@@ -175,7 +174,7 @@ func (f *flood) start(addr, vhost string) error {
 // stop closes the sockets directly, because a throttled connection cannot complete the closing handshake.
 func (f *flood) stop() {
 	for _, socket := range f.sockets {
-		socket.Close() // fails only if the client library has already closed it
+		socket.Close() // fails only if the client library has already closed the socket
 	}
 	f.publishers.Wait()
 }

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// txQueues is large enough that each node leads more queues than groups, so at least two queues share a group.
+	// txQueues gives each node more queues than groups to lead. At least two queues therefore share a group.
 	txQueues   = 5 * Nodes
 	txWorkers  = 16
 	txPrefetch = 4
@@ -25,8 +25,8 @@ const (
 func withinGroup(a, b control.Queue) bool  { return a.Group == b.Group }
 func acrossGroups(a, b control.Queue) bool { return a.Leader != b.Leader }
 
-// transactions measures workers that move messages back and forth between two queues, chosen by the placement predicate.
-// Each message body begins with the number of times that the message has been moved.
+// transactions measures clients that move messages back and forth between two queues. The placed predicate selects the pair of queues. Each
+// message body begins with the message's move count.
 func transactions(placed func(a, b control.Queue) bool) measureFunc {
 	return func(ctx context.Context, s *session, w Workload, r *Result) error {
 		t := w.topology()
@@ -73,7 +73,7 @@ func transactions(placed func(a, b control.Queue) bool) measureFunc {
 	}
 }
 
-// findPair returns two of a topology's queues whose placements satisfy the predicate.
+// findPair returns a pair of queues from t that satisfies the placed predicate.
 func (s *session) findPair(ctx context.Context, t Topology, placed func(a, b control.Queue) bool) ([2]int, error) {
 	status, err := s.Processes().Nodes[0].Status(ctx)
 	if err != nil {
@@ -106,7 +106,7 @@ func seed(ch *amqp.Channel, queues [2]string, size int) error {
 	return ch.TxCommit()
 }
 
-// moveMessages runs transactions of one publish and one acknowledgement each, until ctx ends.
+// moveMessages runs transactions until ctx ends. Each transaction has one publish and one acknowledgement.
 func moveMessages(ctx context.Context, ch *amqp.Channel, from, to string, commits *atomic.Int64) error {
 	if err := errors.Join(ch.Qos(txPrefetch, 0, false), ch.Tx()); err != nil {
 		return fmt.Errorf("prepare a transactional channel: %w", err)
@@ -136,7 +136,7 @@ func moveMessages(ctx context.Context, ch *amqp.Channel, from, to string, commit
 // checkMoves drains the queues. Each message must appear once, and the move counts must sum to the number of commits.
 func checkMoves(ctx context.Context, ch *amqp.Channel, queues [2]string, commits int64) error {
 	seen, moves := map[string]bool{}, int64(0)
-	for len(seen) < txMessages { // prefetched messages may still be on their way back to the queues
+	for len(seen) < txMessages { // the broker may still be requeuing prefetched messages
 		if err := wait.Sleep(ctx, quietInterval); err != nil {
 			return fmt.Errorf("found %d of %d messages: %w", len(seen), txMessages, err)
 		}

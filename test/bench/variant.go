@@ -19,21 +19,21 @@ const (
 	groupConsumers = 4
 )
 
-// variant changes the queue, the messages and the consumers of a workload that has one queue and one publisher.
+// variant customizes a workload's queue, messages and consumers. The workload must have one queue and one publisher.
 type variant struct {
 	queueArgs amqp.Table
 	consumers []amqp.Table // the arguments of each consumer
-	warmUp    int          // messages in addition to variantWarmUp
+	warmUp    int          // number of warm-up messages in addition to variantWarmUp
 
 	// Each of these callbacks may be nil.
 	headers func(n int) amqp.Table                     // returns the headers of the nth message
-	check   func(consumer int, d *amqp.Delivery) error // is called before each acknowledgement
+	check   func(consumer int, d *amqp.Delivery) error // called before each acknowledgement
 	probe   func(ch *amqp.Channel, queue string) error // runs after the queue is drained, to verify that the feature is active
 
 	sent int // messages published so far
 }
 
-// messageID returns n as a zero-padded ID with the length of a UUID, so IDs sort in numeric order.
+// messageID formats n as an ID with the length of a UUID. Zero padding makes the IDs sort in numeric order.
 func messageID(n int) string { return fmt.Sprintf("%036d", n) }
 
 func deduplication() *variant {
@@ -54,7 +54,7 @@ func deduplication() *variant {
 }
 
 func messageGroups() *variant {
-	var newest [groupKeys]atomic.Int64 // the number of each key's last delivered message
+	var newest [groupKeys]atomic.Int64 // sequence number of the last delivered message, by key
 	header := func(key int) amqp.Table { return amqp.Table{"key": strconv.Itoa(key)} }
 	return &variant{
 		queueArgs: amqp.Table{"x-group-key": "header:key"},
@@ -99,7 +99,7 @@ func selectors() *variant {
 	}
 }
 
-// firstDeliveries publishes messages, lets each consumer take only one, and returns the IDs received.
+// firstDeliveries publishes the messages and lets each consumer receive only one message. It returns the received IDs.
 func firstDeliveries(ch *amqp.Channel, queue string, consumers int, messages ...amqp.Publishing) (map[string]bool, error) {
 	for _, m := range messages {
 		if err := ch.Publish("", queue, false, false, m); err != nil {
@@ -124,8 +124,8 @@ func firstDeliveries(ch *amqp.Channel, queue string, consumers int, messages ...
 	return ids, nil
 }
 
-// againstPlainQueue compares a variant with a plain queue that has the same messages and as many consumers.
-// The baseline is measured before and after the variant, so that a drift in the machine's speed cancels out.
+// againstPlainQueue compares a variant with a plain queue. Both get the same messages and the same number of consumers. The plain queue is
+// measured before and after the variant, to cancel out any drift in the machine's speed.
 func againstPlainQueue(newVariant func() *variant) measureFunc {
 	return func(ctx context.Context, s *session, w Workload, r *Result) error {
 		v := newVariant()
@@ -172,7 +172,7 @@ func (v *variant) measure(ctx context.Context, s *session, w Workload, r *Result
 	return s.delete(ctx, t)
 }
 
-// applyTo returns a session on the same cluster whose clients use the variant.
+// applyTo returns a new session on the same cluster. The new session's clients use the variant.
 func (v *variant) applyTo(s *session) *session {
 	return &session{Cluster: variantCluster{s.Cluster, v}, meter: s.meter}
 }

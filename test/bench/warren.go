@@ -46,7 +46,7 @@ func (c warrenCluster) Leaders(ctx context.Context, t Topology) ([]int, error) {
 	return c.nodeIndexes(t, leaders), nil
 }
 
-// nodeIndexes converts a map from queue name to leader name into node indexes, as returned by Cluster.Leaders.
+// nodeIndexes converts leaders, a map from queue name to node name, to the result format of Cluster.Leaders.
 func (c amqpCluster) nodeIndexes(t Topology, leaders map[string]string) []int {
 	nodes := make([]int, t.Queues)
 	for i := range nodes {

@@ -10,17 +10,17 @@ type Workload struct {
 	QoS        uint8 // MQTT QoS level; use 0 with Transient
 	Size       int   // bytes per message body
 	Queues     int   // each has one consumer
-	Publishers int   // each has its own connection
+	Publishers int   // each publisher has its own connection
 	Routing    Routing
-	Transient  bool // an exclusive queue, without confirms or acknowledgements
-	Apart      bool // the publisher and the consumer connect to the queue's two followers
-	Window     int  // unconfirmed messages per publisher, or undelivered messages if Transient
+	Transient  bool // use an exclusive queue, without confirms or acknowledgements
+	Apart      bool // connect the publisher and the consumer to different followers of the queue
+	Window     int  // limit on unconfirmed messages per publisher; if Transient, limit on undelivered messages
 	Rate       int  // messages per second per publisher; 0 means as fast as the window allows
 	Warm       time.Duration
 	Measure    time.Duration
-	Once       bool // measured once per broker instead of once per round, on a cluster of its own
+	Once       bool // measure on a dedicated cluster, once per broker instead of once per round
 
-	custom measureFunc // replaces the measurement that Kind selects
+	custom measureFunc // if set, overrides the measurement selected by Kind
 }
 
 // Kind selects what a workload does.

@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// healthLimit is how long the cluster may take to become healthy. On an overloaded machine,
-	// rebuilding all replicas of a wiped node takes more than a minute.
+	// healthLimit is the time allowed for the cluster to become healthy. On an overloaded machine, rebuilding all replicas of a wiped node
+	// takes more than a minute.
 	healthLimit = 5 * time.Minute
-	// recoveryLimit is how long clients of a healthy cluster may wait for their messages. It is
-	// generous, because it only needs to tell a slow cluster from a stuck one.
+	// recoveryLimit is the time allowed for a healthy cluster to deliver outstanding messages. The limit is generous, because it only has
+	// to detect a stuck cluster.
 	recoveryLimit = 60 * time.Second
-	// drainLimit limits the final drain. It allows extra time for backlogs, which grow during the campaign.
+	// drainLimit is the timeout for emptying the queues at the end. It allows extra time, because backlogs grow during the campaign.
 	drainLimit = 90 * time.Second
 	// quietPeriod separates a recovery from the next fault.
 	quietPeriod = time.Second
@@ -38,7 +38,7 @@ type campaign struct {
 	rec     *history.Recorder
 	bed     *testbed.Testbed
 	clients *workload.Clients
-	// mayExit is indexed by node number. It is true while a disk fault allows the node's process to exit.
+	// mayExit is indexed by node number. An entry is true during a disk fault, when the node's process is allowed to exit.
 	mayExit [maxNodes + 1]atomic.Bool
 }
 
@@ -64,7 +64,7 @@ func runCampaign(ctx context.Context, cfg childConfig) (err error) {
 	return err
 }
 
-// nodeFlags returns the server flags. It omits unused protocols, because the first release lacks their flags.
+// nodeFlags returns the server flags. It omits the flags of unused protocols, because Warren's first release does not support them.
 func nodeFlags(cfg Config) (flags []string) {
 	if cfg.Nodes == maxNodes { // keep the total number of groups close to that of a three-node cluster
 		flags = append(flags, "--groups-per-node", "2")
@@ -82,8 +82,8 @@ func (c *campaign) run(ctx context.Context, cfg Config) error {
 	if err := c.awaitHealthy(ctx); err != nil {
 		return err
 	}
-	// A new queue is placed in a group led by the node that declares it. Wait for balanced
-	// leaders, so that the measured queues are spread over all nodes.
+	// A new queue is placed in a group led by the declaring node. Wait until the leaders are balanced, so that the measured queues are
+	// spread over all nodes.
 	if err := poll(ctx, recoveryLimit, func() error { return c.bed.Balanced(ctx) }); err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (c *campaign) injectFaults(ctx context.Context, cfg Config, seams *seamRoun
 	return nil
 }
 
-// recover waits until the cluster is healthy and has caught up with the clients.
+// recover waits until the cluster is healthy and has completed the outstanding client operations.
 func (c *campaign) recover(ctx context.Context) error {
 	if err := c.awaitHealthy(ctx); err != nil {
 		return err
@@ -156,7 +156,7 @@ func (c *campaign) recover(ctx context.Context) error {
 	if err := c.checkpoint(ctx, recoveryLimit, history.Event{}); err != nil {
 		return err
 	}
-	// Check again: a node can look healthy until its peers notice that one of its replicas must be rebuilt.
+	// Check again. A node with a replica to rebuild can look healthy until its peers notice the problem.
 	if err := c.awaitHealthy(ctx); err != nil {
 		return err
 	}
@@ -172,7 +172,7 @@ func (c *campaign) recover(ctx context.Context) error {
 	return c.rec.Flush()
 }
 
-// awaitHealthy restarts stopped nodes, as a service manager would, until the cluster is healthy.
+// awaitHealthy waits until the cluster is healthy. Like a service manager, it restarts any stopped nodes.
 func (c *campaign) awaitHealthy(ctx context.Context) error {
 	err := poll(ctx, healthLimit, func() error {
 		for _, n := range c.bed.Nodes {
@@ -188,7 +188,7 @@ func (c *campaign) awaitHealthy(ctx context.Context) error {
 	return nil
 }
 
-// checkpoint waits, up to the limit, for all client operations started so far, and then records a Checkpoint event.
+// checkpoint waits until all outstanding client operations finish or the limit expires. It then records a Checkpoint event.
 func (c *campaign) checkpoint(ctx context.Context, limit time.Duration, e history.Event) error {
 	e.Type, e.Since = history.Checkpoint, c.rec.Now()
 	err := poll(ctx, limit, func() error {
@@ -207,12 +207,12 @@ func (c *campaign) checkpoint(ctx context.Context, limit time.Duration, e histor
 	return err
 }
 
-// drain stops the load, and records what is left in the queues and the final digests.
+// drain stops the load. It then records the remaining queue contents and the final digests.
 func (c *campaign) drain(ctx context.Context) error {
 	c.clients.Drain()
 	c.abortOn(c.checkpoint(ctx, drainLimit, history.Event{Final: true}))
 
-	// Timeouts of these polls can be ignored: the last sample is recorded anyway, and the checks report it as a violation.
+	// Ignore timeouts of these polls. The last sample is recorded anyway, and the checks report an unsettled sample as a violation.
 	errUnsettled := errors.New("not settled")
 	var depths map[string]int
 	err := poll(ctx, recoveryLimit, func() (err error) {
@@ -262,7 +262,7 @@ func (c *campaign) digests(ctx context.Context) (replicas []history.Replica, err
 	return replicas, nil
 }
 
-// poll calls try until it succeeds, and returns its last error when the limit is reached.
+// poll calls try() until it succeeds. If the time limit expires, poll returns the last error.
 func poll(ctx context.Context, limit time.Duration, try func() error) error {
 	for deadline := time.Now().Add(limit); ; {
 		if err := try(); err == nil || time.Now().After(deadline) {

@@ -32,7 +32,7 @@ import (
 const (
 	maxNodes    = 5
 	historyFile = "history.jsonl"
-	// childVariable carries the childConfig to the process that runs the campaign.
+	// childVariable is the environment variable that passes a childConfig to the campaign process.
 	childVariable = "CHAOS_CAMPAIGN"
 )
 
@@ -40,12 +40,12 @@ const (
 type Config struct {
 	Duration  time.Duration // no fault begins after this time
 	Seed      uint64
-	Nodes     int      // 3 or 5; 0 means 5 if the seed is divisible by 4, and otherwise 3
-	Warren    string   // the program under test; empty means $WARREN_BIN, or a build of this tree
-	Faults    []string // the kinds of faults; empty means all
-	Workloads []string // the workloads that run; empty means all
-	// Out is the directory for the history and the node logs. If it is empty, a temporary
-	// directory is used, and removed when the campaign passes.
+	Nodes     int      // 3 or 5; if 0, seeds divisible by 4 get 5 nodes and other seeds get 3
+	Warren    string   // executable under test; defaults to $WARREN_BIN, then to a build of this tree
+	Faults    []string // kinds of faults to inject; empty means all
+	Workloads []string // workloads to run; empty means all
+	// Out is the directory for the history and the node logs. The default is a temporary directory, which is removed if the campaign
+	// passes.
 	Out string
 }
 
@@ -70,10 +70,10 @@ func (c Config) replay() string {
 	return command
 }
 
-// Run runs a campaign and judges it, writing one line per fault to progress. The error wraps
-// testbed.ErrUnsupported if the machine cannot run campaigns.
+// Run runs a campaign and checks its history. It writes one line to progress for each fault. If the machine cannot run campaigns, the error
+// wraps testbed.ErrUnsupported.
 //
-// Run starts the current program again in new namespaces, so the program must call RunIfChild.
+// Run re-executes the current program in new Linux namespaces, so the program must call RunIfChild.
 func Run(ctx context.Context, cfg Config, progress io.Writer) (*history.Report, error) {
 	if _, err := selectFaults(cfg.Faults); err != nil {
 		return nil, err
@@ -150,7 +150,7 @@ func prepare(cfg Config, progress io.Writer) (child childConfig, err error) {
 	return child, err
 }
 
-// hasClockFault reports whether a program is a Go binary whose clock the testbed can set.
+// hasClockFault reports whether program is a Go binary built with support for clock faults.
 func hasClockFault(program string) bool {
 	info, err := buildinfo.ReadFile(program)
 	return err == nil && slices.ContainsFunc(info.Settings, func(s debug.BuildSetting) bool {
@@ -175,14 +175,13 @@ func runChild(ctx context.Context, child childConfig, progress io.Writer) error 
 	return nil
 }
 
-// RunIfChild runs the campaign and exits if this process was started by Run. Call it first
-// in main or TestMain.
+// RunIfChild does nothing unless Run started this process. In that case, it runs the campaign and exits. Call it first in main or TestMain.
 func RunIfChild() {
 	encoded, ok := os.LookupEnv(childVariable)
 	if !ok {
 		return
 	}
-	// If the parent exits, writing progress raises SIGPIPE. Catch it, because this process must still clean up.
+	// After the parent exits, progress output raises SIGPIPE. Catch the signal, because this process must still clean up.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	var cfg childConfig

@@ -47,7 +47,7 @@ func TestCampaign(t *testing.T) {
 	}
 }
 
-// TestCatchesKnownBugs shows that the campaign can fail, using bugs of the first release.
+// TestCatchesKnownBugs verifies that the campaign detects known bugs in Warren's first release.
 func TestCatchesKnownBugs(t *testing.T) {
 	if *released == "" {
 		t.Skip("pass -released with a build of commit 820c1b9")
@@ -72,7 +72,7 @@ func TestCatchesKnownBugs(t *testing.T) {
 	}
 }
 
-// firstDeck returns the faults that a seed produces in its first pass through the shuffled deck of faults.
+// firstDeck returns the faults for a seed, up to the first reshuffle of the fault list.
 func firstDeck(seed uint64) (faults []plannedFault) {
 	size := 0
 	for _, k := range faultKinds() {

@@ -7,13 +7,13 @@ import (
 	"github.com/warrenmq/warren/test/chaos/testbed"
 )
 
-// faultKind is a fault that a cluster with three replicas must survive without losing a
-// confirmed message. At most one node loses synced data at a time.
+// faultKind describes one kind of fault. A cluster with three replicas must survive every kind without losing a confirmed message. No fault
+// destroys synced data on more than one node at a time.
 type faultKind struct {
 	name              string
-	weight            int           // relative frequency: the number of copies in the shuffled deck of faults
+	weight            int           // relative frequency: number of copies in the shuffled fault list
 	shortest, longest time.Duration // bounds of plannedFault.hold
-	// victims is how many nodes may lose their transient queues. They are the first nodes of plannedFault.order.
+	// victims is the number of nodes that may lose their transient queues. These nodes come first in plannedFault.order.
 	victims int
 	target  history.Gaps
 	script  func(*injection)
@@ -93,7 +93,7 @@ func holdFirewall(f *injection, blocks []testbed.Block) {
 	f.firewall()
 }
 
-// partition separates node a from the other nodes. Clients still reach it.
+// partition isolates node f.a from the other nodes, but not from clients.
 func partition(reject bool) func(*injection) {
 	return func(f *injection) {
 		f.outage(f.a)
@@ -101,7 +101,7 @@ func partition(reject bool) func(*injection) {
 	}
 }
 
-// oneWay blocks node a's traffic in one direction. The direction and the scope (all packets or requests) are random.
+// oneWay blocks the traffic of node f.a in one random direction. It also chooses at random whether to block all packets or only requests.
 func oneWay(reject bool) func(*injection) {
 	return func(f *injection) {
 		outbound, requestsOnly := f.rng.IntN(2) == 0, f.rng.IntN(2) == 0
@@ -118,7 +118,7 @@ func oneWay(reject bool) func(*injection) {
 	}
 }
 
-// bridge separates node a from node b. Both still reach node c, so every node is part of a majority.
+// bridge separates nodes f.a and f.b. Both can still reach f.c, so every node is part of a majority.
 func bridge(reject bool) func(*injection) {
 	return func(f *injection) {
 		f.outage()
@@ -182,7 +182,7 @@ func diskFull(f *injection) {
 	f.disks((*testbed.Disk).Free, f.a)
 }
 
-// bitFlip corrupts a stopped node. The corruption may stay undetected for a while: see corruptNode.
+// bitFlip corrupts a file on a stopped node. The corruption may stay undetected for a while: see corruptNode.
 func bitFlip(pattern string) func(*injection) {
 	return func(f *injection) {
 		f.outage(f.a)
@@ -211,8 +211,8 @@ func bitFlipOld(f *injection) {
 
 const clockStepName = "clock-step"
 
-// clockStep sets node a's wall clock forward or back. The final wait lets its peers measure the skew before the next
-// step.
+// clockStep moves the wall clock of node f.a forward or back. It then waits, so that the peers measure the skew before the next clock
+// change.
 func clockStep(f *injection) {
 	offset := []time.Duration{time.Minute, 2 * time.Hour, 48 * time.Hour}[f.rng.IntN(3)]
 	f.outage()
@@ -223,9 +223,9 @@ func clockStep(f *injection) {
 	f.wait(5 * time.Second)
 }
 
-// metadataLag makes node a miss definition changes, and then lets it reach only node b. In a five-node cluster, these
-// two nodes are a majority of some queue groups but not of the meta group, so node a can lead queues with stale
-// metadata. In a three-node cluster, node a catches up quickly.
+// metadataLag makes node f.a miss definition changes, and then lets it reach only f.b. In a five-node cluster, these two nodes form a
+// majority in some queue groups but not in the meta group. Node f.a can therefore become a queue leader while its metadata is stale. In a
+// three-node cluster, f.a catches up quickly.
 func metadataLag(f *injection) {
 	f.firewall(cut(true, f.a, f.others()...)...)
 	f.wait(f.hold)
@@ -241,7 +241,7 @@ func wipe(f *injection) {
 	f.start(f.a)
 }
 
-// wipeThenStop replaces node a, and stops node b as soon as node a reports that it is ready.
+// wipeThenStop replaces node f.a with an empty node. As soon as the new node is ready, wipeThenStop stops f.b.
 func wipeThenStop(f *injection) {
 	f.outage(f.a)
 	f.wipe(f.a)
@@ -266,7 +266,7 @@ func rollingRestart(f *injection) {
 	f.heal()
 }
 
-// partitionAndKill lets node a fall behind, and then kills another node, so that the majority depends on node a.
+// partitionAndKill lets node f.a fall behind and then kills another node. The majority then depends on f.a.
 func partitionAndKill(f *injection) {
 	f.firewall(cut(f.rng.IntN(2) == 0, f.a, f.others()...)...)
 	f.wait(f.hold)
@@ -277,8 +277,8 @@ func partitionAndKill(f *injection) {
 	f.start(f.b)
 }
 
-// pauseAndPowerLoss checks that entries survive a power loss on node b. Node a misses the newest entries, and node b loses power. Node c is
-// then paused, so that node b's disk has the only copy within the remaining majority.
+// pauseAndPowerLoss checks that log entries survive a power loss. Node f.a misses the newest entries, f.b loses power, and then f.c is
+// paused. In the remaining majority, only the disk of f.b has those entries.
 func pauseAndPowerLoss(f *injection) {
 	f.pause(f.a)
 	f.wait(f.hold)

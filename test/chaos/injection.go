@@ -12,8 +12,7 @@ import (
 	"github.com/warrenmq/warren/test/internal/wait"
 )
 
-// injection carries out one fault as a series of steps. After the first step that fails,
-// the later steps do nothing, so a fault reads as a plain script.
+// injection carries out one fault as a series of steps. Once a step fails, all later steps do nothing, so callers need no error checks.
 type injection struct {
 	*campaign
 	plannedFault
@@ -22,8 +21,7 @@ type injection struct {
 	step func(func(context.Context) error)
 }
 
-// inject runs a fault to its end. Afterward the network, the disks and the processes are
-// back to normal, even if a step failed.
+// inject runs a fault to completion. It then restores the network, the disks and the processes, even if a step failed.
 func (c *campaign) inject(ctx context.Context, p plannedFault) (err error) {
 	f := &injection{campaign: c, plannedFault: p, rng: rand.New(rand.NewPCG(p.seed, 0))}
 	f.step = func(step func(context.Context) error) {
@@ -45,7 +43,7 @@ func (c *campaign) inject(ctx context.Context, p plannedFault) (err error) {
 
 func (f *injection) node(id int) *testbed.Node { return f.bed.Nodes[id-1] }
 
-// each runs an action on nodes, one after the other.
+// each runs an action on each of the given nodes in turn.
 func (f *injection) each(action func(*testbed.Node) error, nodes ...int) {
 	for _, id := range nodes {
 		f.step(func(context.Context) error { return action(f.node(id)) })
@@ -60,7 +58,7 @@ func (f *injection) record(e history.Event) {
 	f.step(func(context.Context) error { f.rec.Record(e); return nil })
 }
 
-// outage records an outage of the given nodes, which starts gap measurement for the clients of all other nodes.
+// outage records an outage of the given nodes. From this event on, history.Gaps are measured for the clients of all other nodes.
 func (f *injection) outage(nodes ...int) { f.record(history.Event{Type: history.Outage, Nodes: nodes}) }
 
 func (f *injection) heal() { f.record(history.Event{Type: history.Heal}) }
@@ -85,7 +83,7 @@ func (f *injection) resume(id int) {
 	f.each((*testbed.Node).Resume, id)
 }
 
-// allowExit allows the node to exit, though not to panic, until the cluster has recovered.
+// allowExit tolerates exits of the node until the cluster has recovered. A panic is still a violation.
 func (f *injection) allowExit(id int) { f.mayExit[id].Store(true) }
 
 // firewall replaces all rules. Without arguments it heals the network.
@@ -101,8 +99,8 @@ func cut(reject bool, node int, others ...int) (blocks []testbed.Block) {
 	return blocks
 }
 
-// powerOff stops nodes without notifying their peers, and discards their unsynced writes. Their traffic stays blocked
-// until the next call of firewall.
+// powerOff stops the given nodes and discards their unsynced writes. Peers are not notified. The nodes' traffic stays blocked until the
+// next call to firewall.
 func (f *injection) powerOff(nodes ...int) {
 	var blocks []testbed.Block
 	for _, id := range nodes {
@@ -135,7 +133,7 @@ func (f *injection) setClock(id int, offset time.Duration) {
 	f.each(func(n *testbed.Node) error { return n.SetClock(offset) }, id)
 }
 
-// awaitReady waits for the readiness probe and nothing else, as Kubernetes does.
+// awaitReady waits until the node's readiness probe succeeds. Like Kubernetes, it checks nothing else.
 func (f *injection) awaitReady(id int) {
 	f.step(func(ctx context.Context) error {
 		return poll(ctx, healthLimit, func() error { return f.node(id).Ready(ctx) })

@@ -12,11 +12,11 @@ import (
 // plannedFault is one fault with all its random choices.
 type plannedFault struct {
 	kind faultKind
-	// a, b and c are three nodes in random order. Node a is the victim.
+	// The fields a, b and c are three randomly chosen nodes. The fault targets the first one.
 	a, b, c int
 	order   []int // all nodes, beginning with a, b and c
 	hold    time.Duration
-	seed    uint64 // seeds any other random choices that the fault makes
+	seed    uint64 // seed for the fault's remaining random choices
 }
 
 // others returns all nodes except node a.
@@ -29,8 +29,8 @@ func (p plannedFault) String() string {
 	return fmt.Sprintf("%s (a=n%d b=n%d, %.1fs)", p.kind.name, p.a, p.b, p.hold.Seconds())
 }
 
-// plan yields an endless, deterministic sequence of faults. It draws them from a shuffled deck,
-// so every kind of fault occurs before the deck is reshuffled.
+// plan yields an endless, deterministic sequence of faults. It goes through a shuffled list and reshuffles at the end, so each pass
+// includes every kind of fault.
 func plan(seed uint64, nodes int, kinds []faultKind) iter.Seq[plannedFault] {
 	return func(yield func(plannedFault) bool) {
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -56,12 +56,12 @@ func plan(seed uint64, nodes int, kinds []faultKind) iter.Seq[plannedFault] {
 	}
 }
 
-// corruptNode is the ID of the node whose log may hold undetected corruption, or 0. Startup does not read the records
-// of sealed segments, so a flipped bit there is found only by a later read or scrub. Destroying a second replica in
-// the meantime would leave the group without an intact majority, and require a forced recovery.
+// corruptNode is the ID of the node whose log may hold undetected corruption, or 0. Startup does not read the records of sealed segments,
+// so only a later read or scrub finds a flipped bit there. While the corruption may remain, faults must not destroy a second replica. The
+// group would lose its intact majority and need a forced recovery.
 type corruptNode int
 
-// aim makes a data-destroying fault hit the node that is already corrupt, if any, by moving it to order[0]. A wipe clears n.
+// aim redirects a destructive fault to the already corrupt node, if there is one. It moves that node to order[0]. A wipe resets n to 0.
 func (n *corruptNode) aim(k faultKind, order []int) {
 	wipes := strings.HasPrefix(k.name, "wipe")
 	if !wipes && !strings.HasPrefix(k.name, "bit-flip") {

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// roundLength is how long new faults may start within one round of the seam workload.
+	// roundLength is the length of one round of the seam workload. A fault in progress may extend the round.
 	roundLength = time.Minute
-	// roundWarmUp lets the queues of a new round fill before its first fault.
+	// roundWarmUp delays the first fault of a round, so that the new queues can fill.
 	roundWarmUp = 3 * time.Second
 )
 

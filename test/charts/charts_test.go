@@ -308,7 +308,7 @@ func TestChartRejectsReplicaCountsThatCouldFormTwoClusters(t *testing.T) {
 	}
 }
 
-// The plain manifests equal the rendered chart, minus the parts that need Helm.
+// The plain manifests must equal the rendered chart, except for the Helm-only parts.
 func TestPlainManifests(t *testing.T) {
 	objects, err := Render(read(t, plainValues), "kubectl")
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// copies lists the files that are copied into the chart, by source path. Helm reads nothing outside the chart
-// directory, and symlinks do not survive every form of source distribution.
+// copies maps each source file to its copy in the chart. Copies are needed because Helm reads only the chart directory, and some forms of
+// source distribution break symlinks.
 var copies = map[string]string{
 	"../../deploy/prometheus/warren-rules.yml": chartFolder + "/files/rules.yml",
 	"../../deploy/grafana/warren.json":         chartFolder + "/files/warren.json",
@@ -34,8 +34,8 @@ func TestChartCopiesAreCurrent(t *testing.T) {
 
 const monitored = "metrics: {serviceMonitor: {enabled: true}, rules: {enabled: true}, dashboards: {enabled: true}}"
 
-// The API server would accept an empty PrometheusRule or any text in a ConfigMap, so this test checks for the content that
-// Prometheus and Grafana need.
+// The test checks the content needed by Prometheus and Grafana. API server validation is not enough: it accepts an empty PrometheusRule and
+// any text in a ConfigMap.
 func TestChartIncludesAlertsAndDashboard(t *testing.T) {
 	var rule struct {
 		Spec struct {
@@ -76,7 +76,7 @@ func TestChartIncludesAlertsAndDashboard(t *testing.T) {
 	}
 }
 
-// Prometheus scrapes every Service that a ServiceMonitor selects, so a node behind two Services would count twice.
+// Prometheus scrapes every Service selected by a ServiceMonitor. A node behind two such Services would be counted twice.
 func TestPrometheusScrapesEachNodeOnce(t *testing.T) {
 	var monitor struct {
 		Spec struct {
@@ -102,7 +102,7 @@ func TestPrometheusScrapesEachNodeOnce(t *testing.T) {
 	}
 }
 
-// only renders the chart with monitoring enabled and returns the single object of the given kind.
+// only returns the chart's single object of the given kind. It renders the chart with monitoring enabled.
 func only(t *testing.T, name string) string {
 	t.Helper()
 	without := make(map[string]bool)

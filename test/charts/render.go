@@ -23,8 +23,8 @@ const (
 	release     = "warren"
 )
 
-// Render renders the chart with the given YAML values, like `helm template`. It returns one string per object, in
-// template order. service names the installer: Helm or kubectl.
+// Render renders the chart with the given YAML values, like `helm template`. It returns one string per object, in template order. The
+// service argument is the name of the installer: Helm or kubectl.
 func Render(values, service string) ([]string, error) {
 	chart, all, err := load(values)
 	if err != nil {
@@ -49,7 +49,7 @@ func Render(values, service string) ([]string, error) {
 	return objects, nil
 }
 
-// load reads the chart and merges the YAML values with its defaults.
+// load reads the chart and merges the YAML values with the chart's defaults.
 func load(values string) (*chart.Chart, chartutil.Values, error) {
 	c, err := loader.Load(chartFolder)
 	if err != nil {

@@ -28,7 +28,7 @@ func (i installed) Get(context.Context, string, meta.GetOptions, ...string) (*un
 
 // Removing two nodes at once could remove a majority of a queue's replicas.
 func TestScaleDownIsLimitedToOneNode(t *testing.T) {
-	for there, right := range map[int64]bool{1: true, 3: true, 4: true, 5: false} { // maps the current node count to whether scaling to three nodes is allowed
+	for there, right := range map[int64]bool{1: true, 3: true, 4: true, 5: false} { // key: current node count; value: whether scaling to 3 nodes is allowed
 		chart, values, err := load("")
 		if err != nil {
 			t.Fatal(err)

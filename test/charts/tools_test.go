@@ -14,7 +14,7 @@ import (
 )
 
 // onPurpose lists the critical kube-score checks that the chart deliberately fails.
-const onPurpose = "container-security-context-user-group-id," + // 999 matches RabbitMQ's image, so its volumes can be reused
+const onPurpose = "container-security-context-user-group-id," + // RabbitMQ's image also uses 999, so Warren can reuse its volumes
 	"container-image-pull-policy" // tags are immutable
 
 // kube-score checks for common mistakes. `make charts` installs it.
@@ -28,8 +28,8 @@ func TestManifestsPassCriticalKubeScoreChecks(t *testing.T) {
 	})
 }
 
-// kubectl-validate validates objects as the API server would. The test uses two of its bundled schemas: the oldest
-// release that the chart supports, and the newest available.
+// kubectl-validate validates objects as the API server would. The test uses the tool's schemas for two Kubernetes releases: the chart's
+// minimum version and the newest available version.
 func TestApiServersAcceptTheManifests(t *testing.T) {
 	t.Setenv("KUBECONFIG", os.DevNull) // keeps kubectl-validate from contacting a real cluster
 	for _, release := range []string{"1.27", "1.30"} {
@@ -58,7 +58,7 @@ func TestCustomResourcesMatchTheirDefinitions(t *testing.T) {
 	tool(t, "kubectl-validate", "--local-crds", definitions, write(t, objects))
 }
 
-// downloaded downloads a module, which need not be a dependency, and returns its directory.
+// downloaded fetches a Go module and returns its directory. The module need not be in go.mod.
 func downloaded(t *testing.T, module string) string {
 	t.Helper()
 	download := exec.Command("go", "mod", "download", "-json", module)

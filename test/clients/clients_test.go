@@ -73,7 +73,7 @@ func broker(t *testing.T, b *toolbox) *cluster.Set {
 	return s
 }
 
-// warren starts three nodes, the first with a listener for TLS.
+// warren starts three Warren nodes. The first node also has a TLS listener.
 func warren(ctx context.Context, t *testing.T, b *toolbox) *cluster.Set {
 	t.Helper()
 	addr, err := ports.Address()
@@ -93,7 +93,7 @@ func warren(ctx context.Context, t *testing.T, b *toolbox) *cluster.Set {
 	return &w.Set
 }
 
-// features runs all scripts, several at a time, rotating the node that they connect to first.
+// features runs the features phase of all scripts, several at a time. The scripts' initial nodes are assigned round-robin.
 func features(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 	slots := make(chan struct{}, sideBySide)
 	for i, p := range all {
@@ -109,13 +109,13 @@ func features(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 	}
 }
 
-// running is a script that has been started for a phase in which all scripts run concurrently.
+// running is a started script. It is used in the phases that run all scripts concurrently.
 type running struct {
 	program
 	*script.Program
 }
 
-// start starts the scripts that support the phase and waits until they report progress.
+// start starts every script that supports the phase. It then waits for the scripts to report progress.
 func start(ctx context.Context, t *testing.T, b *toolbox, all []program, phase string, marks func(program) []string, s *cluster.Set, first func(int) int) []running {
 	var started []running
 	for i, p := range all {
@@ -167,8 +167,8 @@ func blocked(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 	}
 }
 
-// recovery kills the node that all scripts are connected to while they publish and consume. It then restarts the node
-// for clients that support only one address.
+// recovery connects all scripts to one node and kills the node while they publish and consume. It then restarts the node, because some
+// clients support only one address.
 func recovery(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 	ctx, cancel := context.WithTimeout(t.Context(), recoveryLimit)
 	defer cancel()

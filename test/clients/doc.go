@@ -1,8 +1,8 @@
-// Package clients runs real client libraries against a Warren cluster, or against RabbitMQ with WARREN_COMPAT=rabbitmq.
-// The cases were first shown to pass on RabbitMQ. Each library has a script in its own language, which reports results
-// in the line protocol of test/script.
+// Package clients runs real client libraries against a Warren cluster. With WARREN_COMPAT=rabbitmq, it runs them against RabbitMQ, where
+// the cases were first verified. Each library has a script in its own language. The scripts report results in the line protocol of
+// test/script.
 //
-// A script takes a phase and the node addresses. In the features phase it exercises its library through two nodes. In
-// the blocked phase the nodes raise a disk alarm while all scripts publish. In the recovery phase the node that all
-// scripts are connected to is killed.
+// A script's arguments are a phase and the node addresses. In the "features" phase, the script exercises its library through two nodes. In
+// the "blocked" phase, the nodes raise a disk alarm while all scripts publish. In the "recovery" phase, all scripts connect to one node,
+// and that node is killed.
 package clients

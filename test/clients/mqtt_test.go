@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/test/script"
 )
 
-// mqttEndpoints is the argument of the MQTT scripts, as JSON. Each list has an entry for each node.
+// mqttEndpoints is passed to the MQTT scripts as a JSON argument. Each list has one entry per node.
 type mqttEndpoints struct {
 	MQTT, WebSocket, STOMP, AMQP []string
 	TLS, CA, Cert, Key           string
@@ -48,7 +48,8 @@ func TestMQTTClients(t *testing.T) {
 	t.Run("node failure", func(t *testing.T) { survivesNodeFailure(ctx, t, w) })
 }
 
-// survivesNodeFailure kills the node that accepted a session, its messages, a retained message and a will.
+// survivesNodeFailure creates a session, queued messages, a retained message and a Will Message through one node. It kills that node and
+// checks that they all survive.
 func survivesNodeFailure(ctx context.Context, t *testing.T, w protocolCluster) {
 	command := func(name string, node int, args ...string) *exec.Cmd {
 		host, port, err := net.SplitHostPort(w.Nodes[node].MQTT)

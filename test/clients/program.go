@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/test/script"
 )
 
-// python is the system interpreter. Others on the PATH may not see Debian's packages.
+// python is the system interpreter. Other interpreters on the PATH may not find Debian's packages.
 const python = "/usr/bin/python3"
 
 // program is the test script for one client library.
@@ -20,7 +20,7 @@ type program struct {
 	has  string // a command that fails when the client is not installed
 
 	blocked  bool     // supports the blocked phase
-	recovery []string // progress marks to wait for in the recovery phase; empty if unsupported
+	recovery []string // progress marks expected in the recovery phase; empty if the script lacks that phase
 	returns  bool     // the client recovers only if the killed node restarts
 }
 
@@ -29,7 +29,7 @@ type toolbox struct {
 	sources string // this package's directory
 	node    string // where test/deps installed amqplib
 	scratch string // temporary directory for this run
-	secure  string // one node's TLS port on localhost and its CA file; "" without TLS
+	secure  string // TLS port and CA file of one node on localhost; "" without TLS
 }
 
 func newToolbox(scratch string) (*toolbox, error) {
@@ -66,7 +66,7 @@ func (b *toolbox) programs() []program {
 	}
 }
 
-// environment returns the variables that point the scripts to their libraries and temporary files.
+// environment returns the scripts' environment variables, which locate the libraries and temporary files.
 func (b *toolbox) environment() []string {
 	return []string{
 		"NODE_PATH=" + b.node, "TMPDIR=" + b.scratch, "WARREN_TLS=" + b.secure,
@@ -90,7 +90,7 @@ func (b *toolbox) check(p program) error {
 	return nil
 }
 
-// command returns the command that runs one phase of p, starting with the node at index first.
+// command returns the command for one phase of p. The script initially connects to addrs[first].
 func (b *toolbox) command(p program, phase string, addrs []string, first int) script.Command {
 	argv := append([]string{}, p.argv...)
 	argv = append(argv, phase)

@@ -24,7 +24,7 @@ type protocolCluster struct {
 	device     tlsfiles.Files // the certificate of the user "device"
 }
 
-// startProtocols starts a cluster whose first node also serves protocol over TLS, with certificate login.
+// startProtocols starts a cluster. Its first node also serves the given protocol over TLS, with client certificate authentication.
 func startProtocols(ctx context.Context, t *testing.T, protocol string) protocolCluster {
 	b, err := newToolbox(t.TempDir())
 	check(t, err)

@@ -14,7 +14,8 @@ import (
 
 func TestSelectorsExample(t *testing.T) { runPikaExample(t, "docs/use/selectors.md") }
 
-// runPikaExample runs the pika program in a doc page's first code block. Its output must match the second block.
+// runPikaExample runs the pika example from a documentation page. The first code block is the program, and the second is the expected
+// output.
 func runPikaExample(t *testing.T, file string) {
 	ctx, cancel := context.WithTimeout(t.Context(), startLimit+featuresLimit)
 	defer cancel()

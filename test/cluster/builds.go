@@ -7,7 +7,7 @@ import (
 	"sync"
 )
 
-// NextBinary builds a binary that supports one more cluster level than the one under test.
+// NextBinary builds a Warren binary with support for the next cluster level, one above the maximum of the binary under test.
 var NextBinary = sync.OnceValues(func() (string, error) { return build("warren-nextlevel", "-tags", "nextlevel") })
 
 // Become sets the binary for subsequent starts.

@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// ClockFaultBinary is a build of this tree whose wall clock can be offset with ClockOffsets.
+// ClockFaultBinary builds Warren with an adjustable wall clock. See ClockOffsets.
 var ClockFaultBinary = sync.OnceValues(func() (string, error) { return build("warren-clockfault", "-tags", "clockfault") })
 
-// ClockOffsets is an existing directory that holds the clock offsets of nodes that run ClockFaultBinary.
+// ClockOffsets is the path of an existing directory with each node's clock offset. The nodes must run ClockFaultBinary.
 type ClockOffsets string
 
 // Env returns the environment entry that the nodes need.
 func (dir ClockOffsets) Env() string { return "CLOCK_OFFSET_DIR=" + string(dir) }
 
-// Set steps a node's wall clock to the real time plus offset. The node need not be running.
+// Set changes a node's wall clock to the real time plus offset. The node need not be running.
 func (dir ClockOffsets) Set(node string, offset time.Duration) error {
 	path := filepath.Join(string(dir), node)
 	if err := os.WriteFile(path+".new", []byte(offset.String()), 0o644); err != nil {

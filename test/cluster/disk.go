@@ -39,7 +39,7 @@ func (n *Node) Disk() (bytes int64, err error) {
 	return bytes, nil
 }
 
-// OpenFiles is how many files and sockets the process has open.
+// OpenFiles returns the node's number of open files and sockets.
 func (n *Node) OpenFiles() (int, error) {
 	entries, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.PID()))
 	if err != nil {

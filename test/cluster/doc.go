@@ -1,6 +1,6 @@
-// Package cluster runs Warren or RabbitMQ clusters as local processes, each with its own data directory and ports. It
-// starts, kills, stops, pauses and restarts nodes, captures their logs and measures their resource usage.
+// Package cluster runs Warren or RabbitMQ nodes as local processes. Each node has its own data directory and ports. The package starts,
+// kills, stops, pauses and restarts nodes. It also captures their logs and measures their resource usage.
 //
-// It signals only processes that it started, by PID, and they exit with their parent. Every wait takes a context, and
-// its error names the awaited condition.
+// The package signals only its own processes, by PID. These processes exit with their parent. Every waiting function takes a context and
+// names the awaited condition in its error.
 package cluster

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// lagging is the maximum lag, in entries, at which a replica under load counts as caught up.
+// lagging is the tolerated replication lag under load, in log entries. A replica within this lag counts as caught up.
 const lagging = 1000
 
 // Add starts a new node that joins the cluster, and waits until the node is serving clients.
@@ -69,8 +69,8 @@ func (n *Node) Forget(ctx context.Context, name string) error {
 	return n.call(ctx, http.MethodDelete, "/api/warren/nodes/"+url.PathEscape(name), "", nil)
 }
 
-// AwaitSettled waits for a membership change to complete. Every running node must see exactly the running nodes as
-// members, and every group must have its preferred leader and its desired replicas, all caught up.
+// AwaitSettled waits for a membership change to complete. On every running node, the member list must equal the set of running nodes. Every
+// group must have its preferred leader and its desired replicas, and all replicas must be caught up.
 func (w *Warren) AwaitSettled(ctx context.Context) error {
 	return w.await(ctx, (*Node).outline, func(all []Status) string {
 		for _, s := range all {
@@ -119,7 +119,7 @@ func unsettled(s Status, all []Status) string {
 	return ""
 }
 
-// behind returns the number of entries by which follower lags leader in a group.
+// behind returns a follower's lag in the given group, in log entries.
 func behind(leader, follower Status, group uint64) int {
 	applied := func(s Status) int {
 		for _, g := range s.Groups {

@@ -9,8 +9,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// On a graceful shutdown, the leader passes its delivery position to the next leader. Only messages that a client may
-// have seen are marked redelivered.
+// On a graceful shutdown, the leader passes its delivery position to the next leader. A message is then marked as redelivered only if a
+// client may have received it.
 func TestGracefulStopMarksOnlyDeliveredMessagesRedelivered(t *testing.T) {
 	const messages, seen = 500, 100
 	ctx := within(t, time.Minute)
@@ -29,12 +29,12 @@ func TestGracefulStopMarksOnlyDeliveredMessagesRedelivered(t *testing.T) {
 		t.Errorf("%d of the first %d messages are marked redelivered", n, seen)
 	}
 	must(t, leader.Stop(ctx))
-	if n := consume(ctx, t, openChannel(t, other), messages-seen); n > 1 { // allow one, because a delivery was in flight during the stop
+	if n := consume(ctx, t, openChannel(t, other), messages-seen); n > 1 { // one delivery was in flight at shutdown, so allow one redelivery
 		t.Errorf("%d of %d undelivered messages are marked redelivered", n, messages-seen)
 	}
 }
 
-// consume receives the given number of messages, one at a time, and counts those marked redelivered.
+// consume receives the given number of messages, one at a time. It returns the number of redelivered messages.
 func consume(ctx context.Context, t *testing.T, ch *amqp.Channel, messages int) (flagged int) {
 	t.Helper()
 	must(t, ch.Qos(1, 0, false))

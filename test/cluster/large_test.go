@@ -14,8 +14,8 @@ import (
 
 var largeMiB = flag.Int("large-message", 0, "run the large-message test with a body of this many MiB, up to 512")
 
-// One message of max_message_size takes every path between nodes: forwarding to the leader, appends,
-// delivery through another node, dead-lettering, and a snapshot for a replica that was down.
+// The test sends a message of max_message_size over every path between nodes: forwarding to the leader, Raft replication, delivery through
+// another node, dead-lettering, and a snapshot transfer to a restarted replica.
 func TestLargestMessageIsReplicated(t *testing.T) {
 	if *largeMiB == 0 {
 		t.Skip("needs -large-message=MiB and several GiB of memory")
@@ -86,7 +86,7 @@ func TestLargestMessageIsReplicated(t *testing.T) {
 	}
 	publish(ctx, t, ch, "dead", 1)
 	step("restart the follower", w.Start(ctx))
-	// Wait for the snapshot in the logs. AwaitSettled would return too early, because it tolerates a lag of a few entries.
+	// Wait for the "snapshot sent" log line. AwaitSettled would return too early, because it tolerates a lag of a few entries.
 	sent := func(n *Node) bool { return len(n.Log.Matching(0, "snapshot sent")) > 0 }
 	for deadline := time.Now().Add(3 * time.Minute); !slices.ContainsFunc(w.Nodes, sent); time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(deadline) {

@@ -22,7 +22,7 @@ func (n *Node) LimitMemory(ctx context.Context, watermark string) error {
 	return n.limit(ctx, "memory", watermark)
 }
 
-// FreeMemory makes the node release unused memory, like warrenctl force_gc, and waits for it to finish.
+// FreeMemory makes the node release unused memory, like warrenctl force_gc. It returns when the node has finished.
 func (n *Node) FreeMemory(ctx context.Context) error {
 	return n.call(ctx, http.MethodPost, "/api/warren/nodes/"+url.PathEscape(n.Name)+"/collection", "", nil)
 }

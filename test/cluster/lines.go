@@ -16,14 +16,14 @@ const (
 	maxLines = 100_000  // lines kept in memory; older ones are in the file only
 )
 
-// Lines holds a process's output. It outlives the process, so a node has one log across restarts.
+// Lines holds a node's output. The output accumulates across restarts of the node's process.
 type Lines struct {
 	file *os.File
 
 	mu    sync.Mutex
 	lines []string
 	first int           // number of lines that were dropped before lines[0]
-	more  chan struct{} // closed and replaced for every line
+	more  chan struct{} // closed and replaced whenever a line is added
 }
 
 func newLines(path string) (*Lines, error) {
@@ -61,7 +61,7 @@ func (l *Lines) add(line string) {
 	l.more = make(chan struct{})
 }
 
-// Mark returns the current line count, as the starting point for a later wait or search.
+// Mark returns the current line count. Pass it to Await or Matching to skip earlier lines.
 func (l *Lines) Mark() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -80,12 +80,12 @@ func (l *Lines) since(mark int) []string {
 	return l.lines[min(max(mark-l.first, 0), len(l.lines)):]
 }
 
-// Matching returns the lines after mark that contain all of parts.
+// Matching returns the lines that contain every string in parts. It skips the lines before mark.
 func (l *Lines) Matching(mark int, parts ...string) []string {
 	return slices.DeleteFunc(l.Since(mark), func(line string) bool { return !containsAll(line, parts) })
 }
 
-// Await waits for a line after mark that contains every one of parts.
+// Await waits for a line that contains every string in parts. It skips the lines before mark.
 func (l *Lines) Await(ctx context.Context, mark int, parts ...string) (string, error) {
 	for {
 		l.mu.Lock()

@@ -16,7 +16,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// A node spills a transient backlog of twice its cgroup memory limit to disk, and is not OOM-killed.
+// The transient backlog is twice the cgroup memory limit. The node must spill it to disk and must not be OOM-killed.
 func TestATransientBacklogLargerThanTheCgroupLimitIsSpilled(t *testing.T) {
 	n, events := confined(t)
 	ch := openChannel(t, n)
@@ -42,7 +42,7 @@ func TestATransientBacklogLargerThanTheCgroupLimitIsSpilled(t *testing.T) {
 	nobodyKilled(t, events)
 }
 
-// If no queue limit stops a publisher first, the memory alarm blocks it at the default watermark.
+// Without a queue limit, the memory alarm blocks the publisher when usage reaches the default watermark.
 func TestMemoryAlarmIsRaisedBeforeTheCgroupLimit(t *testing.T) {
 	n, events := confined(t, "--transient-bytes", "1GiB")
 	ch, conn, socket := publisher(t, n)
@@ -78,13 +78,13 @@ func TestMemoryAlarmIsRaisedBeforeTheCgroupLimit(t *testing.T) {
 	nobodyKilled(t, events)
 }
 
-// On a small node, Go's memory limit is 48 MiB below the watermark, which follows the cgroup limit.
+// The watermark is derived from the cgroup limit. On a small node, Go's memory limit is 48 MiB below the watermark.
 func TestGoMemoryLimitFollowsTheCgroup(t *testing.T) {
 	n, _ := confined(t)
 	const want = confinedWatermark - 48<<20
 	ctx, again := within(t, time.Minute), time.NewTicker(pollEvery)
 	defer again.Stop()
-	for got := goMemoryLimit(t, n); got != want; got = goMemoryLimit(t, n) { // the node may be ready before its first measurement
+	for got := goMemoryLimit(t, n); got != want; got = goMemoryLimit(t, n) { // the node may be ready before it first measures memory
 		select {
 		case <-again.C:
 		case <-ctx.Done():
@@ -132,8 +132,8 @@ func nobodyKilled(t *testing.T, events string) {
 	}
 }
 
-// raiseAlarm lowers the memory watermark below an idle node's usage, then sets it far above. A publisher must be blocked and
-// then unblocked.
+// raiseAlarm sets the memory watermark below an idle node's usage, and then far above that usage. A publisher must be blocked and then
+// unblocked.
 func raiseAlarm(t *testing.T, n *Node, queue string) {
 	t.Helper()
 	ch, conn, socket := publisher(t, n)
@@ -164,8 +164,8 @@ func raiseAlarm(t *testing.T, n *Node, queue string) {
 	hears(amqp.Blocking{})
 }
 
-// publisher connects a client that is stopped by closing its socket. A client that is blocked in a write cannot close
-// gracefully.
+// publisher connects a client and also returns its socket. Close the socket to stop the client, because a blocked write prevents a graceful
+// close.
 func publisher(t *testing.T, n *Node) (*amqp.Channel, *amqp.Connection, net.Conn) {
 	t.Helper()
 	socket, err := net.Dial("tcp", n.AMQP)
@@ -177,15 +177,15 @@ func publisher(t *testing.T, n *Node) (*amqp.Channel, *amqp.Connection, net.Conn
 	return ch, c, socket
 }
 
-// blockedNotices subscribes to connection.blocked and connection.unblocked. The buffer must never fill, even if the alarm
-// flaps: amqp091-go panics if a connection closes while a send on this Go channel is blocked.
+// blockedNotices subscribes to connection.blocked and connection.unblocked. The Go channel's buffer must never fill, even if the alarm
+// flaps. amqp091-go panics if the connection closes during a blocked send.
 func blockedNotices(c *amqp.Connection) <-chan amqp.Blocking {
 	return c.NotifyBlocked(make(chan amqp.Blocking, 4096))
 }
 
 const floodBodyBytes = 64 << 10
 
-// floodOn publishes to a queue as fast as it can until the socket is closed, and counts the messages sent.
+// floodOn publishes to a queue at full speed until the socket is closed. It returns a counter of the messages sent.
 func floodOn(t *testing.T, ch *amqp.Channel, socket net.Conn, queue string) *atomic.Int64 {
 	sent := new(atomic.Int64)
 	ended := make(chan struct{})
@@ -193,7 +193,7 @@ func floodOn(t *testing.T, ch *amqp.Channel, socket net.Conn, queue string) *ato
 		defer close(ended)
 		for body := make([]byte, floodBodyBytes); ; sent.Add(1) {
 			if err := ch.PublishWithContext(context.Background(), "", queue, false, false, amqp.Publishing{Body: body}); err != nil {
-				return // the test is over, or will detect the dead node
+				return // either the test has ended, or the node died and the test will notice
 			}
 		}
 	}()

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Meter reads the resource use of a running cluster. Unlike Set.Usage, it has nanosecond resolution and is cheap enough to poll.
-// It covers the processes that existed when it was created.
+// Meter reads the resource use of a running cluster. Unlike Set.Usage, it has nanosecond resolution and is cheap enough to poll. It ignores
+// processes started after the Meter was created.
 type Meter struct {
 	pids [][]int // process IDs, grouped by node
 }

@@ -14,7 +14,7 @@ allow_anonymous true
 log_dest stderr
 `
 
-// RunMosquitto starts Debian's Mosquitto as a set of one node, which has only an MQTT address.
+// RunMosquitto starts Debian's Mosquitto and returns a single-node Set. The node has only an MQTT address.
 func RunMosquitto(ctx context.Context) (*Set, error) {
 	return runSet("mosquitto", func(s *Set) error { return s.startMosquitto(ctx) })
 }

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// readyLine is the log message of a node that is ready. It matches RabbitMQ's.
+// readyLine is logged when a node is ready. Warren and RabbitMQ use the same text.
 const readyLine = "Server startup complete"
 
-// stopLimit is how long a node may take to exit after SIGTERM.
+// stopLimit is the time allowed for a node to exit after SIGTERM.
 const stopLimit = 20 * time.Second
 
 // Node represents one broker. It remains valid across restarts of the broker process.
@@ -84,7 +84,8 @@ func (n *Node) PID() int { return n.proc.pid() }
 // Exited returns a channel that is closed when the most recent process exits.
 func (n *Node) Exited() <-chan struct{} { return n.proc.done }
 
-// ExitCode returns the most recent process's exit code, or -1 if it is running or was killed by a signal.
+// ExitCode returns the exit code of the node's most recent process. It returns -1 if the process is still running or was killed by a
+// signal.
 func (n *Node) ExitCode() int {
 	if n.Running() {
 		return -1

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// macOS has no /proc. The long data directory path also exercises the code that macOS uses for long socket paths.
+// The test imitates macOS, which has no /proc. The long data directory path also exercises the macOS code for long socket paths.
 func TestNodeRunsWithoutProc(t *testing.T) {
 	const hideProc = "unshare --map-root-user --mount sh -c 'mount -t tmpfs tmpfs /proc && exec \"$@\"' -"
 	if out, err := exec.Command("sh", "-c", hideProc+" true").CombinedOutput(); err != nil {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A node in maintenance mode is not ready, but stays live so that it is not restarted.
+// A node in maintenance mode fails the readiness probe. It still passes the liveness probe, so it is not restarted.
 func TestProbesReflectNodeState(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -25,8 +25,8 @@ func TestProbesReflectNodeState(t *testing.T) {
 	}
 }
 
-// Readiness waits for replicas to catch up, but not for nodes that are down. A node without a majority is not ready,
-// but stays live so that it is not restarted.
+// A node is ready once its replicas have caught up, even if a minority of nodes is down. Without a majority, the node fails the readiness
+// probe. It still passes the liveness probe, so it is not restarted.
 func TestReadinessNeedsOnlyAMajorityOfNodes(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// ticksPerSecond is the unit of /proc/<pid>/stat, USER_HZ: 100 on every Linux.
+// ticksPerSecond is USER_HZ, the tick rate of the times in /proc/<pid>/stat. It is 100 on every Linux system.
 const ticksPerSecond = 100
 
 // Usage is the resource usage of a node's processes.
@@ -49,10 +49,10 @@ func usageOf(pid int) (Usage, error) {
 	}, nil
 }
 
-// OwnMemory returns the current process's anonymous RSS. It excludes file-backed pages, which the kernel can reclaim.
+// OwnMemory returns the anonymous RSS of the node's process. It excludes file-backed pages, which the kernel can reclaim.
 func (n *Node) OwnMemory() (bytes int64, err error) { return n.memory("RssAnon") }
 
-// Resident returns the current process's RSS: OwnMemory plus the pages of the binary and mapped files.
+// Resident returns the RSS of the node's process: OwnMemory plus the pages of the binary and mapped files.
 func (n *Node) Resident() (bytes int64, err error) { return n.memory("VmRSS") }
 
 // memory reads a field of /proc/<pid>/status.
@@ -68,7 +68,7 @@ func (n *Node) memory(field string) (bytes int64, err error) {
 	return bytes << 10, nil
 }
 
-// stat returns the fields of /proc/<pid>/stat that follow the program name (field 2, which may contain spaces).
+// stat returns the fields of /proc/<pid>/stat, starting with field 3. Field 2, the program name, may contain spaces.
 func stat(pid int) ([]string, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 type process struct {
 	cmd  *exec.Cmd
 	done chan struct{} // closed once the process has exited and its output is read
-	err  error         // exit error; valid after done
+	err  error         // exit error; valid once done is closed
 }
 
 // spawn starts argv. The kernel kills the child when this process dies, so an interrupted test leaves no broker behind.
@@ -65,7 +65,7 @@ func (p *process) signal(s syscall.Signal) error {
 	return nil
 }
 
-// kill sends SIGKILL to the process and the rest of its session.
+// kill sends SIGKILL to every process in p's Unix session.
 func (p *process) kill() error {
 	if !p.running() {
 		return nil

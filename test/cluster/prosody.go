@@ -12,7 +12,7 @@ import (
 type ProsodyOptions struct {
 	ClientPort, ComponentPort string
 	Users                     []string // accounts at localhost; the password equals the user name
-	Components                string   // the component sections of the configuration
+	Components                string   // Component sections for Prosody's configuration file
 }
 
 const prosodyConfig = `run_as_root = true

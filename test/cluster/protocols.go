@@ -8,17 +8,17 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// Protocols holds a node's endpoints for protocols other than AMQP 0-9-1. They are empty if the protocol is off.
+// Protocols holds a node's endpoints for protocols other than AMQP 0-9-1. An endpoint is empty if its protocol is disabled.
 type Protocols struct {
 	STOMP, MQTT       string // host:port
 	WebSTOMP, WebMQTT string // ws://host:port/ws
 }
 
-// WebSocket returns the URL of "stomp", "mqtt" or "amqp" on a Warren node's management port.
+// WebSocket returns a protocol's WebSocket URL on a Warren node's management port. protocol is "stomp", "mqtt" or "amqp".
 func (n *Node) WebSocket(protocol string) string { return "ws://" + n.HTTP + "/ws/" + protocol }
 
-// warrenProtocols chooses free ports for all protocols and returns them as environment variables. It avoids flags because Node.Become can
-// switch to an older release, which rejects unknown flags but ignores unknown variables.
+// warrenProtocols chooses free ports for all protocols and returns the ports as environment variables. Flags would not work, because
+// Node.Become can switch to an older release. Older releases reject unknown flags but ignore unknown variables.
 func warrenProtocols() (Protocols, []string, error) {
 	a, err := ports.Addresses(4)
 	if err != nil {

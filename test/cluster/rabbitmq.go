@@ -13,7 +13,8 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// RabbitMQTools is the directory of Debian's RabbitMQ programs, without the wrappers that switch user and directory.
+// RabbitMQTools is the directory of Debian's RabbitMQ programs. Using it bypasses Debian's wrappers, which change the user and the working
+// directory.
 const RabbitMQTools = "/usr/lib/rabbitmq/bin"
 
 // ErrNotInstalled is returned when RabbitMQ is not installed on this machine.
@@ -27,11 +28,11 @@ func RunRabbitMQ(ctx context.Context, size int) (*Set, error) {
 // RabbitMQOptions customizes a RabbitMQ cluster.
 type RabbitMQOptions struct {
 	Size    int
-	Plugins []string // with rabbitmq_management the nodes have an HTTP address
+	Plugins []string // include rabbitmq_management to give the nodes an HTTP address
 	Config  string   // more lines of rabbitmq.conf
 	Terms   string   // advanced.config, for settings that rabbitmq.conf cannot express
-	Prefix  string   // root of a conda-forge installation with its own Erlang; "" for Debian's
-	// Discover forms the cluster through peer discovery while the nodes boot, which is faster than joining them afterward.
+	Prefix  string   // root of a conda-forge installation, including Erlang; "" selects Debian's package
+	// Discover forms the cluster through peer discovery at boot. This is faster than joining the nodes afterward.
 	Discover bool
 }
 
@@ -86,7 +87,7 @@ func (s *Set) startRabbitMQ(ctx context.Context, o RabbitMQOptions) error {
 	return s.joinRabbitMQ(ctx)
 }
 
-// startPortMapper runs a private epmd, so that the test registers no nodes with the machine's shared epmd.
+// startPortMapper runs a private epmd, to keep the test's nodes out of the machine's shared epmd.
 func (s *Set) startPortMapper(prefix, port string) error {
 	program := "epmd"
 	if prefix != "" {

@@ -17,8 +17,8 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// Two of three nodes fail permanently. A queue loses its majority with the first failure, and the cluster with the second.
-// The survivor restarts, as after a power failure. The operator then forces recovery, and new nodes join.
+// Two of three nodes fail permanently. After the first failure, one queue has no majority. After the second, the whole cluster has no
+// majority. The surviving node restarts, as it would after a power failure. The operator then forces recovery, and new nodes join.
 func TestForcedRecoveryAfterMajorityLoss(t *testing.T) {
 	const messages = 20
 	ctx := within(t, 4*time.Minute)
@@ -42,7 +42,7 @@ func TestForcedRecoveryAfterMajorityLoss(t *testing.T) {
 	}
 	w.insist(ctx, t, left, lost.Name, "recover_queues", "--force")
 	publish(ctx, t, ch, "pair", 1)
-	publish(ctx, t, ch, "usual", 1) // once confirmed, both remaining replicas have this and all earlier messages
+	publish(ctx, t, ch, "usual", 1) // the confirm proves that both remaining replicas have all messages so far
 	take(ctx, t, ch, "pair", messages+1)
 
 	if err := w.Kill(); err != nil {
@@ -149,8 +149,8 @@ func (n *Node) holds(ctx context.Context, t *testing.T, queue string) bool {
 	return slices.Contains(g.Replicas, s.ID)
 }
 
-// insist retries a warrenctl command until it succeeds and prints want. The node needs time to detect that its peers
-// are down.
+// insist retries a warrenctl command until it succeeds and prints want. Early attempts can fail, because the node needs time to detect that
+// its peers are down.
 func (w *Warren) insist(ctx context.Context, t *testing.T, n *Node, want string, args ...string) {
 	t.Helper()
 	tick := time.NewTicker(5 * pollEvery)

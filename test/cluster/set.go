@@ -17,7 +17,7 @@ type Set struct {
 	keep  bool           // do not remove the directory
 }
 
-// runSet creates a set in a new temporary directory and calls start. It closes the set if start fails.
+// runSet creates a Set in a new temporary directory and passes it to start(). If start() fails, runSet closes the Set.
 func runSet(name string, start func(*Set) error) (*Set, error) {
 	dir, err := os.MkdirTemp("", name+"-")
 	if err != nil {

@@ -20,7 +20,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	return n.status(ctx, "/status?queues=true")
 }
 
-// outline is Status without the queue list, which is slow for many queues.
+// outline is like Status, but omits the queue list. Listing many queues is slow.
 func (n *Node) outline(ctx context.Context) (Status, error) { return n.status(ctx, "/status") }
 
 func (n *Node) status(ctx context.Context, path string) (Status, error) {
@@ -46,7 +46,7 @@ func (n *Node) Ask(ctx context.Context, path string) (io.ReadCloser, error) {
 	return resp.Body, nil
 }
 
-// call sends a request to the node's control socket, and decodes the response into result unless result is nil.
+// call sends a request to the node's control socket. If result is not nil, it receives the decoded response.
 func (n *Node) call(ctx context.Context, method, path, body string, result any) error {
 	if err := httpcall.JSON(ctx, n.Control(), method, "http://warren"+path, body, result); err != nil {
 		return fmt.Errorf("%s: %w", n.Name, err)

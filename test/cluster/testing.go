@@ -27,7 +27,7 @@ func RunForTest(ctx context.Context, t testing.TB, o Options) *Warren {
 	return w
 }
 
-// CloseAfter closes the set when the test ends. If the test failed, it first prints the end of each node's log.
+// CloseAfter closes s when the test ends. If the test failed, CloseAfter first prints the last lines of each node's log.
 func (s *Set) CloseAfter(t testing.TB) {
 	t.Cleanup(func() {
 		if t.Failed() {

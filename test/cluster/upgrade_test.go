@@ -25,8 +25,8 @@ type upgrade struct {
 	lanes    []*traffic.Ledger
 }
 
-// An upgrade is reversible until all nodes run the new version. The level then rises automatically, and the old version
-// is rejected with a clear error.
+// An upgrade is reversible until all nodes run the new version. The cluster then raises its level automatically and rejects the old version
+// with a clear error.
 func TestRollingUpgradeRaisesClusterLevelIrreversibly(t *testing.T) {
 	next, err := NextBinary() // build before the timeout starts, because building is slow on a busy machine
 	if err != nil {
@@ -69,7 +69,7 @@ func TestRollingUpgradeRaisesClusterLevelIrreversibly(t *testing.T) {
 	u.await(b.Stop(ctx))
 	b.Become(u.old)
 	u.refused(ctx, b)
-	// The cluster must reject the old version even with an empty data directory, and log the reason.
+	// The cluster must reject a node with the old version and log the reason, even if the node's data directory is empty.
 	marks := u.marks()
 	fresh, err := w.Stranger("n4", Options{Args: []string{"--expect", "0"}}, w.Seeds())
 	u.await(err)
@@ -99,7 +99,7 @@ func (u *upgrade) await(err error) {
 	}
 }
 
-// load publishes to and consumes from one queue per node. Calling stop ends the publishers.
+// load starts publishers and consumers, using one queue per node. The returned function stops the publishers.
 func (u *upgrade) load(ctx context.Context) (stop func()) {
 	publishing, end := context.WithCancel(ctx)
 	consuming, leave := context.WithCancel(ctx)
@@ -122,8 +122,8 @@ func (u *upgrade) load(ctx context.Context) (stop func()) {
 	return sync.OnceFunc(func() { end(); publishers.Wait() })
 }
 
-// confirms waits for three seconds' worth of confirms on one queue, and at least one confirm on every queue. That gives the
-// cluster enough time to raise its level, if an upgrade is possible.
+// confirms waits for 3 seconds' worth of confirms on one queue, and for at least one confirm on every queue. If the cluster can raise its
+// level, it does so within this time.
 func (u *upgrade) confirms(ctx context.Context) {
 	u.t.Helper()
 	u.await(u.lanes[0].MoreConfirmed(ctx, 3*u.rate))
@@ -133,7 +133,7 @@ func (u *upgrade) confirms(ctx context.Context) {
 	}
 }
 
-// stays checks that every node sees the given supported level for each member, and that the cluster level has not risen.
+// stays checks that the cluster level has not risen. Every node must also report knows[i] as the highest level supported by node i.
 func (u *upgrade) stays(ctx context.Context, knows ...uint64) {
 	u.t.Helper()
 	u.confirms(ctx)
@@ -168,7 +168,7 @@ func (u *upgrade) restart(ctx context.Context, n *Node, binary string) {
 	u.await(u.AwaitWhole(ctx))
 }
 
-// refused starts a node and expects it to exit with an explanation.
+// refused starts a node and expects it to exit with an explanatory error.
 func (u *upgrade) refused(ctx context.Context, n *Node) {
 	u.t.Helper()
 	mark := n.Log.Mark()
@@ -193,7 +193,7 @@ func (u *upgrade) marks() (marks []int) {
 	return marks
 }
 
-// said waits until any node logs a line that contains all of parts.
+// said waits until any node logs a line containing every string in parts.
 func (u *upgrade) said(ctx context.Context, marks []int, parts ...string) {
 	u.t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -223,8 +223,8 @@ func (u *upgrade) digests(ctx context.Context) (all [][]Digest) {
 	return all
 }
 
-// equal waits until each replica has reported the same applied index as the first node's replica. The two digests must then match and
-// satisfy the given predicate.
+// equal compares each replica's digest with the first node's digest. It polls until both have reported the same applied index. Every digest
+// must also satisfy the given predicate.
 func (u *upgrade) equal(ctx context.Context, right func(Digest) bool) {
 	u.t.Helper()
 	type at struct{ group, last uint64 }

@@ -35,7 +35,7 @@ type Warren struct {
 	Set
 	Opts Options
 
-	gossip []string // the nodes' gossip addresses, which every node uses as seeds
+	gossip []string // gossip addresses of all nodes; also every node's seed list
 	binary string
 }
 
@@ -128,8 +128,7 @@ func (w *Warren) node(name, gossip string, seeds []string) (*Node, error) {
 	}, nil
 }
 
-// Stranger creates an extra node with the given name, options and seeds. It is not one of w's nodes, but is stopped
-// with them.
+// Stranger creates an extra node with the given name, options and seeds. The node is not in w.Nodes, but it is stopped with the cluster.
 func (w *Warren) Stranger(name string, o Options, seeds []string) (*Node, error) {
 	gossip, err := ports.Address()
 	if err != nil {
@@ -149,8 +148,8 @@ func (w *Warren) Stranger(name string, o Options, seeds []string) (*Node, error)
 // Seeds returns the gossip addresses of the nodes.
 func (w *Warren) Seeds() []string { return w.gossip }
 
-// AwaitWhole waits for the cluster to recover from a start or a fault: all running nodes see each other alive and vote
-// in the meta group, and every queue group has a leader.
+// AwaitWhole waits until the cluster is healthy after a start or a fault. All running nodes must consider each other alive and be voters in
+// the meta group. Every queue group must have a leader.
 func (w *Warren) AwaitWhole(ctx context.Context) error {
 	return w.await(ctx, (*Node).outline, func(all []Status) string {
 		var ids []string
@@ -196,8 +195,8 @@ func whole(s Status, ids []string) string {
 	return ""
 }
 
-// AwaitHome is like AwaitWhole, but also waits until every group has its preferred leader, so that no leadership transfer
-// disturbs the test.
+// AwaitHome is like AwaitWhole, but also waits until every group has its preferred leader. After that, no leadership transfer can disturb
+// the test.
 func (w *Warren) AwaitHome(ctx context.Context) error {
 	return w.Await(ctx, func(all []Status) string {
 		for _, s := range all {
@@ -249,7 +248,7 @@ func (w *Warren) await(ctx context.Context, ask func(*Node, context.Context) (St
 	}
 }
 
-// QueueLeader waits until all running nodes agree on a running leader for the queue, and returns it.
+// QueueLeader returns the queue's leader. It waits until all running nodes name the same leader and that leader is running.
 func (w *Warren) QueueLeader(ctx context.Context, queue string) (*Node, error) {
 	var leader *Node
 	err := w.Await(ctx, func(all []Status) string {
@@ -290,7 +289,7 @@ func (w *Warren) byID(all []Status, id string) *Node {
 	return nil
 }
 
-// environment returns this process's environment without Warren's variables, which would configure the nodes.
+// environment returns this process's environment. It removes Warren's variables, so that they do not affect the nodes.
 func environment() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "WARREN_") })
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// With as many zones as replicas, no two replicas of a group share a zone, regardless of zone sizes.
+// If there are as many zones as replicas, each replica of a group is in a different zone. This holds even for zones of unequal size.
 func TestReplicasAreSpreadOverZones(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

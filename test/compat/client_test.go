@@ -13,7 +13,7 @@ import (
 // waitLimit is the timeout for each wait in a test case.
 const waitLimit = 30 * time.Second
 
-// client holds the connections of one test case, to the node under test and to a second node.
+// client holds a test case's two connections: one to the node under test and one to a second node.
 type client struct {
 	*testing.T
 	addr, other string
@@ -85,7 +85,7 @@ func same[T comparable](c *client, what string, got, want T) {
 	}
 }
 
-// eventually polls until the condition holds. Use it for changes that the protocol does not announce.
+// eventually polls until the condition holds. Use it when the protocol has no notification for a change.
 func (c *client) eventually(what string, so func() bool) {
 	c.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)

@@ -47,8 +47,8 @@ func broker(t *testing.T) *cluster.Set {
 // rabbit reports whether the tests run against RabbitMQ.
 func rabbit() bool { return os.Getenv("WARREN_COMPAT") == "rabbitmq" }
 
-// TestBroker runs all scripts against one cluster: first the single-client cases through every node, then the
-// tutorials, which restart all nodes.
+// TestBroker runs all scripts against one cluster. It first runs the single-client cases through every node. The tutorials run last and
+// restart all nodes.
 func TestBroker(t *testing.T) {
 	s := broker(t)
 	t.Run("pika", func(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 // letters is the number of messages dead-lettered in each part of TestDeadLettersAreNotLost.
 const letters = 400
 
-// TestDeadLettersAreNotLost kills a queue's leader during dead-lettering, and kills all nodes while the target queue is
-// full. Every message must arrive at least once.
+// TestDeadLettersAreNotLost checks that every dead letter arrives at least once. It kills a queue's leader during dead-lettering. It also
+// kills all nodes while the target queue is full.
 func TestDeadLettersAreNotLost(t *testing.T) {
 	if rabbit() {
 		t.Skip("RabbitMQ's classic queues promise nothing of the kind")
@@ -84,8 +84,7 @@ func killedFailures(c *client, s *cluster.Set) {
 	c.must(s.Start(c.Context()))
 }
 
-// killedDeaths tests dead-lettering that needs no consumer. It kills the leader when the first message reaches the
-// target.
+// killedDeaths tests dead-lettering without a consumer. It kills the leader as soon as the first dead letter reaches the target.
 func killedDeaths(c *client, s *cluster.Set, reason string, args amqp.Table, deaths int) {
 	dying, dead := c.declareWithDLQ(reason, args)
 	watching := c.there()
@@ -99,7 +98,7 @@ func killedDeaths(c *client, s *cluster.Set, reason string, args amqp.Table, dea
 	c.must(s.Start(c.Context()))
 }
 
-// declareWithDLQ declares a queue led by the first node, and its dead-letter queue.
+// declareWithDLQ declares a source queue and its dead-letter queue. The first node leads the source queue.
 func (c *client) declareWithDLQ(reason string, args amqp.Table) (dying, dead string) {
 	c.Helper()
 	dying, dead = "dying-"+reason, "dead-"+reason
@@ -136,7 +135,7 @@ func killedWaiting(c *client, s *cluster.Set) {
 	c.must(s.Start(ctx))
 	c.must(s.AwaitReady(ctx))
 	c.eventually("all wait again", func() bool { return c.pending("waiting") == letters }) // succeeds once the queue has a leader again
-	// Remove the target's length limit. With it, the dead letters would arrive one at a time, with growing backoff.
+	// Remove the target's length limit. Otherwise the dead letters would arrive one at a time, with growing backoff.
 	same(c, "no limit", c.api(http.MethodDelete, limit, nil), "204")
 	c.all("full", "rejected", letters)
 }
@@ -160,7 +159,7 @@ func (c *client) send(q string) (last *amqp.DeferredConfirmation) {
 	return last
 }
 
-// all consumes until it has seen n distinct messages, each dead-lettered for the given reason.
+// all consumes from q until it has received n distinct messages. Each message must have the given dead-letter reason.
 func (c *client) all(q, reason string, n int) {
 	c.Helper()
 	ds := c.consume(c.there(), q, 100)

@@ -21,7 +21,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// defined lists HTTP API requests that create every kind of object in a definitions file.
+// defined lists HTTP API requests. Together, they create every kind of object that a definitions file can contain.
 var defined = []struct{ request, body string }{
 	{"PUT vhosts/orders", `{"description":"what is ordered","tags":"production","default_queue_type":"quorum"}`},
 	{"PUT vhost-limits/orders/max-queues", `{"value":100}`},
@@ -49,7 +49,7 @@ var defined = []struct{ request, body string }{
 	{"PUT global-parameters/team", `{"value":{"name":"orders","members":[1,2]}}`},
 }
 
-// newer lists, by category, the fields that RabbitMQ 3.10 does not export.
+// newer lists the fields missing from RabbitMQ 3.10 exports, by object kind.
 var newer = map[string][]string{"vhosts": {"description", "tags", "metadata", "limits"}, "queues": {"type"}}
 
 // Users must be able to migrate back to RabbitMQ.
@@ -119,7 +119,7 @@ func (b *asked) definitions() string {
 	return string(text)
 }
 
-// things returns the objects in a definitions file, each as a string that includes its category.
+// things returns the set of objects in a definitions file. Each key is the text of an object, including its kind.
 func things(t *testing.T, file string) map[string]bool {
 	t.Helper()
 	var categories map[string]any
@@ -128,7 +128,7 @@ func things(t *testing.T, file string) map[string]bool {
 	}
 	all := make(map[string]bool)
 	for category, list := range categories {
-		items, _ := list.([]any) // fields that are not lists only identify the exporter
+		items, _ := list.([]any) // skip non-list fields: they only identify the exporting broker
 		for _, item := range items {
 			thing := item.(map[string]any)
 			maps.DeleteFunc(thing, func(member string, _ any) bool { return slices.Contains(newer[category], member) })

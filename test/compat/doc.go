@@ -1,5 +1,4 @@
-// Package compat tests Warren against the expectations of existing clients. It runs python3-pika scripts through every
-// node of a real cluster, or against RabbitMQ with WARREN_COMPAT=rabbitmq. It also tests dead-lettering during node
-// failures, and the operator's first steps. The subpackages diff and scenarios compare the two brokers method by
-// method.
+// Package compat tests Warren against the expectations of existing clients. It runs python3-pika scripts through every node of a real
+// cluster. With WARREN_COMPAT=rabbitmq, the scripts run against RabbitMQ instead. The package also tests the operator tutorial and
+// dead-lettering during node failures. The subpackages diff and scenarios compare the two brokers for each AMQP method.
 package compat

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/test/internal/httpcall"
 )
 
-// publish sends one message and fails unless it is confirmed.
+// publish sends one message. It fails the test if the message is not confirmed.
 func (c *client) publish(exchange, key string, p amqp.Publishing) {
 	c.Helper()
 	same(c, "confirmed", c.tried(exchange, key, p), true)

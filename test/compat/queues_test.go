@@ -27,7 +27,7 @@ var record = flag.Bool("record", false, "write to testdata what RabbitMQ answers
 // recordedQueues holds RabbitMQ's API responses for queuesInUse, by queue name.
 const recordedQueues = "testdata/queues-3.10.json"
 
-// Each of queuesInUse gets one unacknowledged message, two ready messages, a policy and an operator policy.
+// Each queue in queuesInUse gets one unacknowledged message, two ready messages, a policy and an operator policy.
 var queuesInUse = map[string]struct {
 	durable   bool
 	arguments amqp.Table
@@ -70,7 +70,7 @@ func TestQueueDetailsMatchRabbitMQ(t *testing.T) {
 	}
 }
 
-// otherMembers lists the JSON fields that are expected to differ, each with the reason.
+// otherMembers lists the expected differences. It maps a JSON field to the reason for the difference.
 var otherMembers = map[string]string{
 	"backing_queue_status":        "it is how Erlang's queues are made",
 	"garbage_collection":          "no queue is a process",
@@ -89,8 +89,8 @@ var otherMembers = map[string]string{
 // volatileFields matches fields whose values depend on the node or the time.
 var volatileFields = regexp.MustCompile(`(^|\.)(node|leader|members\[\]|online\[\]|open_files|memory|consumer_capacity|consumer_utilisation|rate|channel_details\..*)$`)
 
-// compareMembers calls differ for each field that is missing on one side or has a different type or value. Values of
-// fields that match volatileFields are ignored.
+// compareMembers calls differ() for each mismatch: a missing field, a different type or a different value. For volatileFields, it does not
+// compare values.
 func compareMembers(path string, theirs, ours any, differ func(member, theirs, ours string)) {
 	if volatileFields.MatchString(path) {
 		if reflect.TypeOf(theirs) != reflect.TypeOf(ours) {

@@ -21,18 +21,18 @@ import (
 // rabbitHole is the Go client for RabbitMQ's HTTP API. Its tests expect a local broker on the default ports.
 const rabbitHole = "github.com/michaelklishin/rabbit-hole/v3@v3.5.0"
 
-// foreign lists, by name substring, the rabbit-hole tests that need features Warren lacks.
+// foreign lists the rabbit-hole tests of features that Warren lacks. Each key is a substring of a test name.
 var foreign = map[string]string{
 	"PUT /api/parameters/{component}/{vhost}/{name} when": "the first of these leaves its upstream behind",
 }
 
 const (
 	insideLimit = 4 * time.Minute
-	// outputDelay is how long to wait for the output of a killed process.
+	// outputDelay limits the wait for a killed process's output.
 	outputDelay = 5 * time.Second
 )
 
-// inNamespace is the environment variable that marks a process as running in its own network namespace.
+// inNamespace is an environment variable. It is set if the process runs in its own network namespace.
 const inNamespace = "WARREN_TEST_NAMESPACE"
 
 // TestRabbitHole runs rabbit-hole's own test suite in a network namespace, where the default ports are always free.
@@ -106,7 +106,7 @@ func rabbitHoleInside(t *testing.T) {
 	defer cancel()
 	run := exec.CommandContext(ctx, os.Getenv(inNamespace), "-ginkgo.no-color", "-ginkgo.json-report="+report)
 	run.Dir, run.WaitDelay = t.TempDir(), outputDelay
-	out, _ := run.CombinedOutput() // any failed test causes an error; the report lists the failures
+	out, _ := run.CombinedOutput() // ignore the exit status: the report lists the failed tests
 	judge(t, report, out)
 }
 

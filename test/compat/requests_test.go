@@ -2,7 +2,7 @@ package compat
 
 import "fmt"
 
-// request describes how to call a route. It targets existing objects, so it succeeds for any authorized user.
+// request describes a call to an HTTP API route. The call targets existing objects, so it succeeds for any authorized user.
 type request struct {
 	what   string // distinguishes several requests for one route
 	path   string // "" for the default path
@@ -10,7 +10,7 @@ type request struct {
 	before string // setup request, sent before each attempt
 }
 
-// requests lists custom requests for routes that cannot be called with the default path alone.
+// requests holds the custom requests, by route. A route needs an entry if a plain request to its default path is not enough.
 var requests = map[string][]request{
 	"PUT /api/cluster-name":                {{body: `{"name":"n"}`}},
 	"POST /api/all-configuration":          {{body: `{}`}},

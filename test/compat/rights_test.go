@@ -22,8 +22,8 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// The authorization matrix, recorded from RabbitMQ, has a row per HTTP API route and a cell per combination of user tag and
-// permissions. ownRights covers routes that RabbitMQ 3.10 lacks or that deliberately differ.
+// The authorization matrix has a row for each HTTP API route, and a column for each combination of user tag and permissions. recordedRights
+// was recorded from RabbitMQ 3.10. ownRights covers the routes that are new or deliberately different in Warren.
 const (
 	recordedRights = "testdata/rights-3.10.txt"
 	ownRights      = "testdata/rights.txt"
@@ -59,7 +59,7 @@ var refusals = map[string]byte{
 	"401 access to exchange 'amq.default' in vhost 'v' refused for user 'user'":                      'D',
 }
 
-// whichAccess matches the name of the missing permission, which RabbitMQ has included in errors since 3.12.
+// whichAccess matches the name of the missing permission in an error. RabbitMQ has included the name since 3.12.
 var whichAccess = regexp.MustCompile(`(configure|write|read) access`)
 
 // open lists the only API routes that need no authentication: four health checks. The UI assets and the OAuth login
@@ -71,13 +71,13 @@ var open = []string{
 	"GET /api/health/checks/ready-to-serve-clients",
 }
 
-// asked is a broker that the test queries to build an authorization matrix.
+// asked is a broker under test. Its responses form an authorization matrix.
 type asked struct {
 	*testing.T
 	http, amqp string
-	ours       bool              // true for Warren, which serves all routes and supports HEAD wherever it supports GET
+	ours       bool              // true for Warren: all routes exist, and every GET route also supports HEAD
 	values     map[string]string // broker-specific values of path variables
-	users      []string          // named after their tags and permissions
+	users      []string          // each user name encodes the user's tags and permissions
 	client     *amqp.Connection  // logged in as the user "target"
 }
 
@@ -126,8 +126,7 @@ func (b *asked) get(path string, into any) {
 	}
 }
 
-// send sends a request as user, whose password equals the name, or anonymously. It returns code 0 if there was no
-// response.
+// send sends a request as user, or anonymously if user is empty. The password equals the user name. The code is 0 if there was no response.
 func (b *asked) send(user, method, path, body string) (code int, answer []byte) {
 	b.Helper()
 	r, err := http.NewRequestWithContext(b.Context(), method, "http://"+b.http+path, strings.NewReader(body))
@@ -144,7 +143,7 @@ func (b *asked) send(user, method, path, body string) (code int, answer []byte) 
 		r.SetBasicAuth(user, user)
 	}
 	resp, err := http.DefaultClient.Do(r)
-	if err != nil { // RabbitMQ 3.10 drops some requests, regardless of the user
+	if err != nil { // RabbitMQ 3.10 never responds to some requests, for any user
 		b.Logf("%s %s: %v", method, path, err)
 		return 0, nil
 	}

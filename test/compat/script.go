@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/test/script"
 )
 
-// python is the system interpreter. Others on the PATH may not see Debian's pika.
+// python is the system interpreter. Other interpreters on the PATH may not find Debian's pika.
 const python = "/usr/bin/python3"
 
 // scriptLimit bounds one run of a script.

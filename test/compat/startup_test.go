@@ -94,7 +94,7 @@ func limit(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// start runs a single node that is expected to fail at startup. args override the default flags.
+// start runs a single node and expects startup to fail. The given args override the default flags.
 func start(t *testing.T, args []string) (code int, out string) {
 	t.Helper()
 	bin, err := cluster.Binary()

@@ -9,14 +9,14 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// Styles lists pika's two calling conventions: the old one used by the 0.x tutorials, and the current one.
+// Styles lists pika's two calling conventions. "old" is the style of the pika 0.x tutorials, and "new" is the current style.
 var Styles = [...]string{"old", "new"}
 
-// restartLimit is how long a killed cluster may take to serve again.
+// restartLimit is the time allowed for a killed cluster to restart and serve clients.
 const restartLimit = 60 * time.Second
 
-// Tutorial runs every tutorial in both styles, with publisher and consumer on every pair of nodes. It also tests a
-// durable queue across a full cluster restart. It reports each script's cases and stops at the first script error.
+// Tutorial runs every tutorial in both Styles, for every combination of publisher node and consumer node. It also tests a durable queue
+// across a full cluster restart. It reports each script's results and stops at the first script error.
 func Tutorial(ctx context.Context, s *cluster.Set, end func() error, tell func(where string, cases []Case)) error {
 	for _, style := range Styles {
 		for i, p := range s.Nodes {
@@ -32,7 +32,7 @@ func Tutorial(ctx context.Context, s *cluster.Set, end func() error, tell func(w
 	return durable(ctx, s, end, tell)
 }
 
-// durable declares and publishes through each node, restarts all nodes, and consumes through the next node.
+// durable declares a queue and publishes to it through each node. After restarting all nodes, it consumes each queue through the next node.
 func durable(ctx context.Context, s *cluster.Set, end func() error, tell func(string, []Case)) error {
 	each := func(shape string) error {
 		for _, style := range Styles {

@@ -1,5 +1,5 @@
-// Package compose runs the Compose file on a real Docker engine. It checks that the cluster forms unattended, and that
-// clients of the load balancer lose no confirmed message while nodes are killed or partitioned.
+// Package compose runs the Compose file on a real Docker engine. The cluster must form without operator action. Clients connect through the
+// load balancer, and must lose no confirmed message when nodes are killed or partitioned.
 package compose
 
 import (
@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	limit = 8 * time.Minute // takes a minute or two on an idle machine
+	limit = 8 * time.Minute // the test takes 1 to 2 minutes on an idle machine
 	queue = "orders"
 	// more is the number of new messages that must be confirmed during each fault.
 	more = 200

@@ -20,8 +20,8 @@ const (
 	askEvery    = 200 * time.Millisecond
 )
 
-// engine ensures that a Docker engine is available. If none is running, it starts one with a private directory and
-// socket for the duration of the test.
+// engine ensures that a Docker engine is available. If necessary, it starts a private engine with its own directory and socket. The private
+// engine stops when the test ends.
 func engine(t *testing.T) {
 	t.Helper()
 	if answers(t.Context()) == nil {
@@ -81,7 +81,7 @@ func startEngine(t *testing.T) error {
 	return awaitEngine(t.Context(), ended, log.Name())
 }
 
-// awaitEngine waits for the engine to respond. On failure, the error includes the end of its log.
+// awaitEngine waits for the Docker engine to respond. On failure, the error includes the last lines of the engine's log.
 func awaitEngine(ctx context.Context, ended <-chan struct{}, log string) error {
 	ctx, cancel := context.WithTimeout(ctx, engineLimit)
 	defer cancel()

@@ -20,7 +20,7 @@ type service struct {
 	Volumes    []string
 }
 
-// Compose builds services in parallel. If two build the same image, one fails with "image already exists".
+// Compose builds services in parallel. If two services build the same image, one build fails with "image already exists".
 func TestOnlyOneServiceBuildsTheSharedImage(t *testing.T) {
 	all := services(t)
 	var builders []string

@@ -13,8 +13,8 @@ import (
 // metricsPort is each node's Prometheus port.
 const metricsPort = ":15692"
 
-// monitors checks that the monitoring profile adds Prometheus and Grafana. That the profile is off by default needs no check: its images
-// are unavailable in tests, so `docker compose up` would have failed.
+// monitors checks that the monitoring profile adds Prometheus and Grafana. The test has already shown that the profile is off by default.
+// Otherwise `docker compose up` would have failed, because the profile's images are unavailable in tests.
 func (p *project) monitors(ctx context.Context, t *testing.T) {
 	t.Helper()
 	services := strings.Fields(p.must(ctx, t, p.compose("--profile", "monitoring", "config", "--services")...))

@@ -41,8 +41,8 @@ type project struct {
 	amqp, management, stomp, mqtt string // where the balancer listens
 }
 
-// up runs `docker compose up`, including the image build, in a clean copy of the tree with a unique project name and
-// ports. It returns when clients can connect. Everything is removed when the test ends.
+// up builds the image and runs `docker compose up` in a clean copy of the source tree. The project gets a unique name and unique ports. up
+// returns when clients can connect. The project is removed when the test ends.
 func up(ctx context.Context, t *testing.T) *project {
 	t.Helper()
 	p := &project{name: fmt.Sprintf("warren-test-%d", os.Getpid()), command: []string{"docker-compose"}, ids: make(map[string]string)}
@@ -122,7 +122,7 @@ func (p *project) must(ctx context.Context, t *testing.T, args ...string) string
 	return strings.TrimSpace(out)
 }
 
-// manages waits until the management UI responds through the load balancer, which may still route to a dead node.
+// manages polls until the management UI responds through the load balancer. At first, the balancer may still route to a dead node.
 func (p *project) manages(ctx context.Context, t *testing.T) {
 	t.Helper()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.management+"/", http.NoBody)

@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// The test follows the first steps of docs/operate/deploying.md: `make image`, then a single node. Its messages must
-// survive in a new container that uses the same volume.
+// The test follows the first steps of docs/operate/deploying.md: it runs `make image` and starts a single node. A new container on the same
+// volume must still have the node's messages.
 func TestANodeRunsFromTheImage(t *testing.T) {
 	engine(t)
 	root, err := cluster.Root()

@@ -21,8 +21,8 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// TestEverySelectorFindsSeries scrapes three nodes and checks that the selectors of every panel and alert match a
-// series on each node, or on at least one for leader-only metrics. A real Prometheus also evaluates the queries.
+// TestEverySelectorFindsSeries scrapes three nodes and checks the selectors of every panel and alert. Each selector must match a series on
+// every node. For leader-only metrics, one node is enough. A real Prometheus also evaluates the queries.
 func TestEverySelectorFindsSeries(t *testing.T) {
 	if _, err := cluster.Binary(); err != nil { // build before the timeout starts
 		t.Fatal(err)
@@ -30,7 +30,7 @@ func TestEverySelectorFindsSeries(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	w := cluster.RunForTest(ctx, t, cluster.Options{})
-	if err := w.Nodes[0].LimitVHost(ctx, "/", "max-stored-bytes", 1<<30); err != nil { // set a quota, because quota metrics exist only while one is set
+	if err := w.Nodes[0].LimitVHost(ctx, "/", "max-stored-bytes", 1<<30); err != nil { // quota metrics exist only while a quota is set
 		t.Fatal(err)
 	}
 	for _, n := range w.Nodes {
@@ -112,8 +112,8 @@ func found(s *parser.VectorSelector, nodes [][]labels.Labels) (at int) {
 	return at
 }
 
-// joined checks the series on which RabbitMQ's panels join their queries. It must appear exactly once in a scrape: a duplicate would cause
-// a query error, and a missing series would leave the panels empty.
+// joined checks that a scrape has exactly one rabbitmq_identity_info series. RabbitMQ's panels join their queries on this series. A
+// duplicate would cause a query error, and a missing series would leave the panels empty.
 func joined(t *testing.T, node string, series []labels.Labels) {
 	t.Helper()
 	var identities []labels.Labels

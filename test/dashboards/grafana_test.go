@@ -14,8 +14,8 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/timeseries"
 )
 
-// The test decodes the dashboards strictly with Grafana's published types. Grafana itself ignores unknown fields and
-// silently renders the panel differently.
+// The test decodes the dashboards into Grafana's published types and rejects unknown fields. Grafana itself would silently ignore such a
+// field and render the panel incorrectly.
 func TestDashboardsUseOnlyValidGrafanaFields(t *testing.T) {
 	known := cog.NewRuntime()
 	known.RegisterPanelcfgVariant(heatmap.VariantConfig())

@@ -31,8 +31,8 @@ const queuesAsWell = `
       - targets: [node1:15692, node2:15692, node3:15692]
 `
 
-// watch starts Debian's Prometheus with the Compose profile's configuration, except for the addresses and a shorter
-// interval. It returns once every node has been scraped twice and every rule evaluated.
+// watch starts Debian's Prometheus. It uses the Compose profile's configuration with different addresses and a shorter interval. It returns
+// once Prometheus has scraped every node twice and evaluated every rule.
 func watch(t *testing.T, ctx context.Context, w *cluster.Warren) prometheus {
 	t.Helper()
 	settings, err := os.ReadFile("../../deploy/compose/prometheus.yml")

@@ -17,7 +17,7 @@ const (
 
 var (
 	fenced = regexp.MustCompile("(?ms)^```.*?^```$")
-	// hidden matches code that Blocks misses: an indented fence, or an indented line that looks like a command.
+	// hidden matches code that the Blocks function would miss: an indented fence or an indented command.
 	hidden  = regexp.MustCompile("(?m)^[ \t]+(```|" + commands + ").*")
 	command = regexp.MustCompile("(?m)^(\\$ )?" + commands)
 
@@ -25,16 +25,16 @@ var (
 	demo   = regexp.MustCompile(`^proof (\w+)`)
 	folder = regexp.MustCompile(`^(test|cmd|\.ci)/[\w/]+`)
 
-	// made matches make arguments in prose, such as `make proof P=failover` or just `P=restart`.
+	// made matches arguments to `make` in running text, such as `make proof P=failover` or just `P=restart`.
 	made = regexp.MustCompile("`(?:make ([^`]+)|(P=\\w+))`")
 )
 
-// Each code block is run by this package, or names the test that runs it.
+// Every code block must be tested. If this package does not run a block, a "shown by" comment must name the block's test.
 func TestEveryCodeBlockIsTested(t *testing.T) {
 	tests := testsOf(t)
 	for _, file := range append(pages(t), root+"/README.md") {
 		text, name := read(t, file), filepath.Base(file)
-		if name != "cli.md" { // its indented lines are usage synopses, which cmd/ctl tests
+		if name != "cli.md" { // cli.md has indented usage lines, which are tested in cmd/ctl
 			for _, line := range hidden.FindAllString(fenced.ReplaceAllString(text, ""), -1) {
 				t.Errorf("%s: no test runs %q", name, line)
 			}
@@ -70,7 +70,7 @@ func TestDocumentedMakeTargetsAndVariablesExist(t *testing.T) {
 	}
 }
 
-// exists reports whether the tests, proof or directory in a "shown by" comment exist.
+// exists reports whether a "shown by" comment refers to existing tests, an existing proof or an existing directory.
 func exists(shownBy, tests string) bool {
 	named := test.FindAllString(shownBy, -1)
 	for _, name := range named {

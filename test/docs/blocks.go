@@ -1,7 +1,7 @@
 // Package docs checks the manual's links and runs its commands.
 //
-// A page's shell blocks run in order in one shell, against a three-node cluster. The README and Getting started
-// use the cluster of `make run`. A block that another test runs names that test in a comment above it:
+// A page's shell blocks run in order in one shell, against a three-node cluster. The README and the "Getting started" page use the cluster
+// started by `make run`. If another test covers a block, a comment above the block names that test:
 //
 //	<!-- shown by: proof elastic -->
 package docs

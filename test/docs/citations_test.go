@@ -35,7 +35,7 @@ func repositoryPaths(t *testing.T) []string {
 	return paths
 }
 
-// A page may omit the leading directories of a path, and may give a prefix of a test's name after -run.
+// Citations may be abbreviated. A path may omit its leading directories, and a test name after -run may be a prefix.
 func TestCitedTestsAndPathsExist(t *testing.T) {
 	paths := repositoryPaths(t)
 	pages := []string{"README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"}

@@ -15,7 +15,7 @@ import (
 
 const limit = 3 * time.Minute
 
-// started is the path of the Getting started guide, which begins with `make run`.
+// started is the path of the "Getting started" guide. The guide's first step is `make run`.
 const started = "../../docs/start/getting-started.md"
 
 func TestShellBlocksRun(t *testing.T) {
@@ -71,7 +71,7 @@ func start(ctx context.Context, t *testing.T) *cluster.Warren {
 	return cluster.RunForTest(ctx, t, cluster.Options{})
 }
 
-// programs runs `make build` in dir, using the prebuilt binary instead of compiling, and returns the bin directory.
+// programs runs `make build` in dir and returns the bin directory. The build reuses the prebuilt binary instead of compiling.
 func programs(t *testing.T, dir string) string {
 	t.Helper()
 	binary, err := cluster.Binary()
@@ -84,7 +84,7 @@ func programs(t *testing.T, dir string) string {
 	return bin
 }
 
-// run executes the commands in one shell, which stops at the first failure, and returns their output.
+// run executes the commands in one shell and returns their output. The shell stops at the first failure.
 func run(ctx context.Context, t *testing.T, folder, bin, commands string, env ...string) string {
 	t.Helper()
 	sh := exec.CommandContext(ctx, "bash", "-euxo", "pipefail", "-c", commands)
@@ -100,7 +100,7 @@ func run(ctx context.Context, t *testing.T, folder, bin, commands string, env ..
 // shell returns the commands of a document's shell blocks.
 func shell(document string) string { return blocks(document, "sh") }
 
-// blocks concatenates a document's blocks in one language, except those that another test runs.
+// blocks concatenates a document's code blocks in the given language. It skips blocks covered by another test.
 func blocks(document, language string) string {
 	var text strings.Builder
 	for _, b := range Blocks(document) {

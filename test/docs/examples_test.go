@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// The first block of each guide is a pika program, and the second is its output.
+// The first code block of each guide is a pika program, and the second is the program's output.
 func TestGuideExamples(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()

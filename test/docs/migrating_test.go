@@ -17,13 +17,13 @@ import (
 const (
 	migrating = "../../docs/start/migrating.md"
 	moveLimit = 8 * time.Minute // the test takes 30 s on an idle machine
-	enough    = 200             // number of messages that shows a client is working
+	enough    = 200             // a client counts as working after this many messages
 )
 
 var move = flag.Bool("move", false, "move clients from RabbitMQ, too, which takes half a minute")
 
-// TestMoveFromRabbitMQ runs the migration guide's commands. It first migrates a queue without clients. It then does a
-// blue-green migration with an active publisher and consumer, and a queue that has no consumer.
+// TestMoveFromRabbitMQ runs the migration guide's commands. It first migrates an idle queue. It then does a blue-green migration, which
+// covers an active publisher, an active consumer, and a queue without consumers.
 func TestMoveFromRabbitMQ(t *testing.T) {
 	if !*move {
 		t.Skip("requires -move")
@@ -97,7 +97,7 @@ func TestMoveFromRabbitMQ(t *testing.T) {
 	publish(publishing, orders, "orders")
 	consumer := consume(orders, "orders", there, here)
 	check(t, orders.MoreConfirmed(ctx, enough))
-	do(blocks[2]) // the definitions and the federation
+	do(blocks[2]) // copy the definitions and set up federation
 	check(t, consumer.Move(ctx, here))
 	delivered := orders.Count().Delivered
 	check(t, orders.Await(ctx, "federated deliveries", func(c traffic.Count) bool { return c.Delivered >= delivered+enough }))

@@ -18,11 +18,11 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// usual lists the ports of `make run`. It omits the STOMP ports, which `make run` skips if the offset is too large.
+// usual lists the ports used by `make run`. The STOMP ports are omitted, because `make run` skips them if the port offset is too large.
 var usual = []int{1883, 1884, 1885, 5672, 5673, 5674, 7946, 7947, 7948, 7956, 7957, 7958, 15672, 15673, 15674, 15692, 15693, 15694}
 
-// TestReadme follows a new user's steps: `make run` in an empty directory, the program and commands in the README and
-// Getting started, and Ctrl-C.
+// TestReadme follows a new user's steps. It starts `make run` in an empty directory, runs the examples from the README and the "Getting
+// started" guide, and sends Ctrl-C.
 func TestReadme(t *testing.T) {
 	if _, err := cluster.Binary(); err != nil { // build before the time limit starts
 		t.Fatal(err)
@@ -49,7 +49,8 @@ func TestReadme(t *testing.T) {
 	t.Logf("exited %.1f s after Ctrl-C", time.Since(interrupted).Seconds())
 }
 
-// checkFailover checks the guide's output: the killed node was the queue's leader, and the new leader has every message.
+// checkFailover checks the output of the guide's commands. The killed node must have been the queue's leader, and the new leader must have
+// every message.
 func checkFailover(t *testing.T, output string) {
 	t.Helper()
 	failover := regexp.MustCompile(`(?s)\norders\s+node1\s.*cat data/node1/lock.*kill -9.*\norders\s+node[23]\s.*\none order\nafter the crash\n`)
@@ -67,7 +68,7 @@ func moved(program string, offset int) string {
 	})
 }
 
-// makeRun runs `make run` with prebuilt binaries and returns when the cluster is ready. Calling stop simulates Ctrl-C.
+// makeRun starts `make run` with prebuilt binaries and waits until the cluster is ready. The returned function simulates Ctrl-C.
 func makeRun(ctx context.Context, t *testing.T, folder string, offset int) (stop func()) {
 	t.Helper()
 	root, err := cluster.Root()

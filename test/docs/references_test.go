@@ -61,7 +61,7 @@ func TestIndexListsEveryPage(t *testing.T) {
 
 func TestDocumentedCommandsExistAfterMakeBuild(t *testing.T) {
 	bin := programs(t, t.TempDir())
-	named := map[[2]string]string{} // maps each program and command to a page that mentions it
+	named := map[[2]string]string{} // maps each (program, command) pair to a page that mentions the command
 	for _, file := range documents(t) {
 		for _, m := range invocation.FindAllStringSubmatch(read(t, file), -1) {
 			named[[2]string{m[1], m[2]}] = file

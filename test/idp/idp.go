@@ -101,7 +101,7 @@ func (p *Provider) authorize(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, asked.Get("redirect_uri")+"?"+url.Values{"code": {code}, "state": {asked.Get("state")}}.Encode(), http.StatusFound)
 }
 
-// trade exchanges an authorization code for a token. A code works once, and only for the client that requested it.
+// trade exchanges an authorization code for a token. A code is single-use and valid only for the requesting client.
 func (p *Provider) trade(r *http.Request) any {
 	p.mu.Lock()
 	asked := p.codes[r.PostFormValue("code")]

@@ -10,7 +10,7 @@ import (
 const (
 	// host is the DNS name of the chart's client Service.
 	host = "warren.default.svc.cluster.local"
-	// more is how many messages must be confirmed after each step.
+	// more is the number of new confirms required after each step.
 	more = 200
 )
 

@@ -18,7 +18,7 @@ const (
 	queue = "orders"
 )
 
-// The test runs the deployment guide's commands in order, with client traffic as soon as the cluster exists.
+// The test runs the deployment guide's commands in order. Client traffic starts as soon as the cluster exists.
 func TestDeploymentGuideCommands(t *testing.T) {
 	cluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
@@ -51,7 +51,7 @@ func TestDeploymentGuideCommands(t *testing.T) {
 	clients.goOn(ctx, t, "five nodes")
 	run(ctx, t, root, fewer)
 	clients.goOn(ctx, t, "four nodes")
-	// A node that was removed from the cluster rejoins under the same name with a new volume, and is removed again.
+	// A previously removed node rejoins with the same name and a new volume. It is then removed again.
 	run(ctx, t, root, `
 		kubectl delete pvc data-warren-4
 		helm upgrade warren deploy/helm/warren --reset-then-reuse-values --set replicas=5
@@ -91,7 +91,7 @@ func TestDeploymentGuideCommands(t *testing.T) {
 	t.Run("network policies", func(t *testing.T) { policies(ctx, t) })
 }
 
-// shown returns the document's code blocks that are marked as tested by this package.
+// shown returns a document's code blocks whose "shown by" comment names this package.
 func shown(t *testing.T, document string) []string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, "docs", document))
@@ -185,7 +185,7 @@ func withOptions(ctx context.Context, t *testing.T, install string) {
 		helm uninstall warren --namespace other`)
 }
 
-// certified creates a certificate, installs it with the document's commands, and returns its path.
+// certified creates a certificate and installs it with the guide's commands. It returns the certificate's path.
 func certified(ctx context.Context, t *testing.T, commands string) string {
 	t.Helper()
 	folder := t.TempDir()
@@ -195,7 +195,7 @@ func certified(ctx context.Context, t *testing.T, commands string) string {
 	return filepath.Join(folder, "tls.crt")
 }
 
-// handedOver checks that the preStop hook succeeded on every stopped node. Kubernetes records an event if it fails.
+// handedOver checks that the preStop hook succeeded on every stopped node. A failed hook would leave a Kubernetes event.
 func handedOver(ctx context.Context, t *testing.T) {
 	t.Helper()
 	run(ctx, t, root, `

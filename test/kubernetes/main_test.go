@@ -20,7 +20,7 @@ const programs = "../../bin/kubernetes/bin"
 
 var required = flag.Bool("cluster", false, "fail where no Kubernetes can run, instead of leaving the tests out")
 
-// impossible is non-nil if this machine cannot run a Kubernetes cluster, and gives the reason.
+// impossible is the reason why this machine cannot run a Kubernetes cluster, or nil if it can.
 var impossible error
 
 func TestMain(m *testing.M) {
@@ -47,7 +47,7 @@ func possible() error {
 	return nil
 }
 
-// beside re-executes the test binary alongside a new cluster and returns its exit code.
+// beside starts a new Kubernetes cluster and re-executes the test binary against it. It returns the binary's exit code.
 func beside() int {
 	runtime.LockOSThread() // keep this thread alive, because Pdeathsig fires when the parent thread exits
 	cmd := exec.Command("./cluster", os.Args...)

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// policies restricts access to labeled client pods, and checks which ports those pods, other pods and `helm test` can reach. It retries,
-// because a changed NetworkPolicy does not take effect immediately.
+// policies applies a NetworkPolicy that admits only labeled client pods. It then checks the reachable ports from labeled pods, from other
+// pods and from `helm test`. It retries, because a policy change does not take effect immediately.
 func policies(ctx context.Context, t *testing.T) {
 	run(ctx, t, root, `
 		flock "$CLUSTER/building" true
@@ -34,7 +34,7 @@ func policies(ctx context.Context, t *testing.T) {
 	run(ctx, t, root, "helm test warren")
 }
 
-// reached reports which node ports a pod with the given label can reach.
+// reached lists the Warren ports that are reachable from a pod with the given label.
 func reached(ctx context.Context, t *testing.T, uses string) string {
 	t.Helper()
 	const commands = `

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// stopTimeout is far above the default, because a stop that times out fails the test, and a loaded machine is slow.
+// stopTimeout is much longer than the default. Shutdown can be slow on a loaded machine, and a timeout would fail the test.
 const stopTimeout = 3 * time.Minute
 
 // Node is a node that runs until its test ends.

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/test/roundtrip"
 )
 
-// announcements determines which observed differences the migration report warned about. The report must name both the object
-// and the kind of change, because nearly every queue appears in the report for some reason.
+// announcements matches observed differences against the warnings in the migration report. A warning must name both the object and the kind
+// of change. The object alone is not enough, because the report mentions nearly every queue.
 type announcements struct {
 	report    migrationReport
 	vhost     string
@@ -28,8 +28,8 @@ func (a announcements) says(object, words string) bool {
 	})
 }
 
-// normalize undoes the field relocations that the migration report announces, so that the values are still compared. It also masks
-// dead-letter timestamps, because the reference state was built at a different time.
+// normalize prepares messages for comparison. If the migration report says that a field was moved, normalize moves the field back. It also
+// masks dead-letter timestamps, because the reference state was built at a different time.
 func (a announcements) normalize() {
 	moved := map[string]string{"Headers.x-migrated-exchange": "Exchange", "Annotations.x-migrated-exchange": "Annotations.x-exchange"}
 	for subject := range a.want {
@@ -62,8 +62,8 @@ func convertDeaths(r roundtrip.Record) {
 	}
 }
 
-// withoutTimestamps ignores two probe messages for each binding whose timestamp argument the report warns about: the probe that carries the
-// timestamp, and the probe that carries the same value as an integer.
+// withoutTimestamps handles the report's warnings about timestamp arguments in bindings. For each such binding, it drops two probe
+// messages: one with the timestamp, and one with the same value as an integer.
 func (a announcements) withoutTimestamps(exchange string, arrivals []roundtrip.Record) []roundtrip.Record {
 	return slices.DeleteFunc(append([]roundtrip.Record{}, arrivals...), func(r roundtrip.Record) bool {
 		queue, value, _ := strings.Cut(r.ID, ":")
@@ -112,7 +112,7 @@ func (a announcements) coverMessages(d roundtrip.Difference, got, want []roundtr
 	return false
 }
 
-// keepsOrderPerPriority reports whether got has the first messages of want, in the same order within each priority.
+// keepsOrderPerPriority reports whether got is a prefix of want. It compares the order only among messages of the same priority.
 func keepsOrderPerPriority(got, want []roundtrip.Record) bool {
 	byPriority := func(records []roundtrip.Record) map[string][]string {
 		ids := map[string][]string{}

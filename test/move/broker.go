@@ -21,13 +21,13 @@ import (
 )
 
 const (
-	// patience bounds every wait for a condition or for progress. It is generous, because only a failing test reaches it.
+	// patience is the timeout for every wait. It can be generous, because it expires only in a failing test.
 	patience     = 5 * time.Minute
 	pollInterval = 100 * time.Millisecond
 )
 
-// Broker is a running RabbitMQ or Warren cluster with the user guest. It is removed when the test ends. All methods except
-// Request fail the test on an error, and so must be called from the test's goroutine.
+// Broker is a running RabbitMQ or Warren cluster with the user "guest". The cluster is removed when the test ends. Except for Request, the
+// methods fail the test on an error and must be called from the test's goroutine.
 type Broker struct {
 	*cluster.Set
 	Warren *cluster.Warren // nil for RabbitMQ
@@ -71,7 +71,7 @@ func startRabbitMQ(t testing.TB, o cluster.RabbitMQOptions, installer string) *B
 	return newBroker(t, set, nil)
 }
 
-// Warren starts a cluster, of three nodes unless o.Size is set. It runs $WARREN_BIN, or else builds the program.
+// Warren starts a Warren cluster. o.Size defaults to 3. The nodes run $WARREN_BIN if it is set, and a fresh build otherwise.
 func Warren(t testing.TB, o cluster.Options) *Broker {
 	t.Helper()
 	_, err := cluster.Binary() // the build does not count toward the time limit
@@ -98,7 +98,7 @@ func check(t testing.TB, err error) {
 // For returns the same broker for use in a subtest.
 func (b *Broker) For(t testing.TB) *Broker { return &Broker{Set: b.Set, Warren: b.Warren, t: t} }
 
-// URI returns the AMQP URI of a virtual host on the first node, with guest's password.
+// URI returns the AMQP URI of a virtual host on the first node. The URI includes the guest credentials.
 func (b *Broker) URI(vhost string) string { return b.URIs(vhost)[0] }
 
 // URIs returns the AMQP URI of a virtual host on each node.
@@ -109,7 +109,7 @@ func (b *Broker) URIs(vhost string) (uris []string) {
 	return uris
 }
 
-// URL returns the address of the first node's HTTP API, with guest's password.
+// URL returns the URL of the first node's HTTP API, including the guest credentials.
 func (b *Broker) URL() string { return "http://guest:guest@" + b.Nodes[0].HTTP }
 
 // Crash sends SIGKILL to the nodes with these indexes, or to all nodes if none is given.
@@ -123,7 +123,7 @@ func (b *Broker) Crash(nodes ...int) {
 	}
 }
 
-// Restart starts the nodes that are not running, on their old ports, and waits until the cluster is healthy.
+// Restart starts all stopped nodes on their old ports and waits until the cluster is healthy.
 func (b *Broker) Restart() {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.t.Context(), patience)
@@ -183,7 +183,7 @@ func (b *Broker) dial(vhost string) (conn *amqp.Connection, ch *amqp.Channel, er
 }
 
 func disconnect(conn *amqp.Connection) {
-	_ = conn.CloseDeadline(time.Now().Add(5 * time.Second)) // it fails if the test killed the broker
+	_ = conn.CloseDeadline(time.Now().Add(5 * time.Second)) // Close fails if the test killed the broker
 }
 
 // Declare creates a durable queue.
@@ -196,7 +196,7 @@ func (b *Broker) Declare(vhost, queue string, arguments amqp.Table) {
 	check(b.t, err)
 }
 
-// Ready returns the number of ready messages in a queue. Unlike RabbitMQ's HTTP API, it does not lag.
+// Ready returns the current number of ready messages in a queue. The count from RabbitMQ's HTTP API would be out of date.
 func (b *Broker) Ready(vhost, queue string) int {
 	b.t.Helper()
 	conn, ch, err := b.dial(vhost)
@@ -207,7 +207,7 @@ func (b *Broker) Ready(vhost, queue string) int {
 	return q.Messages
 }
 
-// Command returns a warrenctl command that targets the first Warren node and runs in a temporary directory.
+// Command returns a warrenctl command for the first Warren node. The command runs in a temporary directory.
 func (b *Broker) Command(args ...string) *exec.Cmd {
 	b.t.Helper()
 	binary, err := cluster.Binary()
@@ -231,7 +231,7 @@ func (b *Broker) Ctl(args ...string) string {
 	return string(out)
 }
 
-// Eventually polls until condition returns nil. If it never does, the test fails with the last error.
+// Eventually polls until condition() returns nil. On timeout, the test fails with the last error.
 func Eventually(t testing.TB, condition func() error) {
 	t.Helper()
 	deadline := time.After(patience)

@@ -33,8 +33,8 @@ func TestExchangeFederation(t *testing.T) {
 	t.Run("Warren is upstream", func(t *testing.T) { federateThroughKills(w.For(t), r.For(t), "pushed") })
 }
 
-// federateExchange creates a vhost in which the topic exchange "down" has the exchange "up" as its upstream, and binds the
-// queue "q" to "down". It returns the status of the running link.
+// federateExchange sets up exchange federation in a new vhost. The exchange "up" is the upstream of the topic exchange "down", and the
+// queue "q" is bound to "down". federateExchange returns the status of the running federation link.
 func federateExchange(up, down *Broker, vhost string) (link map[string]any) {
 	uris := createVHosts(up, down, vhost)
 	down.Do("PUT", "exchanges/"+vhost+"/down", `{"type":"topic","durable":true}`)
@@ -46,7 +46,8 @@ func federateExchange(up, down *Broker, vhost string) (link map[string]any) {
 	return awaitFederationLink(down, vhost)
 }
 
-// describeExchangeLink runs a link, and describes its status, its objects on the upstream and a forwarded message.
+// describeExchangeLink starts a federation link. It describes the link's status, the objects created on the upstream, and one forwarded
+// message.
 func describeExchangeLink(up, down *Broker, downName, upName string) string {
 	t, vhost := down.t, "to-"+downName
 	link := federateExchange(up, down, vhost)
@@ -99,7 +100,7 @@ func describeExchangeLink(up, down *Broker, downName, upName string) string {
 	return strings.NewReplacer(names...).Replace(text.String())
 }
 
-// federateThroughKills kills each side of a link under load: RabbitMQ's node, and each of Warren's nodes in turn.
+// federateThroughKills runs a federation link under load. Meanwhile, it kills the RabbitMQ node and each Warren node in turn.
 func federateThroughKills(up, down *Broker, vhost string) {
 	federateExchange(up, down, vhost)
 	l := NewLedger(down.t)
@@ -123,7 +124,7 @@ func createVHosts(up, down *Broker, vhost string) []byte {
 	return uris
 }
 
-// awaitFederationLink waits until the only link of a vhost is running, and returns its status.
+// awaitFederationLink waits until a vhost's only federation link is running. It returns the link's status.
 func awaitFederationLink(down *Broker, vhost string) (link map[string]any) {
 	Eventually(down.t, func() error {
 		var links []map[string]any

@@ -18,7 +18,7 @@ const (
 	numberSize = 8
 )
 
-// Route says where messages are published. With the default exchange, Key is the name of a queue.
+// Route is a publish destination. With the default exchange, Key is a queue name.
 type Route struct{ VHost, Exchange, Key string }
 
 // Counts summarizes a Ledger.
@@ -27,22 +27,21 @@ type Counts struct {
 	Received   int // distinct messages that were delivered
 	Missing    int // confirmed but not delivered
 	Duplicates int // repeated deliveries of a message
-	Reordered  int // first deliveries that followed a message with a higher number
+	Reordered  int // messages first delivered after a higher-numbered message
 	Foreign    int // deliveries of messages that this ledger did not publish
 }
 
-// Ledger tracks one sequence of numbered, persistent messages from their confirms to their deliveries.
-// Its publishers and consumers reconnect until they are stopped, so brokers may be killed at any time.
-// A publish without a confirm is not repeated, so only the brokers can cause duplicates.
+// Ledger tracks the confirms and deliveries of a sequence of numbered, persistent messages. Its publishers and consumers reconnect
+// automatically, so tests may kill brokers at any time. Unconfirmed messages are never resent, so only the brokers can cause duplicates.
 type Ledger struct {
-	Size int // bytes in each body; set it before publishing
+	Size int // body size in bytes; set it before publishing
 
 	t        testing.TB
 	mu       sync.Mutex
 	messages []messageState // indexed by message number
 	highest  uint64
 	counts   Counts
-	lastErr  error // the latest connection failure, to explain a timeout
+	lastErr  error // latest connection error, reported on timeout
 }
 
 type messageState struct{ confirmed, received bool }
@@ -67,7 +66,7 @@ func (l *Ledger) Publish(b *Broker, r Route, n int) {
 	l.Await(func(c Counts) bool { return c.Confirmed >= goal })
 }
 
-// StartPublisher publishes up to rate messages per second until stop is called or the test ends.
+// StartPublisher publishes until stop is called or the test ends. rate is the maximum number of messages per second.
 func (l *Ledger) StartPublisher(b *Broker, r Route, rate int) (stop func()) {
 	batch := min(max(rate/20, 1), window)
 	return l.start(b, r.VHost, func(ctx context.Context, ch *amqp.Channel) error {
@@ -95,7 +94,7 @@ func (l *Ledger) StartConsumer(b *Broker, vhost, queue string, arguments amqp.Ta
 	})
 }
 
-// start runs session in the background, and reruns it on a new connection after each failure.
+// start calls session() in the background. After each failure, it reconnects and calls session() again.
 func (l *Ledger) start(b *Broker, vhost string, session func(context.Context, *amqp.Channel) error) (stop func()) {
 	ctx, cancel := context.WithCancel(l.t.Context())
 	var running sync.WaitGroup
@@ -120,7 +119,7 @@ func (l *Ledger) start(b *Broker, vhost string, session func(context.Context, *a
 	return stop
 }
 
-// publish sends batches until next returns 0, and waits for the confirms of each batch.
+// publish sends batches until next() returns 0. After each batch, it waits for the confirms.
 func (l *Ledger) publish(ctx context.Context, ch *amqp.Channel, r Route, next func() int, interval time.Duration) error {
 	if err := ch.Confirm(false); err != nil {
 		return err
@@ -190,7 +189,7 @@ func (l *Ledger) Record(body []byte) {
 	l.highest = max(l.highest, number)
 }
 
-// Await waits until the counts satisfy done, and returns them. It fails the test if they stop changing before that.
+// Await waits until done() returns true for the counts, and returns the counts. If progress stalls first, the test fails.
 func (l *Ledger) Await(done func(Counts) bool) Counts {
 	l.t.Helper()
 	last, changed := l.Counts(), time.Now()
@@ -214,8 +213,8 @@ func (l *Ledger) AwaitReceived(n int) {
 	l.Await(func(c Counts) bool { return c.Received >= goal })
 }
 
-// CheckNoLoss waits until every confirmed message is delivered. Stop the publishers first. It fails the test on a lost or
-// unknown message, or if no message was confirmed. The caller must check duplicates and ordering.
+// CheckNoLoss waits until every confirmed message is delivered. The test fails if a message is lost, an unknown message arrives, or no
+// message was confirmed. The caller must stop the publishers first, and must check duplicates and ordering itself.
 func (l *Ledger) CheckNoLoss() Counts {
 	l.t.Helper()
 	c := l.Await(func(c Counts) bool { return c.Missing == 0 })

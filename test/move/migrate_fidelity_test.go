@@ -89,8 +89,8 @@ func (m *migration) publishMixed(queue string, arguments amqp.Table, messages []
 	}
 }
 
-// wantMixed reads each message from Warren over the protocol that it was published with. For a stream, it checks only
-// the AMQP 1.0 messages, because RabbitMQ has converted the others.
+// wantMixed reads each message from Warren, using the protocol of the original publisher. For a stream queue, it checks only the AMQP 1.0
+// messages, because RabbitMQ has converted all other messages.
 func (m *migration) wantMixed(queue string, messages []any) {
 	ctx, cancel := context.WithTimeout(m.t.Context(), time.Minute)
 	defer cancel()
@@ -155,7 +155,7 @@ func migrateMixedQueues(m *migration) {
 	}
 }
 
-// Migration previews messages and requeues them. That must keep a long queue in order, and must not exceed a delivery limit.
+// The migration previews messages and requeues them. Requeuing must not reorder a long queue or push a message over its delivery limit.
 func migrateRequeued(m *migration) {
 	var long []any
 	for i := range 1100 {
@@ -163,8 +163,8 @@ func migrateRequeued(m *migration) {
 	}
 	m.publishMixed("long", amqp.Table{"x-queue-type": "quorum"}, long)
 	poison := []any{amqp.Publishing{Body: []byte("d"), Headers: amqp.Table{"price": amqp.Decimal{Scale: 2, Value: 150}}}, mixedMessages()[1], long[0]}
-	// Put the message with a decimal header last among the three that are requeued. Any requeued message behind it would overtake it, as
-	// the migration plan warns.
+	// The first three messages will be requeued. Put the message with the decimal header third, because a later requeued message would
+	// overtake it. The migration plan warns about this reordering.
 	mixed := append([]any{poison[1], mixedMessages()[0], poison[0]}, mixedMessages()...)
 	m.publishMixed("poison", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 2}, poison)
 	requeue := func(queue string, n, total int) {
@@ -204,7 +204,8 @@ func migrateRequeued(m *migration) {
 	m.wantMixed("long", long)
 	m.wantMixed("poison", poison)
 
-	// Warren rejects the first message. Both are at the delivery limit, so RabbitMQ drops them, and they must be saved to files.
+	// Warren rejects the first message. RabbitMQ then drops both messages, because they are at the delivery limit. The migration must save
+	// them to files.
 	refused := []any{amqp.Publishing{Body: make([]byte, 100)}, long[0]}
 	m.publishMixed("refused", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 1}, refused)
 	m.warren.Do("PUT", "policies/"+m.vhost+"/small", `{"pattern":"^refused$","definition":{"max-length-bytes":10}}`)

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// RabbitMQ reports a quorum queue or stream without a leader as empty.
+// RabbitMQ reports zero messages for a leaderless quorum queue or stream.
 func TestMigrateDoesNotTreatLeaderlessQueueAsEmpty(t *testing.T) {
 	rabbit := RabbitMQWith(t, cluster.RabbitMQOptions{Size: 3, Discover: true})
 	m := &migration{t, rabbit, Warren(t, cluster.Options{Size: 1}), "/", filepath.Join(t.TempDir(), "state")}
@@ -30,7 +30,7 @@ func TestMigrateDoesNotTreatLeaderlessQueueAsEmpty(t *testing.T) {
 	ledgers[1].Publish(rabbit, Route{m.vhost, "", "q1"}, 100)
 	NewLedger(t).Publish(rabbit, Route{m.vhost, "", "stream"}, 100)
 
-	check(t, rabbit.Nodes[2].Stop(t.Context())) // this node has the only replicas of q0 and the stream, and one of q1's three replicas
+	check(t, rabbit.Nodes[2].Stop(t.Context())) // q0 and the stream lose their only replica; q1 loses one of three
 	queues := m.finish(69).Comparison.Queues
 	if len(queues) != 3 || queues[0].Status != migrate.Incomplete || !strings.Contains(queues[0].Note, "no leader") ||
 		queues[1].Status != migrate.Complete || queues[1].Moved != 100 || queues[2].Status != migrate.Incomplete || !strings.Contains(queues[2].Note, "no leader") {

@@ -44,7 +44,7 @@ func wantOutcome(t *testing.T, r migrate.Result, name string, status migrate.Sta
 	}
 }
 
-// connectTo opens a channel in confirm mode to one source node. Queues declared on the channel live on that node.
+// connectTo connects to one source node and opens a channel in confirm mode. Queues declared on the channel live on that node.
 func (m *migration) connectTo(node int) (*amqp.Connection, *amqp.Channel) {
 	conn, err := amqp.Dial(m.rabbit.URIs(m.vhost)[node])
 	check(m.t, err)
@@ -55,7 +55,7 @@ func (m *migration) connectTo(node int) (*amqp.Connection, *amqp.Channel) {
 	return conn, ch
 }
 
-// declareWithTen declares a queue, and publishes 10 empty messages and then the given ones.
+// declareWithTen declares a queue and publishes 10 empty messages, followed by the given messages.
 func declareWithTen(t *testing.T, ch *amqp.Channel, name string, arguments amqp.Table, more ...amqp.Publishing) {
 	t.Helper()
 	_, err := ch.QueueDeclare(name, true, false, name == "exclusive", false, arguments)
@@ -68,8 +68,8 @@ func declareWithTen(t *testing.T, ch *amqp.Channel, name string, arguments amqp.
 	}
 }
 
-// migrateHiddenMessages starts a migration while some messages are hidden: AMQP message counts omit them, and RabbitMQ's
-// statistics do not show them yet.
+// migrateHiddenMessages starts a migration while some messages are hidden. These messages are missing from the AMQP message counts, and are
+// not yet in RabbitMQ's statistics.
 func migrateHiddenMessages(t *testing.T, m *migration) {
 	conn, ch := m.connectTo(len(m.rabbit.Nodes) - 1)
 	manyHeaders := amqp.Table{}
@@ -115,7 +115,7 @@ func migrateHiddenMessages(t *testing.T, m *migration) {
 	}
 }
 
-// migrateFromOtherNodes migrates two streams that have no node in common, and then a classic queue whose node is down.
+// migrateFromOtherNodes migrates two streams with replicas on disjoint sets of nodes. It then migrates a classic queue whose node is down.
 func migrateFromOtherNodes(t *testing.T, m *migration) {
 	for node := range 2 {
 		_, ch := m.connectTo(node)

@@ -63,8 +63,8 @@ func (m *migration) finish(wantCode int, flags ...string) (report migrationRepor
 	return report
 }
 
-// interrupt runs the migration through a proxy in front of Warren. The proxy holds back all traffic after about
-// n messages until fault has returned, so the migration cannot finish first.
+// interrupt runs the migration through a proxy in front of Warren. After about n messages, the proxy blocks all traffic until fault()
+// returns. The migration therefore cannot finish before the fault.
 func (m *migration) interrupt(n, wantCode int, fault func(*os.Process)) {
 	m.t.Helper()
 	const bytesPerMessage = 250 // a slight underestimate, including frames and headers
@@ -85,7 +85,7 @@ func (m *migration) interrupt(n, wantCode int, fault func(*os.Process)) {
 				client.Close()
 				continue
 			}
-			// io.Copy fails when either side is killed. The migration reports that failure itself.
+			// Ignore errors. io.Copy fails when either side is killed, and the migration reports that failure.
 			copying.Go(func() { _, _ = io.Copy(client, server); client.Close() })
 			copying.Go(func() { _, _ = io.Copy(server, io.TeeReader(client, valve)); server.Close() })
 		}
@@ -124,7 +124,7 @@ func (v *migrationValve) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// fill creates classic and quorum queues in turn, and publishes an equal share of the messages to each.
+// fill creates queues, alternating between classic and quorum. It divides the messages evenly among the queues.
 func (m *migration) fill(queues, messages int) (ledgers []*Ledger) {
 	for i := range queues {
 		name := fmt.Sprint("q", i)

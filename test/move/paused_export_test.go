@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// RabbitMQ cannot pause a link. It must still accept the export, and it starts the shovel.
+// RabbitMQ cannot pause shovels or federation links. It must accept the export anyway, and will start the paused shovel.
 func TestRabbitMQImportsAnExportWithPausedLinks(t *testing.T) {
 	r := RabbitMQ(t, "rabbitmq_federation", "rabbitmq_shovel", "rabbitmq_shovel_management")
 	w := Warren(t, cluster.Options{})

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// pluginVolatile are the fields whose values differ between brokers or runs. Only their types are compared.
+// pluginVolatile lists the fields that vary between brokers or test runs. The tests compare only the types of these fields.
 var pluginVolatile = strings.Fields(`timestamp_in_ms x-opt-rabbitmq-sent-time x-routed-by connected_at node leader members cluster_state
 	pid channel connection connection_name port peer_port client_properties timestamp`)
 
@@ -34,7 +34,7 @@ func pluginValue(name string, v any) string {
 	return "{" + strings.Join(fields, " ") + "}"
 }
 
-// pluginLines formats messages for a comparison in which their order does not matter.
+// pluginLines formats messages for an order-independent comparison.
 func pluginLines(messages []amqp.Delivery) (lines []string) {
 	for _, d := range messages {
 		lines = append(lines, fmt.Sprintf("%s %s mode=%d timestamp=%v type=%q body=%q %s",

@@ -41,7 +41,7 @@ func federateQueue(up, down *Broker, vhost string) (link map[string]any) {
 	return awaitFederationLink(down, vhost)
 }
 
-// describeQueueLink runs a link, and describes its status, its queue and consumer on the upstream, and a forwarded message.
+// describeQueueLink starts a federation link. It describes the link's status, the upstream queue and consumer, and one forwarded message.
 func describeQueueLink(up, down *Broker, vhost string) string {
 	t, link := down.t, federateQueue(up, down, vhost)
 	defer down.Do("DELETE", "policies/"+vhost+"/p", "")
@@ -85,7 +85,7 @@ func describeQueueLink(up, down *Broker, vhost string) string {
 	return strings.NewReplacer(names...).Replace(text.String())
 }
 
-// federateQueueBothWays drains a backlog in each direction between queues that are each other's upstream.
+// federateQueueBothWays makes two queues upstreams of each other. It then drains a backlog in each direction.
 func federateQueueBothWays(a, b *Broker, vhost string) {
 	federateQueue(a, b, vhost)
 	defer b.Do("DELETE", "policies/"+vhost+"/p", "")
@@ -123,7 +123,7 @@ func queueHasNoConsumers(vhost string, brokers ...*Broker) error {
 	return nil
 }
 
-// federateQueueThroughKills kills each side of a link under load: RabbitMQ's node, and each of Warren's nodes in turn.
+// federateQueueThroughKills runs a federation link under load. Meanwhile, it kills the RabbitMQ node and each Warren node in turn.
 func federateQueueThroughKills(up, down *Broker, vhost string) {
 	federateQueue(up, down, vhost)
 	l := NewLedger(down.t)

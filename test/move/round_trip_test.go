@@ -60,7 +60,7 @@ func roundTripBroker(b *Broker, vhost string) roundtrip.Broker {
 		}}
 }
 
-// finishWithAnyResult runs the migration to its end. The exit code must agree with the report.
+// finishWithAnyResult runs the migration to completion. The migration may fail, but its exit code must agree with its report.
 func (m *migration) finishWithAnyResult() (report migrationReport) {
 	var stderr bytes.Buffer
 	cmd := m.command()

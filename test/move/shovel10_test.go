@@ -85,8 +85,8 @@ func pauseShovels10(t *testing.T, r, w *Broker) {
 	}
 }
 
-// shovelToExchange10 checks that a shovel keeps an unroutable message if configured to do so. If the exchange has been
-// deleted, the shovel must always keep the message.
+// shovelToExchange10 checks that a shovel can be configured to keep unroutable messages. If the exchange has been deleted, the shovel must
+// keep the messages regardless of that setting.
 func shovelToExchange10(t *testing.T, r, w *Broker) {
 	create := func() { r.Do("PUT", "exchanges/%2F/target", `{"type":"fanout"}`) }
 	bind := func() { r.Do("POST", "bindings/%2F/e/target/q/routed", "{}") }
@@ -108,7 +108,7 @@ func shovelToExchange10(t *testing.T, r, w *Broker) {
 	r.Do("DELETE", "exchanges/%2F/target", "")
 	l.Publish(w, Route{VHost: "/", Key: "unrouted"}, 10)
 	awaitShovel(t, w, "drop", "terminated")
-	w.Ctl("pause_shovel", "drop") // keeps the shovel from publishing after create but before bind
+	w.Ctl("pause_shovel", "drop") // the shovel must not publish until the new exchange has its binding
 	create()
 	bind()
 	w.Ctl("resume_shovel", "drop")

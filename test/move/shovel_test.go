@@ -32,7 +32,7 @@ func defineShovel(t *testing.T, b *Broker, name string, keys ...shovelKeys) {
 	b.Do("PUT", "parameters/shovel/%2F/"+name, string(body))
 }
 
-// awaitShovel returns the status of a shovel once it has the given state. A deleted shovel has the state nil.
+// awaitShovel waits for a shovel to reach the given state and returns the shovel's status. A nil state waits for deletion.
 func awaitShovel(t *testing.T, b *Broker, name string, state any) (status map[string]any) {
 	t.Helper()
 	Eventually(t, func() error {
@@ -97,8 +97,8 @@ func compareShovels(t *testing.T, r, w *Broker) {
 			b.Do("DELETE", "shovels/vhost/%2F/"+protocol, "")
 		}
 		if protocol == "local" {
-			// RabbitMQ's local shovels show no URI. They write directly to the queue, so the exchange and routing key are
-			// kept.
+			// RabbitMQ reports no URI for a local shovel. Such a shovel writes directly to the queue, so messages keep their original
+			// exchange and routing key.
 			messages[0].Exchange, messages[0].RoutingKey, statuses[0]["dest_uri"] = "", protocol, "amqp://"
 		}
 		if !reflect.DeepEqual(messages[0], messages[1]) {
@@ -112,7 +112,7 @@ func compareShovels(t *testing.T, r, w *Broker) {
 	}
 }
 
-// maskShovelHeaders replaces the values that differ between brokers with their types.
+// maskShovelHeaders replaces each broker-specific header value with its type.
 func maskShovelHeaders(headers amqp.Table) {
 	for key, value := range headers {
 		switch key {

@@ -20,7 +20,7 @@ import (
 var releasedBinary = flag.String("released", "bin/releases/820c1b98065a99f3cd4d798db662f620a23b6ca8/warren",
 	"the first release's program, relative to the repository; test/promises builds it")
 
-// Warren's first release stores shovels and upstreams but does not run them, even in a partly upgraded cluster.
+// Warren's first release stores shovels and upstreams but does not run them. They must not run in a partly upgraded cluster either.
 func TestLinksStoredByTheFirstReleaseStartPaused(t *testing.T) {
 	root, err := cluster.Root()
 	check(t, err)
@@ -103,7 +103,7 @@ func TestLinksStoredByTheFirstReleaseStartPaused(t *testing.T) {
 	})
 }
 
-// hasSeries checks that each line is in the metrics of some node.
+// hasSeries checks that each line appears in the metrics of at least one node.
 func hasSeries(nodes []*cluster.Node, lines ...string) error {
 	var all strings.Builder
 	for _, n := range nodes {

@@ -1,5 +1,5 @@
-// Package mqttclient is a minimal MQTT client for tests. A Client keeps no session state and acknowledges nothing by
-// itself, so a test controls every packet. A Session adds the state of a persistent session.
+// Package mqttclient is a minimal MQTT client for tests. A Client keeps no session state and sends no automatic acknowledgements, so the
+// test controls every packet. Use a Session to track the state of a persistent session.
 package mqttclient
 
 import (
@@ -39,7 +39,7 @@ func (c *Client) Send(packets ...Encodable) error {
 	return err
 }
 
-// Connect sends CONNECT in the client's version and reads the response.
+// Connect sends CONNECT with the client's MQTT version and reads the response.
 func (c *Client) Connect(p packet.Connect) (Packet, error) {
 	p.Version = c.Version
 	if _, err := c.Write(p.Append(nil)); err != nil {
@@ -48,7 +48,7 @@ func (c *Client) Connect(p packet.Connect) (Packet, error) {
 	return c.Next()
 }
 
-// Packet is a packet from the server. Only the fields of its type are set.
+// Packet is a packet from the server. The packet type determines which fields are set.
 type Packet struct {
 	Type           packet.Type
 	packet.Publish // the embedded ID and Properties fields are used by all packet types
@@ -141,7 +141,7 @@ func Unsubscribe(filter string) *packet.Subscribe {
 	return &packet.Subscribe{Type: packet.UNSUBSCRIBE, ID: 1, Filters: []packet.Filter{{Filter: filter}}}
 }
 
-// Persistent returns a CONNECT packet that resumes a session, which lasts for an hour in MQTT 5.0.
+// Persistent returns a CONNECT packet that resumes a session. In MQTT 5.0, the session expiry is one hour.
 func Persistent(clientID string) packet.Connect {
 	return packet.Connect{ClientID: clientID, Properties: packet.Properties{}.AppendNumber(packet.SessionExpiry, 3600)}
 }

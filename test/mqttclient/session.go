@@ -8,10 +8,10 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
 
-// Session is the client's side of a persistent session, as section 4 of MQTT 3.1.1 and 5.0 defines it. It does no I/O:
-// the caller sends the packets that its methods return, and may lose any of them with the connection.
+// Session is the client-side state of a persistent session (section 4 of MQTT 3.1.1 and 5.0). It does no I/O. Its methods return packets
+// for the caller to send, and any of these packets may be lost if the connection fails.
 type Session struct {
-	sent     []*outgoing       // in the order of their first PUBLISH
+	sent     []*outgoing       // in-flight messages, in their original publish order
 	received map[uint16][]byte // the payloads of QoS 2 messages that wait for PUBREL
 }
 
@@ -20,10 +20,10 @@ type outgoing struct {
 	accepted bool // PUBREC has arrived
 }
 
-// Step is the stage that a message's QoS flow has reached after a packet from the server.
+// Step is a stage in a message's QoS flow. Packets from the server advance the flow.
 type Step uint8
 
-// The steps of a sent message, followed by those of a received message.
+// The steps for sent messages come first, followed by the steps for received messages.
 const (
 	Nothing   Step = iota
 	Accepted       // PUBACK or PUBREC
@@ -37,7 +37,7 @@ const (
 type Outcome struct {
 	Step    Step
 	Payload []byte    // payload of the affected message
-	Reply   Encodable // nil if there is none
+	Reply   Encodable // packet to send in response, or nil
 }
 
 // InFlight returns the number of sent messages whose QoS flow is not complete.
@@ -53,7 +53,7 @@ func (s *Session) find(id uint16) int {
 // Store keeps a QoS 1 or 2 message until its QoS flow is complete. Call it before sending the message.
 func (s *Session) Store(p *packet.Publish) { s.sent = append(s.sent, &outgoing{Publish: *p}) }
 
-// Resend returns the packets that must follow the CONNACK of a resumed session.
+// Resend returns the packets to retransmit after the CONNACK of a resumed session.
 func (s *Session) Resend() (packets []Encodable) {
 	for _, o := range s.sent {
 		if o.Dup = true; o.accepted {

@@ -48,5 +48,5 @@ func TestSessionRemembersAPacketIDOnlyUntilPubrel(t *testing.T) {
 		t.Error("another message with the same packet ID was accepted")
 	}
 	mustHandle(t, &s, ackFromServer(packet.PUBREL, 7, packet.Success), Released, Ack(packet.PUBCOMP, 7))
-	mustHandle(t, &s, p, Received, Ack(packet.PUBREC, 7)) // a resend after PUBREL is reported again, so that tests can detect the duplicate
+	mustHandle(t, &s, p, Received, Ack(packet.PUBREC, 7)) // after PUBREL, a resent message counts as new, so tests can detect duplicates
 }

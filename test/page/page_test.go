@@ -44,7 +44,7 @@ func TestPage(t *testing.T) {
 		"--auth-backends", "internal,oauth2", "--oauth2-issuer", p.URL, "--oauth2-resource-server-id", idp.Audience,
 		"--management-oauth", "true", "--management-oauth-client-id", "page", "--management-oauth-only", "false",
 	}})
-	commands := t.TempDir() // holds warrenctl, for running the commands that the UI displays
+	commands := t.TempDir() // directory for warrenctl, which runs the commands shown in the UI
 	if err := os.Symlink(binary, filepath.Join(commands, "warrenctl")); err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/test/script"
 )
 
-// Every asset and API request of the UI must use the path prefix, because nothing is served outside it.
+// The UI must use the path prefix for every asset and API request, because the server serves no other paths.
 func TestUIWorksUnderAPathPrefix(t *testing.T) {
 	root, err := cluster.Root()
 	if err != nil {

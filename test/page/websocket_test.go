@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/test/script"
 )
 
-// The example in docs/protocols/websocket.md works in a browser, from a page on another port of localhost.
+// The example in docs/protocols/websocket.md must work in a browser. The page is served from a different port on localhost.
 func TestWebSocketExample(t *testing.T) {
 	root, err := cluster.Root()
 	if err != nil {

@@ -17,15 +17,15 @@ const (
 	lastPort  = 31999
 )
 
-// Each process allocates ports sequentially from its own starting point. This prevents handing out a port twice before the
-// first node has bound it.
+// Each process allocates ports sequentially, from its own starting point. A port is therefore not handed out again while its node has yet
+// to bind it.
 var (
 	begin     = rand.Uint32N(lastPort - firstPort)
 	handedOut atomic.Uint32
 )
 
-// Address finds a loopback address that is free for TCP and UDP, and that it has not returned before.
-// Other test processes do not get the address while this process runs.
+// Address returns a loopback address that is free for both TCP and UDP. It never returns the same address twice. The address is also
+// reserved against other test processes until this process exits.
 func Address() (string, error) {
 	for range lastPort - firstPort {
 		port := firstPort + int((begin+handedOut.Add(1))%(lastPort-firstPort))
@@ -40,7 +40,7 @@ func Address() (string, error) {
 	return "", errors.New("no free port on 127.0.0.1")
 }
 
-// Offset finds an offset at which all the given ports are free.
+// Offset returns an offset such that port+offset is free for each of the given ports.
 func Offset(ports ...int) (int, error) {
 	room := firstPort - slices.Max(ports) // higher ports are reserved for Address
 	for range 200 {

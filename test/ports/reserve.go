@@ -9,15 +9,15 @@ import (
 	"syscall"
 )
 
-// reservations is a file that all test processes of a user share. A lock on byte N reserves port N.
-// It stays open, so the kernel releases the locks when the process exits.
+// reservations is a lock file shared by all of a user's test processes. A lock on byte N reserves port N. The file stays open until the
+// process exits, and the kernel then releases the locks.
 var reservations = sync.OnceValues(func() (*os.File, error) {
 	name := filepath.Join("/tmp", fmt.Sprintf("warren-test-ports-%d.lock", os.Getuid())) // not TMPDIR, which can differ between processes
 	return os.OpenFile(name, os.O_RDWR|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
 })
 
-// reserve returns false if another process has reserved the port. Checking that a port is free is not
-// enough when suites run concurrently: the port of a killed node is free until the node restarts.
+// reserve reserves a port for this process. It returns false if another process holds the reservation. Concurrent suites need reservations,
+// because a killed node's port looks free until the node restarts.
 func reserve(port int) (bool, error) {
 	file, err := reservations()
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// A node of each build gets the same objects and clients. Whatever the released node documents or
-// returns over HTTP, as metrics or as command output, the current node must document or return too.
+// The test runs one released node and one current node, with the same objects and clients. It compares their API documentation, HTTP
+// responses, metrics and command output. Every name found on the released node must also exist on the current node.
 func TestReleasedRoutesFieldsAndMetricsExist(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		old, now := startSample(t, released), startSample(t, current)
@@ -74,7 +74,7 @@ func startSample(t *testing.T, b build) sample {
 	return s
 }
 
-// responses requests every GET route of doc and returns the successful statuses and the fields.
+// responses calls every GET route in doc. It returns the status codes and field names of the successful responses.
 func (s sample) responses(t *testing.T, doc openAPI) names {
 	found := make(names)
 	node := object(list(call(t, s.node, "GET", "/nodes", ""))[0])["name"].(string)
@@ -102,7 +102,7 @@ func (s sample) responses(t *testing.T, doc openAPI) names {
 			found.addFields("GET "+path+": ", value)
 		}
 	}
-	// Ignore the field that marks a queue as idle, because it depends on timing. The OpenAPI comparison covers it.
+	// Ignore a queue's idle field, whose presence depends on timing. The OpenAPI comparison covers this field.
 	maps.DeleteFunc(found, func(name string, _ bool) bool { return strings.HasSuffix(name, ".idle_since") })
 	for _, path := range []string{"/healthz/live", "/healthz/ready", "/healthz/startup"} {
 		code, _ := request(t, s.node.Metrics, "GET", path, "")
@@ -111,11 +111,11 @@ func (s sample) responses(t *testing.T, doc openAPI) names {
 	return found
 }
 
-// readOnlyCommand matches the commands that change nothing and exit without being interrupted.
+// readOnlyCommand matches the read-only commands that exit on their own.
 var readOnlyCommand = regexp.MustCompile(`^(list_|check_|is_)|(status|version|versions|_stats)$|` +
 	`^(alarms|certificates|cipher_suites|environment|listeners|log_location|memory_breakdown|ping|peek|export_definitions|hash_password)$`)
 
-// reportArguments are the arguments of the read-only commands that need some.
+// reportArguments holds the required arguments of read-only commands.
 var reportArguments = map[string]string{
 	"quorum_status": "sample-quorum", "stream_status": "sample-stream", "list_messages": "sample-classic", "peek": "sample-classic 1",
 	"list_user_permissions": "sample-user", "list_user_topic_permissions": "sample-user", "list_topic_permissions": "-p sample-vhost",
@@ -123,7 +123,7 @@ var reportArguments = map[string]string{
 	"check_protocol_listener": "amqp", "export_definitions": "-", "hash_password": "secret",
 }
 
-// reportCommands returns the arguments of each read-only command of a release, by a label.
+// reportCommands returns the command line of each read-only command in a release, keyed by a label.
 func reportCommands(t *testing.T, b build) map[string][]string {
 	reports := make(map[string][]string)
 	for _, command := range b.subcommands(t, "warrenctl") {
@@ -140,7 +140,7 @@ func reportCommands(t *testing.T, b build) map[string][]string {
 	return reports
 }
 
-// commandOutput returns the commands that succeed and the fields of their JSON output.
+// commandOutput runs the commands. For each successful command, it returns the name and the fields of the JSON output.
 func (s sample) commandOutput(t *testing.T, reports map[string][]string) names {
 	found := make(names)
 	for label, args := range reports {

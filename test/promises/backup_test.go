@@ -9,7 +9,8 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// The release takes a backup, and both builds restore it into an empty cluster. They must find the same contents.
+// The released build takes a backup. The released and current builds then each restore it into an empty cluster. Both clusters must have
+// the same contents.
 func TestReleasedBackupRestores(t *testing.T) {
 	const saved fixture = "backup"
 	someReleases(t, func(r release) bool { return r.level >= level.Third }, func(t *testing.T, released, current build) {

@@ -7,17 +7,17 @@ import (
 	"testing"
 )
 
-// rabbitTools are the program names under which the binary offers a subset of the commands.
+// rabbitTools lists the names of RabbitMQ's tools. When invoked by one of these names, the binary offers a subset of its commands.
 var rabbitTools = []string{"rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-queues", "rabbitmq-streams", "rabbitmq-plugins", "rabbitmq-upgrade"}
 
-// Shell completion lists neither aliases nor hidden names, so these released ones are listed here.
+// These are the released aliases and hidden names. They must be listed here, because shell completion omits them.
 var (
 	hiddenCommands = []string{"warren config reference", "warren rabbitmq-server", "warrenctl list_node_auth_attempts"}
 	hiddenFlags    = map[string][]string{"warrenctl help": {"--markdown"}, "warrenctl status": {"-l", "--longnames", "--print-stacktrace", "--erlang-cookie", "--rabbitmq-home", "--script-name", "--file", "--printer", "--data-dir", "--mnesia-dir"}}
 )
 
-// The test gets command and flag names from the release's shell completion. If the current build does not complete a name, the test checks
-// whether its parser still accepts the name, so hidden and deprecated names count as present.
+// The test gets command and flag names from the release's shell completion. A name may be missing from the current build's completion, as
+// long as the parser still accepts it. Hidden and deprecated names therefore count as present.
 func TestReleasedCommandsAndFlagsExist(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		want, got := make(names), make(names)
@@ -59,15 +59,15 @@ func TestReleasedCommandsAndFlagsExist(t *testing.T) {
 // helpFlag matches the description that cobra generates for the help flag.
 var helpFlag = regexp.MustCompile(`(?m)^--help\thelp for (.*)$`)
 
-// complete returns the completions of prefix after a command line. When it completes flags, it also
-// returns the name of the command that the line resolved to.
+// complete returns the shell completions for prefix at the end of the given command line. For flag completion, it also returns the name of
+// the resolved command.
 func (b build) complete(t *testing.T, command, prefix string) (words []string, resolved string) {
 	line := strings.Fields(command)
 	args := slices.Concat([]string{"__complete"}, line[1:], []string{prefix})
 	if command == "warren ctl" || strings.HasPrefix(command, "warren ctl ") {
 		args[0], args[1] = args[1], args[0]
 	}
-	// Completion may query a running node. A nonexistent data directory keeps it from finding one.
+	// Completion may query a running node. Prevent this by passing a nonexistent data directory.
 	out := b.run(t, line[0], []string{"WARREN_DATA=/nonexistent"}, args...).stdout
 	for entry := range strings.Lines(out) {
 		if word, _, _ := strings.Cut(strings.TrimSpace(entry), "\t"); word != "" && word[0] != ':' {
@@ -91,8 +91,8 @@ func (b build) subcommands(t *testing.T, command string) []string {
 	return words
 }
 
-// isCommand reports whether a command line names a command or an alias, given the name that completion resolved it to. An alias resolves to
-// another name. An unknown word resolves to its parent command or to nothing.
+// isCommand reports whether a command line names a command or an alias. resolved is the name returned by b.complete. An alias resolves to
+// its command's real name. An unknown word resolves to the parent command or to "".
 func (b build) isCommand(t *testing.T, command, resolved string) bool {
 	last := strings.LastIndexByte(command, ' ')
 	if last < 0 || resolved == command[last+1:] {

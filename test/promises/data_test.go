@@ -21,8 +21,8 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// The release writes two fixtures: one ends up in snapshots, and the other in the log entries after them. Both builds then open copies of
-// the directory. The current build must find everything that the release finds, and both must find what the fixtures wrote.
+// The released build writes two fixtures. The first ends up in snapshots, and the second in later log entries. Each build then opens a copy
+// of the data directory. Both builds must find the fixtures' data, and the current build must find everything that the release finds.
 func TestReleasedDataDirectoryOpens(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		for _, ending := range []string{"clean stop", "kill -9"} {
@@ -70,7 +70,7 @@ func writeDirectory(ctx context.Context, t *testing.T, w *cluster.Warren, releas
 	if released.level >= level.Third {
 		inSnapshot.features(t, n).write(released)
 	}
-	// Write over 4 MiB of metadata, so that the meta group takes a snapshot. Queue groups take one when the node stops.
+	// Write over 4 MiB of metadata to trigger a snapshot of the meta group. Queue groups take their snapshots when the node stops.
 	for i := range 18 {
 		call(t, n, "PUT", "/global-parameters/padding", fmt.Sprintf(`{"value":"%d%s"}`, i, strings.Repeat("x", 256<<10)))
 	}
@@ -103,7 +103,7 @@ func hasSnapshot(dir string) error {
 	return err
 }
 
-// readDirectory starts the node, reads and verifies its contents, and kills it.
+// readDirectory starts the node, reads and verifies its data, and kills the node.
 func readDirectory(ctx context.Context, t *testing.T, w *cluster.Warren, released build) map[string]any {
 	n := w.Nodes[0]
 	check(t, w.Serve(ctx))
@@ -131,8 +131,8 @@ func readDefinitions(t *testing.T, n *cluster.Node) map[string]any {
 		}
 	}
 	for kind, value := range call(t, n, "GET", "/definitions", "").(map[string]any) {
-		if objects, isList := value.([]any); isList { // the fields that are not lists hold version numbers
-			// Ignore a federation link's upstream objects, because the link replaces them whenever it starts.
+		if objects, isList := value.([]any); isList { // skip non-list fields, which hold version numbers
+			// Ignore the objects that a federation link creates on its upstream. The link replaces them at every start.
 			found[kind] = slices.DeleteFunc(objects, func(o any) bool { return strings.Contains(encode(t, o), `"federation: `) })
 		}
 	}
@@ -152,7 +152,7 @@ func (f fixture) verifyLogin(t *testing.T, n *cluster.Node) {
 	}
 }
 
-// readMessages checks the bodies and their order, and records all properties in found.
+// readMessages checks the message bodies and their order. It adds all message properties to the `found` map.
 func (f fixture) readMessages(t *testing.T, n *cluster.Node, found map[string]any) {
 	c := connect(t, n)
 	expect := func(queue, want string, got []amqp.Delivery) {
@@ -224,7 +224,7 @@ func (c client) readStream(queue string, offset int64, last string) (all []amqp.
 	return all
 }
 
-// contains reports whether the JSON value got equals want, apart from additional object fields.
+// contains compares two JSON values. It allows objects in got to have fields that want lacks.
 func contains(got, want any) bool {
 	switch want := want.(type) {
 	case map[string]any:

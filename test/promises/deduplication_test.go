@@ -14,14 +14,14 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// The first release stores the deduplication arguments and ignores them.
+// Warren's first release stores the deduplication arguments but does not act on them.
 func TestReleasedQueuesKeepDuplicatesUntilAnOptIn(t *testing.T) {
 	someReleases(t, func(r release) bool { return r.level < level.Third }, func(t *testing.T, released, current build) {
 		const optIn = `{"pattern": "^old$", "definition": {"x-message-deduplication": true}}`
 		ctx := within(t, 2*time.Minute)
 		w := newCluster(t, released, cluster.Options{Size: 1, Args: []string{"--groups-per-node", "1"}})
 		n := w.Nodes[0]
-		// stored declares a queue, publishes one ID twice, and returns how many copies the queue has.
+		// stored declares a queue and publishes two messages with the same ID. It returns the number of stored copies.
 		stored := func(queue string, args amqp.Table, id string) int {
 			c := connect(t, n)
 			_, err := c.QueueDeclare(queue, true, false, false, false, args)

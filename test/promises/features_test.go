@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// features is a virtual host with the state that levels 2 and 3 add. The node needs its MQTT listener.
+// features is a virtual host that uses the state added in cluster levels 2 and 3. The node must have an MQTT listener.
 type features struct {
 	t     *testing.T
 	node  *cluster.Node
@@ -34,7 +34,8 @@ func (f features) api(line string) any {
 func (f features) connect() client { return connectAs(f.t, f.node, "guest", f.vhost) }
 
 var featureDefinitions = []string{
-	// State added by level 2. The policy pattern "^..$" matches the two-byte queue name "é" only if a dot matches one byte.
+	// State added in cluster level 2. The pattern "^..$" tests byte-wise matching, because the queue name "é" is one character but two
+	// bytes.
 	`PUT /vhosts/@-streams {"default_queue_type":"stream"}`,
 	`PUT /queues/@-streams/default {"durable":true}`,
 	`PUT /policies/@/bytes {"pattern":"^..$","apply-to":"queues","definition":{"max-length":1,"delivery-count-semantics":"4.2"}}`,
@@ -77,7 +78,7 @@ const (
 	level1Headers = 1024 // the maximum number of headers per message at cluster level 1
 )
 
-// write creates the virtual host on a node that runs b.
+// write creates the virtual host. b is the build running on the node.
 func (f features) write(b build) {
 	f.writeRestored(b)
 	for queue := range strings.FieldsSeq(plainQueues) {
@@ -122,7 +123,7 @@ func (f features) write(b build) {
 
 const ownedBytes = 4321
 
-// writeRestored creates the virtual host from a backup, to cover the log commands and state that only a restore writes.
+// writeRestored creates the virtual host from a backup. Some log commands and some state are written only by a restore.
 func (f features) writeRestored(b build) {
 	f.api(`PUT /vhosts/@ {}`)
 	f.api(`PUT /queues/@/restored {"durable":true}`)
@@ -134,7 +135,7 @@ func (f features) writeRestored(b build) {
 	b.ctl(f.t, f.node, "restore", file)
 }
 
-// writeTransactions commits one transaction across three queues, and leaves another uncommitted.
+// writeTransactions commits one transaction across three queues. It leaves a second transaction uncommitted.
 func (f features) writeTransactions(c client) {
 	ch, err := c.conn.Channel()
 	check(f.t, err)
@@ -158,7 +159,7 @@ func (f features) awaitLength(queue string, want float64) {
 	})
 }
 
-// awaitLinks waits for the links that are not paused, including the federation link's upstream binding.
+// awaitLinks waits until all unpaused shovels and federation links are running. It also waits for the federation link's upstream binding.
 func (f features) awaitLinks() {
 	eventually(f.t, func() error {
 		links := list(f.api("GET /warren/links/@"))
@@ -176,7 +177,7 @@ func (f features) awaitLinks() {
 
 // verify checks and consumes everything that write stored.
 func (f features) verify() {
-	// A backup has no deduplication windows, message owners, wills or unfinished QoS 2 exchanges.
+	// Check the state that backups omit: deduplication windows, message owners, MQTT wills and unfinished QoS 2 handshakes.
 	c := f.connect()
 	c.publish("", "unique", message(0))
 	c.publish("", "by-policy", message(0))
@@ -192,7 +193,7 @@ func (f features) verify() {
 	f.verifyContents()
 }
 
-// verifyRestored is verify for a cluster that was restored from a backup, which pauses all links.
+// verifyRestored is like verify, but for a cluster restored from a backup. A restore pauses all shovels and federation links.
 func (f features) verifyRestored() {
 	f.api("PUT /shovels/vhost/@/running/resume")
 	f.api("PUT /federation-upstreams/@/running/resume")

@@ -12,12 +12,12 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// fixture is a set of durable objects, one of every kind. The string is the prefix of their names.
+// fixture is a set of durable objects, one of every kind. Its string value is the prefix of the object names.
 type fixture string
 
 func (f fixture) name(suffix string) string { return string(f) + "-" + suffix }
 
-// definitions are API requests. In them, @ stands for the fixture's prefix.
+// definitions lists HTTP API requests. "@" is a placeholder for the fixture's prefix.
 var definitions = []string{
 	`PUT /vhosts/@-vhost {"description":"a vhost","tags":"x,y","default_queue_type":"quorum"}`,
 	`PUT /vhost-limits/@-vhost/max-queues {"value":50}`,
@@ -62,8 +62,8 @@ var definitions = []string{
 // largeBody spans many frames.
 var largeBody = bytes.Repeat([]byte("0123456789abcdef"), 40_000)
 
-// write creates the objects. Each quorum and classic queue is left with one acknowledged message,
-// one that was requeued, one that the returned client still holds, and two never delivered.
+// write creates the objects. Each quorum and classic queue gets five messages. One is acknowledged, one is requeued, one stays
+// unacknowledged on the returned client, and two are never delivered.
 func (f fixture) write(t *testing.T, n *cluster.Node) client {
 	for _, line := range definitions {
 		parts := strings.SplitN(strings.ReplaceAll(line, "@", string(f)), " ", 3)
@@ -94,7 +94,7 @@ func (f fixture) write(t *testing.T, n *cluster.Node) client {
 	return c
 }
 
-// message has every property and every common header type. Its body is i.
+// message returns a message with every property and every common header type. The body is the number i.
 func message(i int) amqp.Publishing {
 	return amqp.Publishing{
 		Headers: amqp.Table{

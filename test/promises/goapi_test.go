@@ -12,15 +12,15 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// levelChange matches the two constants whose purpose is to change with every new level.
+// levelChange matches changes to level.Known and level.Trial. These constants are meant to change with every new cluster level.
 var levelChange = regexp.MustCompile(`(?m)^- \./broker/level\.(Known|Trial): value changed from \d+ to \d+\n?`)
 
 func TestReleasedGoAPIIsCompatible(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		apidiff := runIn(t, filepath.Join(current.source, "tools"), "go", "tool", "-n", "apidiff")
 		for _, dir := range released.goAPI {
-			// The go test cache does not see files that a child process reads. Listing the
-			// directories makes a change to any of their files invalidate a cached result.
+			// The `go test` cache does not track files read by a child process. List the directories here, so that any file change
+			// invalidates the cached result.
 			check(t, filepath.WalkDir(filepath.Join(current.source, dir), func(_ string, _ fs.DirEntry, err error) error { return err }))
 			// With -m, apidiff loads all packages below a directory at once, and ignores the internal ones.
 			export := filepath.Join(t.TempDir(), "export")
@@ -37,12 +37,12 @@ func TestReleasedGoAPIIsCompatible(t *testing.T) {
 	})
 }
 
-// runIn returns the standard output of a command that must succeed.
+// runIn runs a command in dir and returns its standard output. The command must succeed.
 func runIn(t *testing.T, dir string, argv ...string) string {
 	t.Helper()
 	var stderr strings.Builder
 	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
-	// Use the same settings as for building the binaries, so that the build cache already has the packages.
+	// Use the same build settings as the binaries, to reuse the packages in the build cache.
 	cmd.Dir, cmd.Stderr, cmd.Env = dir, &stderr, append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS="+os.Getenv("GOFLAGS")+" -trimpath")
 	out, err := cmd.Output()
 	if err != nil {

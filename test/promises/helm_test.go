@@ -21,8 +21,8 @@ var (
 	valueUse  = regexp.MustCompile(`\.Values\.([\w.]+)`)
 )
 
-// helmValues returns the keys of values.yaml and the values that templates read. The latter include
-// deprecated names that values.yaml no longer shows. It understands block and single-line flow mappings.
+// helmValues returns the names of all Helm values, from both values.yaml and the templates. The templates also read deprecated names that
+// are no longer in values.yaml. The YAML parsing handles block mappings and single-line flow mappings.
 func helmValues(t *testing.T, b build) names {
 	chart := filepath.Join(b.source, "deploy", "helm", "warren")
 	values, err := os.ReadFile(filepath.Join(chart, "values.yaml"))

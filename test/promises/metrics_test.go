@@ -16,7 +16,7 @@ var (
 	labelName   = regexp.MustCompile(`[{,](\w+)="`)
 )
 
-// metricFamilies returns the values of the family parameter of /metrics/detailed. No endpoint lists them.
+// metricFamilies returns the valid values for the "family" parameter of /metrics/detailed. No endpoint lists these values.
 func metricFamilies(t *testing.T, b build) (families []string) {
 	source, err := os.ReadFile(filepath.Join(b.source, "broker", "metrics", "objects.go"))
 	check(t, err)
@@ -42,11 +42,11 @@ func (s sample) metrics(t *testing.T, families []string) names {
 	return found
 }
 
-// metricLiteral matches a name where a metric is emitted, and in the table of deprecated names.
+// metricLiteral matches a metric name in Go source: either in a call that emits the metric, or in the table of deprecated names.
 var metricLiteral = regexp.MustCompile(`(?:\.(?:Gauge|Counter|Histogram)\(|"warren_\w+": +)"(\w+)"`)
 
-// A healthy single node does not export every metric: some need followers, snapshots or faults.
-// So every metric name in the release's sources must also occur in the current binary.
+// A healthy single node does not export every metric, because some metrics need followers, snapshots or faults. This test therefore
+// searches the current binary for every metric name in the release's source code.
 func TestReleasedConditionalMetricsExist(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		binary, err := os.ReadFile(current.binary)

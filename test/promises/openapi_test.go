@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// openAPI is a decoded OpenAPI document. A node generates it from its router and response types.
+// openAPI is a decoded OpenAPI document. A node generates the document from its router and response types.
 type openAPI map[string]any
 
 func object(value any) map[string]any {
@@ -62,7 +62,7 @@ func (doc openAPI) addContent(found names, path string, body any) {
 	}
 }
 
-// addSchema adds fields by their path, because the names of schemas are not part of the API.
+// addSchema adds a schema's fields to found. It identifies fields by JSON path, because schema names are not part of the API.
 func (doc openAPI) addSchema(found names, path string, value any, enclosing []string) {
 	if ref, ok := object(value)["$ref"].(string); ok {
 		if slices.Contains(enclosing, ref) {

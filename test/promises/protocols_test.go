@@ -32,7 +32,7 @@ func (f features) receiveAMQP10(session *amqp10.Session) (*amqp10.Receiver, *amq
 	return receiver, m
 }
 
-// writeAMQP10 stores a message that AMQP 0-9-1 cannot express, and modifies it.
+// writeAMQP10 publishes a message with no AMQP 0-9-1 equivalent. It then settles the message with the "modified" outcome.
 func (f features) writeAMQP10() {
 	ctx := within(f.t, patience)
 	conn, session := f.amqp10Session()
@@ -42,7 +42,7 @@ func (f features) writeAMQP10() {
 	check(f.t, sender.Send(ctx, &amqp10.Message{Value: uint64(7), Footer: amqp10.Annotations{"x-footer": "kept"}}, nil))
 	receiver, m := f.receiveAMQP10(session)
 	check(f.t, receiver.ModifyMessage(ctx, m, &amqp10.ModifyMessageOptions{DeliveryFailed: true, Annotations: amqp10.Annotations{"x-reason": "retry"}}))
-	receiver, m = f.receiveAMQP10(session) // the redelivery shows that the modified outcome has been applied
+	receiver, m = f.receiveAMQP10(session) // the redelivery proves that the "modified" outcome was applied
 	check(f.t, receiver.ReleaseMessage(ctx, m))
 }
 
@@ -86,14 +86,14 @@ func (f features) expectPublish(c *mqttclient.Client, want string) mqttclient.Pa
 	return got
 }
 
-// subscribeOffline leaves a persistent session that subscribes to the topics below its name.
+// subscribeOffline creates a persistent session, subscribes to all topics under the given name, and disconnects.
 func (f features) subscribeOffline(name string) {
 	c := f.mqtt(mqttclient.Persistent(name), "CONNACK")
 	f.roundTrip(c, mqttclient.Subscribe(name+"/#", 1), "SUBACK #1 0x01")
 	c.Close()
 }
 
-// writeMQTTSession leaves an offline session with one queued message, which is also retained.
+// writeMQTTSession creates an offline session with one queued message. That message is also a retained message.
 func (f features) writeMQTTSession(name string) {
 	f.subscribeOffline(name)
 	p := mqttclient.Publish(1, name+"/old", "stored", 1)
@@ -103,7 +103,7 @@ func (f features) writeMQTTSession(name string) {
 	c.Close()
 }
 
-// writeMQTT also leaves a delayed will and an unfinished QoS 2 exchange.
+// writeMQTT is like writeMQTTSession, but also creates a delayed Will Message and an unfinished QoS 2 handshake.
 func (f features) writeMQTT() {
 	f.writeMQTTSession("offline")
 	f.subscribeOffline("observer")
@@ -115,7 +115,7 @@ func (f features) writeMQTT() {
 	f.mqtt(lost, "CONNACK").Close()
 }
 
-// verifyMQTTPublisher checks that a resent QoS 2 message is not stored again, and that the will is still pending.
+// verifyMQTTPublisher checks that a resent QoS 2 message is not stored again. The Will Message must still be pending.
 func (f features) verifyMQTTPublisher() {
 	c := f.mqtt(mqttclient.Persistent("publisher"), "CONNACK present")
 	again := mqttclient.Publish(9, "observer/once", "9", 2)

@@ -14,7 +14,7 @@ import (
 
 type release struct {
 	commit string   // the full hash
-	level  uint64   // the highest cluster level that it supports
+	level  uint64   // highest cluster level supported by the release
 	goAPI  []string // the directories whose importable packages must stay compatible
 }
 
@@ -30,7 +30,7 @@ type build struct {
 	release // zero for the current build
 
 	binary string // the warren executable, which also runs the warrenctl commands
-	source string // the root of its source tree
+	source string // root of the build's source tree
 }
 
 // eachRelease runs test once per release, as a subtest named after the commit.
@@ -38,7 +38,7 @@ func eachRelease(t *testing.T, test func(t *testing.T, released, current build))
 	someReleases(t, func(release) bool { return true }, test)
 }
 
-// someReleases is eachRelease for a test that does not apply to every release.
+// someReleases is like eachRelease, but skips a release if applies() returns false.
 func someReleases(t *testing.T, applies func(release) bool, test func(t *testing.T, released, current build)) {
 	t.Parallel()
 	root, err := cluster.Root()
@@ -61,7 +61,7 @@ func someReleases(t *testing.T, applies func(release) bool, test func(t *testing
 // building keeps parallel tests from building the same release.
 var building sync.Mutex
 
-// buildRelease builds a commit of the repository at root, unless it is already cached.
+// buildRelease builds the given commit or returns a cached build. root is the repository's directory.
 func buildRelease(root, commit string) (build, error) {
 	building.Lock()
 	defer building.Unlock()
@@ -78,7 +78,7 @@ func buildRelease(root, commit string) (build, error) {
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return build{}, err
 	}
-	// Build elsewhere and rename, so that an interrupted run leaves no partial cache entry.
+	// Build in a temporary directory and then rename it, so that an interrupted build leaves no partial cache entry.
 	work, err := os.MkdirTemp(cache, "_building-")
 	if err != nil {
 		return build{}, err
@@ -89,7 +89,7 @@ func buildRelease(root, commit string) (build, error) {
 		return build{}, fmt.Errorf("build release %s: %w\n%s", commit[:7], err, out)
 	}
 	if err := os.Rename(work, dir); err != nil {
-		if _, missing := os.Stat(b.binary); missing != nil { // if the binary exists, a concurrent run cached it first, which is fine
+		if _, missing := os.Stat(b.binary); missing != nil { // not an error if a concurrent test has already cached the binary
 			return build{}, fmt.Errorf("cache release %s (remove %s and retry): %w", commit[:7], dir, err)
 		}
 	}

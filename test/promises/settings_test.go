@@ -15,8 +15,8 @@ var (
 	variableName = regexp.MustCompile(`\b(?:WARREN|RABBITMQ)_[A-Z0-9_]+\b`)
 )
 
-// The test takes setting and variable names from the release's settings reference, and sets all of them for each build. A build reads a
-// name if `config show` reports that name as the source of a value, valid or not.
+// The test takes the names of all settings and variables from the release's reference documentation, and sets them for each build. A name
+// counts as supported if `config show` reports it as the source of a value. The value need not be valid.
 func TestReleasedSettingsAndVariablesAreRead(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		reference := released.run(t, "warren", nil, "config", "reference").stdout
@@ -31,9 +31,9 @@ func TestReleasedSettingsAndVariablesAreRead(t *testing.T) {
 		for _, v := range slices.Clone(variables) {
 			variables = append(variables, v+"_FILE")
 		}
-		// Skip the variables that select configuration files. A bad path would fail the command before it reports other names.
+		// Skip the variables that select configuration files. With a bad path, the command would fail before reporting the other names.
 		variables = slices.DeleteFunc(variables, func(v string) bool { return strings.Contains(v, "_CONFIG") && !strings.Contains(v, "DECODER") })
-		// Skip this variable, which the reference mentions only as an example of an ignored one.
+		// Skip this variable. The documentation mentions it only as an example of an ignored variable.
 		variables = slices.DeleteFunc(variables, func(v string) bool { return v == "RABBITMQ_SERVICE_HOST" })
 
 		keys, variables = slices.Compact(slices.Sorted(slices.Values(keys))), slices.Compact(slices.Sorted(slices.Values(variables)))
@@ -91,10 +91,11 @@ func (b build) readSettings(t *testing.T, keys, variables []string) names {
 // probeValue is long enough for a cluster secret. It does not matter that most settings reject it.
 const probeValue = "probe-probe-probe-probe-probe-probe"
 
-// probeValues are tried in turn to find a valid value, because `config show` omits invalid settings of a disabled plugin.
+// probeValues are tried in turn until one is valid. A valid value is needed, because `config show` omits invalid settings of a disabled
+// plugin.
 var probeValues = []string{probeValue, "true", "5", "20000", "amqp_1_0", "quorum", "distinguished_name", "dns", "verify_peer", "binary"}
 
-// valueFor returns value, or a valid substitute for the settings that would ignore an invalid value with only a warning.
+// valueFor returns the probe value for a setting. A few settings ignore an invalid value and only warn, so they get a valid value instead.
 func valueFor(name, value string) string {
 	switch {
 	case strings.HasSuffix(name, ".versions.1"):
@@ -109,9 +110,9 @@ func valueFor(name, value string) string {
 
 var sourceName = regexp.MustCompile(`probe\.conf:\d+|` + variableName.String())
 
-// probe finds the candidate names that a build reads, and adds them to the set. The show callback runs the build with the candidates set,
-// and returns its output and the label that each candidate would have there. One name can hide another, by overriding it as an alias or by
-// causing an error. So probe retries the unseen names, in halves if needed.
+// probe adds the candidate names supported by a build to the set `read`. show() runs the build with the given names configured. It returns
+// each name's expected label and the actual output. One name can hide another: an alias may override it, or an error may come first. probe
+// therefore retries the unseen names, and bisects the list if necessary.
 func probe(read names, candidates []string, show func([]string) (sources []string, out output)) {
 	if len(candidates) == 0 {
 		return

@@ -21,7 +21,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// patience bounds each wait for something that should happen promptly.
+// patience is the timeout for events that should happen promptly.
 const patience = 30 * time.Second
 
 func check(t *testing.T, err error) {
@@ -37,7 +37,7 @@ func within(t *testing.T, limit time.Duration) context.Context {
 	return ctx
 }
 
-// eventually retries try until it succeeds, and fails the test with its last error otherwise.
+// eventually calls try() until it succeeds. On timeout, the test fails with the last error.
 func eventually(t *testing.T, try func() error) {
 	t.Helper()
 	deadline := time.Now().Add(patience)
@@ -56,7 +56,7 @@ func eventually(t *testing.T, try func() error) {
 // names is a set of public names, such as "GET /api/queues: [].name".
 type names map[string]bool
 
-// missing returns an error that lists the names that current lacks.
+// missing returns an error listing the released names that are not in current.
 func (released names) missing(current names) error {
 	lost := slices.DeleteFunc(slices.Sorted(maps.Keys(released)), func(name string) bool { return current[name] })
 	if len(lost) == 0 {
@@ -65,7 +65,7 @@ func (released names) missing(current names) error {
 	return fmt.Errorf("%d of %d released names are missing from the current build:\n\t%s", len(lost), len(released), strings.Join(lost, "\n\t"))
 }
 
-// require fails unless n contains the sample names. This catches test code that silently stops finding names.
+// require fails the test unless n contains the sample names. It guards against a broken test that finds no names.
 func (n names) require(t *testing.T, samples ...string) {
 	t.Helper()
 	for _, name := range samples {
@@ -97,7 +97,7 @@ type output struct {
 	code           int
 }
 
-// run executes the build under a program name, with only the given environment.
+// run executes b's binary with program as argv[0]. env is the complete environment.
 func (b build) run(t *testing.T, program string, env []string, args ...string) output {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -122,10 +122,10 @@ func (b build) ctl(t *testing.T, n *cluster.Node, args ...string) {
 	}
 }
 
-// newCluster prepares nodes that run b. It does not start them.
+// newCluster creates a cluster of build b, but does not start it.
 func newCluster(t *testing.T, b build, o cluster.Options) *cluster.Warren {
 	if o.Size == 1 {
-		o.Args = append(slices.Clip(o.Args), "--seeds", "") // no seeds, or a new node would first search for peers for 5 s
+		o.Args = append(slices.Clip(o.Args), "--seeds", "") // with seeds, a new node would first search for peers for 5 s
 	}
 	w, err := cluster.New(o)
 	check(t, err)
@@ -159,7 +159,7 @@ func request(t *testing.T, addr, method, path, body string) (int, []byte) {
 	return resp.StatusCode, answer
 }
 
-// call sends an API request that must succeed and returns the decoded response, if any.
+// call sends an API request and returns the decoded response, if any. The request must succeed.
 func call(t *testing.T, n *cluster.Node, method, path, body string) (response any) {
 	t.Helper()
 	code, answer := request(t, n.HTTP, method, "/api"+path, body)

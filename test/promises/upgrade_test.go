@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
-// Three nodes move to the current build one at a time while clients publish with confirms and
-// consume. One node also returns to the release before the upgrade is complete.
+// Three nodes are upgraded one at a time, while clients consume and publish with confirms. One node is also rolled back before the upgrade
+// is complete.
 func TestRollingUpgradeFromRelease(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		ctx := within(t, 4*time.Minute)
@@ -35,7 +35,7 @@ func TestRollingUpgradeFromRelease(t *testing.T) {
 			n := u.Nodes[step.node]
 			t.Logf("restarting %s as %s", n.Name, step.to.binary)
 			check(t, n.Stop(ctx))
-			u.awaitConfirms(ctx) // the two others form the majority, whichever builds they run
+			u.awaitConfirms(ctx) // the other two nodes must form a majority, even with different builds
 			n.Become(step.to.binary)
 			check(t, n.Start())
 			check(t, n.AwaitReady(ctx))
@@ -70,7 +70,7 @@ type upgrade struct {
 	queues  []string          // declared by changeDefinitions
 }
 
-// startLoad runs a publisher at each node and a consumer of its queue at the next node.
+// startLoad runs a publisher on each node. Each publisher's queue has a consumer on the next node.
 func (u *upgrade) startLoad(ctx context.Context) (stopPublishing func()) {
 	publishing, endPublishing := context.WithCancel(ctx)
 	consuming, endConsuming := context.WithCancel(ctx)
@@ -115,8 +115,8 @@ func (u *upgrade) awaitConfirms(ctx context.Context) {
 	}
 }
 
-// changeDefinitions creates and deletes definitions through every node, and checks right away that
-// every node has each change. The queues keep their messages until the upgrade is complete.
+// changeDefinitions creates and deletes definitions through every node. Each change must be visible on all nodes immediately. The queues
+// keep their messages until the upgrade is complete.
 func (u *upgrade) changeDefinitions() {
 	t := u.t
 	var clients []client
@@ -161,7 +161,7 @@ func (u *upgrade) expectEverywhere(path string, want int) {
 	}
 }
 
-// replicasAgree compares the digests of all replicas, which were written by both builds.
+// replicasAgree compares the digests of all replicas. By now, both builds have written to the replicas.
 func (u *upgrade) replicasAgree(ctx context.Context) error {
 	var all []string
 	for _, n := range u.Nodes {

@@ -16,15 +16,14 @@ const (
 	backlogBody     = 1 << 10
 	backlogSmall    = 30_000    // messages in a baseline run
 	backlogRSS      = 300 << 20 // allowed RSS growth of each node over its idle RSS, in bytes
-	backlogDisk     = 1.2       // disk use of each node, as a multiple of the payload
-	backlogSlack    = 256 << 20 // allowance for preallocated segments in the short form, whose backlog is small
+	backlogDisk     = 1.2       // allowed disk use per node, as a multiple of the payload
+	backlogSlack    = 256 << 20 // extra disk space for preallocated segments, which dominate a -short run's small backlog
 	backlogDrain    = 0.8       // minimum fraction of the baseline drain rate
 	backlogStart    = 10 * time.Second
-	backlogRounds   = 8 // number of drain rounds in the proof's short form
+	backlogRounds   = 8 // number of drain rounds in a -short run
 )
 
-// backlog fills one queue that has no consumers, then drains it in order. The -n flag sets the number of messages, in
-// millions.
+// backlog fills a queue without consumers and then drains the queue in order. The -n flag sets the number of messages, in millions.
 func backlog(ctx context.Context, r *run) error {
 	count := r.size(backlogMessages, backlogShort, 1_000_000)
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
@@ -65,8 +64,8 @@ type backlogRun struct {
 	w *cluster.Warren
 }
 
-// drains compares the drain rate with baselines from right before and after, because the machine's speed can vary. The
-// short form averages several rounds, because each takes only seconds.
+// drains compares the backlog's drain rate with a baseline. The baseline is measured right before and right after, because the machine's
+// speed can vary. In a -short run, one round takes only seconds, so drains averages several rounds.
 func (b *backlogRun) drains(ctx context.Context, r *run, count int, before []float64) error {
 	rounds := 1
 	if r.short {
@@ -114,7 +113,7 @@ func (b *backlogRun) baselineRates(ctx context.Context) (rates []float64, err er
 	return rates, nil
 }
 
-// holds checks the memory and disk that the backlog uses on each node.
+// holds checks the backlog's memory and disk use on each node.
 func (b *backlogRun) holds(r *run, idle, before []int64, count int) error {
 	memory, err := eachNode(b.w, rss)
 	if err != nil {

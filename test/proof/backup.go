@@ -25,15 +25,15 @@ import (
 
 const (
 	backupMessageBytes = 16 << 10
-	// The targets are reported, not enforced, because both depend on the machine.
+	// Missing a target does not fail the proof, because the results depend on the machine.
 	backupSpeedTarget  = 0.5   // fraction of the disk's sequential speed
 	backupMemoryTarget = 200e6 // bytes, for each process
 )
 
-// backedUpQueues are the queues that hold the data, with their types.
+// backedUpQueues lists the name and type of each queue that holds test data.
 var backedUpQueues = [][2]string{{"classic", "classic"}, {"quorum.1", "quorum"}, {"quorum.2", "quorum"}, {"stream", "stream"}}
 
-// backupAndRestore backs up a cluster under load, restores it into another one under load, and compares the two.
+// backupAndRestore backs up one cluster, restores the backup into a second cluster, and compares the two. Both clusters are under load.
 func backupAndRestore(ctx context.Context, r *run) (err error) {
 	size := int64(r.size(5, 1, 1)) * 1e9
 	if r.short {
@@ -49,7 +49,7 @@ func backupAndRestore(ctx context.Context, r *run) (err error) {
 		return err
 	}
 	r.printf("disk: %.0f MB/s for a sequential write and fsync; all nodes and the backup file share it", b.diskSpeed/1e6)
-	// The source is removed before the target starts, so the disk holds the file and only one cluster.
+	// To save disk space, remove the source cluster before starting the target cluster.
 	if err := withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error { return b.source(ctx, w) }); err != nil {
 		return err
 	}
@@ -78,8 +78,8 @@ func (b *backupProof) source(ctx context.Context, w *cluster.Warren) error {
 }
 
 func (b *backupProof) target(ctx context.Context, w *cluster.Warren) error {
-	// The load has already used the target cluster, so the restore reports the default user as a conflict: the user's
-	// password salt differs from the one in the backup.
+	// The restore needs --overwrite. The load has already used the target cluster, so its default user counts as a conflict: that user's
+	// password salt differs from the backup's.
 	if err := b.measure(ctx, w, "restore", len(w.Nodes), "--overwrite"); err != nil {
 		return err
 	}
@@ -118,8 +118,7 @@ func (b *backupProof) target(ctx context.Context, w *cluster.Warren) error {
 	return nil
 }
 
-// measure runs warrenctl backup or restore while clients publish and consume. copies is how many times the command
-// writes the data.
+// measure runs warrenctl backup or restore while clients publish and consume. copies is the number of data copies that the command writes.
 func (b *backupProof) measure(ctx context.Context, w *cluster.Warren, command string, copies int, flags ...string) error {
 	program, err := cluster.Binary()
 	if err != nil {
@@ -155,7 +154,7 @@ func startBackupLoad(ctx context.Context, w *cluster.Warren, queue string) (stop
 	if err := declare(ctx, w.Nodes[1], queue); err != nil {
 		return nil, err
 	}
-	// Each round's consumer leaves prefetched messages unacknowledged, so they come back marked redelivered.
+	// The consumer does not acknowledge the prefetched messages left at the end of a round. They are redelivered in the next round.
 	p := &pump{queue: queue, size: 1024, window: round}
 	p.changes = func() int { return int(p.next) }
 	if err := p.fill(ctx, w.Nodes[1], backlog); err != nil {
@@ -188,7 +187,7 @@ func startBackupLoad(ctx context.Context, w *cluster.Warren, queue string) (stop
 	}, nil
 }
 
-// runWatchingMemory runs cmd, and returns each node's peak memory growth and the command's peak memory, in MB.
+// runWatchingMemory runs cmd. It returns each node's peak memory growth and the command's peak memory, in MB.
 func runWatchingMemory(w *cluster.Warren, cmd *exec.Cmd) (nodes []int64, tool int64, err error) {
 	before, err := eachNode(w, (*cluster.Node).OwnMemory)
 	if err != nil {
@@ -260,8 +259,8 @@ type queueDigest struct {
 	hash     uint64
 }
 
-// digest hashes all fields of each queue's messages. It also requires them to be consecutive and intact, which shows
-// that a queue under load was captured at one point in time.
+// digest hashes all fields of each queue's messages. The messages must be intact and consecutively numbered. This shows that the backup
+// captured a busy queue at a single point in time.
 func (b *backupProof) digest(file io.Reader) (map[string]queueDigest, error) {
 	r, err := backup.NewReader(file)
 	if err != nil {

@@ -13,15 +13,15 @@ import (
 	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
-// startLimit is how long a cluster may take from the first process to serving.
+// startLimit is the time allowed from the start of the first node until the cluster serves clients.
 const startLimit = 30 * time.Second
 
-// withCluster calls do with a new cluster, and fails if a node has panicked.
+// withCluster starts a new cluster and passes it to do(). It returns an error if a node has panicked.
 func withCluster(ctx context.Context, r *run, o cluster.Options, do func(*cluster.Warren) error) error {
 	return withDisks(ctx, r, o, nil, func(w *cluster.Warren, _ []*disk) error { return do(w) })
 }
 
-// withDisks is like withCluster, but gives the first nodes their own file systems of these sizes.
+// withDisks is like withCluster, but gives node i a separate file system of size sizes[i]. Any further nodes use the default file system.
 func withDisks(ctx context.Context, r *run, o cluster.Options, sizes []string, do func(*cluster.Warren, []*disk) error) (err error) {
 	w, err := cluster.New(o)
 	if err != nil {
@@ -64,12 +64,12 @@ func panicked(nodes []*cluster.Node) error {
 	return nil
 }
 
-// onChannel calls do with a channel whose connection has the shortest heartbeat.
+// onChannel is like withChannel, but uses the shortest heartbeat interval.
 func onChannel(ctx context.Context, addr string, do func(*amqp.Channel) error) error {
 	return withChannel(ctx, addr, time.Second, do)
 }
 
-// withChannel calls do with a channel on a new connection. It drops the connection afterward, or when ctx ends.
+// withChannel opens a connection and a channel, and passes the channel to do(). It drops the connection when do() returns or ctx ends.
 func withChannel(ctx context.Context, addr string, heartbeat time.Duration, do func(*amqp.Channel) error) error {
 	c, ch, err := openChannel(ctx, addr, heartbeat)
 	if err != nil {
@@ -128,10 +128,10 @@ func ready(ctx context.Context, n *cluster.Node, queue string) (count int, err e
 	return count, err
 }
 
-// emptyLimit is how long consumers may take to empty a queue after the publishers have stopped.
+// emptyLimit is the time allowed to empty a queue after the publishers have stopped.
 const emptyLimit = 10 * time.Second
 
-// empty waits until a node reports no ready messages. The last messages can arrive after their publisher has
+// empty waits until a node reports no ready messages in a queue. It polls, because the last messages can arrive after the publisher has
 // disconnected.
 func empty(ctx context.Context, n *cluster.Node, queue string) error {
 	for deadline := time.Now().Add(emptyLimit); ; time.Sleep(100 * time.Millisecond) {

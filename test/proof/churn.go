@@ -15,16 +15,16 @@ const (
 	churnBody         = 16 << 10
 	churnWindow       = 1_000 // messages in flight
 	churnGiB          = 100   // total payload, unless churnTime ends the run first
-	churnShort        = 2     // total payload in the proof's short form, in GiB
+	churnShort        = 2     // total payload of a -short run, in GiB
 	churnTime         = time.Hour
-	churnChunk        = 1 << 30           // payload bytes between checks of the clock
+	churnChunk        = 1 << 30           // payload bytes sent between checks of the time limit
 	churnSlack        = int64(256) << 20  // disk allowance per node, on top of twice the live bytes
 	churnSamplePeriod = time.Second / 5   // sampling interval for disk use
 	churnOverhead     = 500 * churnWindow // 500 bytes of overhead per message in flight, counted as live bytes
 )
 
-// churn sends a large volume through a queue whose first message stays unacknowledged, and monitors disk usage. The -n flag
-// sets the volume in GiB.
+// churn monitors disk usage while a large volume of messages passes through a queue. The queue's first message stays unacknowledged
+// throughout. The -n flag sets the volume in GiB.
 func churn(ctx context.Context, r *run) error {
 	gib := r.size(churnGiB, churnShort, 1)
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
@@ -48,7 +48,7 @@ func churn(ctx context.Context, r *run) error {
 		if err != nil {
 			return err
 		}
-		p.ahead = make(chan struct{}, churnWindow) // keeps a slow consumer from raising the live bytes above the estimate
+		p.ahead = make(chan struct{}, churnWindow) // limits the backlog, so the live bytes stay within the estimate
 		disks := watchPeaks(ctx, w, churnSamplePeriod, (*cluster.Node).Disk)
 		begin := time.Now()
 		moved := int64(0)

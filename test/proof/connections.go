@@ -30,21 +30,21 @@ const (
 	idleClientsShort = 500
 	concurrentDials  = 64 // concurrent handshakes, except during the reconnect storm
 
-	plainBytes = 30 << 10 // broker memory per idle connection
+	plainBytes = 30 << 10 // allowed broker memory per idle connection
 	tlsBytes   = 60 << 10 // the same with TLS
 
 	stormLimit      = 30 * time.Second
 	stormFailures   = 100  // 1 in 100 attempts may fail
 	unauthenticated = 1000 // clients that never log in
-	// maxWaves limits how many waves of unauthenticated clients connect. The first wave grows structures that are then
-	// reused: goroutine descriptors, maps and the buffer of recent log lines. A real leak shows in every wave.
+	// maxWaves is the maximum number of rounds of unauthenticated connections. A real leak shows in every round. The first round also
+	// causes one-time growth of goroutine descriptors, maps and the buffer of recent log lines.
 	maxWaves      = 3
-	loginLimit    = 10 * time.Second // time limit for a normal login during a wave
+	loginLimit    = 10 * time.Second // time limit for a normal login while unauthenticated clients are connected
 	evictionLimit = 40 * time.Second // time limit for the broker to close all unauthenticated sockets
 )
 
-// connections measures the memory of idle clients and the duration of a reconnect storm, and checks that
-// unauthenticated clients leak no memory.
+// connections measures the broker's memory per idle client and the duration of a reconnect storm. It also checks that unauthenticated
+// clients cause no memory leak.
 func connections(ctx context.Context, r *run) error {
 	return withCluster(ctx, r, cluster.Options{Size: 1}, func(w *cluster.Warren) error {
 		n := w.Nodes[0]
@@ -74,8 +74,8 @@ func connections(ctx context.Context, r *run) error {
 	})
 }
 
-// measureConnections measures the memory per idle connection, then drops all connections and reconnects them at once. The limit
-// applies to live memory and to RSS. The short form ignores RSS, because noise dominates it with few clients.
+// measureConnections measures the memory per idle connection. It then drops all connections and reconnects them at once. The memory limit
+// applies to both live memory and RSS. A -short run ignores RSS, which is too noisy with few clients.
 func measureConnections(ctx context.Context, r *run, n *cluster.Node, d dialer, what string, size int, limit int64) error {
 	before, err := inUse(ctx, n)
 	resident, e := residentMemory(ctx, n)
@@ -93,7 +93,7 @@ func measureConnections(ctx context.Context, r *run, n *cluster.Node, d dialer, 
 	}
 	idleConns.leave()
 	begin := time.Now()
-	// Clients retry, because a handshake can time out when they all share one machine.
+	// Clients retry, because handshakes can time out with so many clients on one machine.
 	ctx, cancel := context.WithTimeout(ctx, stormLimit)
 	defer cancel()
 	again := d
@@ -223,7 +223,7 @@ func (d dialer) try(ctx context.Context) (net.Conn, error) {
 // idleConns is a set of idle connections.
 type idleConns []net.Conn
 
-// connectAll opens size connections with one channel each, and limits the concurrent handshakes.
+// connectAll opens the given number of connections, with one channel each. concurrency limits the handshakes in progress.
 func connectAll(ctx context.Context, d dialer, size, concurrency int) (idleConns, error) {
 	c := make(idleConns, size)
 	errs := make([]error, size)
@@ -294,7 +294,7 @@ func residentMemory(ctx context.Context, n *cluster.Node) (int64, error) {
 	return n.Resident()
 }
 
-// useTLS restarts the node with a TLS listener and returns its address.
+// useTLS restarts the node with a TLS listener and returns the listener's address.
 func useTLS(ctx context.Context, n *cluster.Node, dir string) (address string, err error) {
 	if address, err = ports.Address(); err != nil {
 		return "", err

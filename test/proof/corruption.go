@@ -33,11 +33,11 @@ const (
 type flipCase struct {
 	segment  segmentAge
 	follower bool // the node is a follower until after the bit has flipped
-	restart  bool // detect the corruption by restarting after kill -9, not by a delivery
+	restart  bool // a restart after kill -9 detects the corruption; otherwise a delivery does
 }
 
-// The proof's short form runs only the first case. No case expects a restart to detect a flip in a sealed segment, because a restart reads
-// only that segment's footer.
+// A -short run tests only the first case. No case combines a restart with a sealed segment. A restart reads only the footer of a sealed
+// segment, so it would not detect the flipped bit.
 var flipCases = []flipCase{
 	{segment: oldestSegment},
 	{segment: middleSegment},
@@ -74,12 +74,12 @@ func corruption(ctx context.Context, r *run) error {
 	return errors.Join(append(failed, err)...)
 }
 
-// checkBitFlip flips one bit in a segment of a node's log. No message may be lost or delivered corrupt, and the record must
-// be repaired without discarding the replica.
+// checkBitFlip flips one bit in a segment of a node's log. Every message must still be delivered intact. The node must repair the record
+// without discarding the replica.
 func checkBitFlip(ctx context.Context, r *run, d flipCase) error {
 	var o cluster.Options
 	if d.segment == openSegment {
-		o.Args = []string{"--log-cache", "4MiB"} // shrink the cache, or it would hold the whole segment and no read would reach the disk
+		o.Args = []string{"--log-cache", "4MiB"} // the default cache would hold the whole segment, so no read would reach the disk
 	}
 	return withCluster(ctx, r, o, func(w *cluster.Warren) error {
 		p := &pump{queue: "rotten", size: flipBody, window: 4000, deaths: 1}
@@ -117,8 +117,8 @@ func checkBitFlip(ctx context.Context, r *run, d flipCase) error {
 	})
 }
 
-// stored fills the queue and returns a caught-up node to corrupt. To get a follower, it puts the group's preferred leader in
-// maintenance mode. Once revived, that node becomes leader again and reads its own replica.
+// stored fills the queue and returns the node to corrupt, once that node has caught up. If follower is set, stored first puts the preferred
+// leader in maintenance mode and returns that node. After maintenance, the node becomes leader again and reads its own replica.
 func stored(ctx context.Context, w *cluster.Warren, p *pump, follower bool) (*cluster.Node, error) {
 	n := w.Nodes[0]
 	if err := declare(ctx, n, p.queue); err != nil { // n becomes the leader
@@ -145,7 +145,7 @@ func stored(ctx context.Context, w *cluster.Warren, p *pump, follower bool) (*cl
 	return n, nil
 }
 
-// unapplied describes a group whose replicas have different applied indexes, or returns "".
+// unapplied returns "" if each group's replicas have the same applied index. Otherwise it describes a mismatch.
 func unapplied(all []cluster.Status) string {
 	applied := map[uint64]uint64{}
 	for _, s := range all {
@@ -184,7 +184,7 @@ func triggerDetection(ctx context.Context, w *cluster.Warren, n *cluster.Node, p
 	return nil
 }
 
-// reported waits for a log line, and requires that the corresponding metric is nonzero.
+// reported waits for a log line and checks that the corresponding metric is nonzero.
 func reported(ctx context.Context, n *cluster.Node, mark int, words, family string) (line string, err error) {
 	if err := limited(ctx, rebuiltLimit, func(ctx context.Context) (err error) {
 		line, err = n.Log.Await(ctx, mark, words)

@@ -14,16 +14,16 @@ import (
 const (
 	redeclared      = 1_000_000
 	redeclaredShort = 5_000
-	redeclarers     = 192    // concurrent channels; more of them make larger Raft batches
+	redeclarers     = 192    // concurrent channels; higher concurrency gives larger Raft batches
 	warmUp          = 50_000 // queues that are declared before the baseline is measured
 	warmUpShort     = 250
 	warmBody        = 16 << 10
 	warmMessages    = 4000             // messages per group; more than the group's log retains
-	stablePeriod    = 15 * time.Second // longer than a group takes to become idle
-	stableChange    = 0.01             // memory and disk use are stable if they fall by at most this fraction between samples
+	stablePeriod    = 15 * time.Second // long enough for a group to become idle
+	stableChange    = 0.01             // largest relative drop in memory or disk use between samples that counts as stable
 	growth          = 1.05
 
-	// The short form skips most of the warm-up, so it allows this much extra growth.
+	// Extra growth allowed in a -short run, which skips most of the warm-up.
 	shortSlackHeap  = 24 << 20 // bytes of anonymous memory
 	shortSlackDisk  = 64 << 20 // bytes: two segments of the log
 	shortSlackFiles = 8
@@ -31,8 +31,8 @@ const (
 
 // churnDefinitions declares and deletes many replicated queues and checks for leaks. -n is in units of 100,000 queues.
 //
-// The baseline is measured after a warm-up, because some bounded structures grow once: recent log lines, the index of open
-// segments, and the Go runtime's tables. Memory is the RSS after warrenctl force_gc. The results for unused nodes are only
+// The baseline is measured after a warm-up, because some bounded structures grow once: recent log lines, the index of open segments, and
+// the Go runtime's tables. Memory is measured as the RSS after warrenctl force_gc. The measurements taken before the warm-up are only
 // informational.
 func churnDefinitions(ctx context.Context, r *run) error {
 	count, warm := redeclared, warmUp
@@ -48,7 +48,7 @@ func churnDefinitions(ctx context.Context, r *run) error {
 			return err
 		}
 		printFootprints(r, w, "unused", fresh)
-		if !r.short { // the short form has too few queues to fill the bounded structures
+		if !r.short { // a -short run has too few queues to fill the bounded structures
 			if err := use(ctx, w); err != nil {
 				return err
 			}
@@ -104,7 +104,7 @@ func use(ctx context.Context, w *cluster.Warren) error {
 	if err != nil {
 		return err
 	}
-	each := (len(s.Groups) + len(w.Nodes) - 1) / len(w.Nodes) // queues per node; they cover all groups, because each joins the node's emptiest group
+	each := (len(s.Groups) + len(w.Nodes) - 1) / len(w.Nodes) // enough queues per node to cover all groups: a new queue joins the node's emptiest group
 	for i, n := range w.Nodes {
 		for k := range each {
 			p := &pump{queue: fmt.Sprintf("used.%d.%d", i, k), size: warmBody, window: 2 * ackEvery}
@@ -129,7 +129,7 @@ func use(ctx context.Context, w *cluster.Warren) error {
 	return nil
 }
 
-// awaitStable waits until the nodes' memory and disk use are stable, and returns them.
+// awaitStable waits until the nodes' memory and disk use are stable. It returns the final measurements.
 func awaitStable(ctx context.Context, w *cluster.Warren) ([]footprint, error) {
 	ctx, cancel := context.WithTimeout(ctx, stableLimit)
 	defer cancel()
@@ -226,8 +226,8 @@ func unchanged(ctx context.Context, r *run, w *cluster.Warren, before []footprin
 	return err
 }
 
-// holds reports whether the footprint "now" is within the allowed growth over f. Anonymous memory is checked separately,
-// because evicted pages of the executable could mask its growth in the RSS.
+// holds reports whether the growth from f to `now` is within the limits. It checks anonymous memory separately from the RSS. In the RSS,
+// evicted pages of the executable could mask a growing heap.
 func (f footprint) holds(now footprint) bool {
 	return float64(max(now.rss, f.rss+now.anonymous-f.anonymous)) <= growth*float64(f.rss) &&
 		float64(now.disk) <= growth*float64(f.disk) &&

@@ -21,7 +21,7 @@ const (
 	dedupBatch      = 500 // new messages in flight for each publisher
 )
 
-// dedupRun is the state that the publishers of the dedup proof share.
+// dedupRun is the state shared by the publishers of the dedup proof.
 type dedupRun struct {
 	addrs           []string
 	share           int           // number of messages per publisher
@@ -29,9 +29,9 @@ type dedupRun struct {
 	confirmed, sent atomic.Int64
 }
 
-// dedup publishes numbered messages to a deduplicating queue while its leader is killed, and then counts the stored copies of
-// each message. The deduplication window covers all IDs, so any message may be resent. The proof avoids the test/chaos
-// workload, whose history would take gigabytes for a million messages.
+// dedup publishes numbered messages to a deduplicating queue and kills the queue's leader meanwhile. It then counts the stored copies of
+// each message. The deduplication window covers all IDs, so any message may be resent. The proof does not use the test/chaos workload,
+// because a history of a million messages would take gigabytes.
 func dedup(ctx context.Context, r *run) error {
 	total := r.size(1_000_000, 50_000, 1_000_000)
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
@@ -73,8 +73,8 @@ func dedup(ctx context.Context, r *run) error {
 	})
 }
 
-// publish sends one publisher's messages in batches. It resends a batch through the next node if a confirm is missing, and
-// treats the confirms of one batch in ten as missing. Each batch also resends some old messages.
+// publish sends one publisher's messages in batches. If a confirm is missing, it resends the batch through the next node. It also resends 1
+// in 10 batches as if the confirms were lost. Each batch includes some old messages too.
 func (d *dedupRun) publish(ctx context.Context, publisher int) error {
 	began, first, done := time.Now(), publisher*d.share, 0
 	return roam(ctx, d.addrs, publisher, func(ch *amqp.Channel) error {
@@ -114,7 +114,7 @@ func (d *dedupRun) publish(ctx context.Context, publisher int) error {
 	})
 }
 
-// roam calls the callback with a channel on each node in turn, until the callback succeeds or ctx ends.
+// roam runs the callback against each node in turn, until the callback succeeds or ctx ends. Each attempt gets a new channel.
 func roam(ctx context.Context, addrs []string, first int, use func(*amqp.Channel) error) error {
 	return wait.Poll(ctx, 50*time.Millisecond, func() error {
 		first++
@@ -122,7 +122,7 @@ func roam(ctx context.Context, addrs []string, first int, use func(*amqp.Channel
 	})
 }
 
-// consumeAll consumes a queue of a healthy cluster until it has been empty for two seconds in a row.
+// consumeAll consumes from a queue until the queue has been empty for 2 seconds. The cluster must be healthy.
 func consumeAll(ctx context.Context, n *cluster.Node, queue string, each func(amqp.Delivery)) error {
 	return withChannel(ctx, n.AMQP, patientHeartbeat, func(ch *amqp.Channel) error {
 		if err := ch.Qos(2000, 0, false); err != nil {
@@ -148,13 +148,13 @@ func consumeAll(ctx context.Context, n *cluster.Node, queue string, each func(am
 	})
 }
 
-// numbered returns a persistent message whose body and message ID are its number.
+// numbered returns a persistent message with n as both its body and its message ID.
 func numbered(n int) amqp.Publishing {
 	id := strconv.Itoa(n)
 	return amqp.Publishing{DeliveryMode: amqp.Persistent, MessageId: id, Body: []byte(id)}
 }
 
-// numberOf returns the number of a numbered message, or -1 for any other message.
+// numberOf returns the number of a message built by numbered(). It returns -1 for any other message.
 func numberOf(d amqp.Delivery) int {
 	n, err := strconv.Atoi(string(d.Body))
 	if err != nil || d.MessageId != string(d.Body) {

@@ -14,10 +14,10 @@ import (
 
 const (
 	smallDisk      = "700M"
-	shortFree      = int64(150) << 20 // free space that raises a disk alarm, but still fits new segments
+	shortFree      = int64(150) << 20 // free space low enough for a disk alarm, but with room for new segments
 	fullRate       = 300              // messages per second for each queue
 	fullSize       = 1 << 10
-	fullGap        = 5 * time.Second  // longest gap between confirms while one disk is low or full
+	fullGap        = 5 * time.Second  // longest allowed gap between confirms while one disk is nearly or completely full
 	fullReturn     = 60 * time.Second // time limit for regaining leadership after space is freed
 	fullAnswer     = 10 * time.Second // time limit for blocking or unblocking publishers
 	bulkBody       = 16 << 10
@@ -41,12 +41,12 @@ type fullRun struct {
 	lanes
 }
 
-// diskfull tests low space on one node, then a full disk, and then low space on all nodes.
+// diskfull tests three cases in order: low disk space on one node, a full disk, and low disk space on all nodes.
 func diskfull(ctx context.Context, r *run) error {
 	return withDisks(ctx, r, cluster.Options{}, []string{smallDisk, smallDisk, smallDisk}, func(w *cluster.Warren, disks []*disk) error {
 		f := &fullRun{run: r, w: w, disk: disks[0]}
 		defer f.stop()
-		for i, at := range w.Nodes { // each node leads one queue, whose publisher uses the next node
+		for i, at := range w.Nodes { // each node leads one queue; the publisher connects to the next node
 			if err := f.open(ctx, at, fmt.Sprintf("disk-%d", i+1), i+1); err != nil {
 				return err
 			}
@@ -235,8 +235,8 @@ func (f *fullRun) limit(ctx context.Context, limit string) error {
 	return nil
 }
 
-// blocked raises a disk alarm on every node and waits for connection.blocked. It then calls do, which must clear the
-// alarms, and waits for connection.unblocked.
+// blocked raises a disk alarm on every node and waits for connection.blocked. It then calls do() to clear the alarms, and waits for
+// connection.unblocked.
 func (f *fullRun) blocked(ctx context.Context, do func() error) error {
 	if err := declare(ctx, f.w.Nodes[2], "stock-2"); err != nil {
 		return err
@@ -258,7 +258,7 @@ func (f *fullRun) blocked(ctx context.Context, do func() error) error {
 	return p.await(ctx, false, fullAnswer)
 }
 
-// quiet waits until the confirms of in-flight messages have stopped, and returns the total.
+// quiet waits until no more confirms arrive. It returns the total number of confirms.
 func (f *fullRun) quiet(ctx context.Context) (confirmed int, err error) {
 	for begin := time.Now(); time.Since(begin) < fullAnswer; {
 		before := f.confirmed()
@@ -272,7 +272,8 @@ func (f *fullRun) quiet(ctx context.Context) (confirmed int, err error) {
 	return 0, fmt.Errorf("publishers did not wait within %v of all disks' shortage", fullAnswer)
 }
 
-// leadsNothing returns "" once other nodes lead all groups. Until then it describes a group that has not moved.
+// leadsNothing returns "" if the first node leads no group and all groups have a leader. Otherwise it describes a group that still needs a
+// new leader.
 func (f *fullRun) leadsNothing(all []cluster.Status) string {
 	for _, s := range all {
 		for _, g := range s.Groups {

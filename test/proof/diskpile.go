@@ -52,7 +52,7 @@ type blockable struct {
 	got     chan amqp.Blocking
 }
 
-// listen opens a publisher for the queue and subscribes it to connection.blocked.
+// listen opens a publisher for the queue and registers for connection.blocked notifications.
 func (f *fullRun) listen(ctx context.Context, queue string) (*blockable, error) {
 	c, ch, err := openChannel(ctx, f.w.Nodes[2].AMQP, pumpHeartbeat)
 	if err != nil {
@@ -65,7 +65,7 @@ func (f *fullRun) listen(ctx context.Context, queue string) (*blockable, error) 
 func (b *blockable) await(ctx context.Context, active bool, limit time.Duration) error {
 	late := time.After(limit)
 	for {
-		if active { // the broker blocks a connection only when it publishes
+		if active { // the broker blocks only connections that publish
 			if err := b.channel.PublishWithContext(ctx, "", b.queue, false, false, amqp.Publishing{}); err != nil {
 				return fmt.Errorf("publish: %w", err)
 			}

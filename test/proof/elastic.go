@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	elasticRate     = 2000 // messages a second, over all queues
-	elasticKeptUp   = 0.9  // fraction of elasticRate that the full form must reach
+	elasticRate     = 2000 // total messages per second, across all queues
+	elasticKeptUp   = 0.9  // required fraction of elasticRate; not checked with -short
 	elasticSize     = 512
 	elasticGap      = 2 * time.Second
 	elasticSettle   = 3 * time.Minute  // time limit for converging after a membership change or a lost disk
@@ -26,7 +26,7 @@ const (
 	elasticStop     = 20 * time.Second
 	elasticFounding = 3
 	elasticQueues   = 240 // idle queues, spread over all groups
-	elasticUneven   = 25  // allowed difference in queues led per node; queues move in groups of just over 20
+	elasticUneven   = 25  // allowed imbalance in queue leaders between nodes; one group has just over 20 queues
 )
 
 // elasticRun is a cluster in which nodes are added and removed under load.
@@ -36,8 +36,7 @@ type elasticRun struct {
 	lanes
 }
 
-// elastic adds nodes, restarts all of them, replaces a disk and removes nodes. Clients may notice only lost
-// connections.
+// elastic adds nodes, restarts every node, replaces a disk and removes nodes. The only allowed effect on clients is a lost connection.
 func elastic(ctx context.Context, r *run) error {
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
 		e := &elasticRun{run: r, w: w}
@@ -54,7 +53,7 @@ func elastic(ctx context.Context, r *run) error {
 
 func (e *elasticRun) all(ctx context.Context) error {
 	for i := range 4 {
-		// The last queue is consumed only at the end, so that replicas move with a backlog.
+		// Consume the last queue only at the end, so that it has a backlog when its replicas move.
 		if err := e.open(ctx, e.w.Nodes[i%elasticFounding], fmt.Sprintf("elastic-%d", i+1), elasticRate/4, i < 3); err != nil {
 			return err
 		}
@@ -91,7 +90,7 @@ func (e *elasticRun) all(ctx context.Context) error {
 	}
 	rate := float64(e.confirmed()-before) / time.Since(begin).Seconds()
 	e.printf("%.0f confirms per second meanwhile", rate)
-	if rate < elasticKeptUp*elasticRate && !e.short { // skipped in the short form, which may run on a busy machine
+	if rate < elasticKeptUp*elasticRate && !e.short { // not checked with -short, because the machine may be busy
 		return fmt.Errorf("%.0f confirms per second, of %d", rate, elasticRate)
 	}
 	for _, l := range e.lanes {

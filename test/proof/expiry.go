@@ -17,13 +17,13 @@ const (
 	expiryAhead    = 100_000 // messages without a TTL at the head of the queue
 	expiryMessages = 200
 	expiryLongest  = 8 * time.Second       // TTL of the first expiring message
-	expiryStep     = 20 * time.Millisecond // each later TTL is shorter by this much
+	expiryStep     = 20 * time.Millisecond // decrease in TTL from one message to the next
 	expiryLate     = time.Second
-	expiryLateBusy = 3 * time.Second // allowed lateness in the proof's short form, which may run on a busy machine
+	expiryLateBusy = 3 * time.Second // allowed lateness with -short, when the machine may be busy
 )
 
-// expiry lets messages expire in reverse order behind a backlog, in a replicated and in a transient queue. It measures
-// from before the publish until a consumer on another node receives the dead-lettered message.
+// expiry tests messages that expire behind a backlog, in reverse publish order. It uses both a replicated and a transient queue. Timing
+// starts before the publish, and ends when a consumer on another node receives the dead letter.
 func expiry(ctx context.Context, r *run) error {
 	limit := expiryLate
 	if r.short {
@@ -45,7 +45,8 @@ func expiry(ctx context.Context, r *run) error {
 	})
 }
 
-// expireBehind lets messages expire behind a backlog, and returns the longest delay past a message's expiry time.
+// expireBehind publishes expiring messages behind a backlog. It returns the longest delay from a message's expiry to its delivery as a dead
+// letter.
 func expireBehind(ctx context.Context, w *cluster.Warren, queue string, durable bool) (time.Duration, error) {
 	p, dead := &pump{queue: queue, size: 64, window: 4000}, queue+".dead"
 	if err := declare(ctx, w.Nodes[2], dead); err != nil {
@@ -72,7 +73,8 @@ func expireBehind(ctx context.Context, w *cluster.Warren, queue string, durable 
 	return longestExpiryDelay(ctx, w.Nodes[1], &pump{queue: dead})
 }
 
-// longestExpiryDelay consumes the dead-lettered messages and returns the longest delay. Each body holds its expiry time.
+// longestExpiryDelay consumes the dead letters and returns the longest delay after expiry. Each message carries its expiry time in the
+// body.
 func longestExpiryDelay(ctx context.Context, n *cluster.Node, p *pump) (latest time.Duration, err error) {
 	c, ch, err := openChannel(ctx, n.AMQP, pumpHeartbeat)
 	if err != nil {

@@ -17,7 +17,7 @@ const (
 	failoverSize   = 256
 
 	killGapLimit = 1500 * time.Millisecond // peers detect a killed process immediately
-	stopGapLimit = 6 * time.Second         // detecting a suspended process takes a heartbeat timeout
+	stopGapLimit = 6 * time.Second         // peers detect a suspended process only after a heartbeat timeout
 	returnLimit  = 15 * time.Second        // time limit for a restarted node to serve clients
 	healthyLimit = 30 * time.Second        // time limit for the cluster to recover fully
 	drainLimit   = 60 * time.Second
@@ -92,7 +92,7 @@ func (f *failoverRun) strikeAll(ctx context.Context) error {
 	return f.rounds(ctx, "SIGSTOP", stops, stopRoles, stopGapLimit, f.pause)
 }
 
-// rounds repeatedly injects a fault into the node of each role, and prints the gaps between confirms.
+// rounds injects a fault several times for each role, into the node with that role. It prints the gaps between confirms.
 func (f *failoverRun) rounds(ctx context.Context, how string, times int, roles []role, limit time.Duration, strike func(context.Context, *cluster.Node) error) error {
 	gaps := make(map[role][]time.Duration)
 	for i := range times {
@@ -119,8 +119,7 @@ func (f *failoverRun) rounds(ctx context.Context, how string, times int, roles [
 	return nil
 }
 
-// once moves the clients to their nodes, injects one fault, and returns the longest gap until the cluster has
-// recovered.
+// once moves the clients to their assigned nodes, injects one fault, and waits for recovery. It returns the longest gap between confirms.
 func (f *failoverRun) once(ctx context.Context, which role, strike func(context.Context, *cluster.Node) error) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()

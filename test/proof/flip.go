@@ -13,7 +13,7 @@ import (
 // segmentAge selects the segment to corrupt.
 type segmentAge struct {
 	name    string
-	message uint64 // the message to corrupt; unused for the oldest segment, which is hit in the middle
+	message uint64 // message to corrupt; ignored for the oldest segment, which is corrupted at its midpoint
 	past    int    // number of messages to consume to get past the corruption
 }
 
@@ -23,7 +23,7 @@ var (
 	openSegment   = segmentAge{name: "open", message: 140_001, past: 145_000}
 )
 
-// flip changes one bit in a segment file, so that the running node sees the change.
+// flip inverts one bit in a segment file. It writes in place, so that the running node sees the change.
 func flip(n *cluster.Node, age segmentAge) (where string, err error) {
 	path, at, err := aim(n, age)
 	if err != nil {
@@ -74,7 +74,7 @@ func aim(n *cluster.Node, age segmentAge) (path string, at int64, err error) {
 	return "", 0, fmt.Errorf("message %d is in none behind the oldest", age.message)
 }
 
-// bodyAt returns the offset of a pump message's body in a segment, or -1.
+// bodyAt searches a segment for the body of the message with the given number. It returns the offset, or -1.
 func bodyAt(segment []byte, number uint64) int {
 	body := make([]byte, flipBody)
 	stamp(body, number)

@@ -19,17 +19,17 @@ import (
 const (
 	floodTransient = 64 << 20 // --transient-bytes of all nodes
 	logCache       = 48 << 20
-	sessionBytes   = 16 << 20 // unconfirmed publishes from one node to one group, or to one node's transient queues
+	sessionBytes   = 16 << 20 // limit on unconfirmed bytes from one edge to one group, or to one node's transient queues
 	answerBytes    = 1 << 20  // unread responses per client
 	windowBytes    = 1 << 20  // unread deliveries per consumer
 	socketBytes    = 20 << 20 // Linux socket buffers per connection, in both directions
-	unackedBytes   = 256      // state per unacknowledged delivery, on the edge and the leader
+	unackedBytes   = 256      // bytes of state per unacknowledged delivery, on the edge and the leader
 
 	// garbageFactor accounts for Go letting the heap grow to twice the live size.
 	garbageFactor = 2
-	floodSlack    = 64 << 20 // stacks, runtime overhead, and socket and stream buffers
+	floodSlack    = 64 << 20 // allowance for stacks, runtime overhead, socket buffers and gRPC stream buffers
 
-	neighborWorst  = 5 * time.Second // longest confirm latency during a flood
+	neighborWorst  = 5 * time.Second // highest allowed confirm latency during a flood
 	neighborMedian = 500 * time.Millisecond
 
 	floodBody      = 1 << 10
@@ -41,14 +41,14 @@ const (
 // floodCase describes the clients and the memory budget of one flood.
 type floodCase struct {
 	what    string
-	budget  int64 // live bytes on top of an idle node's
+	budget  int64 // allowed live bytes above the idle baseline
 	clients func(*floodRun) []*floodClient
 	check   func(*floodRun, []*floodClient) error
 	after   func(context.Context, *floodRun) error
 }
 
 func floods() []floodCase {
-	const under = 2 * 3 * sessionBytes // 2 copies of unconfirmed data (on the edge; in flight or on the leader) for 3 nodes
+	const under = 2 * 3 * sessionBytes // 3 edges with 2 copies each: one on the edge, and one in transit or on the leader
 	return []floodCase{
 		{
 			what:   "publishers that read nothing, to a replicated queue",
@@ -61,7 +61,7 @@ func floods() []floodCase {
 					f.client(2, floodPublisher{queue: "nowhere", mandatory: true}),
 				}
 			},
-			check: func(_ *floodRun, cs []*floodClient) error { return waits(cs[4:], 0) }, // these clients never read their returned messages, so backpressure must stop them
+			check: func(_ *floodRun, cs []*floodClient) error { return waits(cs[4:], 0) }, // these clients never read basic.return, so backpressure must stop them
 			after: func(ctx context.Context, f *floodRun) error { return f.settle(ctx, "flood") },
 		},
 		{
@@ -114,7 +114,7 @@ func floods() []floodCase {
 	}
 }
 
-// waits checks that the publishers sent no more than the given bytes plus their socket buffers.
+// waits checks that backpressure stopped the publishers. In total, they may have sent `most` bytes plus the size of their socket buffers.
 func waits(cs []*floodClient, most int64) error {
 	var sent int64
 	for _, c := range cs {
@@ -142,7 +142,7 @@ type floodRun struct {
 	r      *run
 	w      *cluster.Warren
 	idle   []int64 // baseline RSS of each node
-	bounds []int64 // RSS limit of each node; it never falls, because the runtime releases memory slowly
+	bounds []int64 // RSS limit of each node; never lowered, because the runtime releases memory slowly
 
 	backlog int // messages in the replicated queue
 }
@@ -256,7 +256,7 @@ func (f *floodRun) one(ctx context.Context, kind floodCase) error {
 	return errors.Join(errs...)
 }
 
-// drain consumes a queue until it is empty, including the messages of publishers that were blocked.
+// drain consumes from a queue until the queue is empty. This includes late messages from previously blocked publishers.
 func (f *floodRun) drain(ctx context.Context, queue string) error {
 	c := f.client(1, floodConsumer{queue: queue, reads: true, noAck: true})
 	draining := inBackground(ctx, c.run)
@@ -264,7 +264,7 @@ func (f *floodRun) drain(ctx context.Context, queue string) error {
 	return f.await(ctx, queue, func(n int) bool { return n == 0 && c.count.Load() > 0 })
 }
 
-// discard deletes queues, so that pending dead-lettered messages lose their target.
+// discard deletes the given queues. Pending dead letters for these queues then have no target.
 func (f *floodRun) discard(ctx context.Context, queues ...string) error {
 	return onChannel(ctx, f.w.Nodes[0].AMQP, func(ch *amqp.Channel) error {
 		for _, q := range queues {
@@ -313,8 +313,8 @@ func (f *floodRun) await(ctx context.Context, queue string, right func(int) bool
 	})
 }
 
-// awaitStable waits until the nodes have released the memory of the floods. The short form skips this, because an idle Go
-// process collects only every two minutes.
+// awaitStable waits until the nodes have released the memory used during the floods. A -short run skips this step, because an idle Go
+// process collects garbage only every two minutes.
 func (f *floodRun) awaitStable(ctx context.Context) error {
 	if f.r.short {
 		return nil

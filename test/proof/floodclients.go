@@ -15,8 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// floodAct is the behavior of a flood client. It starts with channel 1 open, and runs until ctx ends, at which point the
-// socket is closed.
+// floodAct is the behavior of a flood client. Channel 1 is already open when the behavior starts. The socket is closed when ctx ends.
 type floodAct interface {
 	act(context.Context, *floodClient, *raw) error
 }
@@ -27,7 +26,7 @@ type floodClient struct {
 	act   floodAct
 	bytes atomic.Int64 // bytes sent
 	count atomic.Int64 // messages sent, or deliveries read
-	err   error        // set if run returned before it was canceled
+	err   error        // non-nil if run() returned before cancellation
 }
 
 // run connects and runs the client's behavior until ctx ends.

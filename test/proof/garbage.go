@@ -17,7 +17,7 @@ const (
 	garbageShort  = 5 * time.Second
 	attackers     = 6
 	innocentRate  = 200
-	innocentPause = 5 * time.Second // longest gap between confirms for the well-behaved clients
+	innocentPause = 5 * time.Second // longest allowed gap between confirms for the well-behaved clients
 	silentCount   = 100
 	silentLimit   = 15 * time.Second // the handshake timeout of 10 s plus a margin
 	sampleEvery   = 250 * time.Millisecond
@@ -28,8 +28,8 @@ const (
 	memoryLimit = 400 << 20
 )
 
-// garbage sends malformed input to one node, which must not affect other clients. It then checks the reply code for
-// each kind of invalid frame.
+// garbage sends malformed input to one node and checks that other clients are unaffected. It then checks the reply code for each kind of
+// invalid frame.
 func garbage(ctx context.Context, r *run) error {
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
 		node := w.Nodes[0]
@@ -102,7 +102,7 @@ func attack(ctx context.Context, r *run, node *cluster.Node) error {
 	return silent
 }
 
-// sampleMemory reads the node's memory for a while; the node must stay alive.
+// sampleMemory samples the node's memory use for the given duration. It fails if the node exits.
 func sampleMemory(ctx context.Context, node *cluster.Node, span time.Duration) ([]int64, error) {
 	tick := time.NewTicker(sampleEvery)
 	defer tick.Stop()

@@ -19,7 +19,7 @@ type lane struct {
 	publishing, consuming *background
 }
 
-// startLane declares the publisher's queue through its future leader, and starts the publisher with a new ledger.
+// startLane declares p's queue through the intended leader. It then starts p with a new ledger.
 func startLane(ctx context.Context, leader *cluster.Node, p traffic.Publisher) (*lane, error) {
 	if err := declare(ctx, leader, p.Queue); err != nil {
 		return nil, err
@@ -73,8 +73,8 @@ func (ls *lanes) watch() time.Time {
 	return time.Now()
 }
 
-// checkGap waits for more confirms from every queue. It returns the longest gap since watch was called, and fails if that gap
-// exceeds limit.
+// checkGap waits for more confirms from every queue and returns the longest gap between confirms. The measurement starts at the last call
+// to watch. A gap above limit is an error.
 func (ls *lanes) checkGap(ctx context.Context, limit time.Duration) (gap time.Duration, err error) {
 	for _, l := range *ls {
 		err = errors.Join(err, l.awaitConfirms(ctx, drainLimit, l.rate), l.ledger.Broken())

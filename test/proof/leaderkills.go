@@ -11,13 +11,14 @@ import (
 
 const (
 	killPeriod = 5 * time.Second
-	// patientHeartbeat is long enough for a busy machine. Clients still notice a kill at once, because it resets their connections.
+	// patientHeartbeat is long enough for a busy machine. Clients still detect a killed node at once, because their TCP connections are
+	// reset.
 	patientHeartbeat = 30 * time.Second
-	// stallLimit is how long the clients may make no progress.
+	// stallLimit is the longest allowed time without client progress.
 	stallLimit = time.Minute
 )
 
-// killTime is the period over which the load is spread, so that a fast machine also sees enough kills.
+// killTime returns the duration of the load. The load is paced to last this long, so that enough leaders are killed even on a fast machine.
 func (r *run) killTime() time.Duration {
 	if r.short {
 		return 12 * time.Second
@@ -25,8 +26,8 @@ func (r *run) killTime() time.Duration {
 	return time.Minute
 }
 
-// killLeaders kills and restarts each queue's leader in turn, until the workload is complete. Each kill waits until the
-// previously killed node has rejoined.
+// killLeaders kills and restarts each queue's leader in turn, until the workload is complete. It waits for each node to rejoin before
+// killing the next.
 func killLeaders(ctx context.Context, r *run, w *cluster.Warren, queues []string, progress func() int, total int) error {
 	tick := time.NewTicker(killPeriod)
 	defer tick.Stop()

@@ -23,12 +23,12 @@ const (
 	firstLimit  = time.Second // time limit for a request that must sort the list
 	pageLimit   = 200 * time.Millisecond
 	scrapeLimit = 100 * time.Millisecond
-	busyFactor  = 5  // multiplies the limits in the short form, which may run on a busy machine
-	listAsks    = 20 // repeated requests; the two slowest are ignored, because the sort cache can expire
+	busyFactor  = 5  // multiplier for the limits with -short, when the machine may be busy
+	listAsks    = 20 // repetitions per request; the two slowest are ignored, because the sort cache can expire
 )
 
-// lists times management UI and Prometheus requests against many queues. It measures once when every tenth queue has a
-// message, and again right after the other queues get one. -n is in units of 100,000 queues.
+// lists measures the latency of management UI and Prometheus requests on a cluster with many queues. In the first round, 1 in 10 queues has
+// a message. The second round starts right after all other queues get a message. -n is in units of 100,000 queues.
 func lists(ctx context.Context, r *run) error {
 	count, patience := listed, time.Duration(1)
 	switch {
@@ -53,7 +53,7 @@ func lists(ctx context.Context, r *run) error {
 		r.printf("%d queues are imported in %.1f s", count, time.Since(begin).Seconds())
 		var slow error
 		for round, part := range []*fleet{&some, &others} {
-			oldest := len(part.names) / 2 // this queue gets the oldest timestamp so far, and the queues just before it get the newest
+			oldest := len(part.names) / 2 // gets the oldest timestamp so far; timestamps rise from here, wrapping around
 			if err := part.publish(ctx, w.Addrs(), func(i int) amqp.Publishing {
 				age := (round+1)*count - (len(part.names)+i-oldest)%len(part.names)
 				return amqp.Publishing{Timestamp: begin.Add(-time.Duration(age) * time.Second), Body: []byte("m")}
@@ -76,10 +76,10 @@ type listing struct {
 	first time.Duration // time limit for the first request
 	limit time.Duration // time limit for later requests
 	has   string        // regular expression that the response must match
-	pause time.Duration // interval between requests; if set, the result depends on samples and only the last response must match
+	pause time.Duration // delay between requests for sampled statistics; if set, only the last response must match
 }
 
-// listings returns the requests for count queues. oldest names the queue with the oldest timestamp.
+// listings returns the requests to measure. count is the number of queues, and oldest is the queue with the oldest timestamp.
 func listings(w *cluster.Warren, count int, oldest string) []listing {
 	api := func(what, path, has string) listing {
 		l := listing{what: what, first: firstLimit, limit: pageLimit, has: has}
@@ -91,8 +91,8 @@ func listings(w *cluster.Warren, count int, oldest string) []listing {
 	page := func(what string, number int, query string) listing {
 		return api(what, fmt.Sprintf("queues?page=%d&page_size=100%s", number, query), `"item_count":100,`)
 	}
-	// Sorting by average length puts the queues that got their message earliest first. The sort cache expires during the run, so repeated
-	// requests get the same time limit as a first request.
+	// The earlier a queue got its message, the higher it ranks by average length. The sort cache expires during the measurement, so
+	// repeated requests get the same time limit as the first request.
 	moving := api("the longest queues of the last minute", "queues?page=1&page_size=100&sort=messages_details.avg&sort_reverse=true&lengths_age=60&lengths_incr=1",
 		`"items":\[{"name":"queue-\d+0"`)
 	moving.pause, moving.limit = time.Second, firstLimit
@@ -143,8 +143,8 @@ func define(ctx context.Context, n *cluster.Node, names []string) error {
 	return err
 }
 
-// timed returns two latencies. One is the median over each node's first response, which may have to build a sort index. The other is the
-// third slowest of the repeated requests to one node.
+// timed returns two latencies. `first` is the median latency of the first request to each node. That request may have to build a sort
+// index. `again` is the third highest latency among repeated requests to one node.
 func (l listing) timed(ctx context.Context) (first, again time.Duration, err error) {
 	var times []time.Duration
 	has, urls := regexp.MustCompile(l.has), slices.Concat(l.urls, slices.Repeat(l.urls[:1], listAsks))

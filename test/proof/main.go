@@ -1,5 +1,5 @@
-// Command proof runs a long end-to-end test on real processes and prints its measurements. The last line is "proof
-// <name>: ok" or "proof <name>: FAIL <reason>", and the exit code matches. Without a name, it lists the proofs.
+// Command proof runs the named proof: a long end-to-end test on real processes. It prints the measurements, followed by "proof <name>: ok"
+// or "proof <name>: FAIL <reason>". The exit code reflects the result. Without arguments, the command lists the proofs.
 package main
 
 import (
@@ -18,7 +18,7 @@ import (
 type proof struct {
 	name  string
 	what  string
-	limit time.Duration // timeout at the default size
+	limit time.Duration // timeout if -n is not set
 	run   func(context.Context, *run) error
 }
 
@@ -55,7 +55,7 @@ func proofs() []proof {
 
 // run holds the options and the output of a proof.
 type run struct {
-	short bool // run the short form, as make test-full does
+	short bool // the -short flag: run a reduced version, as `make test-full` does
 	times int  // the -n flag; 0 selects the default
 	keep  bool // keep the directories of failed clusters
 	out   io.Writer
@@ -64,7 +64,7 @@ type run struct {
 // printf prints one line of results.
 func (r *run) printf(format string, args ...any) { fmt.Fprintf(r.out, format+"\n", args...) }
 
-// size returns the amount of work in the full or the short form. If -n is set, it returns that many units.
+// size returns the amount of work: n*unit if -n is set, `short` with -short, and `full` otherwise.
 func (r *run) size(full, short, unit int) int {
 	switch {
 	case r.times > 0:

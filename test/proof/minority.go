@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	silence       = 8 * time.Second // how long to check that no confirm arrives
-	refusalLimit  = 5 * time.Second // time limit for failing a metadata write without a majority
+	silence       = 8 * time.Second // period in which no confirm may arrive
+	refusalLimit  = 5 * time.Second // without a majority, a metadata write must fail within this time
 	recoveryLimit = 15 * time.Second
 )
 
-// minority kills two of three nodes. The survivor must confirm nothing, fail metadata writes with a clear error, keep
-// its consumers, and resume when the others return.
+// minority kills two of three nodes. The surviving node must send no confirms, reject metadata writes with a clear error, and keep its
+// consumers. It must resume service when the other nodes return.
 func minority(ctx context.Context, r *run) error {
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
 		last := w.Nodes[0]
@@ -98,7 +98,7 @@ func (m *minorityRun) alone(ctx context.Context) error {
 	return checkConnected(before, after)
 }
 
-// checkConnected returns an error if a client was disconnected or canceled between two counts.
+// checkConnected compares two snapshots of the counters. It returns an error if a client was disconnected or canceled in between.
 func checkConnected(before, after traffic.Count) error {
 	if after.Cancelled > before.Cancelled || after.Unknown > before.Unknown || after.Connected > before.Connected {
 		return fmt.Errorf("clients of the last node were disconnected: %d consumers cancelled, %d reconnected, %d publishes cut off",
@@ -107,7 +107,7 @@ func checkConnected(before, after traffic.Count) error {
 	return nil
 }
 
-// metadataIsRefused attempts each kind of metadata write on a separate connection, and also one metadata read.
+// metadataIsRefused attempts every kind of metadata write, each on its own connection. It also attempts one metadata read.
 func (m *minorityRun) metadataIsRefused(ctx context.Context) error {
 	writes := []struct {
 		name string
@@ -173,7 +173,7 @@ func (m *minorityRun) together(ctx context.Context) error {
 		}
 	}
 	err := limited(ctx, recoveryLimit, func(ctx context.Context) error {
-		if err := m.ledger.MoreConfirmed(ctx, 1000+200); err != nil { // the two publishers' 500 pending messages each, plus 200 new ones
+		if err := m.ledger.MoreConfirmed(ctx, 1000+200); err != nil { // 500 pending messages from each of the 2 publishers, plus 200 new messages
 			return err
 		}
 		m.printf("the others back: %.1f s until all that had waited was confirmed", time.Since(begin).Seconds())

@@ -86,7 +86,7 @@ func (a *attacker) noise(n int) []byte {
 	for i := range b {
 		b[i] = byte(a.rng.Uint32())
 	}
-	if n >= 7 && a.rng.IntN(2) == 0 { // make it resemble a frame
+	if n >= 7 && a.rng.IntN(2) == 0 { // make the random bytes resemble a frame
 		copy(b, []byte{byte(1 + a.rng.IntN(3)), 0, byte(a.rng.IntN(2)), 0, 0, byte(a.rng.IntN(64)), byte(a.rng.Uint32())})
 	}
 	return b
@@ -100,8 +100,8 @@ func (a *attacker) flip(b []byte, n int) []byte {
 	return b
 }
 
-// session returns a login followed by a mutated session. Frames are cut, duplicated, swapped, moved to other channels,
-// or changed in some bytes.
+// session returns a valid login followed by mutated frames. A mutation truncates, duplicates or swaps frames, changes a channel number, or
+// alters some bytes.
 func (a *attacker) session() []byte {
 	frames := a.validSession()
 	for range 1 + a.rng.IntN(6) {

@@ -19,22 +19,22 @@ const (
 	ackEvery      = 250 // messages per acknowledgement
 )
 
-// markBlock is how many undelivered messages a new leader may flag as redelivered, because it does not know exactly how
-// far its predecessor got.
+// markBlock is the maximum number of undelivered messages that a new leader may flag as redelivered. A new leader does not know the
+// previous leader's exact delivery position.
 const markBlock = 4096
 
-// pump publishes and consumes many numbered messages on one queue. Each must be confirmed and arrive once, in order and
-// intact.
+// pump publishes and consumes many numbered messages on one queue. Every message must be confirmed. The messages must arrive intact, in
+// order and exactly once.
 type pump struct {
 	queue    string
-	size     int // bytes of a body, at least 8
-	window   int // limit of unconfirmed messages, and the prefetch count
+	size     int // body size in bytes; at least 8
+	window   int // limit on unconfirmed messages; also the prefetch count
 	next     uint64
 	expected uint64
 	deaths   int        // number of leaders that were killed
-	changes  func() int // counts leader changes caused by an overloaded machine; nil expects none
+	changes  func() int // counts leader changes caused by machine overload; if nil, no changes are tolerated
 	flagged  int
-	// ahead, if set, is a semaphore that bounds the messages that are published but not yet acknowledged.
+	// ahead is an optional semaphore. It limits the number of published but unacknowledged messages.
 	ahead chan struct{}
 }
 
@@ -164,8 +164,8 @@ func (p *pump) take(d amqp.Delivery) error {
 	return nil
 }
 
-// stamp fills a body with copies of the message's number. The pattern exposes both flipped bits and bytes from other
-// messages, and is as cheap to write as a memory copy.
+// stamp fills a body with copies of the message's number. The pattern reveals a flipped bit, or data mixed in from another message. Writing
+// it is as cheap as a memory copy.
 func stamp(body []byte, number uint64) {
 	binary.BigEndian.PutUint64(body, number)
 	for done := 8; done < len(body); done *= 2 {
@@ -173,7 +173,7 @@ func stamp(body []byte, number uint64) {
 	}
 }
 
-// through publishes count messages through one node while it consumes them through another.
+// through publishes count messages on one node and concurrently consumes them on another node.
 func through(ctx context.Context, from, to *cluster.Node, p *pump, count int) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -21,18 +21,18 @@ const (
 	manyQueues      = 20_000
 	manyQueuesShort = 1_000
 	declaresLimit   = 1_000            // minimum declares per second
-	deliverLimit    = 5 * time.Second  // time limit from a node's death until every queue has delivered again
-	coldLimit       = 30 * time.Second // time limit from starting all nodes until every queue has delivered
+	deliverLimit    = 5 * time.Second  // time limit for all queues to resume deliveries after a node is killed
+	coldLimit       = 30 * time.Second // time limit for all queues to resume deliveries after a full cluster restart
 	manyCPULimit    = 5.0              // percent of a core, per idle node
 	manyRSSLimit    = 1 << 30          // bytes per node
-	declarers       = 128              // channels that declare at once
+	declarers       = 128              // number of channels that declare queues concurrently
 	fleetHeartbeat  = 10 * time.Second
 	fleetSize       = 24               // number of consumer connections, and of publisher connections
 	settleLimit     = 60 * time.Second // time limit for leadership to return to the preferred nodes
 )
 
-// queues measures declares, failover, startup and idle cost with many replicated queues. -n is in units of 20,000 queues. The
-// time and memory limits scale with -n, but the idle CPU limit does not.
+// queues tests a cluster with many replicated queues. It measures the declare rate, failover time, startup time and idle cost. -n is in
+// units of 20,000 queues. The time and memory limits scale with -n, but the idle CPU limit does not.
 func queues(ctx context.Context, r *run) error {
 	n := r.size(manyQueues, manyQueuesShort, manyQueues)
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
@@ -52,7 +52,7 @@ func queues(ctx context.Context, r *run) error {
 type fleet struct {
 	times int // queue count as a multiple of manyQueues; scales the limits
 	names []string
-	seen  []atomic.Uint64 // the latest round that each queue has delivered
+	seen  []atomic.Uint64 // round number of the last delivered message, by queue
 	round uint64
 	conns []*traffic.Conn // the consumers' connections
 	reads sync.WaitGroup
@@ -82,7 +82,7 @@ func (f *fleet) declared(ctx context.Context, r *run, w *cluster.Warren) error {
 	took := time.Since(begin)
 	rate := float64(len(f.names)) / took.Seconds()
 	r.printf("declared %d queues in %.1f s: %.0f per second (at least %d)", len(f.names), took.Seconds(), rate, declaresLimit)
-	if rate < declaresLimit && !r.short && f.times == 1 { // skipped in the short form, which may run on a busy machine
+	if rate < declaresLimit && !r.short && f.times == 1 { // not checked with -short, because the machine may be busy
 		return fmt.Errorf("%.0f declares per second", rate)
 	}
 	return nil
@@ -147,7 +147,7 @@ func (f *fleet) drop() {
 	f.conns = nil
 }
 
-// deliverAll publishes one message to every queue and waits until each has delivered it.
+// deliverAll publishes one message to every queue and waits for all deliveries.
 func (f *fleet) deliverAll(ctx context.Context, addrs []string) error {
 	f.round++
 	body := binary.BigEndian.AppendUint64(nil, f.round)
@@ -201,13 +201,13 @@ func (f *fleet) served(ctx context.Context, r *run, w *cluster.Warren) error {
 	return nil
 }
 
-// idles measures the nodes without traffic. The period includes the snapshots and the garbage collection that follow
-// the load. Their cost grows with the number of queues, so the period does too.
+// idles measures the nodes without traffic. The measurement includes the snapshots and garbage collection triggered by the earlier load.
+// That work grows with the number of queues, so the measurement period is scaled to match.
 func (f *fleet) idles(ctx context.Context, r *run, w *cluster.Warren) error {
 	return measureIdle(ctx, r, w, f.limit(idleTime), manyCPULimit, int64(f.times)*manyRSSLimit)
 }
 
-// outlivesANode kills the node that has no clients, and times the failover.
+// outlivesANode measures the failover time after killing a node. No client is connected to that node.
 func (f *fleet) outlivesANode(ctx context.Context, r *run, w *cluster.Warren) error {
 	victim := w.Nodes[2]
 	begin := time.Now()

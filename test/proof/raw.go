@@ -85,7 +85,7 @@ func (c *raw) await(m wire.Method) error {
 
 // verdict is the broker's reaction to some input.
 type verdict struct {
-	scope string // "connection" or "channel" (exception), "socket" (closed), "greeting" (protocol header, then closed) or "silence"
+	scope string // "connection" or "channel" (AMQP error), "socket" (TCP close), "greeting" (protocol header) or "silence"
 	code  uint16
 	text  string
 }
@@ -97,8 +97,8 @@ func (v verdict) String() string {
 	return fmt.Sprintf("%s %d %s", v.scope, v.code, v.text)
 }
 
-// verdict reads until the broker closes the channel or the connection, and replies. After a channel exception, it
-// checks that the connection still works.
+// verdict waits for the broker to close the channel or the connection, and replies with close-ok. After a channel exception, it checks that
+// the connection still works.
 func (c *raw) verdict() (verdict, error) {
 	for {
 		channel, m, err := c.method()

@@ -12,13 +12,13 @@ import (
 
 const (
 	restartRate  = 400              // messages per second for each publisher
-	servingLimit = 15 * time.Second // time limit from starting the last node until every queue has confirmed
+	servingLimit = 15 * time.Second // time limit for all queues to resume confirms after the last node starts
 )
 
-// orders is every order in which three nodes can be started.
+// orders lists all start orders of three nodes.
 var orders = [][3]int{{0, 1, 2}, {2, 1, 0}, {1, 2, 0}, {0, 2, 1}, {2, 0, 1}, {1, 0, 2}}
 
-// restart kills all nodes at once under load and starts them again in every order.
+// restart kills all nodes at once under load and restarts them. It repeats this for every start order.
 func restart(ctx context.Context, r *run) error {
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
 		var queues []string
@@ -51,8 +51,8 @@ func restart(ctx context.Context, r *run) error {
 	})
 }
 
-// startedClean fails if a node mistook the effects of kill -9 for corruption. The message checks would miss that,
-// because the node would resynchronize from its peers.
+// startedClean fails if a node reported corruption after kill -9. The message checks cannot catch such a false report, because the node
+// would restore its data from its peers.
 func startedClean(ctx context.Context, w *cluster.Warren) error {
 	for _, n := range w.Nodes {
 		for _, words := range []string{"damaged", "corrupt", rebuiltLine} {
@@ -76,8 +76,8 @@ func names(w *cluster.Warren, order [3]int) string {
 	return fmt.Sprintf("%s, %s, %s", w.Nodes[order[0]].Name, w.Nodes[order[1]].Name, w.Nodes[order[2]].Name)
 }
 
-// restartOnce publishes through every node, kills all nodes and starts them in order. It then waits until every queue
-// confirms again, and drains the queues.
+// restartOnce publishes through every node, kills all nodes, and restarts them in the given order. Once confirms resume on every queue, it
+// drains the queues.
 func restartOnce(ctx context.Context, w *cluster.Warren, ledger *traffic.Ledger, queues []string, order [3]int) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()

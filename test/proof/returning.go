@@ -12,15 +12,15 @@ import (
 
 const (
 	returningBody    = 4 << 10
-	returningBacklog = 20_000 // unconsumed messages, whose bodies the snapshot must carry
+	returningBacklog = 20_000 // unconsumed messages; the snapshot must include their bodies
 	returningChunk   = 25_000 // messages per chunk of traffic while the node is down
 	returningChunks  = 6
-	returningShort   = 2 // chunks in the short form; still more than a log retains for a lagging follower
+	returningShort   = 2 // chunks with -short; still enough for the log to be truncated past the follower
 	returningSlack   = int64(256) << 20
 )
 
-// returning keeps a node down until its peers have truncated their logs. The node must catch up from a snapshot with all live
-// messages, and serve them after another node dies. Disk use must stay proportional to the live data.
+// returning keeps a node down until its peers have truncated their logs. The node must then catch up from a snapshot that includes all live
+// messages. After another node is killed, the restarted node must serve these messages. Disk use must stay proportional to the live data.
 func returning(ctx context.Context, r *run) error {
 	chunks := returningChunks
 	if r.short {
@@ -81,7 +81,7 @@ func returning(ctx context.Context, r *run) error {
 		if err != nil {
 			return err
 		}
-		// After this kill, the queue has a majority only with the node that returned.
+		// After this kill, the queue's majority depends on the restarted node.
 		if err := w.Nodes[0].Kill(); err != nil {
 			return err
 		}

@@ -16,17 +16,17 @@ const (
 	slowCatchUp = 2 * time.Minute
 )
 
-// stops describes how long a follower is suspended, and the minimum throughput during that time.
+// stops holds the durations of a follower's suspensions and the throughput required during them.
 type stops struct {
 	long  time.Duration // duration of the first suspension
-	short time.Duration // duration of later suspensions, and of the baseline runs between them
+	short time.Duration // duration of each later suspension and of each baseline measurement
 	more  int
 	chunk int     // messages per batch
 	share float64 // minimum fraction of the baseline throughput
 }
 
-// slowFollower suspends a follower with SIGSTOP, first for minutes and then briefly several times. Baseline runs
-// alternate with the suspensions, so a noisy machine affects both. Throughput must hold, and the follower must catch up
+// slowFollower suspends a follower with SIGSTOP: once for minutes, and then several times briefly. It measures a baseline between the
+// suspensions, so that machine noise affects both measurements. Throughput must stay close to the baseline, and the follower must catch up
 // under load.
 func slowFollower(ctx context.Context, r *run) error {
 	plan := stops{long: slowMinutes * time.Minute, short: 20 * time.Second, more: 5, chunk: 20_000, share: 0.9}
@@ -114,8 +114,7 @@ func (f *slowFollowerRun) run(ctx context.Context, d time.Duration, sum *passed)
 	return nil
 }
 
-// stop suspends the follower for d. It returns how long the follower then takes, under load, to apply the entries that
-// it missed.
+// stop suspends the follower for d. It returns the time that the follower then needs to catch up under load.
 func (f *slowFollowerRun) stop(ctx context.Context, d time.Duration, sum *passed) (caughtUp time.Duration, err error) {
 	if err := f.stopped.Pause(); err != nil {
 		return 0, err
@@ -148,7 +147,7 @@ func (f *slowFollowerRun) stop(ctx context.Context, d time.Duration, sum *passed
 	}
 }
 
-// short describes a group in which the named node is behind goal, or returns "".
+// short returns "" if the named node has caught up with goal in every group. Otherwise it describes a lagging group.
 func short(all []cluster.Status, name string, goal cluster.Status) string {
 	applied := make(map[uint64]uint64)
 	for _, s := range all {

@@ -18,8 +18,8 @@ const (
 	spillLeftover   = 64 << 20 // bytes of disk that may remain in use after the drain
 )
 
-// spill fills a non-durable queue far beyond the memory limit and drains it in order, with large and with small messages,
-// while request-reply traffic runs on the same node. The -n flag sets the volume in gigabytes.
+// spill fills a non-durable queue far beyond the memory limit and drains it in order. It tests both large and small messages. Request-reply
+// traffic runs on the same node throughout. The -n flag sets the volume in gigabytes.
 func spill(ctx context.Context, r *run) error {
 	total := r.size(spillBytes, spillBytesShort, 1_000_000_000)
 	for _, p := range []pump{{queue: "backlog", size: 100_000, window: 500}, {queue: "backlog", size: 1000, window: 4000}} {

@@ -20,10 +20,10 @@ const (
 
 	refusedMark   = "refused" // appears in every log line about a rejected node
 	refusedWithin = 20 * time.Second
-	repeatWatch   = 10 * time.Second // how long to check that the line is not repeated
+	repeatWatch   = 10 * time.Second // period in which the rejection must not be logged again
 )
 
-// stranger checks that a cluster rejects nodes that do not belong to it.
+// stranger checks that a cluster rejects foreign nodes.
 func stranger(ctx context.Context, r *run) error {
 	return withCluster(ctx, r, cluster.Options{Secret: secret}, func(w *cluster.Warren) error {
 		var errs []error
@@ -48,7 +48,7 @@ func wrongSecret(_ context.Context, w *cluster.Warren) (*cluster.Node, error) {
 	return w.Stranger("intruder", cluster.Options{Secret: otherSecret}, w.Seeds())
 }
 
-// otherCluster returns a node that has formed its own cluster and now has this cluster's seeds.
+// otherCluster returns a node from a separate cluster, reconfigured to use w's seeds.
 func otherCluster(ctx context.Context, w *cluster.Warren) (*cluster.Node, error) {
 	n, err := w.Stranger("outsider", cluster.Options{Secret: secret, Size: 1}, nil)
 	if err != nil {
@@ -115,7 +115,8 @@ func checkRejected(ctx context.Context, r *run, w *cluster.Warren, what string, 
 	return stillServes(ctx, w)
 }
 
-// repeats reports whether two log lines have the same text. A foreign node may log one distinct line for each member.
+// repeats reports whether any log line is duplicated. Counting lines would not work, because a foreign node may log a different line for
+// each member.
 func repeats(lines []string) bool {
 	said := make(map[string]bool)
 	for _, line := range lines {
@@ -168,7 +169,7 @@ func members(ctx context.Context, w *cluster.Warren) ([]string, error) {
 	return ids, nil
 }
 
-// stillServes declares through one node and publishes with a confirm through another.
+// stillServes declares a queue through one node, publishes through another node, and waits for the confirm.
 func stillServes(ctx context.Context, w *cluster.Warren) error {
 	if err := declare(ctx, w.Nodes[0], "after-strangers"); err != nil {
 		return err

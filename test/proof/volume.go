@@ -15,21 +15,21 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// messageGroups has a changing set of consumers process a backlog with many group keys and ten messages per key.
+// messageGroups processes a backlog while consumers join and leave. The backlog has many group keys, with 10 messages per key.
 func messageGroups(ctx context.Context, r *run) error {
 	v := workload.Volume{Messages: r.size(100_000, 10_000, 100_000), Clients: 50, Duration: r.killTime()}
 	return runVolume(ctx, r, "groups", v, "grouped")
 }
 
-// transfers moves each message of one queue into two others, with one transaction per message.
-// It needs many clients, because each transaction waits for several log entries in a row.
+// transfers moves each message from one input queue to two output queues, with one transaction per message. It needs many clients, because
+// each transaction waits for several sequential log commits.
 func transfers(ctx context.Context, r *run) error {
 	v := workload.Volume{Messages: r.size(100_000, 5_000, 100_000), Clients: 120, Duration: r.killTime()}
 	return runVolume(ctx, r, "transactions", v, "tx-input", "tx-output", "tx-limited")
 }
 
-// runVolume runs a workload of test/chaos while the leaders of its queues are killed in turn, and checks the history.
-// The first queue holds the backlog.
+// runVolume runs a test/chaos workload and checks its history. During the workload, it kills each queue's leader in turn. The first queue
+// holds the backlog.
 func runVolume(ctx context.Context, r *run, name string, v workload.Volume, queues ...string) error {
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
 		var recorded bytes.Buffer
@@ -37,7 +37,7 @@ func runVolume(ctx context.Context, r *run, name string, v workload.Volume, queu
 		clients := workload.New(rec, w.Addrs(), []string{name}, rand.Uint64())
 		clients.Volume = v
 		clients.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			host, _, _ := net.SplitHostPort(addr) // strip the port that the workload appends; each "host" here is already host:port
+			host, _, _ := net.SplitHostPort(addr) // the workload's "hosts" already include a port, so strip the second port
 			return new(net.Dialer).DialContext(ctx, network, host)
 		}
 		if err := declareApart(ctx, w, clients, queues); err != nil {
@@ -57,7 +57,7 @@ func runVolume(ctx context.Context, r *run, name string, v workload.Volume, queu
 		for len(rec.Overdue(final)) > 0 && rec.Now() < final.Since+drainLimit && ctx.Err() == nil {
 			time.Sleep(time.Second)
 		}
-		// Let the clients acknowledge messages that were redelivered after a lost ack. The key ownership check needs those acks.
+		// Lost acks cause redeliveries. Give the clients time to acknowledge again, because the key ownership check needs the second ack.
 		time.Sleep(2 * time.Second)
 		working.stop()
 		time.Sleep(time.Second) // wait for the broker to requeue any message that a client still held
@@ -94,7 +94,7 @@ func checkHistory(r *run, workloadName string, recorded io.Reader) error {
 	events, err := history.Read(recorded)
 	report := history.Judge(events)
 	r.printf("%d messages, %d deliveries (%d redelivered), %d violations", report.Confirmed, report.Delivered, report.Flagged, len(report.Violations))
-	acknowledged := map[int]bool{} // only the groups workload records acknowledgements
+	acknowledged := map[int]bool{} // only the "groups" workload records acknowledgements
 	for _, e := range events {
 		if e.Type == history.Ack {
 			acknowledged[e.Seq] = true

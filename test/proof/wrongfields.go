@@ -15,7 +15,7 @@ import (
 // wrongField is an invalid input and the expected reaction.
 type wrongField struct {
 	name  string
-	bytes []byte   // sent after the handshake, or instead of it if bare is set
+	bytes []byte   // sent after the handshake; if bare is set, there is no handshake
 	bare  bool     // skip the handshake
 	want  []string // acceptable scopes and codes
 	text  string   // substring of the reply text
@@ -56,8 +56,8 @@ func content(m wire.Method, p wire.Properties, body string) []byte {
 	return wire.AppendContent(methods(1, m), 1, 131072, 60, props, []byte(body))
 }
 
-// deepTable encodes a method whose argument table is nested depth times. It writes the bytes itself, because the codec
-// rejects such a table.
+// deepTable encodes a method with an argument table of the given nesting depth. It builds the bytes by hand, because the codec rejects
+// deeply nested tables.
 func deepTable(depth int) []byte {
 	table := []byte{0, 0, 0, 0}
 	for range depth {
@@ -193,7 +193,7 @@ func (v verdict) is(want string) bool {
 	return want == v.scope || want == fmt.Sprintf("%s %d", v.scope, v.code)
 }
 
-// channels encodes channel.open for channels first to last. channel_max limits their count, not their numbers.
+// channels encodes channel.open for each channel in [first, last]. channel_max limits the number of open channels, not the channel IDs.
 func channels(first, last uint16) (all []byte) {
 	for n := first; n <= last; n++ {
 		all = append(all, methods(n, &wire.ChannelOpen{})...)

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/test/internal/httpcall"
 )
 
-// Git is redirected to a local repository with the current sources, and may use no other protocol.
+// The test redirects Git to a local repository with the current sources. Git's network protocols are disabled.
 func TestGoInstall(t *testing.T) {
 	const module = "github.com/warrenmq/warren"
 	repository, bin := t.TempDir(), t.TempDir()
@@ -26,7 +26,7 @@ func TestGoInstall(t *testing.T) {
 		`git init -q && git add -A && git -c user.name=test -c user.email=test@example.org commit -qm sources && git tag "$0"`, version)
 	goEnv := func(name string) string { return strings.TrimSpace(command(t, ".", "go", "env", name)) }
 	command(t, t.TempDir(), "env", "GOBIN="+bin, "CGO_ENABLED=0", "GOFLAGS=-trimpath -modcacherw", "GOPRIVATE=github.com/warrenmq", "GOSUMDB=off",
-		// Use a temporary module cache, to keep the test version out of the real cache. The real cache serves as the proxy.
+		// Use a temporary module cache, to keep the test version out of the real cache. The real cache serves as GOPROXY.
 		"GOMODCACHE="+t.TempDir(), "GOPROXY=file://"+goEnv("GOMODCACHE")+"/cache/download,"+goEnv("GOPROXY"),
 		"GIT_ALLOW_PROTOCOL=file", "GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://"+repository+".insteadOf", "GIT_CONFIG_VALUE_0=https://"+module,
 		"go", "install", module+"/cmd/warren@"+version, module+"/cmd/warrenctl@"+version)

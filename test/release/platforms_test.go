@@ -114,7 +114,7 @@ func runnable(t *testing.T, program, processor string) string {
 	return script
 }
 
-// joins runs program as one node of three. That node must lead a queue and reach the same state as the others.
+// joins runs program as one node of a three-node cluster. That node must lead a queue and reach the same state as the other nodes.
 func joins(t *testing.T, program string) {
 	if _, err := cluster.Binary(); err != nil { // build before the timeout starts
 		t.Fatal(err)

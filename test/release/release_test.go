@@ -1,6 +1,6 @@
-// Package release builds a release twice, in different directories and environments, and compares the results byte for
-// byte. It also inspects the Debian package and the builds for other platforms, and runs the other Linux architecture's
-// binary in a cluster with native nodes.
+// Package release tests the release artifacts. It builds a release twice, in different directories and environments, and compares the
+// results byte for byte. It inspects the Debian package and the builds for other platforms. It also runs a non-native Linux binary in a
+// cluster with native nodes.
 package release
 
 import (
@@ -56,7 +56,7 @@ func TestRelease(t *testing.T) {
 	t.Run("systemd service", func(t *testing.T) { onACopy(t, "service.sh", pkg) })
 }
 
-// onACopy runs a script that tests pkg on a copy of this machine's file system.
+// onACopy runs a test script for pkg. The script runs on a copy of this machine's file system.
 func onACopy(t *testing.T, script, pkg string) {
 	if out, err := exec.Command("unshare", "--mount", "true").CombinedOutput(); err != nil {
 		t.Skipf("cannot create a mount namespace: %v %s", err, out)
@@ -64,7 +64,7 @@ func onACopy(t *testing.T, script, pkg string) {
 	command(t, ".", "unshare", "--mount", "sh", script, pkg, t.TempDir())
 }
 
-// sources returns the repository root, where `make release-tools` must have been run.
+// sources returns the repository root. Run `make release-tools` before the tests.
 func sources(t *testing.T) string {
 	t.Helper()
 	root, err := cluster.Root()
@@ -77,7 +77,7 @@ func sources(t *testing.T) string {
 	return root
 }
 
-// release builds a release from a copy of the sources, for all platforms if none is given.
+// release builds a release from a copy of the sources. An empty platform list means all platforms.
 func release(t *testing.T, root, folder string, surroundings []string, platforms ...string) {
 	if err := os.MkdirAll(folder, 0o755); err != nil {
 		t.Error(err)
@@ -214,7 +214,7 @@ func TestSystemdUnitIsSandboxed(t *testing.T) {
 	command(t, "../../deploy/systemd", "systemd-analyze", "security", "--offline=true", "--threshold=14", "warren.service")
 }
 
-// command runs a command that must succeed and returns its combined output.
+// command runs a program and returns its combined output. The program must succeed.
 func command(t *testing.T, dir, name string, args ...string) string {
 	t.Helper()
 	c := exec.Command(name, args...)

@@ -13,7 +13,7 @@ import (
 // shovelTime is enough for a shovel to start, to copy a few messages and to save its offset.
 const shovelTime = 1500 * time.Millisecond
 
-// Built is a State that was created on a broker, together with its clients' state.
+// Built is a State after its creation on a broker. It includes the state of the clients.
 type Built struct {
 	*State
 	began    time.Time
@@ -22,7 +22,7 @@ type Built struct {
 	received map[string][]mqttclient.Packet // by client ID
 }
 
-// Build creates the virtual host and its contents. Its clients stay connected until Disconnect is called.
+// Build creates the virtual host and its contents. The client connections stay open until Disconnect is called.
 func (s *State) Build(t testing.TB, broker Broker) *Built {
 	c := &client{Broker: broker, t: t}
 	t.Cleanup(c.close)
@@ -51,7 +51,7 @@ func (s *State) Build(t testing.TB, broker Broker) *Built {
 	return b
 }
 
-// Disconnect closes the connections of Build, which requeues the unacknowledged messages.
+// Disconnect closes the connections opened by Build. The broker then requeues the unacknowledged messages.
 func (b *Built) Disconnect() { b.client.close() }
 
 func (c *client) declareQueue(q queue) {
@@ -100,7 +100,7 @@ func (c *client) declareExchange(e exchange) {
 func (b *Built) fill(q queue) {
 	c := b.client
 	for _, m := range q.backlog {
-		c.publish(b.began, m) // publish one at a time, so that batching cannot affect what a length limit drops
+		c.publish(b.began, m) // one at a time, because batching could change which messages a length limit drops
 	}
 	fetch := func(count int, settle func(amqp.Delivery) error) {
 		for range count {

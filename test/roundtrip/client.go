@@ -17,15 +17,16 @@ import (
 	"github.com/warrenmq/warren/test/internal/httpcall"
 )
 
-// patience is the lifetime of every connection, so that a missing response fails the test.
+// patience limits the lifetime of every connection. A missing response then fails the test instead of hanging it.
 const patience = 3 * time.Minute
 
-// Broker is a virtual host on one node, with the administrator guest.
+// Broker identifies a virtual host on one node. The user "guest" must be an administrator.
 type Broker struct {
-	VHost            string // must need no escaping in a URL
+	VHost            string // must be URL-safe
 	AMQP, MQTT, HTTP string // host:port
 	Dial             func(ctx context.Context, address string) (net.Conn, error)
-	// Quiet is how long message counts must be stable before the test assumes that no message is moving between queues.
+	// Quiet is the settling time for message counts. Once the counts have been stable for this long, the test assumes that no message is in
+	// transit.
 	Quiet time.Duration
 }
 
@@ -72,14 +73,14 @@ func (c *client) connect() {
 
 func (c *client) close() {
 	for _, conn := range slices.Backward(c.opened) {
-		conn.Close() // fails only if it is closed already
+		conn.Close() // fails only if conn is already closed
 	}
 	c.opened = nil
 }
 
 type object = map[string]any
 
-// request calls the HTTP API, and decodes the response into result unless that is nil.
+// request calls the HTTP API. If result is not nil, it receives the decoded response.
 func (c *client) request(method, path string, body object, result any) {
 	c.t.Helper()
 	var encoded bytes.Buffer
@@ -92,8 +93,8 @@ func (c *client) request(method, path string, body object, result any) {
 	c.check(httpcall.JSON(c.t.Context(), api, method, "http://guest:guest@"+c.HTTP+"/api/"+path, encoded.String(), result))
 }
 
-// publish sends messages in order, and waits for their outcomes. A full queue may reject some. The due times of scheduled
-// messages are relative to the time "began".
+// publish sends the messages in order and waits for their outcomes. A full queue may reject some messages. The due times of scheduled
+// messages are relative to `began`.
 func (c *client) publish(began time.Time, messages ...message) {
 	var pending []*amqp.DeferredConfirmation
 	await := func() {
@@ -132,7 +133,7 @@ func (c *client) ready(queue string) int {
 	return q.Messages
 }
 
-// awaitDeadLetters waits until no message expires or moves along a dead-letter path.
+// awaitDeadLetters waits until expiry and dead-lettering have finished in all queues on path.
 func (c *client) awaitDeadLetters(path []queue) {
 	if len(path) == 1 && !path[0].expiresAtOnce() {
 		return

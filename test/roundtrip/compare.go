@@ -13,7 +13,7 @@ import (
 // Aspect is a kind of observation.
 type Aspect string
 
-// The aspects. A Subject pairs one of them with an object name.
+// The observed aspects of an object. A Subject pairs an aspect with an object name.
 const (
 	Messages  Aspect = "messages of queue"
 	Scheduled Aspect = "scheduled messages of queue"
@@ -30,7 +30,7 @@ type Subject struct {
 	Name   string
 }
 
-// Observation holds what clients saw, in the order in which they saw it.
+// Observation holds the records that clients received for each Subject, in arrival order.
 type Observation map[Subject][]Record
 
 func (o Observation) add(s Subject, r Record) { o[s] = append(o[s], r) }
@@ -38,7 +38,7 @@ func (o Observation) add(s Subject, r Record) { o[s] = append(o[s], r) }
 // Record is one message or definition.
 type Record struct {
 	ID     string
-	Fields map[string]string // values with their types, by paths such as "Headers.x-death.0.count"
+	Fields map[string]string // typed values, keyed by a path such as "Headers.x-death.0.count"
 }
 
 func newRecord(id string, value any) Record {
@@ -81,10 +81,10 @@ func format(value any) string {
 	return fmt.Sprintf("%T(%v)", value, value)
 }
 
-// The values of Difference.Field that concern a whole list of records.
+// Special values of Difference.Field. They refer to a whole list of records instead of one field.
 const (
 	Contents = "contents" // records are missing, extra or repeated
-	Order    = "order"    // the records that both sides have are in a different order
+	Order    = "order"    // the common records are in a different order
 )
 
 // Difference is one way in which a copy differs from the original.
@@ -121,7 +121,7 @@ func Compare(got, want Observation) (differences []Difference) {
 	return differences
 }
 
-// ids returns the IDs of records, with a "+" for each earlier record of the same ID.
+// ids returns a unique ID for each record. A repeated ID gets one "+" for each earlier occurrence.
 func ids(records []Record) (unique []string) {
 	earlier := map[string]int{}
 	for _, r := range records {

@@ -10,13 +10,14 @@ import (
 
 const delayedExchange = "delayed"
 
-// exchange is an exchange with dedicated queues. The queues have no limits, so they show exactly how it routes.
+// exchange describes an exchange and its dedicated queues. The queues have no limits, so their contents show exactly how the exchange
+// routes.
 type exchange struct {
 	name, kind      string
 	arguments       amqp.Table
-	source          string // if set, the exchange is internal and bound to this exchange
+	source          string // source exchange of an internal exchange; "" if not internal
 	queues          []string
-	bindings        []binding // in the order in which they are added and removed
+	bindings        []binding // bind and unbind operations, in order
 	backlog, probes []message
 }
 
@@ -83,7 +84,7 @@ func (g *generator) hashExchange() exchange {
 	return e
 }
 
-// internalExchange returns an internal exchange: either a plain one, or the kind that federation declares upstream.
+// internalExchange returns an internal exchange. Its type is either a standard type or x-federation-upstream.
 func (g *generator) internalExchange() exchange {
 	e := g.newExchange("internal", pick(g, "topic", "direct", "x-federation-upstream"), 1)
 	e.source, e.bindings = "amq.fanout", []binding{{queue: e.queues[0], key: pick(g, "a.b", "a.*", "#")}}

@@ -11,20 +11,20 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// Most scheduled messages are due between these two times, measured from the start of Build. Build returns before the first.
+// Most scheduled messages are due between these two times, measured from the start of Build. Build returns before any message is due.
 const (
 	firstDue = 6 * time.Second
 	lastDue  = firstDue + 200*time.Millisecond
 )
 
-// defaultPriority is the priority that the AMQP 1.0 client omits on the wire. The AMQP 0-9-1 client omits 0.
+// defaultPriority is AMQP 1.0's default priority, so the 1.0 client does not encode it. The AMQP 0-9-1 client omits priority 0 instead.
 const defaultPriority = 4
 
 type message struct {
 	amqp.Publishing
 	number        int
 	exchange, key string
-	over10        bool          // it is published over AMQP 1.0
+	over10        bool          // publish the message over AMQP 1.0
 	due           time.Duration // due time relative to the start of Build; 0 if not scheduled
 }
 
@@ -35,14 +35,14 @@ func typedValues() []any {
 		[]any{int32(1), "a"}, amqp.Table{"nested": 2.0}}
 }
 
-// probe returns a message that has only a unique body.
+// probe returns a message with a unique body and no properties.
 func (g *generator) probe(exchange, key string) message {
 	g.messages++
 	return message{number: g.messages, exchange: exchange, key: key,
 		Publishing: amqp.Publishing{DeliveryMode: amqp.Persistent, Body: fmt.Append(nil, "probe", g.messages), Headers: amqp.Table{}}}
 }
 
-// message returns a message with a unique ID, and a random body and properties.
+// message returns a message with a unique ID, a random body and random properties.
 func (g *generator) message(exchange, key string) message {
 	m := g.probe(exchange, key)
 	m.MessageId, m.Body = fmt.Sprint("m", m.number), make([]byte, pick(g, 0, 1, 20, 20, 300, 5000))
@@ -70,7 +70,7 @@ func (m message) as091(began time.Time) amqp.Publishing {
 	return p
 }
 
-// as10 returns a message with fields and types that AMQP 0-9-1 lacks.
+// as10 converts m to an AMQP 1.0 message. It adds fields and types that do not exist in AMQP 0-9-1.
 func (m message) as10(began time.Time) *amqp10.Message {
 	to, subject, created := "/exchanges/"+m.exchange+"/"+m.key, "subject", time.UnixMilli(1_700_000_000_123)
 	out := &amqp10.Message{

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/test/chaos/history"
 )
 
-// endMarker is the body of a message that is published to find the end of a stream or an MQTT subscription.
+// endMarker is the body of a sentinel message. The sentinel marks the end of a stream queue or an MQTT subscription.
 const endMarker = "end"
 
 // observer reads one broker.
@@ -23,8 +23,8 @@ type observer struct {
 	seen  Observation
 }
 
-// Observe consumes all messages from the original broker or a copy, and then publishes the probe messages. It waits for the
-// scheduled messages that are due soon. A broker can be observed only once.
+// Observe consumes all messages from a broker and then publishes the probe messages. The broker is either the original or a copy. Observe
+// also waits for scheduled messages that are due soon. It is destructive, so call it only once per broker.
 func (b *Built) Observe(t testing.TB, broker Broker) Observation {
 	o := observer{&client{Broker: broker, t: t}, b, Observation{}}
 	defer o.close()
@@ -33,7 +33,7 @@ func (b *Built) Observe(t testing.TB, broker Broker) Observation {
 		o.awaitReleases()
 	}
 	o.readPolicies()
-	for _, q := range slices.Backward(b.queues) { // reverse order, to read a shovel's target before its source stream gets an end marker
+	for _, q := range slices.Backward(b.queues) { // in reverse, to read a shovel's target before the source stream gets its end marker
 		o.readBacklog(q)
 	}
 	for _, q := range b.queues {
@@ -54,7 +54,7 @@ func (b *Built) Observe(t testing.TB, broker Broker) Observation {
 	return o.seen
 }
 
-// awaitReleases resumes the shovel, waits for the messages that are due soon, and lists those that stay scheduled.
+// awaitReleases resumes the shovel and waits for the messages that are due soon. It then records the remaining scheduled messages.
 func (o observer) awaitReleases() {
 	for _, q := range o.built.queues {
 		if q.MirrorOf != "" {
@@ -100,7 +100,7 @@ func (o observer) readBacklog(q queue) {
 	slices.SortStableFunc(late, func(a, b Record) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// drainWithPending calls drain repeatedly, until the dead letters that q rejected while full have arrived too.
+// drainWithPending calls drain() until all pending dead letters have arrived in q. Dead letters stay pending while q is full.
 func (o observer) drainWithPending(q queue, drain func()) {
 	hasPending := func(source queue) bool {
 		var state struct{ Ledger history.Counts }
@@ -147,7 +147,7 @@ func (o observer) noteArrivals(subject Subject, queue string, deliveries []amqp.
 func (o observer) records(queue string, deliveries []amqp.Delivery) (records []Record) {
 	for _, d := range deliveries {
 		d.Acknowledger, d.ConsumerTag, d.DeliveryTag, d.MessageCount = nil, "", 0, 0
-		d.Redelivered = d.Redelivered && o.built.requeued[queue+" "+d.MessageId] // compare the flag only for messages that Build requeued; brokers may set it on others
+		d.Redelivered = d.Redelivered && o.built.requeued[queue+" "+d.MessageId] // brokers may flag any message, so compare the flag only if Build requeued the message
 		records = append(records, newRecord(cmp.Or(d.MessageId, string(d.Body)), d))
 	}
 	return records

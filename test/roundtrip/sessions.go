@@ -8,15 +8,15 @@ import (
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 
-// session is a persistent MQTT session that subscribes to the topic of its own client ID.
+// session is a persistent MQTT session. It subscribes to one topic, named after its client ID.
 type session struct {
 	id      string
 	version packet.Version
 	qos     uint8
-	// The session's client completes some deliveries and leaves others unfinished. The backlog arrives after it
+	// Message counts: deliveries that the client completes, deliveries that it leaves unfinished, and messages published after it
 	// disconnects.
 	completed, unfinished, backlog int
-	retain                         bool // its topic has a retained message
+	retain                         bool // the session's topic has a retained message
 }
 
 func (g *generator) addSession(q workload.SeamQueue) {
@@ -85,7 +85,7 @@ func (s session) publish(from *device, payload string, retain bool) {
 	from.call(mc.Ack(packet.PUBREL, 1), packet.PUBCOMP)
 }
 
-// build creates the session, and returns the QoS 2 messages whose packet IDs its client must remember.
+// build creates the session and returns the unfinished QoS 2 messages. The client must remember their packet IDs.
 func (s session) build(c *client) (unfinished []mc.Packet) {
 	publisher, subscriber := c.connectMQTT(packet.V5, mc.Clean(s.id+"-publisher")), c.connectMQTT(s.version, mc.Persistent(s.id))
 	subscriber.call(mc.Subscribe(s.id, packet.Options(s.qos)), packet.SUBACK)
@@ -110,7 +110,7 @@ func (s session) build(c *client) (unfinished []mc.Packet) {
 	return unfinished
 }
 
-// observe records what the session's application receives, and what a new subscriber receives.
+// observe records the messages delivered to the resumed session and to a new subscriber.
 func (s session) observe(c *client, unfinished []mc.Packet, o Observation) {
 	subscriber := c.connectMQTT(s.version, mc.Persistent(s.id))
 	for _, p := range unfinished {
@@ -126,7 +126,7 @@ func (s session) observe(c *client, unfinished []mc.Packet, o Observation) {
 	}
 }
 
-// receiveToEnd returns the messages up to the end marker, or up to a protocol violation by the broker.
+// receiveToEnd returns the messages received before the end marker. It stops early if the broker violates the protocol.
 func (d *device) receiveToEnd() (records []Record) {
 	for len(records) == 0 || records[len(records)-1].ID != endMarker {
 		p := d.next()

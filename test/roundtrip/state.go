@@ -1,11 +1,11 @@
 // Package roundtrip checks that a copy of a broker behaves like the original.
 //
-// Draw derives a State from a seed, Build creates it on a broker, and Observe consumes all messages and publishes
-// probes. Compare lists the differences between two observations. The package uses only client protocols and the
-// HTTP API, so it works with RabbitMQ and Warren, in real and in virtual time.
+// Draw generates a State from a seed, and Build creates the State on a broker. Observe consumes all messages and publishes probe messages.
+// Compare lists the differences between two observations. The package uses only client protocols and the HTTP API. It therefore works with
+// RabbitMQ and Warren, in real or virtual time.
 //
-// It has no model of a broker: the original is the reference. A state therefore avoids races whose outcome
-// could differ between two correct brokers.
+// The original broker is the only reference for correct behavior. A State therefore avoids races, because two correct brokers could resolve
+// a race differently.
 package roundtrip
 
 import (
@@ -23,7 +23,7 @@ import (
 type Features int
 
 const (
-	// RabbitMQFeatures are those of RabbitMQ 4.2 with the plugins of RabbitMQPlugins.
+	// RabbitMQFeatures selects the features of RabbitMQ 4.2 with RabbitMQPlugins enabled.
 	RabbitMQFeatures Features = iota
 	// AllFeatures adds scheduling, deduplication, message groups, MQTT QoS 2, a stream shovel and unacknowledged messages.
 	AllFeatures
@@ -34,7 +34,7 @@ func RabbitMQPlugins() []string {
 	return []string{"rabbitmq_consistent_hash_exchange", "rabbitmq_sharding", "rabbitmq_federation", "rabbitmq_mqtt"}
 }
 
-// instantTTL replaces the short TTLs of the seam workload, so that no message expires while a broker is copied.
+// instantTTL replaces the short TTLs of the seam workload. Messages then expire right away instead of during the copy.
 const instantTTL = time.Millisecond
 
 // State is the randomly generated contents of one virtual host. It is immutable once generated.
@@ -47,11 +47,11 @@ type State struct {
 
 type queue struct {
 	workload.SeamQueue
-	readOver10      bool // its backlog is consumed over AMQP 1.0
+	readOver10      bool // consume the backlog over AMQP 1.0
 	backlog, probes []message
-	// The number of messages that Build acknowledges and rejects, and the number of times that it requeues one.
+	// Build acknowledges `acked` messages, rejects `rejected` messages, and requeues a message `requeues` times.
 	acked, rejected, requeues int
-	unacked                   bool // a consumer holds its first message
+	unacked                   bool // the queue's first message is delivered but not acknowledged
 }
 
 // generator generates the random parts of a State.
@@ -97,15 +97,15 @@ func (g *generator) addQueue(drawn workload.SeamQueue) {
 	if q.MirrorOf == "" && !q.Stream && !q.expiresAtOnce() {
 		q.acked, q.rejected = g.IntN(2), g.IntN(3)
 		if g.features == AllFeatures {
-			// Only classic queues read over AMQP 0-9-1 get an unacknowledged message, because they hide the delivery count. Disconnect
-			// raises that count on the original broker but not on the copy.
+			// Disconnect increments an unacknowledged message's delivery count on the original broker, but not on the copy. Leave such a
+			// message only where the count is invisible: in a classic queue read over AMQP 0-9-1.
 			q.requeues, q.unacked = g.IntN(3), q.Kind == "classic" && !q.readOver10 && q.MaxLength == 0 && g.oneIn(2)
 		}
 	}
 	g.queues = append(g.queues, q)
 }
 
-// addLargeQueue adds a queue that is copied in several batches. Its later messages are due first.
+// addLargeQueue adds a queue that is too large to copy in one batch. If its messages are scheduled, they are due in reverse publish order.
 func (g *generator) addLargeQueue() {
 	q := queue{SeamQueue: workload.SeamQueue{Name: "large", Kind: "classic"}}
 	for i := range 12 {
@@ -130,7 +130,7 @@ func (g *generator) drawBacklog(q *queue) {
 		if _, decimal := m.Headers["value"].(amqp.Decimal); decimal && g.features == RabbitMQFeatures {
 			delete(m.Headers, "value") // RabbitMQ cannot convert a decimal for a stream or an AMQP 1.0 consumer
 		}
-		if q.Priorities && !slices.ContainsFunc(g.deadLetterPath(*q), queue.expiresAtOnce) { // no priorities if messages expire on the way: their order would depend on timing
+		if q.Priorities && !slices.ContainsFunc(g.deadLetterPath(*q), queue.expiresAtOnce) { // with both expiry and priorities, the order would depend on timing
 			m.Priority = uint8(1 + g.IntN(5))
 		}
 		if g.features == AllFeatures && g.oneIn(3) {
@@ -143,7 +143,7 @@ func (g *generator) drawBacklog(q *queue) {
 	}
 }
 
-// drawProbes generates enough probe messages to exceed the length limit, plus some that reuse IDs from the backlog.
+// drawProbes generates enough probe messages to exceed the length limit. Additional probes reuse message IDs from the backlog.
 func (g *generator) drawProbes(q *queue) {
 	add := func(id string) {
 		m := g.probe("amq.topic", q.Name)
@@ -163,14 +163,14 @@ func (g *generator) drawProbes(q *queue) {
 	g.Shuffle(len(q.probes), func(i, j int) { q.probes[i], q.probes[j] = q.probes[j], q.probes[i] })
 }
 
-// hasInexactLimit reports whether RabbitMQ lets a queue exceed its limit: by one message, or by more, depending on timing.
+// hasInexactLimit reports whether RabbitMQ lets q exceed its length limit. The excess is one or more messages, depending on timing.
 func (s *State) hasInexactLimit(q queue) bool {
 	return s.features == RabbitMQFeatures && q.Kind == "quorum" && q.Overflow != ""
 }
 
 func (q queue) expiresAtOnce() bool { return q.TTL == instantTTL }
 
-// deadLetterPath returns a queue and all queues that its dead letters can reach.
+// deadLetterPath returns q and every queue reachable from q by dead-lettering.
 func (s *State) deadLetterPath(q queue) []queue {
 	path := []queue{q}
 	for _, earlier := range slices.Backward(s.queues) {

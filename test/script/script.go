@@ -1,12 +1,11 @@
-// Package script runs test programs in other languages. A program reports its
-// cases on standard output, one per line:
+// Package script runs test programs in other languages. A program reports its cases on standard output, one per line:
 //
 //	ok <name>
 //	FAIL <name>: <why>
 //	at <mark>
 //
-// It exits with 0 if no case failed. A mark reports progress, so that a test can wait for
-// several programs to reach the same point before it injects a fault.
+// The program exits with 0 if no case failed. A mark reports progress. Before injecting a fault, a test can wait for several programs to
+// reach the same mark.
 package script
 
 import (
@@ -35,7 +34,7 @@ type Case struct {
 // Command is a program to run.
 type Command struct {
 	Argv []string
-	Env  []string // added to this process's environment
+	Env  []string // variables to add to the inherited environment
 	Dir  string
 }
 
@@ -43,7 +42,7 @@ type Command struct {
 type Program struct {
 	name string
 	done chan struct{} // closed once the process has exited and its output is read
-	err  error         // exit error; valid after done
+	err  error         // exit error; valid once done is closed
 
 	mu     sync.Mutex
 	cases  []Case
@@ -62,7 +61,7 @@ func Run(ctx context.Context, c Command) ([]Case, error) {
 	return p.Wait()
 }
 
-// Start starts a program. Canceling ctx kills it and its children.
+// Start starts a program. Canceling ctx kills the program and its children.
 func Start(ctx context.Context, c Command) (*Program, error) {
 	p := &Program{
 		name: strings.Join(c.Argv, " "), done: make(chan struct{}),

@@ -38,7 +38,7 @@ func TestAMQP10DrainSurvivesLeaderFailover(t *testing.T) {
 		publishNumbered(p, "q", 1, 8)
 		k, _ := receiver10(t, c, 0, queueSource10("q"), wire10.SenderUnsettled)
 
-		// The client lowers its credit. The edge returns the messages that exceed the new credit to the leader.
+		// The client lowers its credit. The edge then returns the excess messages to the leader.
 		f := k.LinkFlow(0, 0, 6)
 		f.IncomingWindow = 2
 		k.Send(0, f)
@@ -108,7 +108,7 @@ func readFilteredStream10(t *testing.T, c *Cluster, p *Script) {
 	if offset, _ := value.Int(); offset != 3 {
 		t.Errorf("offset %d, want 3", offset)
 	}
-	k.Credit(0, 1, 0) // revoke the credit; the link must keep its next message, as a stream sends it only once
+	k.Credit(0, 1, 0) // revoke credit; the link must keep the next message, because a stream never resends
 	k.ExpectNothing()
 	k.Drain(0, 1, 5)
 	k.ExpectBodies("7 10")

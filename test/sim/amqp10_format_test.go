@@ -70,7 +70,7 @@ func section10(code uint64, value any) []byte {
 }
 
 func TestAMQP10BareMessageSurvivesByteForByte(t *testing.T) {
-	// 0-9-1 cannot express these values, and no encoder would choose this encoding of the body.
+	// AMQP 0-9-1 cannot express these values. The body also uses an unusual encoding, so any re-encoding would change it.
 	bare := slices.Concat(
 		section10(wire10.CodeProperties, wire10.List{wire10.UUID{1}, nil, "to", "subject"}),
 		section10(wire10.CodeApplicationProperties, wire10.Map{{Key: "price", Value: wire10.Decimal64{1}}}),
@@ -173,13 +173,13 @@ func annotations10(name string, value any) []byte {
 	return section10(wire10.CodeMessageAnnotations, wire10.Map{{Key: wire10.Symbol(name), Value: value}})
 }
 
-// bare10 returns a bare message that a conversion to 0-9-1 would change.
+// bare10 returns an AMQP 1.0 bare message. A conversion to AMQP 0-9-1 would alter this message.
 func bare10(id string) []byte {
 	return slices.Concat(section10(wire10.CodeProperties, wire10.List{id, []byte("guest"), nil, "subject"}),
 		section10(wire10.CodeApplicationProperties, wire10.Map{{Key: "id", Value: wire10.Symbol(id)}}), amqp10test.Data(id))
 }
 
-// expect accepts the first message of a queue, which must be bare10(id), and returns its annotations.
+// expect accepts a queue's first message and returns the message's annotations. The message must equal bare10(id).
 func (f *formatClient) expect(queue, id string) wire10.Raw {
 	f.t.Helper()
 	got := f.receive(queue, wire10.Accepted{})
@@ -233,7 +233,7 @@ func TestAMQP10MessagesAreRoutedExpiredMovedAndTraced(t *testing.T) {
 	})
 }
 
-// hashAlike10 checks that a consistent hash exchange picks the same queue for an ID in both protocols.
+// hashAlike10 checks that a consistent hash exchange routes an ID to the same queue over AMQP 1.0 and AMQP 0-9-1.
 func hashAlike10(t *testing.T, c *Cluster, client *formatClient, s *Script, exchange string, arguments wire.Table) {
 	s.Must(&wire.ExchangeDeclare{Exchange: exchange, Type: "x-consistent-hash", Arguments: arguments})
 	queues := []string{exchange + "-1", exchange + "-2"}

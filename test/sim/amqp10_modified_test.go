@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/restore"
 )
 
-// expectModified receives the message "m", which must have this delivery count and these annotations.
+// expectModified receives the message "m" and checks its delivery count and annotations.
 func expectModified(t *testing.T, k *amqp10test.Client, failed uint32, annotations wire10.Map) uint32 {
 	t.Helper()
 	d := k.ExpectBodies("m")

@@ -22,7 +22,7 @@ type circulation struct {
 	workers sync.WaitGroup
 }
 
-// repeat runs a client until the circulation ends. A failed step fails the test, unless faults are expected.
+// repeat calls step() in a loop until the circulation stops. An error fails the test, unless faults is set.
 func (r *circulation) repeat(mode wire.Method, faults bool, step func(*Script) error) {
 	r.workers.Go(func() {
 		for r.ctx.Err() == nil {
@@ -40,7 +40,7 @@ func (r *circulation) repeat(mode wire.Method, faults bool, step func(*Script) e
 	})
 }
 
-// forwardOne gets a message, if there is one, and republishes it. It runs the callback before acknowledging.
+// forwardOne moves one message, if available. It calls between() after republishing the message and before acknowledging it.
 func forwardOne(s *Script, from, to string, between func(body string)) error {
 	reply, err := s.Call(&wire.BasicGet{Queue: from})
 	got, ok := reply.(*wire.BasicGetOk)
@@ -56,9 +56,9 @@ func forwardOne(s *Script, from, to string, between func(body string)) error {
 	return s.Send(&wire.BasicAck{DeliveryTag: got.DeliveryTag})
 }
 
-// circulate starts three rings of three queues. Each ring circulates the messages <ring>-0 to <ring>-2. Ring "tx" moves them
-// in transactions, which also append to the queues "debit" and "credit". In ring "ack", clients republish and acknowledge
-// after the confirm. Ring "dead" moves them by rejecting and dead-lettering.
+// circulate starts three rings of three queues. Each ring circulates the messages <ring>-0 to <ring>-2. Ring "tx" moves messages in
+// transactions. Each transaction also publishes to the queues "debit" and "credit". In ring "ack", a client republishes, waits for the
+// confirm, and then acknowledges. Ring "dead" moves messages by rejecting and dead-lettering them.
 func circulate(t *testing.T, c *Cluster, faults bool) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	r := &circulation{t: t, c: c, ctx: ctx}
@@ -162,7 +162,7 @@ func TestABackupIsConsistentDespiteFaults(t *testing.T) {
 			var fault sync.WaitGroup
 			fault.Go(func() {
 				time.Sleep(time.Duration(30+rng.IntN(120)) * time.Millisecond)
-				if round%3 == 2 { // delay requests for longer than a backup may pause a group
+				if round%3 == 2 { // the delay exceeds a backup's time limit for pausing a group
 					defer c.delayClass(c.linksFrom(0), otherCalls, 1200*time.Millisecond)()
 					time.Sleep(time.Second)
 					return

@@ -23,7 +23,8 @@ import (
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 
-// interruptedResponse runs a callback before its first write. By then the backup has captured the queues' state.
+// interruptedResponse is an HTTP response writer that runs a callback before its first write. At that point, the backup has already
+// captured the queues' state.
 type interruptedResponse struct {
 	*httptest.ResponseRecorder
 	interrupt func()
@@ -37,14 +38,14 @@ func (r *interruptedResponse) Write(p []byte) (int, error) {
 	return r.ResponseRecorder.Write(p)
 }
 
-// takeBackup requests a backup, and calls interrupt, if it is not nil, before any message is read.
+// takeBackup requests a backup. The optional interrupt callback runs before the backup reads any message.
 func takeBackup(m *Machine, query string, interrupt func()) *httptest.ResponseRecorder {
 	r := &interruptedResponse{httptest.NewRecorder(), interrupt}
 	m.Node().API().ServeHTTP(r, httptest.NewRequest("GET", "/api/warren/backup"+query, nil))
 	return r.ResponseRecorder
 }
 
-// backupContents describes each section and record of a backup in a line of text.
+// backupContents returns a one-line description of each section and record in a backup.
 func backupContents(t *testing.T, response *httptest.ResponseRecorder) map[string]string {
 	t.Helper()
 	if _, err := backup.Verify(bytes.NewReader(response.Body.Bytes())); err != nil {
@@ -82,7 +83,7 @@ func wantBackup(t *testing.T, response *httptest.ResponseRecorder, want map[stri
 	}
 }
 
-// spareWithoutReplicas starts a fourth node, and returns it before the existing groups have moved to it.
+// spareWithoutReplicas starts a fourth node. It returns before that node gets replicas of the existing groups.
 func spareWithoutReplicas(c *Cluster) *Machine {
 	m := c.Spare()
 	m.Start()
@@ -127,7 +128,7 @@ func TestBackupIncludesEveryMessageKindWithoutSideEffects(t *testing.T) {
 			"retained state": "on", "session device": "guest", "queue mqtt-subscription-deviceqos1": "next 1:",
 		}
 		for i, m := range append(slices.Clone(c.Machines), nil) {
-			if m == nil { // add the spare last, because backups must then wait for its new groups to elect leaders
+			if m == nil { // add the spare node last: its new groups delay backups until they have leaders
 				m = spareWithoutReplicas(c)
 			}
 			s.PublishTo("events", fmt.Sprint(i)) // when the backup starts, only the leader knows that this message is committed
@@ -135,7 +136,7 @@ func TestBackupIncludesEveryMessageKindWithoutSideEffects(t *testing.T) {
 			want["stream events"] = fmt.Sprintf("next %d: %s", i+2, strings.Join(numbers(0, i), " "))
 			began := time.Now()
 			wantBackup(t, takeBackup(m, "", nil), want)
-			if i < 3 && time.Since(began) > time.Second { // no time limit for the spare, because its joining causes leadership transfers
+			if i < 3 && time.Since(began) > time.Second { // no time limit for the spare node, because a join causes leadership transfers
 				t.Errorf("the backup through %s took %v", m.Name, time.Since(began))
 			}
 		}
@@ -171,7 +172,8 @@ func TestABackupSurvivesCompactionAndLeaderLossButNotReplicaLoss(t *testing.T) {
 
 		c.Machines[1].Start()
 		c.AwaitReady(time.Minute)
-		// Back up only q. A full backup would wait for the spare's new groups, and the spare could get a replica of q meanwhile.
+		// Back up only q. A full backup would wait for the spare node's new groups. During that wait, the spare node could get a replica of
+		// q.
 		broken := takeBackup(spareWithoutReplicas(c), "?vhost=%2F&queue=q", func() {
 			for _, m := range c.Machines {
 				m.Kill()
@@ -183,7 +185,7 @@ func TestABackupSurvivesCompactionAndLeaderLossButNotReplicaLoss(t *testing.T) {
 	}, func(c *Cluster) { c.limits = shortLogs })
 }
 
-// The coordinator dies after the primary has committed, and the backup begins before the participants know it.
+// The transaction's coordinator dies after the primary has committed. The backup begins before the other participants learn of the commit.
 func TestABackupWaitsForCommittedTransactions(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		transferQueues(c, "1")
@@ -246,7 +248,7 @@ func TestBackupsOverHTTPEndWhenTheyStallOrFillTheDisk(t *testing.T) {
 		defer slow.Close()
 		defer stalled.Close()
 		get("/api/warren/backup", http.StatusServiceUnavailable).Close()
-		time.Sleep(70 * time.Second) // exceeds the timeout of ordinary HTTP responses, which must not apply to backups
+		time.Sleep(70 * time.Second) // longer than the normal HTTP response timeout; backups must be exempt from it
 		if summary, err := backup.Verify(slow); err != nil || summary.Totals.Messages != 32 {
 			t.Errorf("the slow client read %+v, %v", summary, err)
 		}

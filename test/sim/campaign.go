@@ -22,16 +22,16 @@ import (
 const (
 	// campaignEpisodes is the number of episodes in a campaign.
 	campaignEpisodes = 3
-	// catchUpTime is how long clients may wait for confirms and messages once the cluster is healthy.
+	// catchUpTime is the time allowed for outstanding confirms and deliveries once the cluster is healthy.
 	catchUpTime = time.Minute
-	// featureQuietTime is added between episodes, for the checks that apply only to a healthy cluster.
+	// featureQuietTime is an extra pause between episodes. Some checks need it, because they apply only to a healthy cluster.
 	featureQuietTime = 3 * time.Second
 )
 
-// episode is one fault, or several that overlap. The cluster recovers after each episode.
+// episode is a single fault or a set of overlapping faults. The cluster recovers after each episode.
 type episode []Fault
 
-// drawEpisodes returns the episodes of a campaign. If kind is not empty, each begins with that fault.
+// drawEpisodes generates the random episodes of a campaign. If kind is not empty, every episode begins with a fault of that kind.
 func drawEpisodes(rng *rand.Rand, machines int, kind string) (episodes []episode, err error) {
 	for range campaignEpisodes {
 		first := kind
@@ -59,11 +59,11 @@ func drawEpisodes(rng *rand.Rand, machines int, kind string) (episodes []episode
 	return episodes, nil
 }
 
-// exclusiveKinds lists faults that are never combined with others. After a disk loss, three replicas tolerate no further
-// failure. A rolling restart waits for a healthy cluster between its steps.
+// exclusiveKinds lists the faults that must run alone. After a disk wipe, a three-replica group tolerates no further failure. A rolling
+// restart needs a healthy cluster between its steps.
 var exclusiveKinds = []string{"wipe", "rolling"}
 
-// victims returns the nodes, numbered from 1, that may lose their transient queues in an episode.
+// victims returns the nodes that may lose their transient queues during e. Node numbers start at 1.
 func (e episode) victims() []int {
 	if len(e) == 1 {
 		switch strings.TrimPrefix(e[0].Kind, "long") {
@@ -84,12 +84,12 @@ type campaign struct {
 	clients *workload.Clients
 	raw     *rawClients    // nil unless startRawClients was called
 	running sync.WaitGroup // the clients
-	// replayLogs, if set, checks the first machine's Raft logs against the raw clients' history. It needs complete logs.
+	// replayLogs enables a check of the first machine's Raft logs against the raw clients' history. The logs must not be truncated.
 	replayLogs bool
 }
 
-// Campaign runs the fault episodes generated from seed under the named workloads of test/chaos. It must be called in a
-// synctest bubble. If kind is not empty, every episode begins with that kind of fault.
+// Campaign generates fault episodes from seed and injects them while the named test/chaos workloads run. It must be called in a synctest
+// bubble. If kind is not empty, every episode begins with a fault of that kind.
 func Campaign(tb testing.TB, seed uint64, kind string, workloads []string, trace bool) {
 	c := NewCluster(tb, seed, 3)
 	c.protocols = workloads
@@ -192,7 +192,7 @@ func (c *Cluster) campaign(seed uint64, script func(context.Context, *campaign))
 	return summary + ", history and log in " + dir
 }
 
-// history returns the events so far. No client may be running.
+// history returns the recorded events. All clients must be stopped first.
 func (k *campaign) history() []history.Event {
 	flushErr := k.rec.Flush()
 	events, err := history.Read(bytes.NewReader(k.events.Bytes()))
@@ -233,7 +233,7 @@ func (k *campaign) inject(e episode) bool {
 	return true
 }
 
-// recover waits until the cluster is healthy and has caught up with the clients.
+// recover waits until the cluster is healthy and has completed the outstanding client operations.
 func (k *campaign) recover() bool {
 	if !k.c.awaitConverged() || !k.checkpoint(false) {
 		return false
@@ -243,7 +243,7 @@ func (k *campaign) recover() bool {
 	return true
 }
 
-// checkpoint waits for the work that clients have begun so far, and then records the deadline.
+// checkpoint waits up to catchUpTime for all outstanding client operations. It then records a Checkpoint event.
 func (k *campaign) checkpoint(final bool) (met bool) {
 	e := history.Event{Type: history.Checkpoint, Since: k.rec.Now(), Final: final}
 	for !met && k.rec.Now() < e.Since+catchUpTime {

@@ -49,7 +49,7 @@ func runCampaigns(t *testing.T, count int, workloads ...string) {
 	runSeeds(t, count, func(t testing.TB, seed uint64, trace bool) { Campaign(t, seed, *onlyFault, workloads, trace) })
 }
 
-// runSeeds runs a campaign for each seed that the flags select, each in its own synctest bubble.
+// runSeeds runs one campaign per seed, each in its own synctest bubble. The test flags select the seeds.
 func runSeeds(t *testing.T, count int, campaign func(t testing.TB, seed uint64, trace bool)) {
 	if *seed != 0 {
 		synctest.Test(t, func(t *testing.T) { campaign(t, *seed, true) })

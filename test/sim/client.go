@@ -24,10 +24,10 @@ const (
 type events struct {
 	deliver   func(cl *Client, m *wire.BasicDeliver, body string)
 	confirmed func(tag uint64, multiple, ack bool)
-	cancelled func() // the consumer is cancelled by the broker
+	cancelled func() // called when the broker cancels the consumer
 }
 
-// Client is an AMQP connection with one channel. Any exception ends it.
+// Client is an AMQP connection with one channel. Any AMQP exception closes the Client.
 type Client struct {
 	nc      net.Conn
 	server  *process // the process at the other end

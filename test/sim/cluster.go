@@ -28,7 +28,7 @@ const (
 	linkLatency = 300 * time.Microsecond
 	syncTime    = time.Millisecond
 
-	// segmentBytes is small, so that a schedule fills several segments.
+	// segmentBytes is small, so that a simulation fills several log segments.
 	segmentBytes = 256 << 10
 
 	// transientBytes is small, so that a test can exceed it.
@@ -49,27 +49,27 @@ type Cluster struct {
 	running sync.WaitGroup // processes that have been started
 	limits  group.SnapshotLimits
 
-	protocols          []string      // client protocols, as named by test/chaos/workload; AMQP is always served
-	serveHTTP          bool          // the nodes listen for the HTTP API
+	protocols          []string      // enabled protocols, using the names in test/chaos/workload; AMQP is always enabled
+	serveHTTP          bool          // if true, the nodes serve the HTTP API
 	replicateTransient bool          // sets node.Config.ReplicateTransient
-	spillFails         bool          // no file can be created for transient messages
+	spillFails         bool          // if true, creating a spill file for transient messages fails
 	stallTimeout       time.Duration // the nodes' disk stall timeout; 0 selects the default
 	groupsPerNode      int           // number of groups per node that awaitConverged expects
 	pollPeriod         time.Duration // polling interval of Await
 	clusterLimits      topology.Limits
 
-	configure func(*node.Config) // if set, it changes the configuration of each node
+	configure func(*node.Config) // optional hook to change each node's configuration
 
 	mu       sync.Mutex
-	cuts     map[[2]int]int // number of active cuts, by source and destination
-	silenced map[[2]int]int // like cuts, but for gossip traffic, which some faults cut separately
+	cuts     map[[2]int]int // number of active Cut calls, by source and destination
+	silenced map[[2]int]int // like cuts, but for gossip; some faults block only gossip
 	failures []string
 
 	delays rpcDelays
 
 	faults      outages // the periods of all faults
-	unreachable outages // machines that some other node may fail to reach
-	isolated    outages // machines that cannot reach a majority
+	unreachable outages // periods in which a machine may be unreachable from some peer
+	isolated    outages // periods in which a machine cannot reach a majority
 }
 
 // completeLogs takes frequent snapshots but never truncates, so that the logs can be replayed. shortLogs truncates early,
@@ -79,7 +79,7 @@ var (
 	shortLogs    = group.SnapshotLimits{Bytes: 1 << 10, Entries: 8, Trailing: 256, TrailingEmpty: 64, TrailingHeld: 1 << 20}
 )
 
-// NewCluster creates stopped machines with empty disks. It is called in a synctest bubble.
+// NewCluster creates stopped machines with empty disks. It must be called in a synctest bubble.
 func NewCluster(tb testing.TB, seed uint64, machines int) *Cluster {
 	c := &Cluster{
 		tb: tb, network: memconn.New(), gossip: memnet.New(seed), log: &record{began: time.Now()}, cuts: make(map[[2]int]int),
@@ -109,7 +109,7 @@ func (c *Cluster) disk() *disk {
 // all returns the initial machines followed by the spares.
 func (c *Cluster) all() []*Machine { return slices.Concat(c.Machines, c.spares) }
 
-// Spare adds a machine whose node joins the cluster when it is started.
+// Spare adds a stopped machine. Once started, the machine's node joins the cluster.
 func (c *Cluster) Spare() *Machine {
 	m := c.machine(len(c.Machines) + len(c.spares))
 	m.joins = true
@@ -125,7 +125,7 @@ func (c *Cluster) Start() {
 	}
 }
 
-// Close kills all nodes and waits for their goroutines, which must exit before the bubble can end.
+// Close kills all nodes and waits for their goroutines. A synctest bubble cannot end until all its goroutines have exited.
 func (c *Cluster) Close() {
 	for _, m := range c.all() {
 		m.Kill()
@@ -167,7 +167,7 @@ func (c *Cluster) Heal(from, to int) {
 	c.cutGossip(from, to, -1)
 }
 
-// cutGossip changes the number of faults that drop gossip on a link. The caller holds mu.
+// cutGossip adds `change` to the number of gossip faults on a path. Gossip is dropped while that number is positive. The caller holds mu.
 func (c *Cluster) cutGossip(from, to, change int) {
 	all := c.all()
 	c.silenced[[2]int{from, to}] += change

@@ -19,8 +19,8 @@ func (s *Script) distinct() int {
 	return len(seen)
 }
 
-// If nodes cannot spill to disk, dead-lettered messages fill the target node's memory, and publishers are then blocked. This
-// holds even if two full nodes dead-letter to each other. Every message arrives once the queues are consumed.
+// If nodes cannot spill to disk, dead letters fill the target node's memory and publishers are blocked. The same must happen if two full
+// nodes dead-letter to each other. Once consumers drain the queues, every message must arrive.
 func TestDeadLetteringBetweenNodesAtTheirTransientLimit(t *testing.T) {
 	for name, publishing := range map[string]int{"one way": 1, "both ways": 2} {
 		t.Run(name, func(t *testing.T) {

@@ -16,7 +16,7 @@ func (s *Script) publishIDs(exchange, key string, headers wire.Table, ids ...str
 	}
 }
 
-// expectStored waits for the confirms, and compares the contents of a queue.
+// expectStored waits for the confirms and then compares the queue's contents with want.
 func (s *Script) expectStored(m *Machine, queue, want string) {
 	s.tb.Helper()
 	s.AwaitConfirms(20 * time.Second)

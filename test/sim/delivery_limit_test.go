@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// With the 4.2 rule, every requeue by the client counts toward the delivery limit, and the count survives a leader
-// change. The loss of a node does not count. The default rule counts only basic.reject and closed channels.
+// With RabbitMQ 4.2 semantics, every requeue by the client counts toward the delivery limit. The count survives a leader change. A requeue
+// caused by a node failure does not count. By default, only basic.reject and channel closes count.
 func TestEveryRequeueCountsUnderRabbitMQ42Semantics(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		setup := c.Connect("setup", c.Machines[1])
@@ -33,7 +33,7 @@ func TestEveryRequeueCountsUnderRabbitMQ42Semantics(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		// hold returns a client with one unacknowledged message from each queue, with delivery tags 1 and 2.
+		// hold returns a client that holds one unacknowledged message from each queue. The delivery tags are 1 and 2.
 		hold := func(m *Machine, get bool) *Script {
 			time.Sleep(2 * time.Second)
 			s := c.Connect("consumer", m)

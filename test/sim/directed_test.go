@@ -34,7 +34,7 @@ func directed(t *testing.T, f func(t *testing.T, c *Cluster), change ...func(*Cl
 	})
 }
 
-// settled reports whether all nodes see every group led by its preferred leader.
+// settled reports whether every group has its preferred leader, according to all nodes.
 func (c *Cluster) settled() bool {
 	for _, m := range c.Machines {
 		n := m.Node()
@@ -76,7 +76,7 @@ func (m *Machine) halt(powerLoss bool) {
 	}
 }
 
-// restartAll stops every machine in the given way, starts them, and reports whether they become ready.
+// restartAll calls stop() on every machine and then restarts the machines. It reports whether they become ready.
 func (c *Cluster) restartAll(stop func(*Machine)) bool {
 	for _, m := range c.Machines {
 		stop(m)
@@ -207,14 +207,15 @@ func TestNewLeaderMarksEarlierDeliveriesAsRedelivered(t *testing.T) {
 	})
 }
 
-// Messages that a connected consumer holds are not redelivered, and the new leader accepts their acknowledgements.
+// The consumer stays connected during the leader change. The new leader must not redeliver the unacknowledged messages, and must accept
+// acks for them.
 func TestLeaderChangeDoesNotRedeliverUnackedMessages(t *testing.T) {
 	for _, how := range []string{"kill", "powercut", "isolate", "stop"} {
 		t.Run(how, func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {
 				durable(c, "q", 1)
 				p := c.Publisher("p", c.Machines[0])
-				var ks []*Script // the first two hold messages; the third has spare prefetch capacity
+				var ks []*Script // the first two consumers hold messages; the third has spare prefetch capacity
 				for i, prefetch := range []uint16{3, 3, 100} {
 					k := c.Connect(fmt.Sprint("k", i), c.Machines[i%2*2])
 					k.Must(&wire.BasicQos{PrefetchCount: prefetch})
@@ -306,7 +307,7 @@ func TestClusterRecoversFromFullOutageInAnyStartOrder(t *testing.T) {
 	}
 }
 
-// Stopping the whole cluster logs no warnings. A node that stops alone warns if it cannot transfer its leaderships.
+// Stopping the whole cluster must log no warnings. If only one node stops, it must warn about any failed leadership transfer.
 func TestShutdownWarnsOnlyIfLeadershipTransferFails(t *testing.T) {
 	warnings := func(c *Cluster) (list []string) {
 		_, since, _ := strings.Cut(c.log.String(), "-- stop")
@@ -344,8 +345,8 @@ func TestShutdownWarnsOnlyIfLeadershipTransferFails(t *testing.T) {
 	})
 }
 
-// A node without a majority confirms nothing and fails declares in time. Its clients stay connected, and resume when
-// the other nodes return.
+// A node without a majority sends no confirms, and its declares fail within a time limit. Its clients stay connected and resume when the
+// other nodes return.
 func TestMinority(t *testing.T) {
 	for _, powerLoss := range []bool{false, true} {
 		t.Run(fmt.Sprintf("power cut %v", powerLoss), func(t *testing.T) {

@@ -31,7 +31,7 @@ func publishersOnAllNodes(c *Cluster) (list []*Script) {
 	return list
 }
 
-// publishRound publishes one message per client and returns how long the last confirm took.
+// publishRound publishes one message per client. It returns the time until the last confirm.
 func publishRound(publishers []*Script, queue string, sent *[]string) (took time.Duration) {
 	for _, p := range publishers {
 		*sent = append(*sent, fmt.Sprintf("m%04d", len(*sent)))
@@ -89,7 +89,7 @@ func TestLeadershipMovesOffAStalledDisk(t *testing.T) {
 	})
 }
 
-// Raft queues up to 64 proposals. Any further proposal blocks the session that submits it.
+// Raft buffers up to 64 proposals. Once the buffer is full, a session blocks when it submits a proposal.
 func TestSessionsBlockedOnStalledLeaderFailOver(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 0)
@@ -160,7 +160,7 @@ func TestASlowDiskCausesNoElections(t *testing.T) {
 	})
 }
 
-// The stalled leader cannot be replaced, so at shutdown it is still the leader and its Raft instance is blocked.
+// No other node can take over from the stalled leader. The node therefore shuts down while it is still the leader and Raft is blocked.
 func TestNodeCanShutDownWhileDiskIsStalled(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 0)
@@ -179,7 +179,7 @@ func TestNodeCanShutDownWhileDiskIsStalled(t *testing.T) {
 	})
 }
 
-// Two of the five nodes have no replica. They must find the new leader by querying the replicas, one of which is stalled.
+// Two of the five nodes have no replica. These two must find the new leader by querying the replicas, although one replica is stalled.
 func TestNodesWithoutAReplicaFindTheSuccessorOfAStalledLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewCluster(t, *seed, 5)

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
-// elasticTime is how long the cluster may take to converge after a membership change or a lost disk.
+// elasticTime is the time allowed for the cluster to converge after a membership change or a lost disk.
 const elasticTime = 2 * time.Minute
 
 // Elastic adds, wipes, restarts and removes nodes under load, with faults generated from the seed. It must be called in a
@@ -51,7 +51,7 @@ func (c *Cluster) changeMembership(rng *rand.Rand) {
 	}
 }
 
-// maybeInject injects one random fault most of the time, and otherwise does nothing.
+// maybeInject injects one random fault, or occasionally none.
 func (c *Cluster) maybeInject(rng *rand.Rand) {
 	time.Sleep(upTo(rng, 3*time.Second))
 	kinds := []string{"kill", "powercut", "restart", "isolate", "slowdisk", ""}
@@ -123,8 +123,8 @@ func (c *Cluster) removeNode(rng *rand.Rand, m *Machine) bool {
 	return ok && c.awaitConverged()
 }
 
-// awaitConverged waits until the running nodes are the only members, the replicas are complete and balanced, and every
-// group has its preferred leader.
+// awaitConverged waits until the member list equals the set of running nodes. Every group must also have all its replicas and its preferred
+// leader, and the replicas must be balanced.
 func (c *Cluster) awaitConverged() bool {
 	why := ""
 	ok := c.Await(elasticTime, "the cluster has converged", func() bool {

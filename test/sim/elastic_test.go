@@ -16,7 +16,7 @@ func TestNodesComeAndGo(t *testing.T) {
 	runSeeds(t, *elastics, Elastic)
 }
 
-// A queue gets the number of replicas that it requests. If there are too few nodes, its group grows as nodes join.
+// A queue gets the requested number of replicas. If the cluster has too few nodes, the queue's group adds replicas as nodes join.
 func TestQueuesGetTheRequestedReplicaCount(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		group := func(queue string) control.Group { return groupOf(c.Machines[0], queue) }
@@ -65,7 +65,7 @@ func TestQueuesGetTheRequestedReplicaCount(t *testing.T) {
 	})
 }
 
-// After a stop, a kill or a power loss, a node regains its leaderships within a minute.
+// After a stop, a kill or a power loss, a restarted node leads its groups again within a minute.
 func TestPreferredLeadersReturnAfterARestart(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		for i, end := range []func(*Machine){(*Machine).Stop, (*Machine).Kill, (*Machine).Crash} {

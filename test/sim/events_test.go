@@ -13,8 +13,8 @@ import (
 	"github.com/warrenmq/warren/cmd/plugins"
 )
 
-// observed waits for a moment, and then takes all messages from the queue "observer". It returns the sorted routing
-// keys, each with the values of the given headers.
+// observed waits briefly and then drains the queue "observer". For each message, it returns the routing key and the values of the given
+// headers. The result is sorted.
 func (s *Script) observed(m *Machine, headers ...string) string {
 	s.tb.Helper()
 	time.Sleep(time.Second)

@@ -10,7 +10,7 @@ import (
 // Fault is a temporary failure.
 type Fault struct {
 	Kind string
-	At   time.Duration // start time, relative to the schedule
+	At   time.Duration // start time, relative to the beginning of the fault schedule
 	For  time.Duration
 	On   int           // index of the machine
 	With time.Duration // the added latency, or the clock offset
@@ -66,8 +66,8 @@ var kinds = []faultKind{
 	{"overtake", 6, 2 * time.Second},
 }
 
-// longFault is added to the duration of long-lasting fault kinds. It exceeds the timeouts after which the cluster drops an
-// unreachable node's consumers and transient queues.
+// longFault is added to the duration of the long fault kinds. Within this time, the cluster drops an unreachable node's consumers and
+// transient queues.
 const longFault = 12 * time.Second
 
 // Draw returns random faults that begin within the given period. They may overlap.
@@ -103,7 +103,7 @@ func drawFault(rng *rand.Rand, kind int, at time.Duration, machines int) Fault {
 	f := Fault{Kind: k.name, At: at, On: rng.IntN(machines), For: 200*time.Millisecond + upTo(rng, k.longest)}
 	switch f.Kind {
 	case "flip":
-		f.On = machines - 1 // always the last machine, so a majority and the replayed log of machine 0 stay intact
+		f.On = machines - 1 // keep a majority intact, including machine 0, whose log is replayed later
 	case "slowdisk":
 		f.With = 20*time.Millisecond + upTo(rng, 400*time.Millisecond)
 	case "slowlinks":
@@ -211,10 +211,10 @@ func (c *Cluster) affected(f Fault) []*Machine {
 	return []*Machine{c.Machines[f.On]}
 }
 
-// other returns the machine that a bridge fault separates from machine i.
+// other returns the machine after machine i. A "bridge" fault separates these two machines.
 func (c *Cluster) other(i int) int { return (i + 1) % len(c.Machines) }
 
-// oneWay cuts a machine's outbound links, its inbound links, or both directions to one peer.
+// oneWay cuts a machine's outbound traffic, its inbound traffic, or all its traffic with one peer.
 func (c *Cluster) oneWay(f Fault) {
 	c.logger.Info("-- "+f.Kind, "node", c.Machines[f.On].Name)
 	var links []link
@@ -236,15 +236,15 @@ func (c *Cluster) oneWay(f Fault) {
 	}
 }
 
-// scheduleStallTimeout is short enough that a node with a hung disk exits before the fault schedule ends. It is longer than
-// any temporary disk freeze, because the node must survive those.
+// scheduleStallTimeout is the nodes' disk stall timeout. It is short enough that a node with a hung disk exits before the fault schedule
+// ends. It is long enough that nodes survive every temporary disk freeze.
 const scheduleStallTimeout = 10 * time.Second
 
-// diskExitTime is how long a process may take to exit after its disk hangs or fails.
+// diskExitTime is the time allowed for a process to exit after its disk hangs or fails.
 const diskExitTime = scheduleStallTimeout + 5*time.Second
 
-// failDisk makes a disk hang or fail, and requires the process to exit. The exit is not required if another fault overlaps,
-// because an isolated node may have nothing to write.
+// failDisk makes a disk hang or fail, and requires the process to exit. The exit is not required if another fault overlaps. That fault may
+// isolate the node, and an isolated node may never write to its disk.
 func (c *Cluster) failDisk(m *Machine, f Fault) {
 	began := time.Now()
 	ended := m.BreakDisk(f.Kind == "hang")

@@ -15,7 +15,7 @@ import (
 
 const federationPassword = "s3cr3t"
 
-// federationSite starts a named cluster of one node, on the network of c. The caller closes it.
+// federationSite starts a single-node cluster on c's network. The caller must close the new cluster.
 func (c *Cluster) federationSite(number int, name string) *Cluster {
 	site := NewCluster(c.tb, *seed+uint64(number), 0)
 	site.network, site.log = c.network, c.log
@@ -41,7 +41,7 @@ func (c *Cluster) federateFrom(upstream *Cluster, password, moreKeys string) {
 
 type federationLink struct{ ID, Node, Status, Error, URI string }
 
-// awaitFederation waits until every federation link that m lists has the given status and an error containing reason.
+// awaitFederation waits until m reports the given status for every federation link. Each link's error must also contain reason.
 func (c *Cluster) awaitFederation(m *Machine, status, reason string) (links []federationLink) {
 	c.tb.Helper()
 	var text json.RawMessage
@@ -87,7 +87,7 @@ func TestAnExchangeLinkLosesNothingThroughFailuresAndPauses(t *testing.T) {
 		publisher := up.Publisher("publisher", source)
 		publisher.publishToTopic("unwanted", "0")
 		publisher.publishToTopic("wanted", numbers(1, 60)...)
-		time.Sleep(time.Second) // the rate limit keeps the link busy
+		time.Sleep(time.Second) // the link is rate-limited, so it is still busy at the crash
 		c.Machines[owner].Crash()
 		publisher.publishToTopic("wanted", numbers(61, 70)...)
 		c.Await(time.Minute, "the link moves", func() bool { return c.awaitFederation(operator, "running", "")[0].Node != link.Node })
@@ -135,7 +135,7 @@ func TestMessagesCrossEachFederatedClusterOnceWithinTheHopLimit(t *testing.T) {
 		name    string
 		sites   int
 		maxHops int
-		want    []string // by site; each site pulls from the one before it
+		want    []string // indexed by site; each site's upstream is the previous site
 	}{
 		{"pair", 2, 5, []string{"0 1", "0 1"}},
 		{"ring", 3, 5, []string{"0 1 2", "0 1 2", "0 1 2"}},

@@ -2,7 +2,7 @@ package sim
 
 import "time"
 
-// link is a one-way network path between two machines, identified by index.
+// link is a one-way network path. Its fields are machine indexes.
 type link struct{ from, to int }
 
 func (c *Cluster) linksFrom(i int) (links []link) {
@@ -34,8 +34,8 @@ func (c *Cluster) dropGossip(links []link) (restore func()) {
 	return func() { count(-1) }
 }
 
-// reject resets and refuses connections between running nodes, so a live node looks like a dead process. The fault kind
-// "proxy" simulates a proxy restart in front of one peer port, and so does not affect gossip.
+// reject resets and refuses connections between running nodes, so that a live node looks like a dead process. The fault kind "proxy"
+// simulates restarting a proxy in front of one node's peer port. That kind does not affect gossip.
 func (c *Cluster) reject(f Fault) {
 	m := c.Machines[f.On]
 	var links []link

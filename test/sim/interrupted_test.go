@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// The delivery limit is 0, so the message would be dropped if even one requeue counted toward it.
+// The delivery limit is 0, so a single counted requeue would drop the message.
 func TestRequeuesByTheBrokerNeverReachTheDeliveryLimit(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		call := func(method, path, body string) {

@@ -76,7 +76,7 @@ func applyFilters10(t *testing.T, j *amqp10test.JMS, queue string) {
 	j.Close()
 }
 
-// drainWithSelector10 receives like Qpid JMS without prefetch: it drains one credit at a time.
+// drainWithSelector10 imitates a Qpid JMS consumer without prefetch. For each message, it grants one credit with the drain flag set.
 func drainWithSelector10(t *testing.T, c *Cluster) {
 	const selector = "n = 300 OR n = 301"
 	browser := amqp10test.JMSSource("many", selector, "queue")

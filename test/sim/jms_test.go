@@ -103,7 +103,8 @@ func TestJMSClientSurvivesNodeFailure(t *testing.T) {
 	})
 }
 
-// The leader commits, but the client's node never learns of it. The test uses one queue group; with more, the commit would abort.
+// The leader commits, but the client's node never gets the result. The transaction involves only one queue group, because a multi-group
+// transaction would abort.
 func TestJMSCommitWithAnUnknownResult(t *testing.T) {
 	if testing.Short() {
 		t.Skip("simulates a partition that outlasts the publish timeout")
@@ -122,7 +123,7 @@ func TestJMSCommitWithAnUnknownResult(t *testing.T) {
 		c.Cut(1, 0)
 		c.Cut(2, 0)
 		j.Publish(0, (&wire10.Discharge{TxnID: txn}).Append(wire10.AppendDescriptor(nil, wire10.CodeValue)))
-		j.Begin(1) // the connection is still served
+		j.Begin(1) // the connection still works
 		if got := j.Detached(); got != wire10.InternalError {
 			t.Fatalf("the coordinator was detached with %q", got)
 		}

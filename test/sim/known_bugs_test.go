@@ -14,10 +14,10 @@ import (
 
 var withKnownBugs = flag.Bool("known-bugs", false, "run seam campaigns on builds that have a fix switched off")
 
-// patch replaces every occurrence of old with new in a file. The path is relative to the repository root.
+// patch replaces every occurrence of `old` with `new` in a file. The file's path is relative to the repository root.
 type patch struct{ file, old, new string }
 
-// knownBugs lists fixed message-loss bugs, each with patches that reintroduce it.
+// knownBugs lists past message-loss bugs. Each entry has the patches to reintroduce the bug.
 var knownBugs = []struct {
 	name, fault string
 	violation   string // a regular expression
@@ -35,7 +35,7 @@ var knownBugs = []struct {
 	}},
 }
 
-// TestSeamCampaignsCatchKnownBugs shows that the campaigns can fail. Without -known-bugs, it only checks that the
+// TestSeamCampaignsCatchKnownBugs verifies that the campaigns detect each of knownBugs. Without -known-bugs, it checks only that the
 // patches still apply.
 func TestSeamCampaignsCatchKnownBugs(t *testing.T) {
 	for _, bug := range knownBugs {

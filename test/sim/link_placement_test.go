@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/workerstate"
 )
 
-// awaitLinks waits until a node lists exactly the expected number of links for each "<node> <state>" key.
+// awaitLinks waits until a node's list of shovels and federation links matches want. want maps "<node> <state>" to a count.
 func awaitLinks(t *testing.T, through *Machine, within time.Duration, want map[string]int) {
 	t.Helper()
 	var links []struct{ Node, State, Reason string }
@@ -88,7 +88,7 @@ func TestAnImportedShovelStaysPausedAcrossARestart(t *testing.T) {
 		c.change(m, "POST", "/api/definitions", file)
 		time.Sleep(5 * time.Second)
 		mustCall(t, m, http.MethodDelete, "/api/warren/links/%2F/shovel/s/restart", "", http.StatusBadRequest, nil)
-		mustCall(t, m, http.MethodGet, "/api/queues/%2F/in", "", http.StatusNotFound, nil) // the shovel never ran, or it would have declared this queue
+		mustCall(t, m, http.MethodGet, "/api/queues/%2F/in", "", http.StatusNotFound, nil) // a running shovel would have declared this queue
 
 		c.change(m, "PUT", "/api/shovels/vhost/%2F/s/resume", "")
 		time.Sleep(2 * time.Second)

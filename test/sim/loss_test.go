@@ -24,8 +24,7 @@ func groupOf(m *Machine, queue string) (found control.Group) {
 	return found
 }
 
-// A queue's only replica is lost with its disk. When the node returns, the queue is empty and usable, even by existing
-// clients.
+// A disk loss destroys a queue's only replica. When the node returns, the queue is empty. Both new and existing clients can use it.
 func TestAQueueIsUsableAfterLosingItsOnlyReplica(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		s := c.Connect("setup", c.Machines[2])
@@ -45,7 +44,7 @@ func TestAQueueIsUsableAfterLosingItsOnlyReplica(t *testing.T) {
 		p.AwaitConfirms(2 * time.Minute)
 		p.PublishTo("single", numbers(11, 15)...)
 		p.AwaitConfirms(5 * time.Second)
-		k.Ack() // acknowledging lost messages must not settle new ones
+		k.Ack() // acks for lost messages must not settle new messages
 		if got := k.Deliveries(6, 10*time.Second); got != "1 2 3 10 11 12" {
 			t.Errorf("the consumer has %q", got)
 		}
@@ -59,7 +58,7 @@ func TestAQueueIsUsableAfterLosingItsOnlyReplica(t *testing.T) {
 	})
 }
 
-// A queue loses its majority, but the cluster does not. An operator forces recovery from the surviving replica. The lost
+// A queue loses its majority, while the meta group still has a majority. An operator forces recovery from the surviving replica. The lost
 // nodes then return and resynchronize from that replica.
 func TestForcedRecoveryUsesTheSurvivingReplica(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
@@ -157,7 +156,7 @@ func TestANodeWithCorruptMetadataResynchronizes(t *testing.T) {
 	})
 }
 
-// Two of three nodes are lost permanently. The third recovers alone with its data, and new nodes join it.
+// Two of three nodes are lost permanently. The surviving node recovers by itself and keeps its data. New nodes then join it.
 func TestClusterRecoversFromOneSurvivingNode(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 1)

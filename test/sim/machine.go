@@ -60,7 +60,7 @@ type process struct {
 	ready        chan struct{}
 	ended        chan struct{} // node.Run has returned
 	err          error         // the result of node.Run
-	node         *node.Node    // set before ready is closed
+	node         *node.Node    // set before the ready channel is closed
 }
 
 // Start starts the node's process.
@@ -130,8 +130,8 @@ func (m *Machine) Stop() {
 	}
 }
 
-// end disconnects a process from the network and the disk. Its goroutines finish on a private copy of the disk. The network
-// is disconnected first, so that no peer learns of a write that never reached the disk.
+// end disconnects a process from the network and then from the disk. In the opposite order, a peer could learn of a write that never
+// reached the disk. The process's goroutines finish on a private copy of the disk.
 func (m *Machine) end(p *process, powerLoss bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -240,7 +240,7 @@ func (m *Machine) fill(full bool) {
 	m.disk.files.Limit(room)
 }
 
-// BreakDisk makes all writes hang or fail until the process exits, which it must do by itself.
+// BreakDisk makes all writes hang or fail until the process exits. The process is expected to exit on its own.
 func (m *Machine) BreakDisk(hang bool) (ended <-chan struct{}) {
 	p := m.running()
 	if p == nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// publishKeyed publishes messages with the "key" header set to the body's first letter, and waits for the confirms.
+// publishKeyed publishes messages and waits for the confirms. Each message's "key" header is the first letter of its body.
 func publishKeyed(c *Cluster, m *Machine, queue, bodies string) {
 	c.tb.Helper()
 	s := c.Publisher("publisher", m)
@@ -60,7 +60,7 @@ func TestMessageGroupsSurviveFailoverAndRestart(t *testing.T) {
 		}
 
 		c.Machines[0].Kill()
-		time.Sleep(5 * time.Second) // wait for the new leader, or it could mark the next message as redelivered
+		time.Sleep(5 * time.Second) // wait for the new leader, which may mark messages sent earlier as redelivered
 		publishKeyed(c, c.Machines[2], "q", "c1")
 		wantReceived(t, "after the failover", two, "b1 b2 c1")
 		one.Must(&wire.BasicCancel{ConsumerTag: "c"})
@@ -117,7 +117,7 @@ func TestQueueFiltersSurviveFailoverAndRestart(t *testing.T) {
 		wantReceived(t, "the red consumer", red, "r1")
 		wantReceived(t, "the blue consumer", consumeWith(c, c.Machines[2], "q", 1, wire.Table{"x-filter": "key = 'b'"}), "b1")
 		c.Machines[0].Kill()
-		time.Sleep(5 * time.Second) // wait for the new leader, or it could mark the next messages as redelivered
+		time.Sleep(5 * time.Second) // wait for the new leader, which may mark messages sent earlier as redelivered
 		publishKeyed(c, c.Machines[2], "q", "g2 r2")
 		wantReceived(t, "after the failover", red, "r1 r2")
 		c.Machines[0].Start()

@@ -35,7 +35,7 @@ func TestAShovelledMessageIsNeitherDeduplicatedNorScheduledAgain(t *testing.T) {
 			p.api(m, "PUT", "/api/queues/%2F/src/scheduled/"+id, fmt.Sprintf(`{"deliver_at":%d}`, time.Now().UnixMilli()), new(any))
 			c.set(`"src-uri":"amqp://","src-queue":"src","src-delete-after":1,` + to.keys)
 			c.awaitState("", "")
-			p.publishIDs(to.exchange, to.queue, nil, id) // unlike the shovel's copy, a publisher's retry is still dropped as a duplicate
+			p.publishIDs(to.exchange, to.queue, nil, id) // deduplication admits the shovel's copy, but still drops a publisher's retry
 			c.wantQueue(to.queue, []string{id, id})
 		}
 	})

@@ -14,8 +14,8 @@ import (
 
 func withMQTT(c *Cluster) { c.protocols = []string{workload.MQTT} }
 
-// mqttDevice is an MQTT client with a persistent session. If its connection fails or goes silent, it keeps its QoS 2 state
-// and reconnects to the next node.
+// mqttDevice is an MQTT client with a persistent session. After a connection failure or timeout, the device reconnects to the next node and
+// keeps its QoS 2 state.
 type mqttDevice struct {
 	c  *Cluster
 	id string
@@ -23,7 +23,7 @@ type mqttDevice struct {
 	step func(at *Machine, p mc.Packet) (lost bool)
 
 	mu       sync.Mutex
-	at       int // the machine that it connects to
+	at       int // index of the machine to connect to
 	client   *mc.Client
 	sessions int
 	outbound []*mqttExchange // in the order of publishing
@@ -37,10 +37,10 @@ type mqttExchange struct {
 	released bool
 }
 
-// mqttSilence is both the idle time before a device sends a ping, and the timeout for the response.
+// mqttSilence is the idle time after which a device sends a ping. It is also the timeout for the ping's response.
 const mqttSilence = 4 * time.Second
 
-// startDevice connects a device, and returns when it has subscribed to filter, if that is not empty.
+// startDevice connects a device. If filter is not empty, it also waits until the device has subscribed.
 func (c *Cluster) startDevice(ctx context.Context, id string, at int, filter string) *mqttDevice {
 	d := &mqttDevice{c: c, id: id, at: at, inbound: make(map[uint16]bool)}
 	ready := make(chan struct{})
@@ -121,7 +121,7 @@ func (d *mqttDevice) connection(ctx context.Context, filter string, ready chan s
 	}
 }
 
-// send ignores write errors, because the next read fails too. The handle method does the same.
+// send and handle ignore write errors, because the next read also fails.
 func (d *mqttDevice) send(e *mqttExchange, again bool) {
 	switch e.publish.Dup = again; {
 	case d.client == nil:
@@ -151,7 +151,7 @@ func (d *mqttDevice) handle(p mc.Packet) {
 	}
 }
 
-// publish publishes a number with QoS 2, as soon as one of a few packet IDs is free.
+// publish publishes n at QoS 2. The device has only a few packet IDs, so publish may wait for a free ID.
 func (d *mqttDevice) publish(topic string, n int) {
 	const ids = 8
 	d.c.Await(2*time.Minute, d.id+" has a free packet ID", func() (free bool) {
@@ -167,7 +167,7 @@ func (d *mqttDevice) publish(topic string, n int) {
 	})
 }
 
-// state returns the payloads that the device has received, and whether all its QoS flows are complete.
+// state returns the payloads received by the device. idle is true if all QoS flows are complete.
 func (d *mqttDevice) state() (received []string, idle bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

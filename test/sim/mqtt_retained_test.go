@@ -8,7 +8,7 @@ import (
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 
-// A retained publish is stuck on an isolated node while the client reconnects elsewhere and publishes a newer one.
+// A retained message is stuck on an isolated node. Meanwhile, the client reconnects to another node and publishes a newer retained message.
 func TestReplacedMQTTConnectionCannotOverwriteARetainedMessage(t *testing.T) {
 	retained := func(id uint16, payload string) *packet.Publish {
 		p := mc.Publish(id, "state", payload, 1)

@@ -14,7 +14,7 @@ import (
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 
-// mqttFlow is a QoS 2 publisher with a subscriber, and two members of a shared subscription.
+// mqttFlow consists of a QoS 2 publisher, an ordinary subscriber, and two members of a shared subscription.
 type mqttFlow struct {
 	t                     *testing.T
 	c                     *Cluster
@@ -41,8 +41,8 @@ func (f *mqttFlow) publish(n int) {
 	}
 }
 
-// verify checks that the subscriber got every message once and in order, and that each message reached exactly one
-// member.
+// verify checks that the subscriber got every message once and in order. Each message must also have reached exactly one member of the
+// shared subscription.
 func (f *mqttFlow) verify(when string) {
 	f.t.Helper()
 	var plain, shared []string
@@ -156,7 +156,7 @@ func connectMQTT(t *testing.T, c *Cluster, at int, p packet.Connect, connack str
 	return s
 }
 
-// exchange sends p, if it is not nil, and then expects to receive the packets described by want.
+// exchange sends the optional packet p and then expects the packets described by want.
 func (s mqttScript) exchange(p mc.Encodable, want ...string) {
 	s.t.Helper()
 	if p != nil {
@@ -196,7 +196,7 @@ func TestMQTTAcrossNodes(t *testing.T) {
 		publisher := connectMQTT(t, c, c.other(leader), mc.Clean(""), "CONNACK")
 		publisher.exchange(mc.Publish(1, "a", "2", 1), "PUBACK #1")
 		third.exchange(nil, "PUBLISH #2 a=2 q1")
-		// Nothing is resent either when the queue's leader requeues the messages of a partitioned node.
+		// The client's node is partitioned, so the queue's leader requeues its messages. Even then, the client must get no duplicate.
 		publisher.exchange(mc.Publish(1, "a", "acknowledged late", 1), "PUBACK #1")
 		third.exchange(nil, "PUBLISH #3 a=acknowledged late q1")
 		heal := c.Isolate(c.other(leader))

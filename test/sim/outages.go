@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// recoveryTime is how long the cluster may take to recover after a fault has ended.
+// recoveryTime is the time allowed for the cluster to recover after a fault ends.
 const recoveryTime = 8 * time.Second
 
-// outages records the periods in which faults had some effect. It is safe for concurrent use.
+// outages records the periods affected by faults. It is safe for concurrent use.
 type outages struct {
 	mu   sync.Mutex
 	list []*outage
@@ -32,7 +32,7 @@ func (o *outages) begin(machines ...*Machine) (end func()) {
 	}
 }
 
-// count returns how many outages of m began before beganBefore and lasted past lastedBeyond. A nil m matches all.
+// count returns the number of m's outages that started before beganBefore and were not over at lastedBeyond. A nil m matches all machines.
 func (o *outages) count(m *Machine, beganBefore, lastedBeyond time.Time) (n int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// federateQueueFrom makes the first node of another cluster an upstream of the queue q.
+// federateQueueFrom federates the queue q. The upstream is the first node of the given cluster.
 func (c *Cluster) federateQueueFrom(upstream *Cluster, moreKeys string) federationLink {
 	m := c.Machines[0]
 	c.change(m, "PUT", "/api/parameters/federation-upstream/%2F/u",
@@ -28,13 +28,13 @@ func (s *Script) readyIn(queue string) int {
 	return int(m.(*wire.QueueDeclareOk).MessageCount)
 }
 
-// acker is a consumer that acknowledges its deliveries while a test waits for them.
+// acker is a consumer that acknowledges deliveries during calls to ackUntil.
 type acker struct {
 	*Script
 	acked int
 }
 
-// ackUntil acknowledges deliveries until the given number of distinct bodies has arrived, and returns all deliveries.
+// ackUntil acknowledges deliveries until it has seen the given number of distinct bodies. It returns all deliveries, including duplicates.
 func (s *acker) ackUntil(distinct int, within time.Duration) []string {
 	s.tb.Helper()
 	for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {

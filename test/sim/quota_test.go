@@ -10,20 +10,20 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// flood publishes n messages in the background, because the node stops reading while a quota delays them.
+// flood publishes n messages in the background. Publishing can block, because the node stops reading from a throttled connection.
 func (c *Cluster) flood(m *Machine, queue, body string, n int) *Script {
 	s := c.Publisher("flood", m)
 	go func() {
 		for range n {
 			if s.Publish("", queue, body) != nil {
-				return // either the test closed the connection, or it will notice the missing confirms
+				return // the test closed the connection, or else will notice the missing confirms
 			}
 		}
 	}()
 	return s
 }
 
-// waiting lists the states and reasons of the connections that are not running.
+// waiting lists the state and the reason for each connection whose state is not "running".
 func (s *Script) waiting(m *Machine) string {
 	var connections []struct {
 		State  string
@@ -96,7 +96,7 @@ func TestAStorageQuotaSurvivesFailoverAndRestart(t *testing.T) {
 			}
 			p := c.flood(here, "q", body, 15)
 			expectBlocked("at first", p, 10)
-			if strings.HasPrefix(tenant, "vhost") { // this request is not sent as guest, so guest's user quota would not apply
+			if strings.HasPrefix(tenant, "vhost") { // vhost quotas only: this request does not use the guest user
 				rec := here.request("POST", "/api/exchanges/%2F/amq.default/publish",
 					`{"routing_key":"q","payload":"x","payload_encoding":"string","properties":{}}`)
 				if rec.Code != http.StatusTooManyRequests || !strings.Contains(rec.Body.String(), reason) {
@@ -126,7 +126,7 @@ func TestAStorageQuotaSurvivesFailoverAndRestart(t *testing.T) {
 	}
 }
 
-// A message counts toward the quota wherever it is stored, and dead-lettering continues while the quota is full.
+// Messages in every queue type count toward the storage quota. Dead-lettering continues even when the quota is exhausted.
 func TestStoredBytesIncludeEveryQueueType(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		const quota = "max-stored-bytes"
@@ -164,13 +164,13 @@ func TestStoredBytesIncludeEveryQueueType(t *testing.T) {
 	})
 }
 
-// A stored MQTT message carries both its MQTT extension and its quota owner. QoS 2 delivery must remain exactly-once while
-// the quota delays the publisher.
+// A stored MQTT message must keep both its MQTT metadata and its quota owner. QoS 2 delivery must remain exactly-once while the quota
+// delays the publisher.
 func TestQuotasDelayMQTTPublishers(t *testing.T) {
 	runMQTTFlow(t, func(f *mqttFlow) {
 		f.c.change(f.c.Machines[0], "PUT", "/api/user-limits/guest/max-stored-bytes", `{"value":100000}`)
 		f.c.change(f.c.Machines[0], "PUT", "/api/user-limits/guest/max-publish-rate", `{"value":2}`)
-		f.publish(8) // 8 is the most that the device sends without waiting for acknowledgements
+		f.publish(8) // the device allows at most 8 unacknowledged messages
 		time.Sleep(2 * time.Second)
 		if received, _ := f.subscriber.state(); len(received) == 0 || len(received) > 5 {
 			f.t.Errorf("%d messages arrived in 2 s at 2 per second", len(received))
@@ -179,7 +179,8 @@ func TestQuotasDelayMQTTPublishers(t *testing.T) {
 	})
 }
 
-// Quotas must hold without gossip, because after a partition a node confirms messages seconds before gossip rediscovers it.
+// Quotas must be enforced even without gossip. After a partition heals, a node can confirm messages for seconds before gossip rediscovers
+// the node.
 func TestQuotaIsEnforcedDuringGossipOutage(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		c.Connect("setup", c.Machines[0]).Must(&wire.QueueDeclare{Queue: "q", Durable: true})

@@ -53,8 +53,8 @@ func (k *raftState) clone() *raftState {
 	return &raftState{maps.Clone(k.values), maps.Clone(k.entries), k.first, k.last, slices.Clone(k.snapshots)}
 }
 
-// store is one process's view of a raftState. After the process is killed, its writes no longer reach the disk. They still report success,
-// because Raft panics if a write fails.
+// store is one process's view of a raftState. After the process is killed, its writes no longer reach the disk. These writes still report
+// success, because Raft panics if a write fails.
 type store struct {
 	p    *process
 	name string
@@ -79,8 +79,8 @@ func (p *process) store(name string) *store {
 	return &store{p: p, name: name, seen: d.stores[name].clone()}
 }
 
-// write applies a change to the process's copy, and to the disk unless the process was killed. It takes as long as a
-// sync.
+// write applies a change to the process's copy of the state. Unless the process was killed, write also updates the disk. It has the latency
+// of one fsync.
 func (s *store) write(change func(*raftState)) {
 	d := s.p.machine.disk
 	if !s.p.detached.Load() {
@@ -275,7 +275,7 @@ func (w *writes) begin() (done func()) {
 	}
 }
 
-// stable stores Raft's hard state, and detects stalled writes like the real store.
+// stable is the store for Raft's hard state. Like the real store, it detects stalled writes.
 type stable struct {
 	p       *process
 	timeout time.Duration

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/test/chaos/history"
 )
 
-// confirms checks and records the confirms of one channel. Each message gets at most one,
-// and a node without a majority confirms nothing.
+// confirms checks and records one channel's publisher confirms. A message may be confirmed only once, and a node without a majority must
+// send no confirms.
 type confirms struct {
 	*campaign
 	client  string
@@ -20,7 +20,7 @@ type confirms struct {
 
 	mu   sync.Mutex
 	last int               // the highest sequence number so far
-	sent map[int]time.Time // the unconfirmed messages; nil after the channel has closed
+	sent map[int]time.Time // send times of the unconfirmed messages; nil after the channel has closed
 }
 
 // add registers a message, unless the window is full.
@@ -66,7 +66,7 @@ func (p *confirms) abandon() {
 	p.sent = nil
 }
 
-// settleTime is how long a healthy cluster may take to commit an acknowledgement.
+// settleTime is the time allowed for a healthy cluster to commit an acknowledgement.
 const settleTime = 2 * time.Second
 
 // copyID identifies a message in one queue.
@@ -75,7 +75,8 @@ type copyID struct {
 	seq           int
 }
 
-// holders checks that no message is delivered while a connected consumer holds it, or after its acknowledgement.
+// holders detects invalid redeliveries. A message must not be redelivered after its acknowledgement, or while a connected consumer holds
+// it.
 type holders struct {
 	c      *Cluster
 	mu     sync.Mutex
@@ -103,7 +104,7 @@ func (h *holders) deliver(id copyID, to *Client) {
 	if from == nil || from == to || from.server.dead.Load() {
 		return
 	}
-	time.AfterFunc(100*time.Millisecond, func() { // check later, because the holder may not know yet that its connection has ended
+	time.AfterFunc(100*time.Millisecond, func() { // check later: the consumer may not have noticed its disconnect yet
 		reachable := h.c.unreachable.count(from.server.machine, now.Add(time.Nanosecond), now.Add(-recoveryTime)) == 0
 		if reachable && !from.endedBy(time.Now()) {
 			h.c.failure("%v was delivered while a consumer on %s held it", id, from.server.machine.Name)
@@ -125,11 +126,11 @@ func (h *holders) release(id copyID, by *Client, ack bool) {
 	h.copies[id] = state
 }
 
-// unexpectedException matches the client library's text for a reply code that no fault explains.
+// unexpectedException matches the client library's errors for unexpected reply codes. No fault can justify these codes.
 var unexpectedException = regexp.MustCompile(`^Exception \((4\d\d|50[235]|530|540)\)`)
 
-// checkRawHistory requires that dead-lettering was exercised, and that all nodes agree on each object of the metadata
-// workload. It records their responses, so the linearizability check also covers the final state.
+// checkRawHistory checks that the campaign exercised dead-lettering. It also checks that all nodes agree on each object of the metadata
+// workload. The nodes' responses are recorded, so the linearizability check covers the final state.
 func (k *campaign) checkRawHistory() {
 	events, objects := k.history(), map[string]bool{}
 	if !slices.ContainsFunc(events, func(e history.Event) bool { return e.Type == history.Confirm && e.Client == expiringQueue }) {

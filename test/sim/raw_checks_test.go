@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
-// This test covers two raw-client checks that a few random schedules may never trigger. The check of committed
-// acknowledgements needs a fault-free period, and the check for confirms from a minority needs an isolated publisher.
+// This test exercises two checks of the raw clients, because a few random schedules may never reach them. The check for redelivery after an
+// ack needs a fault-free period. The check for confirms without a majority needs a publisher on an isolated node.
 func TestRawClientsWhileHealthyAndWhileIsolated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewCluster(t, *seed, 3)

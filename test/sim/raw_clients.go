@@ -16,15 +16,15 @@ import (
 
 const (
 	fanout = "amq.fanout" // bound to the first three of rawQueues
-	// Every message of expiringQueue goes to deadLetterQueue, because of its TTL, the length limit or a rejection.
+	// Every message in expiringQueue ends up in deadLetterQueue. The cause is the TTL, the length limit or a rejection.
 	expiringQueue   = "expiring"
 	deadLetterQueue = "dead-letters"
 )
 
 var rawQueues = []string{"q0", "q1", "q2", "q3"}
 
-// rawClients are frame-level clients that connect to random nodes and record to a campaign's history. They detect violations
-// that a client library would hide, such as duplicate confirms, or that depend on the simulator's state.
+// rawClients are frame-level clients. They connect to random nodes and add events to a campaign's history. They can detect violations that
+// a client library would hide, such as duplicate confirms. Their checks can also use the simulator's state.
 type rawClients struct {
 	*campaign
 	load        context.Context // ends when the drain begins
@@ -33,7 +33,7 @@ type rawClients struct {
 	holders     holders
 }
 
-// route is a publish address and the queues in which its messages must arrive.
+// route is a publish address and the expected destination queues.
 type route struct {
 	exchange, key string
 	queues        []string
@@ -83,7 +83,8 @@ func (r *rawClients) declare(leader int, queue string, rules history.Rules, args
 	r.rec.Record(history.Event{Type: history.Declare, Queue: queue, Rules: &rules})
 }
 
-// connect runs the callback on a new connection. If the connection was closed, a fault must explain the close.
+// connect runs the callback on a new connection. Faults can cause CONNECTION_FORCED or INTERNAL_ERROR. Any other AMQP exception is a
+// violation.
 func (r *rawClients) connect(ctx context.Context, node int, ev events, use func(*Client)) {
 	cl, err := r.c.Dial("raw", r.c.Machines[node-1], ev)
 	if err != nil {
@@ -97,7 +98,7 @@ func (r *rawClients) connect(ctx context.Context, node int, ev events, use func(
 	}
 }
 
-// rawBody returns a body that consists of the message's name, repeated as padding. One body in 50 is large.
+// rawBody returns a message body filled with copies of the message's name. One body in 50 is large.
 func rawBody(client string, seq int) string {
 	name, padding := fmt.Sprint(client, " ", seq, " "), seq*37%200
 	if seq%50 == 0 {
@@ -112,7 +113,7 @@ func parseRawBody(queue, body string) (id copyID, intact bool) {
 	return id, err == nil && body == rawBody(id.client, id.seq)
 }
 
-// publisher returns a function that publishes on one connection, in bursts, with at most window unconfirmed messages.
+// publisher returns a function that publishes in bursts on one connection. window limits the number of unconfirmed messages.
 func (r *rawClients) publisher(name string, routes []route, window int, longestPause time.Duration) func(context.Context, *rand.Rand) {
 	seq := 0
 	return func(ctx context.Context, rng *rand.Rand) {
@@ -186,7 +187,7 @@ func (r *rawClients) poll(cl *Client, queue string, inbox <-chan arrival, rng *r
 
 func (r *rawClients) consume(cl *Client, queue string, inbox <-chan arrival, rng *rand.Rand) {
 	subscribe, prefetch := &wire.BasicConsume{Queue: queue, ConsumerTag: "c"}, 1+rng.IntN(20)
-	if queue == expiringQueue && r.load.Err() == nil { // disconnect now and then, to requeue the messages that this consumer keeps
+	if queue == expiringQueue && r.load.Err() == nil { // disconnect occasionally, to requeue the unacknowledged messages
 		prefetch = 5
 		defer context.AfterFunc(r.load, cl.Abort)()
 		defer time.AfterFunc(upTo(rng, 4*time.Second), cl.Abort).Stop()
@@ -206,8 +207,8 @@ func (r *rawClients) consume(cl *Client, queue string, inbox <-chan arrival, rng
 	}
 }
 
-// settle usually acknowledges a delivery, but may requeue it or drop the connection.
-// A message of expiringQueue is rejected, requeued or kept.
+// settle usually acknowledges a delivery, but may requeue it or drop the connection. A message from expiringQueue is instead rejected,
+// requeued or left unacknowledged.
 func (r *rawClients) settle(cl *Client, a arrival, rng *rand.Rand) {
 	var m wire.Method = &wire.BasicAck{DeliveryTag: a.tag}
 	switch chance, expiring := rng.IntN(1000), a.queue == expiringQueue; {
@@ -223,5 +224,5 @@ func (r *rawClients) settle(cl *Client, a arrival, rng *rand.Rand) {
 	}
 	_, ack := m.(*wire.BasicAck)
 	r.holders.release(a.copyID, cl, ack)
-	_ = cl.Send(m) // an error ends the connection, which the caller notices
+	_ = cl.Send(m) // on error, the caller sees the connection close
 }

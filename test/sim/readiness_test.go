@@ -23,7 +23,7 @@ func awaitReadiness(t *testing.T, m *Machine) {
 	}
 }
 
-// mustAllBeLed checks that every queue group and the meta group work.
+// mustAllBeLed checks that the meta group and every queue group are available.
 func mustAllBeLed(t *testing.T, c *Cluster, m *Machine) {
 	t.Helper()
 	time.Sleep(5 * time.Second)
@@ -35,7 +35,7 @@ func mustAllBeLed(t *testing.T, c *Cluster, m *Machine) {
 	c.Connect("check", m).Must(&wire.QueueDeclare{Exclusive: true})
 }
 
-// Nodes are replaced one after another, each as soon as the previous one is ready.
+// The test replaces the nodes one at a time. Each replacement starts as soon as the previous new node is ready.
 func TestReadyMeansThatTheNextNodeMayBeReplaced(t *testing.T) {
 	for name, fail := range map[string]func(*Machine){"killed": (*Machine).Kill, "power cut": (*Machine).Crash} {
 		t.Run(name, func(t *testing.T) {
@@ -57,7 +57,7 @@ func TestReadyMeansThatTheNextNodeMayBeReplaced(t *testing.T) {
 	}
 }
 
-// A node that restarts while another node is down becomes ready, and a node that was ready stays ready.
+// One node is down. The other nodes must stay ready, and must become ready again after a restart.
 func TestReadinessDoesNotWaitForANodeThatIsDown(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		tolerated := func() int {

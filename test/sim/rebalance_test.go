@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// fiveNodes is an option for the directed helper that selects a five-node cluster.
+// fiveNodes is an option for directed(). It selects a five-node cluster.
 func fiveNodes(c *Cluster) {
 	for len(c.Machines) < 5 {
 		m := c.machine(len(c.Machines))
@@ -21,7 +21,7 @@ func fiveNodes(c *Cluster) {
 	}
 }
 
-// mustCall sends a request to a node's HTTP API, and decodes the response into result unless that is nil.
+// mustCall sends a request to a node's HTTP API. If result is not nil, it receives the decoded response.
 func mustCall(t testing.TB, m *Machine, method, path, body string, code int, result any) {
 	t.Helper()
 	response := m.request(method, path, body)
@@ -42,7 +42,8 @@ func declareThrough(c *Cluster, m *Machine, prefix string, count int) {
 	}
 }
 
-// mustLead checks how many queues with a prefix each running node claims to lead. The counts are sorted.
+// mustLead counts the queues that each running node claims to lead, and compares the sorted counts with want. It considers only queues with
+// the given name prefix.
 func mustLead(t *testing.T, c *Cluster, prefix string, want ...int) {
 	t.Helper()
 	var got []int
@@ -63,7 +64,7 @@ func mustLead(t *testing.T, c *Cluster, prefix string, want ...int) {
 	}
 }
 
-// mustKeepLeading calls mustLead now, and again after automatic balancing has had time to interfere.
+// mustKeepLeading calls mustLead twice. Between the calls, it waits long enough for automatic balancing to run.
 func mustKeepLeading(t *testing.T, c *Cluster, prefix string, want ...int) {
 	t.Helper()
 	groups := len(c.Machines[0].Node().Status().Groups)
@@ -133,7 +134,8 @@ func TestRebalanceSkipsUnavailableNodes(t *testing.T) {
 	})
 }
 
-// Afterward, the selected queues are balanced but the overall counts are not. Automatic balancing must accept that.
+// After the rebalance, the selected queues are spread evenly, but the total leader counts are uneven. Automatic balancing must not undo
+// this result.
 func TestRebalanceOfSomeQueuesIsNotUndone(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		declareThrough(c, c.Machines[0], "big", 80)
@@ -159,8 +161,8 @@ func TestRebalanceOfSomeQueuesIsNotUndone(t *testing.T) {
 	})
 }
 
-// Every node reports each queue's actual leader, even if the node has no replica or the leader is not the preferred
-// one.
+// Every node reports each queue's actual leader. This must hold for nodes without a replica, and for leaders other than the preferred
+// leader.
 func TestEveryNodeKnowsAllLeaders(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		declareThrough(c, c.Machines[0], "q", 4)

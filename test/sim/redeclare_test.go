@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// callPatiently is like Call, for a declare that may wait until an unresponsive node is declared dead.
+// callPatiently is like Call, but waits longer. A declare can block until an unresponsive node is marked dead.
 func callPatiently(s *Script, m wire.Method) error {
 	if err := s.Send(m); err != nil {
 		return err
@@ -39,8 +39,8 @@ func mustRoute(t *testing.T, s *Script, exchange string) {
 	}
 }
 
-// A client loses its node, reconnects immediately and redeclares everything. The cleanup of the failed node's objects must
-// not remove the redeclared ones, no matter when it runs.
+// A client's node fails. The client reconnects immediately and redeclares its objects. Cleaning up after the failed node must not remove
+// the redeclared objects, regardless of timing.
 func TestObjectsRedeclaredAfterNodeFailureAreKept(t *testing.T) {
 	failures := map[string]func(*Machine){
 		"killed":    (*Machine).Kill,
@@ -53,7 +53,7 @@ func TestObjectsRedeclaredAfterNodeFailureAreKept(t *testing.T) {
 		"transient":           {},
 		"durable-auto-delete": {Durable: true, AutoDelete: true},
 	}
-	// The pause lets the cleanup run between the declarations and their first use.
+	// Pause between declaring the objects and using them, so that the cleanup can run in between.
 	listen := func(s *Script, name string, pause time.Duration) error {
 		q := queues[name]
 		q.Queue = name
@@ -101,8 +101,7 @@ func TestObjectsRedeclaredAfterNodeFailureAreKept(t *testing.T) {
 	}
 }
 
-// A transient exchange does not survive a restart of the whole cluster, but it is removed only after every node has
-// restarted or been declared dead.
+// A restart of the whole cluster removes transient exchanges. The removal is delayed until every node has restarted or been declared dead.
 func TestTransientExchangeRedeclaredAfterClusterRestartStays(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		exchange := &wire.ExchangeDeclare{Exchange: "x", Type: "fanout"}

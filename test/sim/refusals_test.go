@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// refusePeers resets and refuses the connections between m and each of the others for d.
+// refusePeers resets the connections between m and the other given machines. It then refuses new connections for the duration d.
 func refusePeers(c *Cluster, d time.Duration, m *Machine, others ...*Machine) {
 	for _, other := range others {
 		defer c.network.Refuse(m.host, other.host)()
@@ -54,7 +54,7 @@ func TestALiveNodeKeepsItsStateWhenPeerConnectionsAreRefused(t *testing.T) {
 	})
 }
 
-// Confirms resume without waiting for the killed node to be declared dead, even if it was the meta leader.
+// Confirms resume before the killed node is declared dead, even if that node was the meta group's leader.
 func TestConfirmsResumeAtOnceAfterAKill(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		for i, victim := range c.Machines {

@@ -13,19 +13,19 @@ import (
 )
 
 const (
-	// lateEntries is how many log entries may still be appended after the replicas are compared. Such entries occur because leaders remove
-	// deleted queues lazily.
+	// lateEntries is the number of log entries that may be appended after the replicas are compared. Leaders append such entries because
+	// they remove deleted queues lazily.
 	lateEntries = 20
-	// lateTime is how long a message may still be delivered after its settlement was appended. A partition can delay the commit of the
-	// settlement, and can also hold back a delivery that is already in flight.
+	// lateTime is the maximum time from appending a message's settlement to a later delivery of that message. A partition can delay both
+	// the commit of the settlement and an in-flight delivery.
 	lateTime = 12 * time.Second
 )
 
-// logged is one message of one queue, according to the log.
+// logged describes a queue's message as recorded in the Raft log.
 type logged struct {
 	copyID
 	number    uint64
-	settled   time.Time // when its first settlement was appended
+	settled   time.Time // append time of the message's first settlement
 	delivered bool
 }
 
@@ -35,7 +35,8 @@ type loggedQueue struct {
 	messages []*logged
 }
 
-// verifyLogs kills the nodes, replays the first machine's logs, and compares them with a history that starts at began.
+// verifyLogs kills the nodes, replays the first machine's Raft logs, and compares the result with the history. Event times are relative to
+// `began`.
 func (c *Cluster) verifyLogs(events []history.Event, began time.Time) {
 	hashes := c.VerifyReplicas()
 	queues := map[queue.ID]*loggedQueue{}
@@ -67,7 +68,8 @@ func (c *Cluster) verifyLogs(events []history.Event, began time.Time) {
 	}
 }
 
-// replay applies a group's log to a new state and adds its messages to queues. It returns the hashes of the last states.
+// replay applies a group's log to an empty state and adds the logged messages to the queues map. It returns the state hash after each of
+// the last few entries.
 func replay(g *log.Group, queues map[queue.ID]*loggedQueue) (hashes []uint64, err error) {
 	state := queue.NewState()
 	first, err := g.FirstIndex()
@@ -108,7 +110,7 @@ func replay(g *log.Group, queues map[queue.ID]*loggedQueue) (hashes []uint64, er
 	return append(hashes, state.Hash()), nil
 }
 
-// addNew adds the messages that a batch has just appended to state, which may be nil.
+// addNew adds a batch's new messages to q. state is the queue's state after the batch, and may be nil.
 func (q *loggedQueue) addNew(state *queue.Queue, batch []byte) error {
 	for n := uint64(len(q.messages)) + 1; state != nil && n < state.NextSeq(); n++ {
 		it, ok := state.Lookup(n)
@@ -138,8 +140,8 @@ func (q *loggedQueue) settle(ranges []queue.Range, at time.Time) {
 	}
 }
 
-// verifyQueue checks that the log holds exactly the delivered messages, once each and in order. history.Check separately
-// verifies that every delivered message was published and every confirmed message was delivered.
+// verifyQueue checks that the log holds exactly the delivered messages, in order and without duplicates. history.Check covers the other
+// guarantees: every delivered message was published, and every confirmed message was delivered.
 func (c *Cluster) verifyQueue(q *loggedQueue, events []history.Event, began time.Time) {
 	byID := map[copyID]*logged{}
 	for _, m := range q.messages {

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/restore"
 )
 
-// onOneNode runs f with a client of a new cluster of one node. The client uses confirms.
+// onOneNode starts a single-node cluster and calls f with a client in confirm mode.
 func onOneNode(t *testing.T, f func(t *testing.T, c *Cluster, node restoreNode, s *Script)) {
 	synctest.Test(t, func(t *testing.T) {
 		inCluster(t, 1, func(c *Cluster) {
@@ -59,7 +59,7 @@ func TestRejectedRestoreDeletesNothing(t *testing.T) {
 	})
 }
 
-// A queue declared before its vhost got a default queue type has no x-queue-type argument, but an import adds one.
+// The queue is older than its vhost's default queue type, so it has no x-queue-type argument. An import adds the argument.
 func TestRestoreCanBeRepeatedForAQueueOlderThanTheDefaultType(t *testing.T) {
 	onOneNode(t, func(t *testing.T, c *Cluster, node restoreNode, s *Script) {
 		s.Must(&wire.QueueDeclare{Queue: "q", Durable: true})
@@ -77,7 +77,7 @@ func TestRestoreCanBeRepeatedForAQueueOlderThanTheDefaultType(t *testing.T) {
 func TestMessagesThatExpireDuringARestoreReachTheirStreamAndExpiredQueuesAreReported(t *testing.T) {
 	onOneNode(t, func(t *testing.T, c *Cluster, node restoreNode, s *Script) {
 		s.Must(&wire.QueueDeclare{Queue: "brief", Durable: true, Arguments: wire.Table{"x-expires": int32(500)}})
-		for i := range 8 { // enough queues that some come before the stream in the backup
+		for i := range 8 { // enough queues for some to precede the stream in the backup
 			s.Must(&wire.QueueDeclare{Queue: fmt.Sprint("a", i), Durable: true, Arguments: wire.Table{
 				"x-message-ttl": int32(1000), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "log"}})
 			s.PublishTo(fmt.Sprint("a", i), "expired")

@@ -15,8 +15,8 @@ import (
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 
-// acrossRestores calls `before` on one cluster, backs up and restores it twice in a row, and calls `after` on the
-// result.
+// acrossRestores calls before() on a new cluster. It then does two consecutive rounds of backup and restore, and calls after() on the final
+// cluster.
 func acrossRestores(t *testing.T, before func(*testing.T, *Cluster), after func(t *testing.T, c *Cluster, file []byte)) {
 	synctest.Test(t, func(t *testing.T) {
 		var file []byte
@@ -68,7 +68,7 @@ func TestRestoreResumesInboundAndOutboundQoS2Flows(t *testing.T) {
 		sub.exchange(nil, "PUBREL #2", "PUBLISH #3 t=c q2 dup", "PUBLISH #4 t=c q2 dup retain")
 		resent := mc.Publish(1, "t", "a", 2)
 		resent.Dup = true
-		pub.exchange(mc.Publish(2, "t", "new", 2), "PUBREC #2") // reuses packet ID 2, whose earlier QoS flow completed after the backup was taken
+		pub.exchange(mc.Publish(2, "t", "new", 2), "PUBREC #2") // reuses packet ID 2, which was still in flight at the time of the backup
 		pub.exchange(resent, "PUBREC #1")
 		pub.exchange(mc.Ack(packet.PUBREL, 3), "PUBCOMP #3")
 		pub.exchange(mc.Publish(3, "t", "last", 2), "PUBREC #3")
@@ -140,7 +140,7 @@ func TestARestoredShovelContinuesAtItsOffsetAndCount(t *testing.T) {
 		c := shovelScript{cluster, t}
 		c.appendToStream(1, 3)
 		c.define(`"src-delete-after":9`)
-		c.define(`"src-delete-after":6`) // a second definition raises the revision, so that it differs after the restore
+		c.define(`"src-delete-after":6`) // raise the shovel's revision, so that the restored shovel gets a different one
 		c.awaitState("running", "")
 		time.Sleep(time.Second)
 		c.appendToStream(4, 6)

@@ -74,7 +74,7 @@ func (n restoreNode) restore(t *testing.T, file []byte, opts restore.Options) (r
 	return r, warnings, err
 }
 
-// restorable lists everything in a backup that a restore must preserve, with the messages of each queue in order.
+// restorable describes the backup contents that a restore must preserve. Each queue's messages are listed in order.
 func restorable(t *testing.T, file []byte) string {
 	t.Helper()
 	r, err := backup.NewReader(bytes.NewReader(file))
@@ -104,7 +104,7 @@ func restorable(t *testing.T, file []byte) string {
 			}
 			lines = append(lines, fmt.Sprintf("%v %03d %+v", &section, place, *record))
 		case *backup.Session:
-			record.Disconnected = time.Time{} // a connected session is disconnected by the restore
+			record.Disconnected = time.Time{} // ignore this field, because a restore disconnects every session
 			lines = append(lines, fmt.Sprintf("%+v", record))
 		default:
 			lines = append(lines, fmt.Sprintf("%+v", record))
@@ -112,7 +112,7 @@ func restorable(t *testing.T, file []byte) string {
 	}
 }
 
-// inCluster runs f in a new cluster, within the caller's bubble.
+// inCluster calls f with a new cluster, in the caller's synctest bubble.
 func inCluster(t *testing.T, size int, f func(c *Cluster)) {
 	t.Helper()
 	c := NewCluster(t, *seed+uint64(size), size)
@@ -221,7 +221,7 @@ func TestEveryKindOfMessageIsRestoredIntoClustersOfOtherSizes(t *testing.T) {
 	})
 }
 
-// numberedBackup builds a backup of one queue or stream, "q". Each 8 KiB message starts with its sequence number.
+// numberedBackup builds a backup with one queue or stream named "q". Each message has 8 KiB and starts with its sequence number.
 func numberedBackup(t *testing.T, kind backup.Kind, arguments string, messages int) []byte {
 	var file bytes.Buffer
 	w, err := backup.NewWriter(&file, backup.Header{ID: [16]byte{byte(kind)}, Created: time.Now(), Level: 3, Definitions: []byte(

@@ -29,7 +29,8 @@ func TestRandomStatesSurviveBackupAndRestore(t *testing.T) {
 	}
 }
 
-// backupRoundTrip runs each cluster in its own synctest bubble, so both clocks can continue from the backup time.
+// backupRoundTrip runs the source and target clusters in separate synctest bubbles, so that each cluster's clock can continue from the
+// backup time.
 func backupRoundTrip(t *testing.T, seed uint64) {
 	var (
 		rng   = rand.New(rand.NewPCG(seed, 5))
@@ -65,7 +66,7 @@ func backupRoundTrip(t *testing.T, seed uint64) {
 	})
 }
 
-// inRandomCluster runs f in a new cluster. Most have one node, which takes much less CPU time than three.
+// inRandomCluster calls f with a new cluster of random size. It usually picks one node, because three nodes take much more CPU time.
 func inRandomCluster(t *testing.T, rng *rand.Rand, f func(restoreNode, roundtrip.Broker)) {
 	size := []int{1, 1, 1, 3}[rng.IntN(4)]
 	c := NewCluster(t, rng.Uint64(), size)

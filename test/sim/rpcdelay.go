@@ -14,14 +14,14 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// rpcClass is a kind of traffic between nodes. All classes share one TCP connection, but a node
-// handles them in separate goroutines, so one can overtake another.
+// rpcClass is a kind of traffic between nodes. All classes share one TCP connection. One class can still overtake another, because a node
+// handles each class in separate goroutines.
 type rpcClass int
 
 const (
 	heartbeats rpcClass = iota
 	appends
-	metaAppends // the meta group's appends; also subject to any delay of the appends class
+	metaAppends // the meta group's appends; a delay of `appends` applies to them too
 	otherCalls  // votes, snapshots, metadata requests, and forwarded publishes and settlements
 	rpcClasses
 )
@@ -40,7 +40,7 @@ func classOf(method string) rpcClass {
 type rpcDelays struct {
 	mu       sync.Mutex
 	by       map[rpcRoute]time.Duration
-	lagUntil map[string]time.Time // per host, when the meta group's appends resume
+	lagUntil map[string]time.Time // time at which the meta group's appends resume, by host
 }
 
 type rpcRoute struct {
@@ -85,7 +85,7 @@ func (c *Cluster) delayClass(links []link, class rpcClass, by time.Duration) (re
 	return func() { add(-by) }
 }
 
-// delayRPCs delays one class of the requests that a node sends, receives, or both.
+// delayRPCs delays one class of a node's requests: outgoing, incoming or both.
 func (c *Cluster) delayRPCs(f Fault) {
 	class := map[string]rpcClass{"slowbeats": heartbeats, "slowappends": appends, "slowcalls": otherCalls}[f.Kind]
 	from, to := c.linksFrom(f.On), c.linksTo(f.On)
@@ -96,7 +96,7 @@ func (c *Cluster) delayRPCs(f Fault) {
 	time.Sleep(f.For + f.With)
 }
 
-// overtake makes the new term's heartbeats reach a deposed leader well before any append does.
+// overtake delays appends, so that a deposed leader gets the new term's heartbeats long before the first append.
 func (c *Cluster) overtake(f Fault) {
 	c.logger.Info("-- heartbeats overtake appends", "node", c.Machines[f.On].Name, "by", f.With)
 	defer c.delayClass(c.linksTo(f.On), appends, f.With)()
@@ -108,21 +108,21 @@ func (c *Cluster) overtake(f Fault) {
 
 const frameHeaderBytes = 9
 
-// rpcConn is the dialing end of an unencrypted gRPC connection. It delays the HTTP/2 DATA frames of
-// each class separately and keeps their order within a class. All other frames pass at once.
+// rpcConn is the client side of an unencrypted gRPC connection. It delays HTTP/2 DATA frames by rpcClass and preserves the order within
+// each class. Other frames are not delayed.
 type rpcConn struct {
 	net.Conn
 	delays *rpcDelays
 	route  rpcRoute
 
-	// writing guards the fields below. It is a channel instead of a mutex because the holder may block on a socket write, and
-	// the virtual clock does not advance while a goroutine waits for a mutex.
+	// writing is a lock for the fields below. Its holder may block on a socket write. A sync.Mutex would not work, because the virtual
+	// clock stops while any goroutine waits for a mutex.
 	writing chan struct{}
-	preface int    // bytes of the connection preface still to come
+	preface int    // remaining bytes of the HTTP/2 connection preface
 	partial []byte // an incomplete frame
 	headers *hpack.Decoder
-	opening uint32              // the stream whose headers are being decoded
-	classes map[uint32]rpcClass // class of each heartbeat and append stream
+	opening uint32              // ID of the HTTP/2 stream whose headers are being decoded
+	classes map[uint32]rpcClass // class by HTTP/2 stream ID; only for heartbeats and appends
 	held    [rpcClasses][]heldFrame
 }
 
@@ -179,7 +179,7 @@ func (c *rpcConn) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// hold keeps a frame for later if its class is delayed, or if earlier frames of its class are held.
+// hold buffers a frame if its class is delayed or already has buffered frames.
 func (c *rpcConn) hold(frame []byte) (bool, error) {
 	stream := binary.BigEndian.Uint32(frame[5:])
 	switch http2.FrameType(frame[3]) {
@@ -202,13 +202,13 @@ func (c *rpcConn) hold(frame []byte) (bool, error) {
 		return false, nil
 	}
 	*queue = append(*queue, heldFrame{bytes.Clone(frame), time.Now().Add(delay)})
-	if delay > 0 { // a frame without a delay is released along with the held frame before it
+	if delay > 0 { // an undelayed frame is sent together with the preceding buffered frame
 		time.AfterFunc(delay, func() { c.release(queue) })
 	}
 	return true, nil
 }
 
-// release sends the frames at the head of a queue that are due.
+// release sends all due frames from the head of the queue.
 func (c *rpcConn) release(queue *[]heldFrame) {
 	c.writing <- struct{}{}
 	defer func() { <-c.writing }()

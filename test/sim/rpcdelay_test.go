@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A confirm waits for appends and not for heartbeats, so its latency shows which class is delayed.
+// Confirms depend on appends but not on heartbeats. The confirm latency therefore shows which class is delayed.
 func TestHeartbeatsAndAppendsAreDelayedIndependently(t *testing.T) {
 	const delay = 200 * time.Millisecond
 	directed(t, func(t *testing.T, c *Cluster) {
@@ -21,7 +21,7 @@ func TestHeartbeatsAndAppendsAreDelayedIndependently(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 
-		// Without heartbeats the link between the nodes breaks, although appends still pass.
+		// Without heartbeats, the link between the nodes goes down, although appends still get through.
 		defer c.delayClass(c.linksFrom(0), heartbeats, time.Minute)()
 		c.Await(30*time.Second, "another node leads the queue", func() bool {
 			for _, q := range c.Machines[1].Node().Status().Queues {

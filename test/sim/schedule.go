@@ -36,7 +36,7 @@ func Schedule(tb testing.TB, seed uint64, trace bool) {
 	c.report(seed, fmt.Sprintf("%s, faults %v", summary, faults), trace)
 }
 
-// InjectAll injects each fault at its time, and returns when all have ended.
+// InjectAll injects each fault at its scheduled time and waits for all faults to end.
 func (c *Cluster) InjectAll(faults []Fault) {
 	began := time.Now()
 	var under sync.WaitGroup

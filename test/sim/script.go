@@ -150,7 +150,7 @@ func numbers(first, last int) (list []string) {
 	return list
 }
 
-// Leads waits until a queue has a running leader, and returns the index of its machine.
+// Leads waits until a queue has a running leader. It returns the index of the leader's machine.
 func (c *Cluster) Leads(queue string) (leads int) {
 	c.tb.Helper()
 	leads = -1

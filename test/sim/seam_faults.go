@@ -10,14 +10,15 @@ import (
 // seamKinds lists the faults that only seam campaigns inject.
 var seamKinds = []string{"clockstep", "oldflip", "metalag"}
 
-// clockSettleTime separates two clock jumps. Without it, a node's stale samples could show a majority of clocks as skewed.
+// clockSettleTime is the pause between two clock jumps. Without the pause, a node could conclude from stale samples that a majority of
+// clocks are skewed.
 const clockSettleTime = 4 * time.Second
 
-// seamEpisodes is small, because many short campaigns cover more topologies than a few long ones.
+// seamEpisodes is the number of episodes per campaign. Each campaign has one topology, so short campaigns cover more topologies.
 const seamEpisodes = 2
 
-// drawSeamEpisodes returns the usual episodes, with one in three replaced by one of seamKinds.
-// If kind is not empty, each begins with that fault.
+// drawSeamEpisodes is like drawEpisodes, but replaces 1 in 3 episodes with a fault from seamKinds. If kind is not empty, every episode
+// begins with a fault of that kind.
 func drawSeamEpisodes(rng *rand.Rand, machines int, kind string) (episodes []episode, err error) {
 	for range seamEpisodes {
 		first := kind
@@ -52,8 +53,8 @@ func drawSeamEpisode(rng *rand.Rand, machines int, kind string) episode {
 	return episode{f}
 }
 
-// returnWithOldMetadata isolates a node. The node then rejoins its queue groups, and may lead them, while its
-// definitions stay outdated for the duration Fault.With.
+// returnWithOldMetadata isolates a node and then lets it rejoin its queue groups. The node's definitions stay outdated for the duration
+// f.With. During that time, the node may become a leader.
 func (c *Cluster) returnWithOldMetadata(f Fault) {
 	c.lagMetadata(c.Machines[f.On], f.For+f.With)
 	heal := c.Isolate(f.On)

@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// seamSegmentBytes is so small that the few messages of a seam campaign fill several segments.
+	// seamSegmentBytes is very small, so that even the few messages of a seam campaign fill several segments.
 	seamSegmentBytes = 64 << 10
 	// seamWarmUp lets the queues fill before the first fault.
 	seamWarmUp = 1600 * time.Millisecond
 )
 
-// SeamCampaign runs one seam round under the fault episodes generated from seed. Every eighth seed uses five nodes. It must
-// be called in a synctest bubble. If kind is not empty, every episode begins with that kind of fault.
+// SeamCampaign runs one round of the seam workload, with fault episodes generated from seed. It must be called in a synctest bubble. Every
+// eighth seed uses five nodes. If kind is not empty, every episode begins with a fault of that kind.
 func SeamCampaign(tb testing.TB, seed uint64, kind string, trace bool) {
 	machines := 3
 	if seed%8 == 0 {
@@ -29,7 +29,7 @@ func SeamCampaign(tb testing.TB, seed uint64, kind string, trace bool) {
 	defer c.Close()
 	rng := rand.New(rand.NewPCG(seed, 3))
 	c.protocols, c.serveHTTP, c.stallTimeout = []string{workload.Seams}, true, scheduleStallTimeout
-	c.groupsPerNode = 1 // few groups make queues share them, and avoid simulating idle groups
+	c.groupsPerNode = 1 // makes queues share groups, and avoids simulating idle groups
 	c.pollPeriod = 500 * time.Millisecond
 	c.configure = func(cfg *node.Config) {
 		host := cfg.Listen[:len(cfg.Listen)-len(amqpPort)]
@@ -39,7 +39,7 @@ func SeamCampaign(tb testing.TB, seed uint64, kind string, trace bool) {
 	if rng.IntN(2) == 0 {
 		c.limits = shortLogs
 	}
-	if rng.IntN(2) == 0 { // slow commits make requests overlap
+	if rng.IntN(2) == 0 { // slow down commits, so that requests overlap
 		for _, m := range c.Machines {
 			m.SlowDisk(time.Duration(5+rng.IntN(30)) * time.Millisecond)
 		}

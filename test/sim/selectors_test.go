@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// publishNumbered publishes messages first to last. Header "n" holds the number, and the stream filter value is n%3.
+// publishNumbered publishes a message for each n in [first, last]. The header "n" holds n, and the stream filter value is n%3.
 func publishNumbered(p *Script, queue string, first, last int) {
 	p.tb.Helper()
 	publishNumberedTo(p, &wire.BasicPublish{RoutingKey: queue}, first, last)
@@ -40,7 +40,7 @@ func expectDelivered(k *Script, what, want string) {
 	}
 }
 
-// The selector skips almost 2,000 messages in a row. That makes the first leader report how far each consumer has read.
+// The selector skips almost 2,000 consecutive messages. A gap this long makes the original leader report each consumer's read position.
 func TestFilteredStreamConsumersSurviveLeaderFailover(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		c.Connect("setup", c.Machines[1]).Must(&wire.QueueDeclare{Queue: "s", Durable: true, Arguments: wire.Table{"x-queue-type": "stream"}})

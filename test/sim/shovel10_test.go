@@ -23,7 +23,7 @@ func TestAMQP10Shovels(t *testing.T) {
 		}
 		finish := func() { c.await(c.up(), "the shovel finishes", func(s shovelStatus) bool { return s.State == "" }) }
 
-		// Shovel from AMQP 0-9-1 to a remote address, covering every reason that a message may not be forwarded.
+		// Run a shovel from AMQP 0-9-1 to a remote AMQP 1.0 address. Cover every case in which forwarding can fail.
 		c.fill(1, 9, 20)
 		define(`"src-uri":"amqp://","src-queue":"src","src-delete-after":9`, end("dest", remote, "/exchanges/x"), `"on-unroutable":"keep"`)
 		c.awaitState("terminated", "login failed")
@@ -36,13 +36,13 @@ func TestAMQP10Shovels(t *testing.T) {
 		c.change(c.up(), "POST", "/api/bindings/%2F/e/x/q/a", "{}")
 		finish()
 
-		// Shovel from a remote address to a local one. Messages beyond the configured count stay at the source.
+		// Run a shovel from a remote to a local AMQP 1.0 address. Messages beyond the configured count stay at the source.
 		c.change(c.up(), "PUT", "/api/queues/%2F/b", `{"durable":true}`)
 		define(end("src", remote, "/queues/a"), `"src-prefetch-count":4,"src-delete-after":7`, end("dest", "amqp://", "/queues/b"))
 		finish()
 		c.wantQueue("a", numbers(8, 9))
 
-		// Shovel from a local address to AMQP 0-9-1. Pausing the shovel drains the idle link.
+		// Run a shovel from a local AMQP 1.0 address to AMQP 0-9-1. Pausing the shovel drains the credit of its idle link.
 		define(end("src", "amqp://", "/queues/b"), `"dest-uri":"amqp://","dest-queue":"dst"`)
 		c.await(c.up(), "all is forwarded", func(s shovelStatus) bool { return s.Forwarded == 7 })
 		c.change(c.up(), "PUT", "/api/shovels/vhost/%2F/s/pause", "")
@@ -78,8 +78,8 @@ func TestAMQP10ShovelSurvivesTheLossOfItsNodeAndWorksWithoutAcks(t *testing.T) {
 			return !slices.ContainsFunc(numbers(1, 20), func(n string) bool { return !slices.Contains(moved, n) })
 		})
 
-		// On pause, the shovel still forwards messages that the source has already removed. The bare message and the user-id
-		// are unchanged.
+		// In no-ack mode, the source has already removed the prefetched messages, so the shovel must forward them before it pauses. The
+		// bare message and the user-id must not change.
 		c.change(c.up(), "DELETE", "/api/parameters/shovel/%2F/s", "")
 		c.awaitState("", "")
 		c.drain("src")

@@ -12,7 +12,7 @@ func (c shovelScript) set(keys string) {
 	c.change(c.up(), "PUT", "/api/parameters/shovel/%2F/s", `{"value":{"reconnect-delay":1,`+keys+`}}`)
 }
 
-// appendToStream publishes the numbers from first to last to src, which it declares as a stream.
+// appendToStream declares "src" as a stream queue and publishes the numbers in [first, last].
 func (c shovelScript) appendToStream(first, last int) {
 	p := c.Connect("publisher", c.up())
 	defer p.Abort()

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// shovelScript drives one shovel named s, from the queue src to the queue dst.
+// shovelScript controls the shovel "s", which moves messages from the queue "src" to the queue "dst".
 type shovelScript struct {
 	*Cluster
 	t *testing.T
@@ -58,7 +58,7 @@ func (c shovelScript) awaitState(state, reason string) shovelStatus {
 	return c.await(c.up(), state+" "+reason, func(s shovelStatus) bool { return s.State == state && strings.Contains(s.Reason, reason) })
 }
 
-// fill publishes the numbers from first to last to src, a quorum queue with the given delivery limit.
+// fill publishes the numbers in [first, last] to "src". That queue is a quorum queue with the given delivery limit.
 func (c shovelScript) fill(first, last, deliveryLimit int) {
 	p := c.Connect("publisher", c.up())
 	defer p.Abort()
@@ -138,7 +138,7 @@ func TestShovelsMoveExactMessageCountAcrossGracefulStops(t *testing.T) {
 	})
 }
 
-// The source drops a message at its first requeue, so this also shows that the shovel requeues nothing.
+// A single requeue would make the source queue drop a message. The test therefore also shows that the shovel never requeues.
 func TestShovelsWaitForAFailingDestination(t *testing.T) {
 	directed(t, func(t *testing.T, cluster *Cluster) {
 		c := shovelScript{cluster, t}

@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// A transient queue may be many times larger than the node's memory limit. It blocks neither its own publisher nor other
-// transient queues, it drains in order, and a restart removes its files.
+// A transient queue may grow to many times the node's memory limit without blocking its publisher or other transient queues. Its messages
+// are delivered in order, and a restart removes its spill files.
 func TestATransientBacklogSpillsToDisk(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		const n, size = 500, 16 << 10 // eight times the memory limit

@@ -1,8 +1,8 @@
 package sim
 
-// Pause simulates SIGSTOP until resume is called. The node receives nothing and sends nothing, and its connections stay open,
-// including those of clients. Goroutines cannot be suspended in a synctest bubble, so the node's timers keep firing. In a
-// real process, they would all expire at once on resume.
+// Pause simulates SIGSTOP until resume is called. The node sends and receives nothing, but its peer and client connections stay open. The
+// node's timers keep firing, because a synctest bubble cannot suspend goroutines. In a real process, all overdue timers would fire together
+// on resume.
 func (c *Cluster) Pause(i int) (resume func()) {
 	m := c.Machines[i]
 	c.logger.Info("-- paused", "node", m.Name)
@@ -15,7 +15,7 @@ func (c *Cluster) Pause(i int) (resume func()) {
 	}
 }
 
-// FreezeDisk blocks all writes and syncs until thaw is called. The process must survive it.
+// FreezeDisk blocks all writes and syncs until thaw is called. The node must survive the freeze.
 func (m *Machine) FreezeDisk() (thaw func()) {
 	p := m.running()
 	if p == nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// The single active consumer is on the failed node and has unacknowledged messages. The test runs once with the queue's leader on that
-// node, and once with the leader elsewhere.
+// The single active consumer has unacknowledged messages when its node fails. The test runs twice: with the queue's leader on the failed
+// node, and with the leader on another node.
 func TestDeliveriesResumeAfterASilentFailure(t *testing.T) {
 	for leads := range 2 {
 		t.Run(fmt.Sprintf("n%d leads", leads+1), func(t *testing.T) {
@@ -26,8 +26,8 @@ func TestDeliveriesResumeAfterASilentFailure(t *testing.T) {
 	}
 }
 
-// n1 returns from a long partition and becomes leader again, while the consumer on n3 has unacknowledged messages. n3 was
-// also partitioned earlier, so the meta group has already declared n3 dead once.
+// n1 returns from a long partition and becomes leader again. At that time, the consumer on n3 has unacknowledged messages. The meta group
+// once declared n3 dead, during an earlier partition.
 func TestReturningLeaderWaitsForEveryNode(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		heal := c.Isolate(2)

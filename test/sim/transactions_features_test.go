@@ -18,8 +18,8 @@ func (s *Script) txSend(ms ...wire.Method) {
 	}
 }
 
-// commitAsParticipant adds a large message for the queue "ballast" and commits. The group with the most data becomes the transaction's
-// primary, so all other groups go through the prepare phase and write their messages twice.
+// commitAsParticipant adds a large message for the queue "ballast" and commits. That queue's group then has the most data, so it becomes
+// the transaction's primary. All other groups go through the prepare phase and write their messages twice.
 func (s *Script) commitAsParticipant() {
 	s.tb.Helper()
 	s.PublishTo("ballast", strings.Repeat("x", 2000))
@@ -153,8 +153,8 @@ func TestTransactionsSettleForEveryKindOfConsumer(t *testing.T) {
 	})
 }
 
-// The coordinator and the input queue's leader fail after the acknowledgement is prepared. The message's group key stays
-// locked until the new leader learns the transaction's outcome.
+// The transaction's coordinator and the input queue's leader fail after the prepare phase of an acknowledgement. The message's group key
+// stays locked until the new leader learns the transaction's outcome.
 func TestPreparedAckKeepsGroupKeyLockedAcrossFailover(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "out", 0)
@@ -180,7 +180,7 @@ func TestPreparedAckKeepsGroupKeyLockedAcrossFailover(t *testing.T) {
 	})
 }
 
-// A client reads a reply from a temporary queue, which is deleted before the client commits.
+// A client reads a reply from a temporary queue. The queue is deleted before the client commits.
 func TestTransactionSurvivesDeletionOfItsInputQueue(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "out", 0)

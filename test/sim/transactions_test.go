@@ -21,8 +21,8 @@ func transferQueues(c *Cluster, bodies ...string) {
 	p.Abort()
 }
 
-// beginTransfer takes the first message of the queue "in", and copies it to "left" and "right" in a transaction that it
-// leaves open. It returns nil if "in" has no ready message.
+// beginTransfer starts a transaction but does not commit it. The transaction takes the first message from the queue "in" and copies it to
+// "left" and "right". beginTransfer returns nil if "in" has no ready message.
 func beginTransfer(c *Cluster, m *Machine) *Script {
 	s := c.Connect("worker", m)
 	s.Must(&wire.TxSelect{}, &wire.BasicGet{Queue: "in"})
@@ -94,8 +94,8 @@ func TestATransactionIsAllOrNothing(t *testing.T) {
 	})
 }
 
-// Each round kills one node at a different point in a commit. The victim is, in turn, the coordinator, the primary's leader
-// and a participant's leader. The last round kills all nodes.
+// Each round kills one node at a different point in a commit. The rounds rotate through the coordinator, the leader of the primary group,
+// and the leader of another participating group. The last round kills all nodes.
 func TestTransfersWithNodesKilledDuringTheCommit(t *testing.T) {
 	moments := []time.Duration{5, 15, 25, 35, 45, 55, 65, 75}
 	if testing.Short() {
@@ -147,7 +147,8 @@ func TestTransfersWithNodesKilledDuringTheCommit(t *testing.T) {
 	}
 }
 
-// A consumer's node is cut off, and its message goes to another consumer. Only one of the two can commit.
+// A consumer's node is partitioned, so the consumer's message is redelivered to a second consumer. Only one of the two consumers can
+// commit.
 func TestOnlyOneConsumerCommitsARedeliveredMessage(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		transferQueues(c, "1")

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// backlog counts the messages in a node's replicas, including those that await dead-lettering.
+// backlog counts the messages in a node's replicas, including pending dead letters.
 func backlog(n *node.Node) (messages uint64) {
 	for _, g := range n.Replicas() {
 		g.Locked(func(s *queue.State) {
@@ -83,7 +83,7 @@ func definitions(n *node.Node) string {
 	return b.String()
 }
 
-// replicasEmpty reports whether all nodes run and no replica holds a message.
+// replicasEmpty reports whether all nodes are running and all replicas are empty.
 func (c *Cluster) replicasEmpty() bool {
 	return !slices.ContainsFunc(c.Machines, func(m *Machine) bool {
 		n := m.Node()

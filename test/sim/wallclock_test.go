@@ -55,7 +55,7 @@ func TestClockJumpOnQueueLeaderDoesNotAffectExpiry(t *testing.T) {
 
 		wantReceived(t, "messages with a TTL of an hour", consumeWith(c, m, "hour", 10, nil), "0 1 2")
 
-		for _, step := range []time.Duration{offset, 0} { // the clock is wrong for less than the queue's TTL
+		for _, step := range []time.Duration{offset, 0} { // the skew lasts for less time than the queue's TTL
 			m.SetClock(step)
 			s.PublishTo("retry", "again")
 			s.AwaitConfirms(time.Second)

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// byMetaRole returns the machines of the meta group's leader and of one follower.
+// byMetaRole returns two machines: the meta group's leader and one of its followers.
 func byMetaRole(c *Cluster) (leader, follower *Machine) {
 	i := slices.IndexFunc(c.Machines, func(m *Machine) bool {
 		s := m.Node().Status()
@@ -18,7 +18,7 @@ func byMetaRole(c *Cluster) (leader, follower *Machine) {
 	return c.Machines[i], c.Machines[c.other(i)]
 }
 
-// subscribeToWills consumes every MQTT topic through a queue that m leads.
+// subscribeToWills subscribes to all MQTT topics, using a queue led by m.
 func subscribeToWills(c *Cluster, m *Machine) *Script {
 	s := c.Connect("subscriber", m)
 	s.Must(&wire.QueueDeclare{Queue: "wills", Durable: true}, &wire.QueueBind{Queue: "wills", Exchange: "amq.topic", RoutingKey: "#"},
@@ -26,7 +26,7 @@ func subscribeToWills(c *Cluster, m *Machine) *Script {
 	return s
 }
 
-// openWithWill opens a session that expires after 30 seconds. Its will's payload is the client ID.
+// openWithWill opens an MQTT session with a 30-second expiry and a Will Message. The Will's payload is the client ID.
 func openWithWill(t *testing.T, m *Machine, clientID string, delay uint32) mqttstate.Result {
 	t.Helper()
 	will := &mqttstate.Will{Message: mqttstate.Message{Topic: "status/" + clientID, QoS: 1, Payload: []byte(clientID)}, Delay: delay}
@@ -68,7 +68,7 @@ func TestWillsOfAKilledNode(t *testing.T) {
 	})
 }
 
-// A full queue rejects the will, so both the old and the new meta leader publish it repeatedly.
+// A full queue rejects the Will Message. The old and the new meta group leader therefore both retry the publish.
 func TestWillIsStoredOnceWhenTheMetaLeaderFails(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		leader, survivor := byMetaRole(c)

@@ -24,8 +24,7 @@ type Frame struct {
 
 var unescaper = strings.NewReplacer(`\n`, "\n", `\r`, "\r", `\c`, ":", `\\`, `\`)
 
-// Header returns the first value of the named header with its escape sequences
-// decoded, or "" if the header is absent.
+// Header returns the unescaped first value of the named header, or "" if the header is absent.
 func (f Frame) Header(name string) string {
 	for _, h := range f.Headers {
 		if n, value, _ := strings.Cut(h, ":"); n == name {
@@ -73,8 +72,7 @@ func Dial(addr string, timeout time.Duration, headers ...string) (*Client, error
 	return c, nil
 }
 
-// Connect logs in, with STOMP 1.2 unless headers has an accept-version, and
-// returns the CONNECTED frame.
+// Connect logs in and returns the CONNECTED frame. It uses STOMP 1.2 unless headers includes accept-version.
 func (c *Client) Connect(headers ...string) (Frame, error) {
 	if err := c.Send("CONNECT", nil, append(headers[:len(headers):len(headers)], "accept-version:1.2")...); err != nil {
 		return Frame{}, err
@@ -107,8 +105,8 @@ func (c *Client) Send(command string, body []byte, headers ...string) error {
 	return c.Flush()
 }
 
-// Buffered reports whether part of another frame has arrived. A consumer can
-// delay its Flush of acknowledgements until this is false.
+// Buffered reports whether the read buffer holds data from the next frame. To batch acknowledgements, a consumer can delay Flush until
+// Buffered returns false.
 func (c *Client) Buffered() bool {
 	b, _ := c.r.Peek(c.r.Buffered()) // cannot fail
 	for _, c := range b {
@@ -152,7 +150,7 @@ func (c *Client) Read() (f Frame, err error) {
 	return f, err
 }
 
-// Expect reads the next frame. A frame with another command is returned as the error.
+// Expect reads the next frame. If the frame's command does not match, Expect returns the frame as the error.
 func (c *Client) Expect(command string) (Frame, error) {
 	f, err := c.Read()
 	if err == nil && f.Command != command {

@@ -28,7 +28,7 @@ const (
 	domain = "amqp.localhost"
 	secret = "change-this-secret"
 	bob    = "bob@localhost"
-	// repeatEvery is how often a client repeats a request. A stanza is lost if the gateway moves at that moment.
+	// repeatEvery is the clients' retry interval. Stanzas can be lost while the gateway moves to another node.
 	repeatEvery = 3 * time.Second
 )
 
@@ -49,7 +49,7 @@ func (f *fixture) check(err error) {
 	}
 }
 
-// start runs Prosody and Warren with the configuration that docs/protocols/xmpp.md shows.
+// start runs Prosody and Warren with the example configuration from docs/protocols/xmpp.md.
 func start(t *testing.T) *fixture {
 	binary, err := cluster.Binary() // the build does not count toward the timeout
 	if err != nil {
@@ -96,7 +96,7 @@ func (f *fixture) get(url string) string {
 	return string(body)
 }
 
-// ctl returns the output of a warrenctl command, which it repeats until the command succeeds.
+// ctl retries a warrenctl command until it succeeds, and returns the output.
 func (f *fixture) ctl(n *cluster.Node, args ...string) string {
 	var out []byte
 	f.await(args[0]+" succeeds", func() bool {
@@ -109,7 +109,7 @@ func (f *fixture) ctl(n *cluster.Node, args ...string) string {
 	return string(out)
 }
 
-// runExample runs the Python example, and retries if it hangs. That happens if the gateway changes nodes mid-run.
+// runExample runs the Python example and retries on timeout. The example hangs if the gateway moves to another node while the example runs.
 func (f *fixture) runExample() {
 	f.await("the example completes", func() bool {
 		ctx, cancel := context.WithTimeout(f.ctx, 30*time.Second)
@@ -122,7 +122,8 @@ func (f *fixture) runExample() {
 	})
 }
 
-// gateway waits until exactly one node is connected, and that node is not the excluded one.
+// gateway waits until exactly one node is connected to the XMPP server, and returns that node. It keeps waiting while that node is
+// `excluded`.
 func (f *fixture) gateway(excluded *cluster.Node) *cluster.Node {
 	f.Helper()
 	var connected []*cluster.Node
@@ -187,7 +188,7 @@ func (f *fixture) login(user string) *client {
 	return c
 }
 
-// expect waits for a line that contains every "|"-separated part of pattern. Meanwhile it resends request, if given.
+// expect waits for a line that contains every "|"-separated part of pattern. While waiting, it periodically resends the optional request.
 func (c *client) expect(pattern string, request ...string) {
 	c.f.Helper()
 	var skipped []string

@@ -45,21 +45,21 @@ type Config struct {
 	OverTLS     bool     // connect with TLS (LDAPS)
 	StartTLS    bool     // upgrade a plain connection to TLS
 	TLS         *tls.Config
-	ServerName  string        // expected in every server's certificate; defaults to the host name
+	ServerName  string        // name expected in every server's certificate; defaults to the host name
 	Timeout     time.Duration // per query, including connection setup; default 15 s
 	Connections int           // maximum concurrent connections; default 64
 
 	UserDN   string // pattern for the user's DN or lookup value; default ${username}
 	BindName string // pattern for the bind name; defaults to UserDN
-	// The user's DN is found by searching LookupBase for an entry whose LookupAttribute equals UserDN. If
-	// LookupAttribute is "", UserDN is used as the DN.
+	// To find the user's DN, the backend searches LookupBase for an entry whose LookupAttribute equals UserDN. If LookupAttribute is "",
+	// UserDN itself is the DN.
 	LookupAttribute, LookupBase string
 	LookupAs                    Login
 	GroupBase                   string // search base for nested groups; defaults to LookupBase
 	AskAs                       Login  // bind identity for all queries
 
 	VHost, Resource, Topic string // queries in the syntax of RabbitMQ's LDAP plugin; "" allows everything
-	Tags                   string // a list of tags, each with its query; "": none
+	Tags                   string // list of tags, each with the query that grants it; "" grants no tags
 
 	Verbose bool // log every decision, even without debug logging
 	Logger  *slog.Logger
@@ -70,7 +70,7 @@ const (
 	defaultTimeout     = 15 * time.Second
 	defaultConnections = 64
 	defaultUserDN      = "${username}"
-	// grantTime is how long a client's permission checks are cached, as in the HTTP backend.
+	// grantTime is the cache lifetime of a client's permission checks. The HTTP backend uses the same value.
 	grantTime = 30 * time.Second
 )
 
@@ -131,8 +131,8 @@ func New(cfg Config) (*Backend, error) {
 // Name returns RabbitMQ's name for the backend.
 func (b *Backend) Name() string { return "rabbit_auth_backend_ldap" }
 
-// Authenticate binds with the client's name and password, and queries the user's tags. If the client was already
-// authenticated by other means, the user is only looked up.
+// Authenticate binds with the client's name and password, and queries the user's tags. If the client was already authenticated by other
+// means, Authenticate looks up the user without checking a password.
 func (b *Backend) Authenticate(ctx context.Context, c auth.Credentials) (auth.Account, error) {
 	u, err := b.find(ctx, c)
 	if err != nil {
@@ -167,7 +167,7 @@ func (b *Backend) find(ctx context.Context, c auth.Credentials) (*user, error) {
 		return nil, fmt.Errorf("user %q: %w", c.User, errUserName)
 	case c.Proven && b.cfg.AskAs.isClient():
 		return nil, errors.New("cannot query LDAP for a user who logged in without a password; set auth_ldap.other_bind to something other than as_user")
-	case !c.Proven && c.Password == "": // this would be an unauthenticated bind (RFC 4513, section 5.1.2)
+	case !c.Proven && c.Password == "": // an empty password would make the bind unauthenticated (RFC 4513, section 5.1.2)
 		return nil, fmt.Errorf("user '%s' - unauthenticated bind not allowed", c.User)
 	}
 	about := userVariables(c.User)
@@ -214,7 +214,7 @@ func bind(conn *goldap.Conn, as Login) error {
 	return err
 }
 
-// lookUp searches for the user's DN. As in RabbitMQ, the search value is used as the DN unless exactly one entry matches.
+// lookUp searches for the user's DN. If there is no unique match, it uses the search value as the DN, as RabbitMQ does.
 func (b *Backend) lookUp(conn searcher, u *user) error {
 	found, err := search(conn, b.cfg.LookupBase, goldap.ScopeWholeSubtree, b.cfg.LookupAttribute, u.dn)
 	switch {
@@ -228,7 +228,7 @@ func (b *Backend) lookUp(conn searcher, u *user) error {
 	return nil
 }
 
-// with runs the callback on an LDAP connection that is bound with the given login.
+// with opens an LDAP connection, binds with the given login and runs the callback.
 func (b *Backend) with(ctx context.Context, as Login, do func(*goldap.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.Timeout)
 	defer cancel()
@@ -257,7 +257,7 @@ func (b *Backend) connectAny(ctx context.Context, as Login) (*goldap.Conn, error
 	end, _ := ctx.Deadline() // callers always set a deadline
 	var errs []error
 	for i, server := range b.cfg.Servers {
-		conn, err := b.connect(ctx, server, time.Until(end)/time.Duration(len(b.cfg.Servers)-i), as) // split the time left among the remaining servers
+		conn, err := b.connect(ctx, server, time.Until(end)/time.Duration(len(b.cfg.Servers)-i), as) // divide the remaining time among the untried servers
 		if err == nil {
 			context.AfterFunc(ctx, func() {
 				conn.Close()
@@ -308,7 +308,7 @@ func (b *Backend) connect(ctx context.Context, server string, within time.Durati
 	return conn, nil
 }
 
-// failed wraps err in ErrUnavailable and logs it, unless the client canceled the request.
+// failed wraps err in ErrUnavailable. It also logs err, unless the client canceled the request.
 func (b *Backend) failed(err error) error {
 	if !errors.Is(err, context.Canceled) {
 		b.cfg.Logger.Error("LDAP request failed; access refused", "servers", strings.Join(b.cfg.Servers, " "), "error", err)

@@ -16,15 +16,14 @@ type searcher interface {
 	Search(*goldap.SearchRequest) (*goldap.SearchResult, error)
 }
 
-// queryContext is the context in which a query is evaluated.
+// queryContext holds the inputs for evaluating a query.
 type queryContext struct {
 	searcher
 	variables map[string]string
 	groups    string // search base for nested groups
 }
 
-// check is a boolean query. An error is neither true nor false, so a failed query never grants access, however it is
-// nested.
+// check is a boolean query. An error is neither true nor false, so a failed query never grants access, even inside another query.
 type check func(*queryContext) (bool, error)
 
 // text is a string query. It may return several values for a multi-valued attribute.
@@ -40,8 +39,8 @@ const (
 	maxNestedGroups = 1000              // limit on a user's nested groups
 )
 
-// errNoEntry is an error rather than a false result, because LDAP servers also report unreadable entries as missing.
-// Otherwise a "not" query on an unreadable group of banned users would admit those users.
+// errNoEntry reports a missing entry. LDAP servers also report unreadable entries as missing, so a missing entry must not evaluate to
+// false. Otherwise a "not" query would admit the members of an unreadable group of banned users.
 var errNoEntry = errors.New("LDAP entry does not exist or is not readable")
 
 // CheckQuery validates an authorization query.
@@ -199,7 +198,7 @@ func toBranches(t any) (check, error) {
 	}, nil
 }
 
-// toAll compiles an "and" query (decisive is false) or an "or" query (decisive is true). Evaluation stops at the first decisive result.
+// toAll compiles an "or" query if decisive is true, and an "and" query otherwise. Evaluation stops at the first result equal to decisive.
 func toAll(t any, decisive bool) (check, error) {
 	of, ok := t.(list)
 	if !ok {
@@ -225,7 +224,7 @@ func toAll(t any, decisive bool) (check, error) {
 	}, nil
 }
 
-// worseError returns the more serious of two errors. It prefers the first, unless that is nil or errNoEntry.
+// worseError returns the more serious of two errors. Any other error outranks errNoEntry, and the first error wins a tie.
 func worseError(a, b error) error {
 	if a == nil || (b != nil && errors.Is(a, errNoEntry)) {
 		return b
@@ -233,7 +232,7 @@ func worseError(a, b error) error {
 	return a
 }
 
-// toText compiles a string-valued query. The substitute function expands its variables.
+// toText compiles a string-valued query. It calls substitute to expand the query's variables.
 func toText(t any, substitute func(string, map[string]string) string) (text, error) {
 	if s, ok := t.(str); ok {
 		return func(q *queryContext) ([]string, error) { return []string{substitute(string(s), q.variables)}, nil }, nil
@@ -252,7 +251,7 @@ func toText(t any, substitute func(string, map[string]string) string) (text, err
 	return nil, fmt.Errorf("%v is not a string or attribute query", t)
 }
 
-// equal reports whether the single value on one side equals any value on the other.
+// equal compares two lists. A single value must occur in the other list, and longer lists must be identical.
 func equal(a, b []string) (bool, error) {
 	switch {
 	case len(a) == 1:
@@ -263,7 +262,7 @@ func equal(a, b []string) (bool, error) {
 	return len(a) > 0 && slices.Equal(a, b), nil
 }
 
-// match reports whether any expression matches any text. As in RabbitMQ, only one side may have several values.
+// match reports whether any expression matches any text. As in RabbitMQ, only one of the two lists may have several values.
 func match(texts, expressions []string) (bool, error) {
 	if len(texts) > 1 && len(expressions) > 1 {
 		return false, nil
@@ -323,7 +322,7 @@ func (q *queryContext) inNested(group, member string, scope int) (bool, error) {
 	return false, nil
 }
 
-// equality returns a filter that matches entries whose attribute equals value.
+// equality returns the LDAP filter (attribute=value).
 func equality(attribute, value string) string {
 	return "(" + attribute + "=" + goldap.EscapeFilter(value) + ")"
 }

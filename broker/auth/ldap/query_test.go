@@ -11,7 +11,7 @@ import (
 	goldap "github.com/go-ldap/ldap/v3"
 )
 
-// tree is a fake directory. It supports only the filters that search builds.
+// tree is a fake directory. It supports only the filters built by the search function.
 type tree struct {
 	entries map[string]map[string][]string
 	asked   []string
@@ -63,7 +63,7 @@ func TestB12QueryResultsMatchRabbitMQ(t *testing.T) {
 		{`{in_group, "cn=users,ou=g,dc=d"}`, "true"},
 		{`{in_group, "cn=readers,ou=g,dc=d"}`, "false"},
 		{`{in_group, "cn=none,ou=g,dc=d"}`, "nothing there"},
-		{`{'not', {in_group, "cn=none,ou=g,dc=d"}}`, "nothing there"}, // the group might exist, be unreadable, and ban this user
+		{`{'not', {in_group, "cn=none,ou=g,dc=d"}}`, "nothing there"}, // the group could be an unreadable list of banned users
 		{`{in_group, "cn=${vhost},ou=g,dc=d", "uniqueMember"}`, "true"},
 		{`{in_group_nested, "CN=all, ou=g,dc=d"}`, "true"},
 		{`{in_group_nested, "cn=readers,ou=g,dc=d", "member", subtree}`, "false"},

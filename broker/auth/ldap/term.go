@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// The Erlang term types that queries use. Binaries are parsed as strings.
+// These types represent the Erlang terms in a query. Binaries are parsed as strings.
 type (
 	atom  string
 	str   string
@@ -75,7 +75,7 @@ func (r *reader) space() {
 	}
 }
 
-// skip consumes the string mark if the remaining input starts with it, and reports whether it did.
+// skip reports whether the remaining input starts with mark. If so, it consumes mark.
 func (r *reader) skip(mark string) bool {
 	r.space()
 	rest, there := strings.CutPrefix(r.rest, mark)

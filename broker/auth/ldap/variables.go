@@ -24,12 +24,12 @@ func fill(pattern string, variables map[string]string) string {
 	return strings.NewReplacer(placeholders(variables)...).Replace(pattern)
 }
 
-// fillExpression is like fill for a regular expression: the values are escaped so that they match literally.
+// fillExpression is like fill, but escapes the values to match literally in a regular expression.
 func fillExpression(expression string, variables map[string]string) string {
 	return auth.FillExpression(expression, placeholders(variables)...)
 }
 
-// placeholders returns the variables as a flat list of placeholder, value pairs.
+// placeholders returns the variables as a list of alternating placeholders and values.
 func placeholders(variables map[string]string) []string {
 	pairs := make([]string, 0, 2*len(variables))
 	for name, value := range variables {
@@ -38,8 +38,8 @@ func placeholders(variables map[string]string) []string {
 	return pairs
 }
 
-// fillDN is like fill, but escapes values for a DN (RFC 4514), except user_dn, which is already a DN. A pattern without
-// "=" is a plain bind name and gets no escaping.
+// fillDN is like fill, but escapes values for a DN (RFC 4514). It does not escape user_dn, which is already a DN. A pattern without "=" is
+// a plain bind name and gets no escaping.
 func fillDN(pattern string, variables map[string]string) string {
 	if !strings.Contains(pattern, "=") {
 		return fill(pattern, variables)
@@ -54,8 +54,8 @@ func fillDN(pattern string, variables map[string]string) string {
 	return fill(pattern, safe)
 }
 
-// escapeDN escapes an attribute value. goldap.EscapeDN would replace each byte that is not UTF-8
-// with U+FFFD, which gives different values the same DN.
+// escapeDN escapes an attribute value. goldap.EscapeDN is unsuitable: it replaces invalid UTF-8 bytes with U+FFFD, so different values
+// could yield the same DN.
 func escapeDN(value string) string {
 	if utf8.ValidString(value) {
 		return goldap.EscapeDN(value)

@@ -7,8 +7,8 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// details converts a token's rich authorization requests (RFC 9396) to scopes. Each request lists actions and
-// locations, such as cluster:warren/vhost:v/queue:q. Some actions are user tags.
+// details converts a token's rich authorization requests (RFC 9396) to scopes. Each request lists actions and locations. An action is a
+// permission or a user tag. A location looks like cluster:warren/vhost:v/queue:q.
 func (s *server) details(claims jwt.MapClaims) (scopes []string) {
 	list, _ := claims["authorization_details"].([]any)
 	for _, item := range list {
@@ -40,7 +40,7 @@ func (s *server) details(claims jwt.MapClaims) (scopes []string) {
 	return slices.Compact(scopes)
 }
 
-// place converts a location to the resource part of a scope, and reports whether it refers to this broker.
+// place converts a location to the resource part of a scope. It also reports whether the location refers to this broker.
 func (s *server) place(location string) (place string, ours bool) {
 	at := make(map[string]string)
 	for part := range strings.SplitSeq(location, "/") {
@@ -66,7 +66,7 @@ func (s *server) place(location string) (place string, ours bool) {
 	return or("vhost") + "/" + name + "/" + or("routing-key"), valid && at["cluster"] != "" && cluster.match(s.ID)
 }
 
-// texts returns the strings of a claim that is a list or a single string.
+// texts returns the strings in a claim. The claim may be a list or a single string.
 func texts(claim any) []string {
 	if text, one := claim.(string); one {
 		return []string{text}

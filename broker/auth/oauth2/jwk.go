@@ -16,13 +16,13 @@ import (
 	"strings"
 )
 
-// ParseKey parses the contents of a signing key file: a PEM public key, a PEM certificate, or a JSON Web Key,
-// which may hold an HS256 secret.
+// ParseKey parses the contents of a signing key file: a PEM public key, a PEM certificate, or a JSON Web Key. A JSON Web Key may hold an
+// HS256 secret.
 func ParseKey(text []byte) (any, error) {
 	if text = bytes.TrimSpace(text); bytes.HasPrefix(text, []byte("{")) {
 		var key jwk
 		if err := json.Unmarshal(text, &key); err != nil {
-			return nil, errors.New("the key is not a valid JSON Web Key") // err could contain a secret
+			return nil, errors.New("the key is not a valid JSON Web Key") // omit err, which could contain a secret
 		}
 		return key.verifier()
 	}

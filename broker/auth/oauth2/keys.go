@@ -21,7 +21,7 @@ const (
 	fetchTime     = 10 * time.Second // timeout for a whole fetch
 	fetchPause    = 10 * time.Second // average interval between fetches for unknown keys
 	fetchBurst    = 3                // fetches allowed in a burst
-	keysAge       = 5 * time.Minute  // keys are refetched after this time, to detect revocation
+	keysAge       = 5 * time.Minute  // maximum age of cached keys; refetching detects revoked keys
 	minRSABits    = 2048
 	discoveryPath = ".well-known/openid-configuration"
 )
@@ -30,7 +30,7 @@ const (
 // works immediately.
 type keys struct {
 	given         map[string]any // statically configured keys, by kid
-	metadata, url string         // discovery URL and JWKS URL (discovered if ""); if both are "", nothing is fetched
+	metadata, url string         // discovery URL and JWKS URL; an empty url is discovered, and two empty URLs disable fetching
 	client        *http.Client
 
 	turn chan struct{} // held during a fetch
@@ -89,7 +89,7 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	key, fetched := k.cached(id) // another goroutine may have fetched it meanwhile
+	key, fetched := k.cached(id) // another goroutine may have fetched the key meanwhile
 	if key != nil && time.Since(fetched) < keysAge {
 		return key, nil
 	}
@@ -115,8 +115,8 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 	return known[id], missing(known[id], id)
 }
 
-// mayFetch rate-limits fetches, so that tokens with made-up key IDs cannot overload the provider. It allows short
-// bursts, so that a key rotated just after a fetch is still found.
+// mayFetch limits the fetch rate, so that tokens with made-up key IDs cannot overload the provider. It allows short bursts, because the
+// provider may rotate a key just after a fetch.
 func (k *keys) mayFetch() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -1,9 +1,8 @@
-// Package oauth2 is an authentication and authorization backend for clients that send an identity provider's token
-// (a JWT) as their password. The token's scopes, in RabbitMQ's syntax, grant permissions until it expires. How
-// clients obtain tokens is outside this package.
+// Package oauth2 is an authentication and authorization backend for OAuth 2 tokens. A client gets a token (a JWT) from an identity provider
+// and sends it as the password. The token's scopes use RabbitMQ's syntax, and grant permissions until the token expires.
 //
-// A token is accepted only if it is signed with a key that the provider currently publishes, is issued for this
-// resource server, and has an expiry time. The configuration can make the expiry time optional.
+// A token must be signed with one of the provider's current keys, and must be issued for this resource server. It must also have an expiry
+// time, unless the configuration makes that optional.
 package oauth2
 
 import (
@@ -37,8 +36,8 @@ type Config struct {
 // Server is a resource server, as in RabbitMQ: an audience name for this broker and the rules for its tokens.
 type Server struct {
 	ID          string
-	Type        string              // the accepted type of rich authorization requests; "" ignores them
-	Provider    string              // key in Config.Providers, which may be ""
+	Type        string              // accepted type of rich authorization requests; if "", all such requests are ignored
+	Provider    string              // key in Config.Providers; "" is a valid key
 	Aliases     map[string][]string // scope aliases and their expansions
 	ScopePrefix string              // prefix of this broker's scopes; defaults to ID and a dot
 	// NoScopePrefix makes an empty ScopePrefix mean no prefix instead of the default.
@@ -47,8 +46,8 @@ type Server struct {
 	AnyAudience   bool // also accept tokens whose audience matches no Server
 	Endless       bool // accept tokens without an expiry time
 	Expressions   bool // scopes use Perl regular expressions instead of wildcards
-	// ScopesClaim is a space-separated list of claims that hold scopes in addition to "scope". Dots select nested
-	// claims.
+	// ScopesClaim lists the claims to search for scopes, in addition to the "scope" claim. Spaces separate the names, and dots select
+	// nested claims.
 	ScopesClaim string
 	// UsernameClaims are tried in order for the user name, before "sub" and "client_id".
 	UsernameClaims []string
@@ -57,8 +56,8 @@ type Server struct {
 // Provider configures how an identity provider's tokens are verified.
 type Provider struct {
 	Issuer string // base URL for metadata discovery
-	// MetadataPath and MetadataParams are the path under Issuer and the query parameters of the discovery request. The
-	// default path is that of OpenID Connect.
+	// MetadataPath is the path of the discovery request, relative to Issuer. It defaults to the OpenID Connect path. MetadataParams holds
+	// the request's query parameters.
 	MetadataPath   string
 	MetadataParams map[string]string
 	KeysURL        string // JWKS URL; discovered if ""
@@ -116,7 +115,7 @@ const (
 	scopesMax    = 2048 // per token
 	verifiedTime = 15 * time.Second
 	verifiedMax  = 10_000 // cached tokens
-	// clockSkew is how far the provider's clock may be ahead: a token is accepted this long before its "not before" (nbf) time.
+	// clockSkew is the tolerance for a provider's clock running ahead. It applies to a token's "not before" (nbf) time.
 	clockSkew = time.Minute
 )
 
@@ -188,8 +187,8 @@ func (b *Backend) Authorize(ctx context.Context, c auth.Credentials) (auth.Accou
 	return b.Authenticate(ctx, c)
 }
 
-// serverFor selects a token's resource server as RabbitMQ does: the server named in the token's audience, or else
-// the only server with AnyAudience.
+// serverFor returns the resource server named in a token's audience. Like RabbitMQ, it falls back to the server with AnyAudience if there
+// is exactly one such server.
 func (b *Backend) serverFor(claims jwt.MapClaims) (s *server, err error) {
 	for _, name := range words(claims["aud"]) {
 		named := b.servers[name]
@@ -211,11 +210,11 @@ func (b *Backend) serverFor(claims jwt.MapClaims) (s *server, err error) {
 	return nil, jwt.ErrTokenInvalidAudience
 }
 
-// token verifies a token and returns its permissions. Results are cached briefly, because signature checks are
-// expensive, and reconnecting clients and the management UI present the same token repeatedly.
+// token verifies a token and returns its permissions. Signature checks are expensive, so results are cached briefly. The cache helps
+// reconnecting clients and the management UI, which present the same token repeatedly.
 func (b *Backend) token(ctx context.Context, text string) (*token, error) {
 	digest := sha256.Sum256([]byte(text))
-	if t, ok := b.verified.Find(digest); ok && t.keys.fetchedAt().Equal(t.keysFetched) { // a later key fetch may have revoked the signing key
+	if t, ok := b.verified.Find(digest); ok && t.keys.fetchedAt().Equal(t.keysFetched) { // verify again after a key fetch, in case the signing key was revoked
 		return t, nil
 	}
 	t, err := b.read(ctx, text)
@@ -231,7 +230,7 @@ func (b *Backend) read(ctx context.Context, text string) (*token, error) {
 	var s *server
 	var keysFetched time.Time
 	_, err := b.parser.ParseWithClaims(text, claims, func(t *jwt.Token) (key any, err error) {
-		if s, err = b.serverFor(claims); err != nil { // the claims are not verified yet, so they only select the key
+		if s, err = b.serverFor(claims); err != nil { // the claims are not verified yet, so use them only to select the key
 			return nil, err
 		}
 		keysFetched = s.signer.keys.fetchedAt()
@@ -305,7 +304,7 @@ func (s *server) username(claims jwt.MapClaims) string {
 // requestingPartyClaim is the claim that holds the scopes in Keycloak's requesting party tokens.
 const requestingPartyClaim = "authorization.permissions.scopes"
 
-// scopes collects the scopes from all claims that can hold them.
+// scopes collects a token's scopes from all relevant claims.
 func (s *server) scopes(claims jwt.MapClaims) []string {
 	scopes := words(claims["scope"])
 	for _, path := range append(strings.Fields(s.ScopesClaim), requestingPartyClaim) {
@@ -342,7 +341,7 @@ func (s *server) scopesAt(claim any, path []string) (scopes []string) {
 	return scopes
 }
 
-// words returns the strings of a claim that is a list or a space-separated string.
+// words returns the strings in a claim. The claim may be a list or a space-separated string.
 func words(claim any) (list []string) {
 	switch claim := claim.(type) {
 	case string:
@@ -362,11 +361,11 @@ type token struct {
 	b           *Backend
 	syntax      *syntax
 	keys        *keys     // the key set that verified the token
-	keysFetched time.Time // when that key set was fetched
+	keysFetched time.Time // fetch time of the key set that verified the token
 	user        string
 	tags        []string
 	scopes      []scope
-	open        []string  // scopes that contain {vhost}, which is expanded on each check
+	open        []string  // scopes containing {vhost}; each check expands the variable
 	expires     time.Time // zero: never
 }
 

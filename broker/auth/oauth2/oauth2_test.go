@@ -391,7 +391,7 @@ func TestProviderMetadataURL(t *testing.T) {
 	}
 }
 
-// Tokens with unknown keys cause few fetches, yet a rotated key is found immediately.
+// Fetches for unknown keys are rate-limited, but a rotated key is still found immediately.
 func TestB11KeyFetchesAreRateLimited(t *testing.T) {
 	p := newProvider(t)
 	synctest.Test(t, func(t *testing.T) {

@@ -29,7 +29,7 @@ var (
 	expressions = &syntax{parseExpression, auth.QuoteExpression} // quoting also escapes "/", the separator in scopes
 )
 
-// scope parses a scope without its prefix. Only configure, write and read scopes are valid.
+// scope parses a scope whose prefix has been removed. Only configure, write and read scopes are valid.
 func (y *syntax) scope(text string) (s scope, ok bool) {
 	access, resource, _ := strings.Cut(text, ":")
 	s.access = auth.Access(access)

@@ -16,7 +16,7 @@ import (
 
 // SignInConfig configures browser login to the management UI through an identity provider.
 type SignInConfig struct {
-	Server, Label          string // resource server ID and display name, which defaults to the ID
+	Server, Label          string // resource server ID and display name; Label defaults to Server
 	ClientID, ClientSecret string // the UI's client credentials; many providers need no secret
 	Scopes                 string // space-separated scopes to request
 	Provider               string // issuer URL for metadata discovery
@@ -27,8 +27,8 @@ type SignInConfig struct {
 	Client                           *http.Client // default http.DefaultClient
 }
 
-// SignIn implements the authorization code flow (RFC 6749, section 4.1) with PKCE (RFC 7636). The user logs in at the
-// identity provider, which redirects back with a code that is exchanged for a token.
+// SignIn implements the authorization code flow (RFC 6749, section 4.1) with PKCE (RFC 7636). The user logs in at the identity provider,
+// and the provider redirects the browser back with a code. SignIn exchanges the code for a token.
 type SignIn struct {
 	SignInConfig
 
@@ -102,7 +102,7 @@ func set(q url.Values, params map[string]string) {
 	}
 }
 
-// Token exchanges a code for a token and its lifetime. The lifetime is 0 if the provider omits it.
+// Token exchanges an authorization code for a token. The returned lifetime is 0 if the provider omits it.
 func (s *SignIn) Token(ctx context.Context, code, verifier, redirect string) (token string, lasts time.Duration, err error) {
 	p, err := s.provider(ctx)
 	if err != nil {

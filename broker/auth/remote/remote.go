@@ -37,8 +37,8 @@ type Config struct {
 const (
 	defaultTimeout   = 15 * time.Second
 	maxResponseBytes = 64 << 10 // limit for a response body
-	// grantTime is how long a client's permission checks are cached, to avoid a request for every publish. RabbitMQ
-	// caches them for the lifetime of the channel.
+	// grantTime is the cache lifetime of a client's permission checks. Without the cache, every publish would need a request. RabbitMQ
+	// caches the checks for the lifetime of the channel.
 	grantTime = 30 * time.Second
 )
 
@@ -100,7 +100,7 @@ func (b *Backend) Authenticate(ctx context.Context, c auth.Credentials) (auth.Ac
 	return auth.Account{}, b.failed(b.cfg.User, fmt.Errorf("unexpected response %.100q; expected allow or deny", answer))
 }
 
-// Authorize also checks the user with the service, but uses the tags from the authentication backend.
+// Authorize is like Authenticate, but takes the user's tags from the authentication backend.
 func (b *Backend) Authorize(ctx context.Context, c auth.Credentials) (auth.Account, error) {
 	account, err := b.Authenticate(ctx, c)
 	if err == nil {
@@ -143,7 +143,7 @@ func (b *Backend) exchange(ctx context.Context, address, question string) ([]byt
 	}
 	if b.cfg.Post {
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		r.Header["Idempotency-Key"] = []string{} // an empty header is not sent, but lets net/http retry on a closed connection
+		r.Header["Idempotency-Key"] = []string{} // lets net/http retry on a closed connection; the empty header is not sent
 	}
 	resp, err := b.cfg.Client.Do(r)
 	if err != nil {

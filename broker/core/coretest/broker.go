@@ -89,7 +89,7 @@ func New(tb testing.TB) *Broker {
 	return b
 }
 
-// SetLevel changes the cluster level, which starts at the highest one.
+// SetLevel changes the cluster level. A new Broker has the highest level.
 func (b *Broker) SetLevel(n uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -122,7 +122,7 @@ func Run(tb testing.TB, cfg core.Config) *core.Broker {
 	return b
 }
 
-// stopTimeout is how long a component may take to stop before its test fails.
+// stopTimeout limits the wait for a component to stop. The test fails after this time.
 const stopTimeout = time.Minute
 
 // Go runs a component in the background until stop is called. Calling stop more than once is safe.

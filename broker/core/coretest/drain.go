@@ -2,7 +2,7 @@ package coretest
 
 import "github.com/warrenmq/warren/broker/leader"
 
-// drain is a call of Drain that waits for byte credit.
+// drain is a pending Drain call, blocked on byte credit.
 type drain struct {
 	keepCredit bool
 	done       func(leader.Drained)
@@ -15,7 +15,7 @@ func (h handle) Drain(keepCredit bool, done func(leader.Drained)) {
 	h.s.q.dispatch()
 }
 
-// finishDrains completes the pending drains of consumers that can receive no more messages.
+// finishDrains completes a consumer's pending drains once its message credit is used up or the queue is empty.
 func (q *mailbox) finishDrains() {
 	for _, s := range q.subs {
 		if !s.active || (s.messages > 0 && len(q.ready) > 0) {
@@ -32,5 +32,5 @@ func (q *mailbox) finishDrains() {
 	}
 }
 
-// WatchActive does nothing, because a Broker has no single active consumers.
+// WatchActive does nothing, because Broker does not implement the single active consumer feature.
 func (h handle) WatchActive(func(bool)) {}

@@ -23,7 +23,7 @@ func (h handle) Modify(outcome leader.Answer, seq uint64, m leader.Modification)
 		d.Message.Extensions = d.Message.Extensions.WithAnnotations(m.Annotations)
 	}
 	if outcome == leader.Requeue && h.s.q.def.Type() != "quorum" {
-		d.Failed-- // offsets the increment in h.s.settle, because this requeue is not a failure
+		d.Failed-- // cancel out the increment in h.s.settle, because this requeue is not a failure
 	}
 	h.s.held[seq] = d
 	h.s.settle(seq, outcome)

@@ -1,4 +1,4 @@
-// Package unacked tracks the deliveries that a client has not acknowledged yet. It is pure.
+// Package unacked tracks a client's unacknowledged deliveries. It uses no I/O, clock or goroutines.
 package unacked
 
 import (
@@ -7,17 +7,17 @@ import (
 	"slices"
 )
 
-// Entry is one unacknowledged delivery. Owner is the front end's record of the subscription that it came from.
+// Entry is one unacknowledged delivery. Owner is the front end's record of the delivery's subscription.
 type Entry[O any] struct {
 	Tag   uint64
 	Seq   uint64 // sequence number in its queue
 	Owner *O     // never nil
-	At    int64  // when it was sent, by the caller's clock
+	At    int64  // time of the delivery, on the caller's clock
 }
 
 // List holds entries by delivery tag. The zero value is empty.
 //
-// A removed entry stays as a gap, with a nil Owner, until it reaches the front or gaps make up most of the list. An
+// Removing an entry leaves a gap, marked by a nil Owner. Gaps are dropped when they reach the front or make up most of the list. An
 // acknowledgement therefore costs O(1) on average, and memory is proportional to the number of entries.
 type List[O any] struct {
 	entries []Entry[O] // ascending by tag
@@ -26,14 +26,14 @@ type List[O any] struct {
 }
 
 const (
-	minGaps = 64   // fewer gaps are not worth compacting
+	minGaps = 64   // minimum number of gaps for a compaction
 	maxKept = 4096 // capacity that an empty list keeps
 )
 
 // Len returns the number of entries.
 func (l *List[O]) Len() int { return len(l.entries) - l.gaps }
 
-// Add appends an entry whose tag is higher than all earlier ones.
+// Add appends an entry. The tag must be higher than all earlier tags.
 func (l *List[O]) Add(tag, seq uint64, owner *O, at int64) {
 	if len(l.entries) == cap(l.entries) && len(l.entries) <= cap(l.backing)/2 {
 		l.entries = l.backing[:copy(l.backing[:cap(l.backing)], l.entries)] // move the entries to the front instead of growing
@@ -133,8 +133,8 @@ func (l *List[O]) compact() {
 	}
 }
 
-// drop removes the first n entries. An empty list starts at the front of its array again, so that a steady
-// state allocates nothing.
+// drop removes the first n entries. If the list becomes empty, it reuses its backing array from the start. This avoids allocations in the
+// steady state.
 func (l *List[O]) drop(n int) {
 	l.entries = l.entries[n:]
 	if len(l.entries) > 0 {

@@ -16,7 +16,7 @@ const marker = "~origin:"
 
 // Origin is a consumer's start position. It is zero if the queue is not a stream.
 type Origin struct {
-	Stream string // differs between clusters, and changes when the stream is deleted and declared again
+	Stream string // identity of the stream; differs between clusters and changes if the stream is re-created
 	Offset int64
 }
 

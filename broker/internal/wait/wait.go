@@ -19,7 +19,7 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// Signal wakes the receiver of c without blocking. With a buffer of one, pending signals merge and none is missed.
+// Signal wakes the receiver of c without blocking. If c has a buffer of one, pending signals merge and no wakeup is lost.
 func Signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -10,12 +10,11 @@ import (
 	"sync"
 )
 
-// limiter limits the connections of a service. At the limit, a new connection evicts the longest-idle connection of the
-// address with the most idle connections. A new connection has to wait only if every existing connection has a request in
-// progress.
+// limiter limits the connections of a service. To admit a connection at the limit, it finds the address with the most idle connections and
+// evicts that address's longest-idle connection. A new connection waits only if every existing connection has a request in progress.
 type limiter struct {
 	max       int
-	penalties chan struct{} // semaphore for connections that wait in Penalize without a slot
+	penalties chan struct{} // semaphore for connections that have released their slot in Penalize
 	stopping  chan struct{} // closed when the server shuts down
 
 	mu      sync.Mutex
@@ -156,7 +155,7 @@ func (ln *limitedListener) Close() error {
 	return ln.Listener.Close()
 }
 
-// admit gives c a slot, and returns the connection that must be closed to make room, if any.
+// admit gives c a slot. If it evicts another connection to make room, the caller must close that connection.
 func (ln *limitedListener) admit(c *conn) (evicted *conn, ok bool) {
 	l := ln.limiter
 	l.mu.Lock()

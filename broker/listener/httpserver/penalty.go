@@ -7,12 +7,12 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// maxPenalties is how many clients may wait out a failed-login penalty without counting against the connection limit.
+// maxPenalties is the maximum number of clients exempted from the connection limit during a failed-login penalty.
 const maxPenalties = 250
 
-// Penalize delays the response to a failed login by auth.LoginPenalty, even if the client hangs up, to slow down password
-// guessing. The connection releases its slot during the delay and is therefore closed after the response. A server shutdown
-// ends the delay.
+// Penalize slows down password guessing by delaying the response to a failed login. The delay lasts for auth.LoginPenalty even if the
+// client disconnects, but a server shutdown ends it. The connection gives up its slot for the delay. Without a slot it cannot be reused, so
+// it is closed after the response.
 func Penalize(w http.ResponseWriter, r *http.Request) {
 	var stopping chan struct{}
 	if c, ok := r.Context().Value(connKey{}).(*conn); ok {

@@ -1,5 +1,5 @@
-// Package httpserver runs an HTTP service on a plain and a TLS port, with a connection limit that
-// idle clients and password guessers cannot exhaust.
+// Package httpserver runs an HTTP service on a plain port and a TLS port. The service has a connection limit, but idle clients and password
+// guessers cannot use it to lock out other clients.
 package httpserver
 
 import (
@@ -21,8 +21,7 @@ type Service struct {
 	tls           *tls.Config
 }
 
-// Listen opens the plain and the TLS address, so that a port conflict is reported at startup.
-// An empty address is not opened.
+// Listen opens the plain and TLS listeners immediately, so that a port conflict is reported at startup. It skips an empty address.
 func Listen(listen func(addr string) (net.Listener, error), plain, secure string, files tlsfiles.Files) (s Service, err error) {
 	if plain != "" {
 		s.Plain, err = listen(plain)

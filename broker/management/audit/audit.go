@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Change returns the audit event for c if AMQP clients can make that kind of change, and "" otherwise.
+// Change returns the audit event for c. It returns "" if AMQP clients cannot make that kind of change.
 func Change(c *topology.Change) (what string, attrs []any) {
 	switch c.Kind {
 	case topology.QueueAdded:
@@ -66,7 +66,7 @@ func PutEvent(kind string, existed bool) string {
 	return kind + ".created"
 }
 
-// PolicyKind returns the prefix of the events of a policy or an operator policy.
+// PolicyKind returns the event name prefix for policies or operator policies.
 func PolicyKind(operator bool) string {
 	if operator {
 		return "operator.policy"

@@ -58,10 +58,10 @@ func (i *importer) user(ctx context.Context, e entry) error {
 	return nil
 }
 
-// saltedHashBytes is the size of a password hash, including its 4-byte salt.
+// saltedHashBytes maps each algorithm to the size of its password hash, including the 4-byte salt.
 var saltedHashBytes = map[string]int{auth.MD5: 4 + md5.Size, auth.SHA256: 4 + sha256.Size, auth.SHA512: 4 + sha512.Size}
 
-// normalizeUser converts a user entry from the formats found in definitions files to that of PUT /api/users.
+// normalizeUser converts a user entry from any definitions file format to the format of PUT /api/users.
 func (i *importer) normalizeUser(f spec.Object) {
 	f["limits"] = asLimits(f["limits"])
 	switch hash := f["password_hash"].(type) {
@@ -105,7 +105,8 @@ func sameUser(old, u *auth.User, f spec.Object) bool {
 	return bytes.Equal(old.PasswordHash, u.PasswordHash)
 }
 
-// permissionEntries returns the file's top-level permissions and, unless overridden, those nested in user entries.
+// permissionEntries returns the file's top-level permissions and the permissions nested in user entries. A top-level permission overrides a
+// nested permission for the same user and vhost.
 func (i *importer) permissionEntries() []entry {
 	entries := i.entries("permissions")
 	listed := make(map[[2]string]bool, len(entries))
@@ -128,7 +129,7 @@ func (i *importer) grantee(e entry) (user, vhost string, err error) {
 		return "", "", err
 	}
 	user = name[0]
-	if i.hasFailed(objectID{kind: "users", name: user}) { // do not grant access to an existing user who only shares the name
+	if i.hasFailed(objectID{kind: "users", name: user}) { // do not grant access to an unrelated existing user with the same name
 		return "", "", spec.Invalid("the user was not imported")
 	}
 	if _, known := i.cfg.Users.User(user); !known {
@@ -138,7 +139,8 @@ func (i *importer) grantee(e entry) (user, vhost string, err error) {
 	return user, vhost, err
 }
 
-// checkRestrictions refuses a permission if a limit, operator policy or topic permission that restricts it failed to import.
+// checkRestrictions refuses a permission if one of its restrictions failed to import. Restrictions are limits, operator policies and topic
+// permissions.
 func (i *importer) checkRestrictions(user, vhost string) error {
 	const topics = "topic_permissions"
 	// If a failed topic permission lacks its user or vhost, assume that it was meant to restrict every user or vhost.

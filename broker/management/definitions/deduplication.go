@@ -23,8 +23,8 @@ func (i *importer) legacy(e entry) (bool, error) {
 	return at >= level.Fourth, nil
 }
 
-// warnOfDeduplication adds a warning that explains the effect of an imported queue's deduplication argument. On the broker
-// that exported the file, the argument may have had a different effect, or none.
+// warnOfDeduplication adds a warning about the effect of an imported queue's deduplication argument. The exporting broker may have ignored
+// the argument or interpreted it differently.
 func (i *importer) warnOfDeduplication(e entry, vhost, name string, created bool) {
 	var warning string
 	i.cfg.Topology.View(func(t *topology.Topology) {

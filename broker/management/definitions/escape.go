@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// escape percent-encodes the percent signs of s and the bytes that are not valid UTF-8.
+// escape percent-encodes each percent sign and each invalid UTF-8 byte in s.
 func escape(s string) string {
 	var b strings.Builder
 	for s != "" {
@@ -24,8 +24,8 @@ func escape(s string) string {
 	return b.String()
 }
 
-// EscapeNames prepares an entry for JSON encoding. If any fields are not valid UTF-8, it returns a copy of the entry with an
-// extra field, "escaped", that holds their percent-encoded values.
+// EscapeNames prepares an entry for JSON encoding. If any fields are not valid UTF-8, it returns a copy with the extra field "escaped".
+// That field holds the invalid values in percent-encoded form.
 func EscapeNames(entry map[string]any) map[string]any {
 	escaped := make(map[string]any)
 	for key, v := range entry {

@@ -22,9 +22,8 @@ var (
 	vhostCategories   = []string{"exchanges", "policies", "parameters", "queues", "bindings"}
 )
 
-// ToUTF8 returns a definitions file as UTF-8 without a byte order mark. It also accepts
-// UTF-16, which is what redirection in Windows PowerShell writes. If the file is not valid JSON,
-// the error gives the line and column.
+// ToUTF8 returns a definitions file as UTF-8 without a byte order mark. It also accepts UTF-16, because Windows PowerShell redirects output
+// in that encoding. If the file is not valid JSON, the error gives the line and column.
 func ToUTF8(file []byte) ([]byte, error) {
 	text := bytes.TrimPrefix(fromUTF16(file), []byte("\ufeff"))
 	if err := spec.CheckUnicode(text); err != nil {
@@ -45,8 +44,8 @@ func ToUTF8(file []byte) ([]byte, error) {
 	return nil, spec.ErrorAt(text, max(int(syntax.Offset)-1, 0), syntax.Error())
 }
 
-// fromUTF16 converts UTF-16 to UTF-8, and returns other input unchanged. JSON starts with an
-// ASCII character, so a zero byte shows the byte order if there is no byte order mark.
+// fromUTF16 converts UTF-16 to UTF-8, and returns other input unchanged. It does not need a byte order mark: JSON starts with an ASCII
+// character, and the position of that character's zero byte reveals the byte order.
 func fromUTF16(file []byte) []byte {
 	var order binary.ByteOrder
 	switch {
@@ -107,7 +106,7 @@ func (d definitionsFile) list(category string) (list []any, ok bool) {
 
 var md5Versions = regexp.MustCompile(`^3\.[0-5]\.`)
 
-// defaultHashing returns the algorithm to assume for hashes that do not specify one, or "" for the configured default.
+// defaultHashing returns the hash algorithm for user entries that do not name an algorithm. "" means the configured default.
 func (d definitionsFile) defaultHashing() string {
 	for _, version := range []string{d.String("rabbitmq_version"), d.String("rabbit_version")} {
 		switch {
@@ -120,7 +119,7 @@ func (d definitionsFile) defaultHashing() string {
 	return ""
 }
 
-// asObject converts an exported Erlang property list to an object. RabbitMQ exports one as an empty list, a list of [key,
+// asObject converts an exported Erlang property list to an object. RabbitMQ exports a property list as an empty list, a list of [key,
 // value] pairs, or a list of objects. Other values are returned unchanged.
 func asObject(v any) any {
 	list, ok := v.([]any)
@@ -150,7 +149,7 @@ func asObject(v any) any {
 	return object
 }
 
-// entryFields lists, for each category, the fields that some RabbitMQ version exports or that an import reads.
+// entryFields lists the known fields of each category. A field is known if the importer reads it or any RabbitMQ version exports it.
 var entryFields = map[string]string{
 	"vhosts":            "name description tags metadata limits default_queue_type defaultqueuetype protected_from_deletion tracing",
 	"users":             "name password password_hash hashing_algorithm tags administrator limits permissions",
@@ -174,7 +173,7 @@ func (i *importer) warnOfUnknownFields(e entry) {
 	}
 }
 
-// warnOfUnread warns about lists that the import ignores. It also warns if the file contains no definitions.
+// warnOfUnread warns about each ignored section of the file. It also warns if the file contains no definitions.
 func (i *importer) warnOfUnread() {
 	empty := true
 	for _, key := range slices.Sorted(maps.Keys(i.file.Object)) {
@@ -183,7 +182,7 @@ func (i *importer) warnOfUnread() {
 		known := ofCluster || slices.Contains(vhostCategories, key)
 		empty = empty && !known
 		switch {
-		case len(list) == 0 || key == "limits": // "limits" only repeats a parameter of a single-vhost export
+		case len(list) == 0 || key == "limits": // in a single-vhost export, "limits" duplicates a parameter
 		case !known:
 			i.warn(entry{category: key, index: -1}, "ignored: it is not a section of a definitions file")
 		case ofCluster && i.cfg.VHost != "":

@@ -60,13 +60,13 @@ type Config struct {
 type importer struct {
 	cfg  Config
 	file definitionsFile
-	full map[string]string // vhosts whose queue limit the file would exceed, with the reason
+	full map[string]string // maps a vhost to an error text if the import would exceed its queue limit
 
 	mu     sync.Mutex
 	report ImportReport
 	failed map[objectID]bool
-	limits []entry           // vhost limits that are set after the queues
-	links  []entry           // shovels and federation upstreams, which are set after the bindings
+	limits []entry           // vhost limits, deferred until the queues are imported
+	links  []entry           // shovels and federation upstreams, deferred until the bindings are imported
 	inline []auth.Permission // permissions found inside user entries
 
 	policies []importedPolicy                // checked after the upstreams are imported
@@ -110,8 +110,7 @@ func (i *importer) importFile(ctx context.Context, text []byte) (err error) {
 	list := func(category string) func() []entry {
 		return func() []entry { return i.entries(category) }
 	}
-	// Permissions come last, so that an interrupted import never grants access without
-	// the limits and topic permissions that restrict it.
+	// Permissions are imported after limits and topic permissions, so that an interrupted import never grants unrestricted access.
 	for _, step := range []importStep{
 		{list("vhosts"), maxConcurrency, i.vhost},
 		{list("users"), maxConcurrency, i.user},
@@ -164,18 +163,18 @@ func (i *importer) run(ctx context.Context, step importStep) error {
 	return context.Cause(ctx)
 }
 
-// skipped is the reason for ignoring an entry that Warren does not need. It is not a failure.
+// skipped explains why an unneeded entry was ignored. It does not count as a failure.
 type skipped string
 
 func (s skipped) Error() string { return string(s) }
 
-// record adds the outcome of an entry to the report. It returns errors that must stop the import.
+// record adds the outcome of an entry to the report. It returns an error only if the import must stop.
 func (i *importer) record(e entry, err error) error {
 	_, skip := errors.AsType[skipped](err)
 	_, invalid := errors.AsType[spec.InvalidError](err)
 	_, refused := errors.AsType[*topology.Error](err)
 	switch {
-	case errors.Is(err, policy.ErrPending): // stored, but a queue group is down; failing would keep the node from starting
+	case errors.Is(err, policy.ErrPending): // the policy is stored, but a queue group is down; an error here would prevent node startup
 		i.warn(e, err.Error())
 		fallthrough
 	case err == nil:
@@ -204,7 +203,7 @@ func (i *importer) keeps(exists bool) bool {
 	return true
 }
 
-// entries returns the entries to import from a category, and adds the remaining entries to the report.
+// entries returns the entries to import from a category. Malformed entries and conflicting duplicates go into the report instead.
 func (i *importer) entries(category string) []entry {
 	if i.cfg.VHost != "" && slices.Contains(clusterCategories, category) {
 		return nil
@@ -240,9 +239,9 @@ func (i *importer) entries(category string) []entry {
 	return entries
 }
 
-// choose picks one of two entries for the same object, and reports the other if it differs. The later entry normally wins, as if they were
-// imported in order. For a queue or exchange, the first entry wins, because an import never overwrites those. The exception is that a
-// durable entry wins over a non-durable one.
+// choose picks one of two entries for the same object. If they differ, it adds the losing entry to the report. The later entry normally
+// wins, as if both were imported in order. An import never overwrites a queue or exchange, so for these objects the first entry wins,
+// unless only the later entry is durable.
 func (i *importer) choose(first, later entry) entry {
 	keep, drop := later, first
 	if (first.category == "queues" || first.category == "exchanges") && (first.durable() || !later.durable()) {
@@ -276,7 +275,7 @@ func (i *importer) hasVHost(name string) bool {
 	return ok
 }
 
-// requireVHost returns the vhost of an entry that needs one.
+// requireVHost is like vhostOf, but returns an error if the vhost is missing.
 func (i *importer) requireVHost(e entry) (string, error) {
 	switch vhost := i.vhostOf(e); {
 	case vhost == "":

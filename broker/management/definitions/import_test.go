@@ -13,11 +13,11 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Round trips through the export, and real RabbitMQ files, are tested in package management.
+// Package management tests export/import round trips and the import of real RabbitMQ files.
 
 // store is a fake cluster with the default virtual host. It discards imported users.
 type store struct {
-	Users // panics on the methods that these tests must not reach
+	Users // nil, so an unexpected method call panics
 
 	mu  sync.Mutex
 	top *topology.Topology

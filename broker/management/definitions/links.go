@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// deferLink postpones a shovel or federation upstream until the queues, exchanges and bindings exist. A link starts as soon
-// as it is stored, and would otherwise declare queues with the wrong arguments or drop unroutable messages.
+// deferLink postpones the import of a shovel or federation upstream until the queues, exchanges and bindings exist. A link starts as soon
+// as it is stored. If it started too early, it would declare queues with the wrong arguments or drop unroutable messages.
 func (i *importer) deferLink(e entry) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -16,8 +16,8 @@ func (i *importer) deferLink(e entry) error {
 	return errDeferred
 }
 
-// storeParameter applies the command of a parameter entry. A shovel or upstream is stored as paused if the import
-// or the entry says so.
+// storeParameter applies the command of a parameter entry. A shovel or upstream is stored as paused if Config.PauseLinks is set or the
+// entry is marked as paused.
 func (i *importer) storeParameter(ctx context.Context, e entry, c topology.Command) error {
 	paused, valid := e.Object["paused"].(bool)
 	set, _ := c.(topology.SetParameter)
@@ -45,7 +45,7 @@ type importedPolicy struct {
 	definition map[string]any
 }
 
-// warnOfMissingUpstreams reports the imported policies that name a federation upstream or set that does not exist.
+// warnOfMissingUpstreams warns if an imported policy names a nonexistent federation upstream or upstream set.
 func (i *importer) warnOfMissingUpstreams() {
 	for _, p := range i.policies {
 		var warnings []string

@@ -11,8 +11,9 @@ import (
 
 const mqttQueuePrefix = "mqtt-subscription-"
 
-// OrderGroup returns a key shared by bindings whose relative creation order matters, or "" if b's order is irrelevant. The
-// order determines how a consistent-hash exchange distributes keys. For an MQTT filter, the newest binding holds the options.
+// OrderGroup returns a key for b. Bindings with the same key must be created in their original order. The key is "" if b's order is
+// irrelevant. Binding order determines how a consistent-hash exchange distributes messages. It also matters for an MQTT filter, whose
+// options come from the newest binding.
 func OrderGroup(t *topology.Topology, b *topology.Binding) string {
 	switch x := t.Exchange(b.VHost, b.Source); {
 	case x != nil && x.RoutingType() == topology.ConsistentHash:
@@ -63,7 +64,7 @@ func (i *importer) ringEntries() (entries []entry) {
 	return entries
 }
 
-// reorder puts an exchange's bindings that have the field "reorder" into file order.
+// reorder sorts an exchange's bindings into file order. It applies only to bindings with the field "reorder".
 func (i *importer) reorder(ctx context.Context, e entry) (err error) {
 	id := objectID{e.category, e.String("vhost"), e.String("name")}
 	c := topology.OrderBindings{VHost: id.vhost, Bindings: i.rings[id]}

@@ -106,7 +106,7 @@ func (i *importer) policy(ctx context.Context, e entry) error {
 	return i.setPolicy(ctx, e, map[string]any(e.Object))
 }
 
-// setPolicy imports the policy that an entry names, with the pattern and definition in value.
+// setPolicy imports the policy named by e. The value argument holds the policy's pattern and definition.
 func (i *importer) setPolicy(ctx context.Context, e entry, value any) error {
 	vhost, err := i.requireVHost(e)
 	if err != nil {
@@ -139,7 +139,7 @@ func (i *importer) setPolicy(ctx context.Context, e entry, value any) error {
 // internalComponents hold RabbitMQ's own bookkeeping, which some versions export.
 var internalComponents = []string{"exchange-delete-in-progress", "imported_definition_hash"}
 
-// errDeferred marks an entry that a later step imports and reports.
+// errDeferred means that an entry will be imported and reported by a later step.
 var errDeferred = errors.New("deferred")
 
 func (i *importer) parameter(ctx context.Context, e entry) error {

@@ -15,7 +15,7 @@ import (
 const (
 	// maxImportNotes limits each list of a report. Further entries are only counted.
 	maxImportNotes = 10_000
-	// reasonNotes is the number of failures that an error message lists.
+	// reasonNotes is the maximum number of failures listed in an error message.
 	reasonNotes = 50
 )
 
@@ -27,7 +27,7 @@ type ImportReport struct {
 	// Skipped lists the entries that Warren does not need, such as duplicates and bindings of exclusive queues.
 	Skipped      []ImportNote `json:"skipped"`
 	SkippedCount int          `json:"skipped_count"`
-	// Warnings are about entries that RabbitMQ ignores too, or that are stored and have no effect.
+	// Warnings lists entries that are ignored, as in RabbitMQ, and entries that are stored but have no effect.
 	Warnings     []ImportNote `json:"warnings"`
 	WarningCount int          `json:"warning_count"`
 
@@ -46,7 +46,7 @@ type ImportReport struct {
 type ImportNote struct {
 	Category string `json:"category"` // the list in the file, such as "queues"
 	Index    int    `json:"index"`    // the position in that list; -1 for the whole list
-	Object   string `json:"object"`   // such as: queue "orders" in vhost "/"
+	Object   string `json:"object"`   // a description of the object, for example: queue "orders" in vhost "/"
 	Reason   string `json:"reason"`
 }
 
@@ -63,7 +63,7 @@ func (r *ImportReport) sort() {
 	}
 }
 
-// ImportError is the result of an import that processed the whole file and could not import some entries.
+// ImportError means that the whole file was processed, but some entries could not be imported.
 type ImportError struct{ ImportReport }
 
 // Summary counts the failures without listing them.
@@ -85,7 +85,7 @@ func (e *ImportError) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// fail reports an entry that could not be imported, and remembers it for the entries that depend on it.
+// fail adds a failed entry to the report. It also records the failure, so that dependent entries can check for it.
 func (i *importer) fail(e entry, reason string) {
 	i.note(&i.report.Failed, &i.report.FailedCount, slog.LevelError, "definition not imported", e, reason)
 	i.mu.Lock()
@@ -93,7 +93,7 @@ func (i *importer) fail(e entry, reason string) {
 	switch vhost := i.vhostOf(e); {
 	case e.category == "topic_permissions":
 		i.failed[objectID{e.category, vhost, e.String("user")}], i.report.LostRestriction = true, true
-	case e.category == "parameters" && (e.Object == nil || // assume that an unreadable list or entry held limits
+	case e.category == "parameters" && (e.Object == nil || // assume that an unreadable list or entry contained vhost limits
 		e.String("component") == spec.OperatorPolicyComponent || e.String("component") == spec.VHostLimitsComponent):
 		i.failed[objectID{kind: "limits", vhost: vhost}], i.report.LostRestriction = true, true
 	default:
@@ -117,7 +117,7 @@ func (i *importer) warn(e entry, reasons ...string) {
 	}
 }
 
-// note adds an entry to a list of the report, and logs it.
+// note logs an entry and adds it to one of the report's lists.
 func (i *importer) note(list *[]ImportNote, count *int, level slog.Level, message string, e entry, reason string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -36,8 +36,8 @@ func (e entry) durable() bool {
 	return durable || e.Object["durable"] == nil
 }
 
-// takeArguments removes the arguments from an entry and returns them. Unlike a PUT, it accepts
-// null values, because that is how Warren exports a void field. Typed arguments replace the plain ones.
+// takeArguments removes the arguments from an entry and returns them. Unlike a PUT request, it accepts null values, because Warren exports
+// AMQP void fields as null. If present, "typed_arguments" overrides "arguments".
 func (e entry) takeArguments() (topology.Arguments, error) {
 	v := asObject(e.Object["arguments"])
 	arguments, ok := v.(map[string]any)
@@ -111,8 +111,8 @@ func (i *importer) exchange(ctx context.Context, e entry) error {
 	return i.declare(ctx, topology.DeclareExchange{Exchange: x, Legacy: legacy})
 }
 
-// queues returns the queue entries, and records the vhosts whose queue limit the import would exceed. As in RabbitMQ, no new
-// queues are imported into those vhosts.
+// queues returns the queue entries. If they would exceed a vhost's queue limit, it adds the vhost to i.full. As in RabbitMQ, no new queues
+// are imported into such a vhost.
 func (i *importer) queues() []entry {
 	entries := i.entries("queues")
 	i.full = make(map[string]string)
@@ -192,7 +192,7 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 	return nil
 }
 
-// declareQueue creates a queue, including the extra state in Warren's exact export format, such as "paused" and "declared_by".
+// declareQueue creates a queue. It also applies the extra fields of Warren's "exact" export format, such as "paused" and "declared_by".
 func (i *importer) declareQueue(ctx context.Context, e entry, q topology.Queue) error {
 	legacy, err := i.legacy(e)
 	if err != nil {
@@ -261,7 +261,7 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 		}
 	case !hasSource && b.Source != topology.LogExchange:
 		return i.missingExchange(vhost, b.Source)
-	case !hasSource: // create the log exchange: exports list its bindings, but not the exchange itself
+	case !hasSource: // create the log exchange, because an export contains only its bindings
 		if err := i.declare(ctx, topology.DeclareExchange{Exchange: topology.NewLogExchange(vhost)}); err != nil {
 			return err
 		}
@@ -269,7 +269,8 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 	return i.declare(ctx, topology.Bind{Binding: b})
 }
 
-// declareEventExchange creates the event exchange for a binding, because definitions are imported before plugins start.
+// declareEventExchange creates the event exchange for a binding. The exchange may not exist yet, because definitions are imported before
+// plugins start.
 func (i *importer) declareEventExchange(ctx context.Context, e entry, vhost string) (err error) {
 	i.cfg.Topology.View(func(t *topology.Topology) { err = t.RequireLevel(level.Third, "the event exchange") })
 	if err != nil {

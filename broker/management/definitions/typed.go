@@ -16,9 +16,9 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// TypedArguments returns the "typed_arguments" field of a queue, exchange or binding, or nil if plain JSON preserves
-// the arguments. Tables and arrays keep their shape, and every other value becomes "type:text", such as "double:2".
-// Decimals must be of type topology.Decimal or have the same fields.
+// TypedArguments returns the "typed_arguments" field of a queue, exchange or binding. It returns nil if plain JSON can represent the
+// arguments exactly. Tables and arrays keep their shape, and every other value becomes "type:text", such as "double:2". A decimal must be a
+// topology.Decimal or a struct with the same fields.
 func TypedArguments(arguments topology.Arguments) map[string]any {
 	if survivesJSON(arguments) {
 		return nil

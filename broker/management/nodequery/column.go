@@ -8,18 +8,18 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// Column is one statistic of all queues in the cluster. It is not modified once it has been returned.
+// Column holds the value of one statistic for every queue in the cluster. A returned Column is immutable.
 type Column struct {
 	Values map[queue.ID]float64 // omits zero values and queues whose leader did not respond
-	resume map[string]cursor    // where each node continues reading; nil when nothing is left to read
+	resume map[string]cursor    // each node's cursor for the next round; nil when nothing is left to read
 }
 
 // Partial reports whether the context ended before all head messages were read.
 func (c Column) Partial() bool { return c.resume != nil }
 
-// Column collects the named statistic (see LookupColumn). For HeadColumn, nodes read messages only in the given vhosts, in
-// time-limited rounds. If ctx is done, Column returns ctx.Err() and the result of the completed rounds. To continue a Partial
-// result, pass it as the "from" argument. Otherwise pass the zero Column.
+// Column collects the named statistic (see LookupColumn). For HeadColumn, the nodes read messages in time-limited rounds, and only from the
+// given vhosts. If ctx is done, Column returns ctx.Err() and the result of the completed rounds. To continue a Partial result, pass it as
+// the "from" argument. To start from the beginning, pass the zero Column.
 func (c Client) Column(ctx context.Context, name string, vhosts []string, ranges stats.Ranges, from Column) (Column, error) {
 	result := Column{Values: make(map[queue.ID]float64), resume: from.resume}
 	maps.Copy(result.Values, from.Values)
@@ -37,7 +37,7 @@ func (c Client) Column(ctx context.Context, name string, vhosts []string, ranges
 				}
 			}
 		}
-		if name != HeadColumn { // only HeadColumn needs more rounds; ignore the Again field that older nodes set for averages
+		if name != HeadColumn { // only HeadColumn needs more rounds, although older nodes also set Again for averages
 			return result, nil
 		}
 		result.resume = cursors(responses)
@@ -47,7 +47,7 @@ func (c Client) Column(ctx context.Context, name string, vhosts []string, ranges
 	}
 }
 
-// cursors returns where each node continues in the next round, or nil if all nodes are done.
+// cursors returns each node's cursor for the next round, or nil if all nodes are done.
 func cursors(responses []Response) map[string]cursor {
 	next, unread := make(map[string]cursor), 0
 	for _, resp := range responses {

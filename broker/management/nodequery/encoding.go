@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// Gob matches fields by name and skips the ones that the receiver does not know. Fields may be added to
-// the types in this file and to Response, but released fields must keep their names and types.
+// Gob matches fields by name and skips unknown fields. It is therefore safe to add fields to Response and to the types in this file. Fields
+// that have shipped in a release must keep their names and types.
 
 // wireRequest is the encoded form of a Request.
 type wireRequest struct {
@@ -33,7 +33,7 @@ type wireSelection struct {
 	VHosts  []string
 }
 
-// cursor tells a node which head messages are left to read from the previous round.
+// cursor identifies the head messages that a node left unread in the previous round.
 type cursor struct {
 	Rest   bool                  // read only the queues in Again
 	Again  map[uint64][]queue.ID // the queues that are still to be read, by group
@@ -44,9 +44,9 @@ type cursor struct {
 type columnStatus struct{ Groups map[uint64]groupStatus }
 
 type groupStatus struct {
-	Whole    bool       // tells an older node to replace the values it has cached instead of updating them
+	Whole    bool       // tells an older node that the values are complete and replace its cached values
 	Again    []queue.ID // queues whose head message has not been read
-	Position uint64     // set by older nodes, which expect it back in a cursor
+	Position uint64     // set by older nodes; must be sent back to them in the next cursor
 }
 
 // columnValues uses two slices because gob is much faster with slices of numbers than with slices of structs.

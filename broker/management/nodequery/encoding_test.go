@@ -88,7 +88,7 @@ func TestRequestEncodingMatchesTheFirstRelease(t *testing.T) {
 	equal(t, *got, current)
 }
 
-// slowHeads leads queues 7 and 8 in group 1, and reads one head message per round.
+// slowHeads is a fake Observer for queues 7 and 8 in group 1. It reads one head message per round.
 type slowHeads struct{ Observer }
 
 func (slowHeads) Column(_ context.Context, c observe.Column) map[uint64]leader.Column {
@@ -98,8 +98,8 @@ func (slowHeads) Column(_ context.Context, c observe.Column) map[uint64]leader.C
 	return map[uint64]leader.Column{1: {Values: []leader.Value{{Queue: 7, Value: 70}}, Unread: []queue.ID{8}}}
 }
 
-// An older node requests only the changes since a position. This version sends all values, so it must set Whole in the response, except in
-// follow-up rounds that read the remaining head messages.
+// An older node requests only the changes since a given position. This version sends all values instead, so its response must set Whole.
+// Follow-up rounds for the remaining head messages must not set Whole.
 func TestColumnIsServedToAnOlderNode(t *testing.T) {
 	respond := func(since releasedPositions) releasedResponse {
 		r := Responder{Node: "new", Observer: slowHeads{}, Logger: slog.Default()}
@@ -114,7 +114,7 @@ func TestColumnIsServedToAnOlderNode(t *testing.T) {
 	equal(t, rest.Values[1], releasedValues{[]uint64{8}, []float64{80}})
 }
 
-// Older nodes use the Again field for two kinds of queues: those with unread head messages and those with changing averages.
+// An older node lists a queue in the Again field if its head message is unread or its averages are changing.
 func TestColumnIsReadFromAnOlderNode(t *testing.T) {
 	c := Client{Logger: slog.Default(), Broadcast: func(_ context.Context, raw []byte) [][]byte {
 		changes, values := releasedChanges{Whole: true, Position: 99, Again: []queue.ID{8}}, releasedValues{[]uint64{7}, []float64{70}}

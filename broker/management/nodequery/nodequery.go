@@ -1,9 +1,9 @@
-// Package nodequery sends management queries to all nodes of the cluster, and responds to such queries. Each node responds
-// for the queues that it leads and the clients that are connected to it.
+// Package nodequery sends management queries to all nodes of the cluster, and responds to such queries. A node's response covers its
+// connected clients and the queues that it leads.
 //
-// The package is independent of HTTP and of the transport. Statistics are encoded with gob. Connections, channels and other
-// objects are sent as the JSON that the HTTP API returns, so adding a field to them needs no change here. Nodes of different
-// versions query each other during an upgrade: see encoding.go.
+// The package is independent of HTTP and of the transport. Statistics are encoded with gob. Connections, channels and other objects are
+// sent in the HTTP API's JSON format, so new fields need no change here. Nodes of different versions query each other during an upgrade.
+// See encoding.go for the compatibility rules.
 package nodequery
 
 import (
@@ -23,7 +23,7 @@ type Kind string
 const (
 	Queues      Kind = "queues"     // statistics of Request.Queues
 	AllQueues   Kind = "all queues" // statistics of all queues that were ever used
-	column      Kind = "column"     // one statistic, Request.Name, for all queues; see Client.Column
+	column      Kind = "column"     // the statistic named by Request.Name, for all queues; see Client.Column
 	Totals      Kind = "totals"
 	Exchanges   Kind = "exchanges"   // Request.Name optionally selects a vhost
 	Connections Kind = "connections" // Request.Name optionally selects a connection
@@ -35,14 +35,14 @@ const (
 	Node        Kind = "node"
 	ClusterView Kind = "sight"
 	Audit       Kind = "audit"
-	Stuck       Kind = "stuck"   // stuck clients (Name optionally selects a user) and up to Limit queues in VHosts
+	Stuck       Kind = "stuck"   // stuck clients and up to Limit stuck queues in VHosts; Name optionally selects a user
 	Workers     Kind = "workers" // shovels and federation links
 	Rebalance   Kind = "leaders, where they shall be"
 	ResetStats  Kind = "figures, sampled anew" // Request.Name optionally selects a node
-	Tracing     Kind = "tracing"               // sets tracing of VHosts[0] to Value, on the node given in Name or on all nodes
+	Tracing     Kind = "tracing"               // turns tracing of VHosts[0] on or off according to Value; Name optionally selects a node
 
 	// Only the node given in Request.Name responds to the following kinds.
-	Log            Kind = "log" // up to Request.Lines newest log lines after line number Request.After
+	Log            Kind = "log" // the newest log lines after line Request.After, limited to Request.Lines
 	AdminCommand   Kind = "order"
 	Attempts       Kind = "attempts" // login attempts by protocol
 	AttemptSources Kind = "sources"  // login attempts by address and user
@@ -67,7 +67,7 @@ type Request struct {
 	Command, Value string            // an admin command and its argument
 	Leaders        map[uint64]string // maps each group to the leader chosen by a rebalance
 
-	resume map[string]cursor // where each node continues reading head messages
+	resume map[string]cursor // each node's cursor for reading the remaining head messages
 }
 
 // Response is one node's result. Only the requested fields are set. The field names are part of the encoding.
@@ -75,7 +75,7 @@ type Response struct {
 	Node       string
 	Queues     []observe.Queue
 	Heads      map[queue.ID]int64
-	Publishers int // channels that have published to the queue
+	Publishers int // number of channels that have published to the queue
 	Totals     observe.Totals
 	Exchanges  []observe.Exchange
 	JSON       [][]byte // each element is one JSON object; see Collect

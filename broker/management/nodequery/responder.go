@@ -26,12 +26,12 @@ type Responder struct {
 	Node       string
 	Observer   Observer
 	Publishers func(queue.ID) int // counts the channels that have published to a queue
-	// Objects returns Response.JSON for the request kinds that Observer does not handle. ok is false for an unknown kind.
+	// Objects serves the request kinds not handled by Observer. Its result becomes Response.JSON. ok is false for an unknown kind.
 	Objects func(ctx context.Context, req *Request) (objects [][]byte, ok bool)
 	Logger  *slog.Logger
 }
 
-// Respond returns the encoded response to an encoded request, or nil if the request is unknown or for another node.
+// Respond returns the encoded response to an encoded request. It returns nil if the request is unknown or addressed to another node.
 func (r Responder) Respond(ctx context.Context, request []byte) []byte {
 	req, err := decodeRequest(request)
 	if err != nil {

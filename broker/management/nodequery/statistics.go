@@ -14,7 +14,7 @@ type statistic func(group uint64, f *leader.Figures) float64
 // HeadColumn is the only column that requires reading a message of each queue.
 const HeadColumn = "head_message_timestamp"
 
-// LookupColumn returns the queue statistic that has the given name in the HTTP API. Averages are taken over ranges.
+// LookupColumn looks up a queue statistic by its HTTP API name. The ranges argument gives the time ranges for averages.
 func LookupColumn(name string, ranges *stats.Ranges) (observe.Column, bool) {
 	c, ok := queueColumns[name]
 	if c.Averages() {
@@ -85,7 +85,7 @@ func where(inMemory bool, of statistic) statistic {
 	}
 }
 
-// since returns the sort key for a time. Keys are negative, so that queues without a timestamp, whose key is 0, sort last.
+// since returns the sort key for a time. The key is negative for a real time and 0 for a missing time, so missing times sort last.
 func since(at time.Time) float64 {
 	const end = 1 << 52 // a far-future Unix time in ms, small enough to keep the float64 result exact
 	if at.IsZero() {

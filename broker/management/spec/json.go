@@ -67,8 +67,8 @@ func numbers(v any) any {
 	return v
 }
 
-// CheckUnicode refuses JSON that encoding/json would silently alter by inserting U+FFFD: invalid
-// UTF-8, and escapes of unpaired surrogates.
+// CheckUnicode rejects JSON with invalid UTF-8 or unpaired surrogate escapes. Package encoding/json would silently replace both with
+// U+FFFD.
 func CheckUnicode(text []byte) error {
 	if at := invalidUTF8(text); at >= 0 {
 		return ErrorAt(text, at, fmt.Sprintf("byte 0x%02X is not valid UTF-8; encode the JSON as UTF-8", text[at]))
@@ -90,7 +90,7 @@ func CheckUnicode(text []byte) error {
 	return nil
 }
 
-// unicodeEscape returns the code unit of the \uXXXX escape that text begins with, or 0.
+// unicodeEscape decodes a \uXXXX escape at the start of text. It returns the UTF-16 code unit, or 0 if there is no escape.
 func unicodeEscape(text []byte) rune {
 	if len(text) < 6 || text[0] != '\\' || text[1] != 'u' {
 		return 0
@@ -114,7 +114,7 @@ func invalidUTF8(text []byte) int {
 	return -1
 }
 
-// ErrorAt adds the position of a byte to a message. Columns count characters, from 1.
+// ErrorAt returns an error with message and the line and column of text[offset]. Columns are counted in characters, starting at 1.
 func ErrorAt(text []byte, offset int, message string) error {
 	before := text[:offset]
 	line := bytes.Count(before, []byte("\n")) + 1

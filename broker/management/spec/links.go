@@ -13,7 +13,7 @@ func LinkWarnings(t *topology.Topology, x topology.Parameter) []string {
 	return storedOnly("it cannot run until all nodes are upgraded, and must then be resumed")
 }
 
-// UpstreamWarnings returns a warning if a policy definition names a federation upstream or set that does not exist.
+// UpstreamWarnings returns a warning if a policy definition names a nonexistent federation upstream or upstream set.
 func UpstreamWarnings(t *topology.Topology, vhost string, definition map[string]any) []string {
 	return federation.PolicyWarnings(t, vhost, definition)
 }

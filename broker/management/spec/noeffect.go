@@ -31,7 +31,7 @@ var (
 	}
 )
 
-// PolicyWarnings names the keys of a policy definition that have no effect.
+// PolicyWarnings returns warnings about policy keys that have no effect in Warren.
 func PolicyWarnings(definition map[string]any) (warnings []string) {
 	for _, group := range inactivePolicyKeys {
 		var found []string

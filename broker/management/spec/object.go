@@ -36,7 +36,7 @@ func ObjectOf(v any) Object {
 	return object
 }
 
-// String returns a field that is a string, or "".
+// String returns a string field. It returns "" if the field is missing or has another type.
 func (f Object) String(key string) string {
 	text, _ := f[key].(string)
 	return text
@@ -53,7 +53,7 @@ func (f Object) OptionalString(key string) (string, bool) {
 	return "", false
 }
 
-// Strings returns required string fields, in the order of keys.
+// Strings returns the values of the given fields, in order. Each field must be present and must be a string.
 func (f Object) Strings(keys ...string) (list []string, err error) {
 	for _, key := range keys {
 		text, ok := f[key].(string)
@@ -76,7 +76,7 @@ func (f Object) NotString(key string) string {
 // MissingField returns the reason for rejecting an object that lacks a required field.
 func MissingField(key string) string { return fmt.Sprintf("the required field %q is missing", key) }
 
-// Int returns an integer field. It also accepts a decimal string, which rabbitmqadmin sends.
+// Int returns an integer field. It also accepts a decimal string, because rabbitmqadmin sends numbers as strings.
 func (f Object) Int(key string) (n int64, ok bool) {
 	switch v := f[key].(type) {
 	case int64:
@@ -111,8 +111,7 @@ func (f Object) bools(to map[string]*bool) (reason string) {
 	return ""
 }
 
-// object returns a nested object. It returns nil if the field is missing, or is the empty list
-// that rabbitmqctl exports in place of an empty object.
+// object returns a nested object, or nil if the field is missing or is an empty list. Exports from rabbitmqctl use [] for {}.
 func (f Object) object(key string) (Object, error) {
 	switch v := f[key].(type) {
 	case nil:
@@ -127,7 +126,7 @@ func (f Object) object(key string) (Object, error) {
 	return nil, Invalid(key + " should be a map, actually was " + policy.Term(f[key]))
 }
 
-// Format formats a value for a message: strings as they are, and other values as JSON.
+// Format formats a value for an error message. Strings are returned unchanged, and other values are encoded as JSON.
 func Format(value any) string {
 	switch v := value.(type) {
 	case string, error, fmt.Stringer:

@@ -53,7 +53,7 @@ func Policy(name string, f Object) (x policy.Policy, reason string) {
 	if x.Pattern, ok = f["pattern"].(string); !ok {
 		return x, "Validation failed\n\npattern should be a binary but was " + policy.Term(f["pattern"]) + "\n"
 	}
-	if pattern.TooLarge(x.Pattern) { // checked here, because a new state machine check would make versions diverge
+	if pattern.TooLarge(x.Pattern) { // not checked in the state machine, where old and new versions must agree
 		return x, "Validation failed\n\npattern is too large\n"
 	}
 	if x.Definition, ok = f["definition"].(map[string]any); !ok {

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// VHost parses a virtual host. Properties that f omits keep their values from old.
+// VHost parses a virtual host. Any property missing from f is copied from old.
 func VHost(name string, f Object, old topology.VHost) (v topology.VHost, reason string) {
 	v = old
 	v.Name = name

@@ -17,8 +17,8 @@ import (
 // maxUserTags is RabbitMQ's limit.
 const maxUserTags = 32
 
-// User parses a user, and checks a plain password against rule. If the user is invalid, reason is
-// RabbitMQ's error text, and detail may explain it.
+// User parses a user and validates any plaintext password with rule. For an invalid user, reason holds RabbitMQ's error text and detail may
+// hold a further explanation.
 func User(name string, f Object, rule auth.PasswordRule) (u auth.User, reason, detail string) {
 	u.Name = name
 	if u.Tags, reason = userTags(f); reason == "" {
@@ -125,7 +125,7 @@ func UserGrants(user string, exists bool, f Object, hasVHost func(string) bool) 
 	return g, nil
 }
 
-// MergeLimits returns old overlaid with g.Limits, and whether that changes any limit.
+// MergeLimits applies g.Limits on top of the old limits. It returns the result and reports whether any limit changed.
 func (g Grants) MergeLimits(old map[string]int64) (limits map[string]int64, changed bool) {
 	limits = make(map[string]int64)
 	maps.Copy(limits, old)
@@ -148,7 +148,7 @@ func inlinePermission(user, vhost string, permissions Object, hasVHost func(stri
 	return auth.Permission{User: user, VHost: vhost, Configure: rules[0], Write: rules[1], Read: rules[2]}, nil
 }
 
-// Patterns returns required fields that must be valid permission patterns.
+// Patterns is like Strings, but also requires each value to be a valid permission pattern.
 func (f Object) Patterns(keys ...string) ([]string, error) {
 	list, err := f.Strings(keys...)
 	if err != nil {

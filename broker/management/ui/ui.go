@@ -31,8 +31,8 @@ type file struct {
 	plain, packed []byte
 }
 
-// Handler serves the management UI at the root path. All assets except the HTML page are under a path prefix that
-// contains their content hash, so they can be cached forever.
+// Handler serves the management UI at the root path. Except for the HTML page, every asset has a content hash in its path, so browsers can
+// cache it forever.
 type Handler struct {
 	folder string // "files-<hash>/"
 	files  map[string]file
@@ -40,13 +40,13 @@ type Handler struct {
 	policy string // Content-Security-Policy
 }
 
-// importMap matches the only inline script. Browsers cannot load an import map from a file.
+// importMap matches the page's only inline script. That script must be inline, because browsers cannot load an import map from a file.
 var importMap = regexp.MustCompile(`(?s)<script type="importmap">(.*?)</script>`)
 
 // New returns the Handler. It fails only if the embedded files are invalid.
 func New() (*Handler, error) { return shared() }
 
-// shared builds one immutable Handler per process, so the files are compressed only once even with several nodes.
+// shared builds one immutable Handler per process. The files are compressed only once, even if the process runs several nodes.
 var shared = sync.OnceValues(load)
 
 func load() (*Handler, error) {
@@ -90,8 +90,8 @@ func load() (*Handler, error) {
 // commentLines matches // comments and JSDoc blocks that do not share a line with code.
 var commentLines = regexp.MustCompile(`(?m)^[ \t]*(?://.*|/\*\*(?:[^*]|\*+[^*/])*\*+/)$`)
 
-// blankComments empties comment lines, which browsers need not download, and preserves line
-// numbers. It does not parse JavaScript, so no line of a template literal may look like a comment.
+// blankComments replaces comment lines with empty lines, which shrinks the download and preserves line numbers. It does not parse
+// JavaScript, so template literals must not contain lines that look like comments.
 func blankComments(script []byte) []byte {
 	return commentLines.ReplaceAllFunc(script, func(comment []byte) []byte {
 		return bytes.Repeat([]byte("\n"), bytes.Count(comment, []byte("\n")))

@@ -22,7 +22,7 @@ type Cluster struct {
 	changed  chan struct{} // closed and replaced by each command
 }
 
-// New returns an empty cluster. deleteQueue, which may be nil, must delete the queue unless it is exclusive.
+// New returns an empty cluster. The optional deleteQueue callback must delete the named queue unless the queue is exclusive.
 func New(deleteQueue func(vhost, name string)) *Cluster {
 	return &Cluster{
 		deleteQueue: deleteQueue, state: mqttstate.New(),

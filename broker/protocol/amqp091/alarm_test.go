@@ -57,8 +57,8 @@ func withAlarms(t *testing.T, f func(t *testing.T, a *alarms, b *coretest.Broker
 	})
 }
 
-// A publisher whose target queue has an alarm gets one connection.blocked, then connection.unblocked when the alarm
-// clears. This repeats for each alarm, and other publishers are unaffected (compatibility rows B18, Q5, L1).
+// During each alarm on its target queue, a publisher receives connection.blocked once. It receives connection.unblocked when the alarm
+// clears. Other publishers are unaffected (compatibility rows B18, Q5, L1).
 func TestB18Blocked(t *testing.T) {
 	withAlarms(t, func(t *testing.T, a *alarms, b *coretest.Broker, l *core.Broker, c *amqptest.Client) {
 		for _, reason := range []string{"low on memory", "low on disk & memory"} {
@@ -104,8 +104,8 @@ func TestB18AlarmsDoNotBlockConsumers(t *testing.T) {
 	})
 }
 
-// A client without the connection.blocked capability is blocked silently. A blocked connection still reacts when an
-// operator closes it or its socket closes (compatibility row B18).
+// A client without the connection.blocked capability is blocked silently. An operator or a closed socket can still end a blocked connection
+// (compatibility row B18).
 func TestB18BlockedConnectionsCanBeClosed(t *testing.T) {
 	withAlarms(t, func(t *testing.T, a *alarms, b *coretest.Broker, l *core.Broker, c *amqptest.Client) {
 		a.set(b, "short", "low on disk")

@@ -12,10 +12,10 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// burst is how many messages an allocation test handles in one run.
+// burst is the number of messages per run of an allocation test.
 const burst = 16 * confirmEvery
 
-// checkAllocations fails if f allocates once per message. Allocations per read, write or batch stay far below the threshold.
+// checkAllocations fails the test if f allocates for every message. It tolerates allocations per read, write or batch.
 func checkAllocations(t *testing.T, f func()) {
 	t.Helper()
 	n := testing.AllocsPerRun(10, f)
@@ -69,7 +69,7 @@ func TestAllocationsOfPublishAndConfirm(t *testing.T) {
 	}
 }
 
-// manualQueue lets a test deliver to its consumer, and reports when a whole burst is settled.
+// manualQueue is a fake queue whose deliveries are made by the test. It signals when a whole burst is settled.
 type manualQueue struct {
 	fountain
 	sinks   chan core.Deliveries

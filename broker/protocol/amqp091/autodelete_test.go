@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// An auto-delete queue is deleted before the broker responds to any method that ends the queue's last consumer.
+// When a method cancels the last consumer of an auto-delete queue, the broker deletes the queue before responding.
 func TestAutoDeleteCompletesBeforeTheResponse(t *testing.T) {
 	for name, end := range map[string]func(c *amqptest.Client, tag string){
 		"cancel": func(c *amqptest.Client, tag string) {

@@ -172,7 +172,7 @@ func benchmarkDeliver(b *testing.B, size int, prefetch uint16) {
 	b.SetBytes(int64(size))
 }
 
-// drain reads b.N deliveries and acknowledges after every half prefetch window.
+// drain reads b.N deliveries and acknowledges them in batches of half the prefetch count.
 func drain(b *testing.B, nc net.Conn, size int, prefetch uint16) {
 	one := len(wire.AppendContent(wire.AppendDeliver(nil, 1, "ctag1", 1, false, "", "q"), 1, 131072, wire.ClassBasic, []byte{0x10, 0, 2}, make([]byte, size)))
 	buf := make([]byte, 256<<10)

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// bubble runs f in virtual time with a listener and one client that has channel 1 open.
+// bubble runs f in virtual time with a listener and one client. The client has already opened channel 1.
 func bubble(t *testing.T, f func(t *testing.T, b *coretest.Broker, l *core.Broker, c *amqptest.Client), change ...func(*amqptest.Config)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := coretest.New(t)
@@ -53,7 +53,7 @@ func TestSlowReaderIsDropped(t *testing.T) {
 	})
 }
 
-// The broker stops reading from a client that does not read its responses.
+// If a client does not read responses, the broker stops reading its requests.
 func TestUnreadResponsesAreBounded(t *testing.T) {
 	bubble(t, func(t *testing.T, _ *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Conn.SetDeadline(time.Time{})

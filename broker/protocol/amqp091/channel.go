@@ -17,8 +17,8 @@ type channel struct {
 	session *core.Session
 
 	// Used only by the reader.
-	closing    bool // channel.close was sent, and frames are discarded until close-ok
-	blameless  bool // the application did not cause the error that closes the channel
+	closing    bool // set after sending channel.close; incoming frames are discarded until close-ok
+	blameless  bool // set if the channel error is not the application's fault
 	content    content
 	lastQueue  string // the most recently declared queue; an empty queue name refers to it
 	confirmTag uint64 // tag of the last publish in confirm mode
@@ -28,8 +28,8 @@ type channel struct {
 	window confirmWindow
 
 	// Guarded by the outbox.
-	mode          mode // written only by the reader, which may read it without the lock
-	shut          bool // nothing but channel.close or close-ok may be sent
+	mode          mode // written only by the reader goroutine, so that goroutine may read it without locking
+	shut          bool // if set, only channel.close or close-ok may be sent
 	paused        bool // the client has paused deliveries with channel.flow
 	tag           uint64
 	unacked       unacked.List[subscription]
@@ -39,8 +39,8 @@ type channel struct {
 	timedOutCount int
 	outcomes      outcomes
 	subscriptions map[*subscription]struct{} // not released yet
-	cancelled     []*subscription            // canceled by the broker since the last basic.consume
-	failure       error                      // set if a queue's leader ended a consumer with an error that must close the channel
+	cancelled     []*subscription            // subscriptions canceled by the broker since the last basic.consume
+	failure       error                      // consumer error from a queue's leader; if set, the channel must be closed
 }
 
 func newChannel(ctx context.Context, c *conn, id uint16) (ch *channel, err error) {
@@ -152,7 +152,7 @@ func (ch *channel) basicMethod(ctx context.Context, m wire.Method) error {
 	}
 }
 
-// closingFrame discards a frame that was in flight when channel.close was sent.
+// closingFrame handles a frame received after the broker sent channel.close. Most such frames are discarded.
 func (ch *channel) closingFrame(f wire.Frame) error {
 	if f.Type != wire.FrameMethod {
 		return nil
@@ -168,7 +168,7 @@ func (ch *channel) closingFrame(f wire.Frame) error {
 	return nil
 }
 
-// shutDown stops the channel's output, and releases its subscriptions, which requeues the unacknowledged messages.
+// shutDown stops the channel's output and releases its subscriptions. Releasing a subscription requeues its unacknowledged messages.
 func (ch *channel) shutDown() (released []core.Subscription) {
 	ch.session.Stop()
 	ch.c.client.Unreserve(ch.content.reserved)

@@ -8,10 +8,10 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// A client that has received close-ok expects everything it sent to have taken effect, as with RabbitMQ: a script may
-// publish without confirms, close, and read the message over another connection. So close-ok waits up to CallTimeout
-// for the channel's publishes and settlements. If they take longer, because a queue has no leader or is full, this node
-// keeps trying to commit them. If the broker closes the connection meanwhile, which ends ctx, close-ok is not sent.
+// After close-ok, a client expects all its operations to have taken effect, as in RabbitMQ. For example, a script may publish without
+// confirms, close the channel, and read the message on another connection. The broker therefore delays close-ok by up to CallTimeout while
+// the channel's publishes and settlements commit. A leaderless or full queue can take longer, so this node keeps trying to commit them
+// after the timeout. If the broker closes the connection during the wait, ctx is canceled and close-ok is not sent.
 
 // close handles the client's channel.close. A separate goroutine waits until close-ok can be sent, so that the connection's
 // other channels are not blocked.
@@ -34,7 +34,7 @@ func (ch *channel) close(ctx context.Context) {
 	})
 }
 
-// fail closes the channel from the broker's side. It blocks the reader, so it waits only briefly for earlier publishes.
+// fail performs a broker-initiated channel close. It waits only briefly for earlier publishes, because waiting blocks the reader goroutine.
 func (ch *channel) fail(ctx context.Context, e *wire.Error) {
 	_, m := e.Close(ch.id)
 	ch.closing = true
@@ -81,7 +81,7 @@ func (c *conn) close(ctx context.Context) {
 	c.out.end(wire.AppendMethodFrame(nil, 0, &wire.ConnectionCloseOk{}))
 }
 
-// pendingCloseOks are the goroutines that wait to send channel.close-ok, oldest first. Only the reader uses it.
+// pendingCloseOks lists the goroutines waiting to send channel.close-ok, oldest first. Only the reader goroutine uses the list.
 type pendingCloseOks []pendingCloseOk
 
 type pendingCloseOk struct {

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// closes are the ways in which a client closes channel 1. Each returns when the last close-ok has arrived.
+// closes holds one function for each way of closing channel 1. Each function returns after the last close-ok arrives.
 var closes = map[string]func(c *amqptest.Client){
 	"channel": func(c *amqptest.Client) {
 		c.Send(1, &wire.ChannelClose{ReplyCode: 200})
@@ -122,7 +122,7 @@ func TestChannelErrorWaitsForEarlierPublishes(t *testing.T) {
 	})
 }
 
-// If an operator closes the connection while close-ok is waiting for publishes to commit, the client never gets close-ok.
+// An operator closes the connection while uncommitted publishes are delaying close-ok. The client must never receive close-ok.
 func TestAForcedCloseReplacesAPendingCloseOk(t *testing.T) {
 	for channel, m := range []wire.Method{&wire.ConnectionClose{}, &wire.ChannelClose{}} {
 		bubble(t, func(t *testing.T, b *coretest.Broker, l *core.Broker, c *amqptest.Client) {
@@ -135,7 +135,7 @@ func TestAForcedCloseReplacesAPendingCloseOk(t *testing.T) {
 	}
 }
 
-// A queue method must not overtake an earlier publish to that queue, even during a leader election of up to 2 s.
+// An operation on a queue must not overtake an earlier publish to that queue, even during a leader election of up to 2 s.
 func TestQueueMethodsWaitForPublishesToTheirQueue(t *testing.T) {
 	methods := []func(queue string) wire.Method{
 		func(q string) wire.Method { return &wire.BasicGet{Queue: q} },

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Config holds the settings of the protocol. Zero values are replaced by the defaults in the comments.
+// Config holds the protocol settings. A zero field selects the default given in its comment.
 type Config struct {
 	// The server properties in connection.start. Clients check Product and Version.
 	Product     string // default "RabbitMQ"
@@ -21,8 +21,8 @@ type Config struct {
 
 	ChannelMax      uint16        // default 2047
 	FrameMax        uint32        // default 131072
-	InitialFrameMax uint32        // limit before connection.tune; default 8192
-	Heartbeat       time.Duration // proposed to clients; default 60 s; negative: none
+	InitialFrameMax uint32        // maximum frame size before connection.tune; default 8192
+	Heartbeat       time.Duration // interval proposed to clients; default 60 s; negative means no heartbeats
 	Prefetch        int           // default for channels without basic.qos; 0: no limit
 
 	CloseTimeout    time.Duration // how long to wait for connection.close-ok; default 30 s
@@ -47,7 +47,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// MaxPropertyBytes returns the size of the largest properties that fit into a content header frame.
+// MaxPropertyBytes returns the space available for properties in a content header frame.
 func (c Config) MaxPropertyBytes() int {
 	const classWeightAndSize = 12
 	return int(c.withDefaults().FrameMax) - wire.FrameOverhead - classWeightAndSize

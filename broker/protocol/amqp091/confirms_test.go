@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// answers records confirms as a client would: with multiple set, a confirm covers all outstanding tags up to its own.
+// answers records confirms as a client would. A confirm with the "multiple" flag also covers all lower outstanding tags.
 func answers(t *testing.T, got map[uint64]bool, b []byte) (frames int) {
 	t.Helper()
 	r := wire.NewReader(bytes.NewReader(b), 4096)

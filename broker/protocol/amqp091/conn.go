@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// conn is one client's connection. It implements core.Conn. Unless a comment says otherwise, its fields belong to the reader.
+// conn is a client connection. It implements core.Conn. Unless otherwise noted, only the reader goroutine accesses its fields.
 type conn struct {
 	cfg    *Config
 	limits *core.Config
@@ -29,27 +29,27 @@ type conn struct {
 	channels    map[uint16]*channel
 	closeOks    pendingCloseOks
 	settling    []*subscription   // subscriptions with unflushed settlements
-	earlier     []settlement      // batches set aside when a subscription's outcome changed; Flush sends them first
+	earlier     []settlement      // settlement batches ended by a change of outcome; Flush sends them first
 	publication *core.Publication // scratch; nil until the first publish
 	grants      []grant           // scratch
 	spareBody   []byte            // reusable buffer for bodies that span several frames
 	ended       bool              // all channels are shut down
 
-	interrupted  bool      // the last read was interrupted, so silentSince must not be reset
+	interrupted  bool      // whether the last read was interrupted; if so, silentSince must not be reset
 	silentSince  time.Time // when the reader began to wait
-	rechecked    bool      // the socket was read once more after the heartbeat timeout
+	rechecked    bool      // whether the extra read after the heartbeat timeout has been tried
 	handshakeEnd time.Time // deadline for completing the handshake
 
 	// Guarded by the outbox.
 	ackTimer *time.Timer
-	ackDue   int64 // when ackTimer fires, by conn.clock; 0: it is not set
+	ackDue   int64 // ackTimer's deadline on conn.clock; 0 if the timer is not set
 
 	// Used by any goroutine.
-	cancel     context.CancelFunc // ends whatever the reader waits for
-	written    chan struct{}      // closed when the writer has ended; nil in the handshake
-	brokerEnds atomic.Bool        // the broker is closing the connection, and the client is not at fault
-	lost       atomic.Bool        // the socket failed before the broker began to close
-	closing    atomic.Int64       // the read deadline once connection.close was sent, in Unix nanoseconds
+	cancel     context.CancelFunc // interrupts the reader goroutine's blocking calls
+	written    chan struct{}      // closed when the writer goroutine exits; nil during the handshake
+	brokerEnds atomic.Bool        // set if the broker is closing the connection and the client is not at fault
+	lost       atomic.Bool        // set if the socket failed before the broker began closing the connection
+	closing    atomic.Int64       // read deadline in Unix nanoseconds; set when connection.close is sent
 }
 
 func newConn(s *Server, socket *listener.Conn) *conn {
@@ -69,7 +69,7 @@ func newConn(s *Server, socket *listener.Conn) *conn {
 	return c
 }
 
-// write runs the writer, and ends the reader when the socket fails.
+// write runs the writer loop. If the socket fails, it stops the reader goroutine.
 func (c *conn) write() {
 	info := &c.client.Info
 	w := writer{nc: c.nc, out: &c.out, sent: c.client.Sent, frameMax: info.FrameMax, heartbeat: info.Heartbeat / 2, timeout: c.limits.WriteTimeout}

@@ -55,7 +55,7 @@ func (ch *channel) consume(ctx context.Context, m *wire.BasicConsume) error {
 	return nil
 }
 
-// checkNewConsumer rejects a tag that is in use, and a consumer above the limit.
+// checkNewConsumer fails if the tag is in use or the consumer limit is reached.
 func (ch *channel) checkNewConsumer(tag string) error {
 	ch.out.mu.Lock()
 	defer ch.out.mu.Unlock()
@@ -86,7 +86,7 @@ func (ch *channel) addConsumer(k *consumer) (messages int, bytes int64) {
 	return k.granted, bytes
 }
 
-// start sends consume-ok, and then the messages that have arrived in the meantime.
+// start sends consume-ok, followed by any messages already buffered for k.
 func (ch *channel) start(k *consumer, sub core.Subscription, noWait bool) {
 	o := ch.out
 	o.mu.Lock()
@@ -146,11 +146,11 @@ func (ch *channel) cancel(ctx context.Context, m *wire.BasicCancel) error {
 	return ch.respond(nil, m.NoWait, &wire.BasicCancelOk{ConsumerTag: m.ConsumerTag})
 }
 
-// concurrentDeletions is how many auto-delete queues a closing channel deletes at a time.
+// concurrentDeletions is the maximum number of auto-delete queues that a closing channel deletes concurrently.
 const concurrentDeletions = 8
 
-// deleteUnusedQueues cancels the consumers of auto-delete queues, and deletes the queues that have no other
-// consumer, before the client learns that the channel is closed.
+// deleteUnusedQueues cancels the channel's consumers on auto-delete queues. It then deletes each of these queues unless another consumer
+// remains. It runs before the client learns that the channel is closed.
 func (ch *channel) deleteUnusedQueues(ctx context.Context) {
 	var deleting sync.WaitGroup
 	slots := make(chan struct{}, concurrentDeletions)
@@ -169,8 +169,8 @@ func (ch *channel) deleteUnusedQueues(ctx context.Context) {
 	deleting.Wait()
 }
 
-// checkConsumers cancels the consumers of queues that the client may no longer read. If the client does not
-// understand basic.cancel, the channel is closed instead.
+// checkConsumers cancels each consumer that has lost read permission on its queue. If the client does not support basic.cancel, the channel
+// is closed instead.
 func (c *conn) checkConsumers(ctx context.Context) {
 	for _, ch := range c.channels {
 		for _, k := range ch.listConsumers() {
@@ -194,7 +194,7 @@ func (ch *channel) stop(ctx context.Context, k *consumer, notify bool) {
 	k.Cancel(ctx)
 	ch.out.mu.Lock()
 	var unseen []queue.Range
-	if !k.ended { // the broker may have cancelled it in the meantime
+	if !k.ended { // the broker may have canceled the consumer concurrently
 		now := ch.c.clock()
 		for i := range k.waiting {
 			switch {
@@ -216,8 +216,8 @@ func (ch *channel) stop(ctx context.Context, k *consumer, notify bool) {
 	ch.releaseIfDone(&k.subscription)
 }
 
-// releaseCancelled releases the subscriptions that the broker has canceled. A subscription with unacknowledged messages is
-// released later, when the last one is acknowledged.
+// releaseCancelled releases the subscriptions canceled by the broker. If a subscription has unacknowledged messages, its release is
+// deferred until all of them are acknowledged.
 func (ch *channel) releaseCancelled() {
 	ch.out.mu.Lock()
 	cancelled := ch.cancelled

@@ -20,7 +20,7 @@ func fill(c *amqptest.Client, channel uint16, queue string, from, to int) {
 	}
 }
 
-// expectDeliveries reads messages from..to-1 in order and returns the last delivery tag.
+// expectDeliveries reads the messages numbered [from, to) in order and returns the last delivery tag.
 func expectDeliveries(t *testing.T, c *amqptest.Client, channel uint16, from, to int, redelivered bool) (tag uint64) {
 	t.Helper()
 	for i := from; i < to; i++ {
@@ -107,7 +107,7 @@ func TestQ3GlobalPrefetch(t *testing.T) {
 	}
 }
 
-// A single consumer can use the whole global prefetch, and a change takes effect immediately (compatibility row Q3).
+// A single consumer can use the whole global prefetch limit. Changing the limit takes effect immediately (compatibility row Q3).
 func TestQ3GlobalPrefetchOfOneConsumer(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -126,7 +126,7 @@ func TestQ3GlobalPrefetchOfOneConsumer(t *testing.T) {
 	expectDeliveries(t, c, 1, 8, 50, false)
 }
 
-// Consumers of one queue with a global prefetch receive messages in order, round-robin and without requeues. Each acknowledgement allows
+// Under a global prefetch limit, a queue delivers to its consumers in order, round-robin and without requeues. Each acknowledgement allows
 // another delivery, even while older messages remain unacknowledged (compatibility row Q3).
 func TestQ3GlobalPrefetchOfOneQueue(t *testing.T) {
 	b, c := open(t)
@@ -329,7 +329,7 @@ func TestH13Cancel(t *testing.T) {
 	}
 }
 
-// A paused channel gets no deliveries, and gets them all in order after it resumes (compatibility row C2).
+// A paused channel receives no messages. After resuming, it receives all messages in order (compatibility row C2).
 func TestC2Flow(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -386,8 +386,8 @@ func TestC2CancelWhilePaused(t *testing.T) {
 	expectDeliveries(t, c, 1, 0, 5, false)
 }
 
-// No-ack deliveries in flight when a channel pauses cannot be requeued, so they are sent before cancel-ok
-// (compatibility rows C2, H13).
+// No-ack deliveries may be in flight when a channel pauses. They cannot be requeued, so they are sent before cancel-ok (compatibility rows
+// C2, H13).
 func TestC2CancelWhilePausedWithoutAcknowledgements(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -425,7 +425,7 @@ func TestC3CloseRequeues(t *testing.T) {
 	expectDeliveries(t, holder, 1, 0, 4, false)
 	holder.Send(1, &wire.ChannelClose{ReplyCode: 200})
 	amqptest.Expect[*wire.ChannelCloseOk](holder, 1)
-	holder.Channel(1) // the broker reopens the channel only after it has finished closing the old one
+	holder.Channel(1) // the broker finishes closing the old channel before it reuses the number
 	if held := b.Held("/", "q"); held != 0 {
 		t.Errorf("%d held", held)
 	}
@@ -437,8 +437,8 @@ func TestC3CloseRequeues(t *testing.T) {
 	expectDeliveries(t, c, 1, 0, 4, true)
 }
 
-// Exclusive queues are deleted with their connection, and auto-delete queues with their last consumer (compatibility
-// rows E3, E4, B24).
+// An exclusive queue is deleted when its connection closes. An auto-delete queue is deleted when its last consumer is canceled
+// (compatibility rows E3, E4, B24).
 func TestE3ExclusiveQueues(t *testing.T) {
 	_, address := start(t)
 	owner, other := amqptest.Open(t, address), amqptest.Open(t, address)
@@ -527,8 +527,7 @@ func TestH16Get(t *testing.T) {
 	}
 }
 
-// For a no-ack consumer without prefetch, byte credit limits the messages in flight, and all of them arrive
-// (compatibility row H15).
+// Byte credit limits the in-flight messages of a no-ack consumer without prefetch. Every message still arrives (compatibility row H15).
 func TestH15ByteCreditIsGivenBack(t *testing.T) {
 	_, c := open(t, func(c *amqptest.Config) { c.DeliveryWindow, c.DeliveryBudget = 1000, 1000 })
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})

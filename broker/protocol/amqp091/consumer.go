@@ -9,29 +9,29 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// consumer is one basic.consume. It implements core.Deliveries. Its unexported methods, except credit, are called
-// with the outbox locked.
+// consumer is the state created by one basic.consume. It implements core.Deliveries. All its unexported methods except credit require the
+// outbox lock.
 type consumer struct {
 	*core.Subscriber
 	subscription
-	gated bool // set for a no-ack consumer that must pause when the global prefetch is reached
+	gated bool // whether this no-ack consumer must pause when the global prefetch limit is reached
 
 	// Used only by the writer.
 	written                int64 // bytes sent but not yet refunded as credit
-	delivered, redelivered int   // not yet added to the statistics
+	delivered, redelivered int   // counts not yet added to the statistics
 	intercepted            bool  // cached result of Intercepted, refreshed for each write
 
 	// Guarded by the outbox.
 	pool      *pool             // nil for no-ack, stream and browse consumers, which do not use the global prefetch
 	granted   int               // message credit currently granted to the queue's leader
 	waiting   []leader.Delivery // deliveries buffered until consume-ok is sent or the paused channel resumes
-	stopped   bool              // the consumer's byte credit was withdrawn to pause deliveries
+	stopped   bool              // whether the byte credit was withdrawn to pause deliveries
 	started   bool              // consume-ok is sent
 	returning int               // number of goroutines requeuing unsent messages
-	refusing  bool              // a delivery was requeued; to keep order, so are later ones until the credit runs out
-	grouped   bool              // its queue has message groups, so a paused channel must not requeue deliveries out of order
+	refusing  bool              // set after a requeue; to keep order, all deliveries are requeued until the credit runs out
+	grouped   bool              // whether the queue has message groups; if so, pausing must not requeue, to preserve order
 	cancelled bool              // the broker has canceled the consumer
-	timedOut  bool              // cancelled because it did not acknowledge in time
+	timedOut  bool              // whether an acknowledgement timeout caused the cancellation
 }
 
 // Deliver sends as many messages to the client as the channel's limits allow. It requeues the rest as undelivered.
@@ -43,7 +43,7 @@ func (k *consumer) Deliver(ds []leader.Delivery) {
 	o.mu.Lock()
 	if o.ended || k.ch.shut {
 		o.mu.Unlock()
-		return // the subscription is being released, which requeues these messages
+		return // the pending release of the subscription will requeue these messages
 	}
 	for i := range ds {
 		switch {
@@ -83,10 +83,10 @@ func (k *consumer) Deliver(ds []leader.Delivery) {
 // flowing reports whether deliveries may be sent now.
 func (k *consumer) flowing() bool { return k.started && !k.ch.paused }
 
-// full reports whether the global prefetch applies and is used up.
+// full reports whether k is subject to a global prefetch limit that has been reached.
 func (k *consumer) full() bool { return k.pool != nil && k.ch.shared.usedUp() }
 
-// put gives a delivery its tag and queues it for the writer.
+// put assigns a delivery tag to d and queues d for the writer goroutine.
 func (k *consumer) put(d *leader.Delivery, now int64) {
 	ch := k.ch
 	ch.tag++
@@ -100,7 +100,7 @@ func (k *consumer) put(d *leader.Delivery, now int64) {
 	ch.out.items = append(ch.out.items, item{to: k, tag: ch.tag, delivery: *d})
 }
 
-// sendWaiting sends the buffered deliveries. It returns those that exceed the limits, for channel.returnUnseen.
+// sendWaiting sends the buffered deliveries up to the limits. It returns the rest, which the caller passes to channel.returnUnseen.
 func (k *consumer) sendWaiting() (unseen []queue.Range, bytes int64) {
 	if !k.flowing() {
 		return nil, 0
@@ -124,10 +124,10 @@ func (k *consumer) sendWaiting() (unseen []queue.Range, bytes int64) {
 	return unseen, bytes
 }
 
-// room is the message credit that the consumer's own prefetch allows.
+// room returns the message credit allowed by the consumer's own prefetch limit.
 func (k *consumer) room() int { return k.Credit(k.unacked) }
 
-// target is the message credit that the consumer should have if it is alone in its pool.
+// target returns the consumer's desired message credit, assuming that its pool has no other members.
 func (k *consumer) target() int {
 	if k.pool != nil && k.ch.shared.limit > 0 {
 		return min(k.room(), k.pool.free())
@@ -135,8 +135,8 @@ func (k *consumer) target() int {
 	return k.room()
 }
 
-// topUp computes how much more message credit k, or another member of its pool, should get. The caller sends the grant to the leader.
-// Nothing is granted while messages are being requeued, because newer messages could overtake them.
+// topUp computes additional message credit for k or for another member of k's pool. The caller sends the grant to the leader. No credit is
+// granted during a requeue, because newer messages could overtake the requeued messages.
 func (k *consumer) topUp() grant {
 	if k.NoAck || k.ended {
 		return grant{}
@@ -157,7 +157,7 @@ func (k *consumer) topUp() grant {
 	return grant{to: k, messages: more}
 }
 
-// credit sends the queue's leader a grant from topUp, along with byte credit for k.
+// credit sends g and k's byte credit to the queue's leader. The grant g comes from topUp.
 func (k *consumer) credit(g grant, bytes int64) {
 	messages := 0
 	switch {
@@ -180,8 +180,8 @@ func (k *consumer) Cancelled(reason error) {
 		return
 	}
 	if errors.Is(reason, leader.ErrFilterWithGroups) {
-		// Close the channel, because basic.cancel cannot tell the client that its unacknowledged messages were requeued. Only
-		// the reader may close a channel, so use the timer to wake the reader.
+		// Close the channel, because basic.cancel cannot tell the client that its unacknowledged messages were requeued. Only the reader
+		// goroutine may close a channel, so wake it with the timer.
 		ch.failure = protocolError(wire.PreconditionFailed, "%v: queue '%s' now has x-group-key", reason, k.Queue.Name)
 		now := ch.c.clock()
 		ch.c.setAckTimer(now, now)
@@ -200,7 +200,7 @@ func (k *consumer) Cancelled(reason error) {
 	give(grants)
 }
 
-// redistribute grants the credit that k had to the other members of its pool.
+// redistribute transfers k's credit to the other members of its pool.
 func (k *consumer) redistribute() (grants []grant) {
 	if k.pool == nil || k.ch.shared.limit == 0 {
 		return nil

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// content assembles an incoming message from basic.publish, a header frame and body frames up to the announced size.
+// content assembles an incoming message from its basic.publish, header and body frames. The header announces the body size.
 type content struct {
 	state    contentState
 	publish  wire.BasicPublish

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Client activity is counted on the client's node, by queue type, and the totals are complete after it disconnects.
+// The client's node counts the client's activity by queue type. The totals are complete after the client disconnects.
 func TestClientActivityIsCounted(t *testing.T) {
 	var node stats.Node
 	_, c := open(t, func(cfg *amqptest.Config) { cfg.Stats = &node })
@@ -79,7 +79,7 @@ func TestClientActivityIsCounted(t *testing.T) {
 	}
 }
 
-// A queue's publishers are the channels that have published to it and are still open.
+// A queue's publishers are the open channels that have published to it.
 func TestPublishersOfAQueue(t *testing.T) {
 	ln := amqptest.Listen(t)
 	b := coretest.New(t)

@@ -8,8 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// A lagging node catches up before it rejects an operation, because the client may have seen a declaration or deletion
-// on another node.
+// A lagging node catches up before rejecting an operation. The client may already have seen a declaration or deletion on another node.
 func TestLaggingNodeCatchesUpBeforeRejecting(t *testing.T) {
 	b, c := open(t)
 	apply := func(list ...topology.Command) {

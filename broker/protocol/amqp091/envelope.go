@@ -5,8 +5,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// openEnvelope unwraps p in place if it is an envelope: an AMQP 0-9-1 message in which a migration carries an AMQP 1.0 message. It returns
-// the message as published, so that the client can recognize it in a basic.return.
+// openEnvelope unwraps p in place if p is an envelope. Migrations use envelopes to carry AMQP 1.0 messages over AMQP 0-9-1. openEnvelope
+// returns the message as originally published, so that the client can recognize it in a basic.return.
 func (ch *channel) openEnvelope(p *core.Publication) (published *queue.Message, err error) {
 	if !ch.c.client.IsEnvelope(p) {
 		return &p.Message, nil

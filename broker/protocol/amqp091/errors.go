@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// protocolError returns an error that this package itself sends to a client.
+// protocolError returns an error with the given AMQP reply code and formatted text.
 func protocolError(code uint16, format string, args ...any) error {
 	return &wire.Error{Code: code, Text: fmt.Sprintf(format, args...)}
 }

@@ -187,8 +187,7 @@ func TestA5OpenBeforeCloseOk(t *testing.T) {
 	c.ExpectClose(504, "CHANNEL_ERROR - second 'channel.open' seen")
 }
 
-// If both sides send connection.close at once, the broker replies and keeps the socket open for the client's close-ok
-// (compatibility row A6).
+// If both sides send connection.close simultaneously, the broker sends close-ok and waits for the client's close-ok (compatibility row A6).
 func TestA6SimultaneousConnectionClose(t *testing.T) {
 	_, address := start(t)
 	c := amqptest.Open(t, address)

@@ -66,7 +66,8 @@ func TestFiltersAndBrowsersNeedLevel3(t *testing.T) {
 	}
 }
 
-// Global prefetch requeues surplus deliveries. An x-browse consumer is offered each message only once, so it would miss them.
+// A global prefetch limit causes surplus deliveries to be requeued. An x-browse consumer would miss those messages, because it is offered
+// each message only once.
 func TestManualAckBrowserCannotUseGlobalPrefetch(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})

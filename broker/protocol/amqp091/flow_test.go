@@ -40,7 +40,7 @@ func (o *flowObserver) attach(cfg *amqptest.Config) {
 	cfg.Stats, cfg.Logger = &o.stats, slog.New(slog.NewTextHandler(o, nil))
 }
 
-// slowLease is a lease that is invalid until its renewed channel is closed.
+// slowLease is a lease that becomes valid when the test closes slowLease.renewed.
 type slowLease struct {
 	lapsed, renewed chan struct{}
 }

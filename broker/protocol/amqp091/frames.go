@@ -49,7 +49,7 @@ func (c *conn) send(channel uint16, m wire.Method) {
 	c.out.send(wire.AppendMethodFrame(nil, channel, m))
 }
 
-// openChannel runs the first frame on a channel, which must be channel.open.
+// openChannel handles the first frame on a channel. The frame must be channel.open.
 func (c *conn) openChannel(ctx context.Context, f wire.Frame) error {
 	if f.Type != wire.FrameMethod {
 		return protocolError(wire.UnexpectedFrame, "expected method frame, got non method frame instead")
@@ -61,7 +61,7 @@ func (c *conn) openChannel(ctx context.Context, f wire.Frame) error {
 	switch m.(type) {
 	case *wire.ChannelOpen:
 	case *wire.ChannelCloseOk:
-		return nil // ignore it: a late close-ok arrives if both sides closed the channel at once
+		return nil // ignore a late close-ok, which arrives if both sides closed the channel simultaneously
 	default:
 		return causedBy(m, protocolError(wire.ChannelError, "expected 'channel.open'"))
 	}

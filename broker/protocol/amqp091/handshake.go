@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// handshake runs the connection handshake, from the protocol header to connection.open-ok. It uses only the reader goroutine,
-// and enforces a small frame limit and the login deadline. On failure, it sends the client the reason.
+// handshake runs the connection handshake, from the protocol header to connection.open-ok. It runs entirely on the reader goroutine and
+// enforces the initial frame size limit and the login deadline. If it fails, it sends the reason to the client.
 func (c *conn) handshake(ctx context.Context, socket *listener.Conn, greeting [8]byte) error {
 	if g := wire.ParseGreeting(greeting); g != wire.GreetingAMQP091 {
 		err := c.writeNow([]byte(g.Refusal()))
@@ -90,7 +90,7 @@ func (c *conn) serverProperties() wire.Table {
 	}
 }
 
-// await reads the only method that is allowed in this state of the connection.
+// await reads the next method, which must have type M.
 func await[M wire.Method](c *conn, state string) (M, error) {
 	var none M
 	for {
@@ -131,8 +131,8 @@ func (c *conn) login(ctx context.Context, socket *listener.Conn, m *wire.Connect
 	return errors.Join(fmt.Errorf("login refused: %w", err), c.refuseLogin(ctx, m.Mechanism, notify))
 }
 
-// refuseLogin keeps the socket open for LoginPenalty, to slow down password guessing. If notify is set, it sends the refusal before that
-// wait, as RabbitMQ does, because some clients would time out during the wait.
+// refuseLogin keeps the socket open for LoginPenalty to slow down password guessing. If notify is set, the refusal is sent before the
+// delay, as in RabbitMQ. Some clients would time out waiting for a delayed refusal.
 func (c *conn) refuseLogin(ctx context.Context, mechanism string, notify bool) (err error) {
 	penaltyEnd := time.Now().Add(c.limits.LoginPenalty)
 	if notify {
@@ -160,7 +160,7 @@ func (c *conn) writeRefusal(e *wire.Error) error {
 	return c.writeMethod(m)
 }
 
-// awaitCloseOk reads until the client has responded to connection.close, or the handshake's time is up.
+// awaitCloseOk reads until the client responds to connection.close or the handshake times out.
 func (c *conn) awaitCloseOk() {
 	for {
 		f, err := c.frames.ReadFrame()
@@ -176,7 +176,7 @@ func (c *conn) awaitCloseOk() {
 	}
 }
 
-// tune negotiates limits. The client may lower the proposed ones, and chooses the heartbeat interval.
+// tune negotiates the connection's limits. The client may lower the proposed limits. It also chooses the heartbeat interval.
 func (c *conn) tune() error {
 	if err := c.writeMethod(&wire.ConnectionTune{
 		ChannelMax: c.cfg.ChannelMax,
@@ -212,7 +212,7 @@ func (c *conn) tune() error {
 
 func (c *conn) writeMethod(m wire.Method) error { return c.writeNow(wire.AppendMethodFrame(nil, 0, m)) }
 
-// writeNow writes during the handshake, when there is no writer yet.
+// writeNow writes directly to the socket. It is used during the handshake, before the writer goroutine starts.
 func (c *conn) writeNow(b []byte) error {
 	if err := c.nc.SetWriteDeadline(c.handshakeEnd); err != nil {
 		return err

@@ -40,7 +40,7 @@ func (l *pipeListener) dialFrom(ip string, port int) net.Conn {
 	return here
 }
 
-// A client cannot be evicted once its vhost is open, however long it takes to read open-ok.
+// After opening a vhost, a client cannot be evicted from its handshake slot, even if it is slow to read open-ok.
 func TestClientIsNotEvictedAfterOpeningAVHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ln := newPipeListener()
@@ -57,8 +57,7 @@ func TestClientIsNotEvictedAfterOpeningAVHost(t *testing.T) {
 	})
 }
 
-// Clients that never log in lose their handshake slots to new ones. A client from another address is served
-// immediately.
+// Clients that never log in lose their handshake slots to new clients. A client from another address is served immediately.
 func TestA8StalledHandshakesDoNotLockOutClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := amqptest.NewConfig(coretest.New(t))
@@ -92,7 +91,7 @@ func TestA8StalledHandshakesDoNotLockOutClients(t *testing.T) {
 	})
 }
 
-// Unauthenticated connections are limited per address, including those held after a wrong password.
+// Unauthenticated connections are limited per address. The limit also counts connections kept open after a wrong password.
 func TestUnauthenticatedClientsAreLimitedPerAddress(t *testing.T) {
 	for name, proxy := range map[string]bool{"itself": false, "behind a proxy": true} {
 		t.Run(name, func(t *testing.T) {
@@ -161,7 +160,7 @@ func TestPasswordGuessingDoesNotDelayOtherAddresses(t *testing.T) {
 	})
 }
 
-// A burst of clients queues for handshake slots, and all of them connect, even from one address.
+// In a connection burst, clients wait for handshake slots. All of them connect, even if they share one address.
 func TestConnectionBurstIsAdmitted(t *testing.T) {
 	_, address := start(t, func(c *amqptest.Config) { c.MaxHandshakes = 4 })
 	var storm sync.WaitGroup
@@ -218,7 +217,7 @@ func TestB23ProxyProtocol(t *testing.T) {
 	_, address = start(t, func(c *amqptest.Config) {
 		c.Proxy = listener.ProxyProtocol{On: true, Sources: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}
 	})
-	amqptest.Open(t, address) // not a proxy, so it needs no header
+	amqptest.Open(t, address) // this address is not a configured proxy, so no PROXY header is needed
 }
 
 // Clients are not evicted when the node itself is slow to authenticate them.

@@ -56,7 +56,7 @@ func TestA8HandshakeTimeout(t *testing.T) {
 	})
 }
 
-// Frames are small before tune, and follow frame_max after it (compatibility rows A8, A9).
+// A small frame size limit applies before connection.tune, and frame_max applies afterward (compatibility rows A8, A9).
 func TestA9FrameMax(t *testing.T) {
 	_, address := start(t)
 	c := amqptest.Dial(t, address)
@@ -108,8 +108,8 @@ func TestA11Heartbeats(t *testing.T) {
 	})
 }
 
-// Heartbeats alone keep a connection open, even if they are late. py-amqp sends them late, because it restarts its
-// timer one tick after sending and ticks irregularly (compatibility row A11).
+// Heartbeats alone keep a connection open, even if they are late (compatibility row A11). Heartbeats from py-amqp are late because its
+// ticks are irregular and it restarts its timer one tick after sending.
 func TestA11HeartbeatsKeepAlive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := coretest.New(t)
@@ -182,8 +182,8 @@ func TestLoginRefusalIsSentEvenIfThePenaltyHasElapsed(t *testing.T) {
 	guess(amqptest.Dial(t, address))
 }
 
-// A failed login is reported immediately if the client supports that, but the socket is held for the full penalty.
-// Other clients can log in meanwhile, even with few handshake slots (compatibility row B5).
+// The broker reports a failed login immediately if the client supports the notification. The socket still stays open for the full login
+// penalty. Other clients can log in meanwhile, even with few handshake slots (compatibility row B5).
 func TestB5FailedLoginsAreDelayed(t *testing.T) {
 	for name, test := range map[string]struct {
 		properties wire.Table

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// mostHeaders returns a table with as many headers as a publisher may set. Names are short, to maximize the decoding cost per byte.
+// mostHeaders returns a table with the maximum allowed number of headers. The names are short to maximize the decoding cost per byte.
 func mostHeaders() wire.Table {
 	headers := wire.Table{}
 	for i := range wire.TableEntriesMax {

@@ -1,6 +1,6 @@
 //go:build !race
 
-// These tests are excluded under the race detector, which makes sync.Pool drop buffers at random and so adds allocations.
+// These tests do not run under the race detector. It makes sync.Pool drop buffers at random, causing extra allocations.
 
 package amqp091_test
 
@@ -20,7 +20,7 @@ import (
 // largeSizes holds two body sizes: one that fits in a single frame and one that needs two frames.
 var largeSizes = []int{64 << 10, 200 << 10}
 
-// checkBodiesAreNotAllocated fails if f, which handles one message, allocates a buffer for its body.
+// checkBodiesAreNotAllocated fails the test if f allocates a buffer for a message body. Each call to f must handle one message.
 func checkBodiesAreNotAllocated(t *testing.T, f func()) {
 	t.Helper()
 	const runs, limit = 100, 8 << 10

@@ -16,11 +16,11 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// expiredLease is invalid until Await is called, which also brings the lagging broker up to date.
+// expiredLease is invalid until Await is called. Await also brings the lagging broker up to date.
 type expiredLease struct {
 	b       *coretest.Broker
 	offline atomic.Bool
-	hidden  atomic.Bool // the other nodes do not apply changes
+	hidden  atomic.Bool // if set, the other nodes do not apply changes
 	renewed atomic.Pointer[func()]
 }
 
@@ -224,7 +224,7 @@ func (l *partitionLease) Counts(ctx context.Context, id queue.ID) (uint64, int, 
 	return l.Queues.Counts(ctx, id)
 }
 
-// A partition begins during a declare that has passed the lease check. The declare must fail instead of retrying under that lease.
+// A partition begins after a declaration has passed the lease check. The declaration must fail instead of retrying under that lease.
 func TestADeclareIsNotRetriedWithoutAMajority(t *testing.T) {
 	_, c := open(t, func(cfg *amqptest.Config) {
 		l := &partitionLease{Queues: cfg.Queues}

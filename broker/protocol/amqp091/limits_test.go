@@ -42,8 +42,8 @@ func (g *gate) Admit(_ context.Context, c core.Info) (func(), error) {
 
 func (g *gate) MaxChannels(string) (int, bool) { return g.channels, true }
 
-// Admission receives the client's details to check vhost and user limits, and every admitted connection is released
-// (compatibility row B16).
+// Admission receives the client's details so that it can check vhost and user limits. Every admitted connection eventually releases its
+// slot (compatibility row B16).
 func TestB16Admission(t *testing.T) {
 	g := &gate{free: 1, channels: 2}
 	_, address := start(t, func(c *amqptest.Config) { c.Admission = g })
@@ -135,8 +135,8 @@ func TestG15PublisherThatNeverWaits(t *testing.T) {
 	})
 }
 
-// If consumers without prefetch neither acknowledge nor read, the bytes in flight stay within each consumer's window
-// and the connection's budget (compatibility row H15).
+// Consumers without a prefetch limit stop acknowledging and reading. The bytes in flight must stay within each consumer's window and the
+// connection's budget (compatibility row H15).
 func TestH15ConsumersThatNeverAcknowledge(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		const size, consumers = 10_000, 40
@@ -157,7 +157,7 @@ func TestH15ConsumersThatNeverAcknowledge(t *testing.T) {
 	})
 }
 
-// Covers topic permissions, the impersonator tag and revoking a permission (compatibility rows K12, G8, K14).
+// This test covers topic permissions, the impersonator tag and permission revocation (compatibility rows K12, G8, K14).
 func TestK12TopicPermissions(t *testing.T) {
 	b := coretest.New(t)
 	b.Tags = []string{"impersonator"}
@@ -186,7 +186,7 @@ func TestK12TopicPermissions(t *testing.T) {
 	c.ExpectChannelClose(1, 403, "ACCESS_REFUSED - write access to exchange 'amq.default' in vhost '/' refused for user 'guest'")
 }
 
-// Renewing a secret cancels the consumers that the client is no longer authorized for (compatibility row B19).
+// Renewing a secret cancels any consumer that is no longer authorized (compatibility row B19).
 func TestB19RenewalReauthorizesConsumers(t *testing.T) {
 	b, c := open(t)
 	for _, name := range []string{"mine", "theirs"} {

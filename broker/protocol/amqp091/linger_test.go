@@ -17,8 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// halfCloser is the server's end of a pipe that supports half-close, like a TCP socket. A failed write to the closed pipe
-// simulates a TCP reset.
+// halfCloser adds TCP-style half-close to the server's end of a pipe. A failed write to the closed pipe simulates a TCP reset.
 type halfCloser struct{ net.Conn }
 
 func (halfCloser) CloseWrite() error { return nil }
@@ -154,7 +153,7 @@ func TestLingeringSocketsAreLimitedAndDoNotDelayShutdown(t *testing.T) {
 	})
 }
 
-// A client may write everything that it has buffered before it reads close-ok.
+// A client may flush all its buffered output before reading close-ok.
 func TestInputIsDiscardedWhileCloseOkIsUnread(t *testing.T) {
 	withSockets(t, func(t *testing.T, ln *pipeListener, _ *core.Broker, _ func()) {
 		c := ln.dialSocket(t)

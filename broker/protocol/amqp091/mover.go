@@ -8,9 +8,9 @@ import (
 // moverConfirmTimeout limits the wait for earlier confirms before an error is sent. It is longer than a leader election.
 const moverConfirmTimeout = 30 * time.Second
 
-// confirmBeforeError sends the outstanding confirms before an error closes the channel or connection of a shovel, federation link or
-// migration. These clients republish everything unconfirmed, so one refused message would otherwise duplicate earlier messages that are
-// already stored.
+// confirmBeforeError sends the outstanding confirms before an error closes a channel or connection. It applies to shovels, federation links
+// and migrations, which republish all unconfirmed messages. Without the confirms, one refused message would make these clients duplicate
+// earlier, already stored messages.
 func (c *conn) confirmBeforeError(ctx context.Context) {
 	if !c.client.IsMover() {
 		return
@@ -26,7 +26,7 @@ func (c *conn) confirmBeforeError(ctx context.Context) {
 	c.out.awaitConfirmsTaken(ctx)
 }
 
-// awaitConfirmsTaken waits until the writer has taken the queued confirms, so that later frames follow them.
+// awaitConfirmsTaken waits until the writer goroutine has dequeued the pending confirms, so that later frames cannot overtake them.
 func (o *outbox) awaitConfirmsTaken(ctx context.Context) {
 	for ctx.Err() == nil {
 		o.mu.Lock()

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Under random prefetch changes, pauses, cancels and requeues, every message arrives, first deliveries are in order,
-// and only requeued messages are redelivered (compatibility rows C5, H19, Q3).
+// The client randomly changes its prefetch, pauses, cancels and requeues. Every message must arrive, and first deliveries must be in order.
+// Only requeued messages may be redelivered (compatibility rows C5, H19, Q3).
 func TestC5OrderUnderRandomClients(t *testing.T) {
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -43,7 +43,7 @@ type randomClient struct {
 	rng *rand.Rand
 
 	open     []taken
-	next     map[string]int   // by queue: the next message that should be delivered for the first time
+	next     map[string]int   // next expected first delivery, by queue
 	requeued map[string][]int // requeued by the client and not yet redelivered
 	limit    int
 	paused   bool

@@ -8,22 +8,22 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// outbox holds a connection's pending output: responses, deliveries and confirms. Deliveries are bounded by credit, and
-// confirms by the limit on unconfirmed bytes. The reader blocks while responses exceed maxResponseBytes.
+// outbox holds a connection's pending output: responses, deliveries and confirms. Credit bounds the deliveries. The limit on unconfirmed
+// bytes bounds the confirms. The reader goroutine blocks while the responses exceed maxResponseBytes.
 type outbox struct {
-	wake chan struct{} // there is work for a waiting writer
-	room chan struct{} // there is room for a waiting reader
+	wake chan struct{} // wakes the writer goroutine when there is output
+	room chan struct{} // wakes the reader goroutine when there is space for responses
 
 	mu            sync.Mutex
 	items         []item
 	confirming    []*channel // channels with confirms to send
-	responseBytes int        // size of the frames in items or being written
+	responseBytes int        // total size of the response frames that are queued or being written
 	idle          bool       // the writer waits
 	full          bool       // the reader waits
 	ended         bool       // no more output is accepted
 }
 
-// item is one thing to send: complete frames, or a delivery.
+// item is one unit of output: either encoded frames or a delivery.
 type item struct {
 	frames   []byte
 	to       *consumer
@@ -31,7 +31,7 @@ type item struct {
 	delivery leader.Delivery
 }
 
-// maxResponseBytes is how many bytes of responses a client may leave unread.
+// maxResponseBytes limits the total size of a client's unread responses.
 const maxResponseBytes = 1 << 20
 
 func newOutbox() outbox {
@@ -84,14 +84,14 @@ func (o *outbox) wakeWriter(wake bool) {
 	}
 }
 
-// unlockAndWake unlocks the mutex, and wakes the writer if it waits.
+// unlockAndWake unlocks the mutex and wakes the writer goroutine if necessary.
 func (o *outbox) unlockAndWake() {
 	wake := o.needsWake()
 	o.mu.Unlock()
 	o.wakeWriter(wake)
 }
 
-// awaitRoom blocks the reader while the client does not read its responses.
+// awaitRoom blocks the reader goroutine while the client has too many unread responses.
 func (o *outbox) awaitRoom(ctx context.Context) {
 	for {
 		o.mu.Lock()
@@ -109,8 +109,8 @@ func (o *outbox) awaitRoom(ctx context.Context) {
 	}
 }
 
-// batch is the work that the writer takes from the outbox at once. Confirms are written after the items, so that a
-// message's basic.return precedes its confirm.
+// batch is the output returned by one call to outbox.take. Confirms are written after the items, so that a message's basic.return precedes
+// its confirm.
 type batch struct {
 	items    []item
 	confirms []confirms

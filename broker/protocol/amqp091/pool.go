@@ -2,25 +2,25 @@ package amqp091
 
 import "slices"
 
-// sharedPrefetch is a channel's global prefetch (basic.qos with global set). The outbox guards it and its pools.
+// sharedPrefetch is a channel's global prefetch state (basic.qos with the global flag). The outbox lock guards it and its pools.
 type sharedPrefetch struct {
-	limit     int // 0: none; written only by the reader, which may read it without the lock
+	limit     int // 0 means no limit; only the reader goroutine writes it, and so may read it without locking
 	unacked   int // number of unacknowledged deliveries that count against the limit
 	consumers int // number of consumers in all pools
 	pools     map[string]*pool
-	gatesShut bool // the limit is reached, so no-ack consumers with consumer.gated set are paused
+	gatesShut bool // whether the limit has paused the no-ack consumers (see consumer.gated)
 }
 
 func (s *sharedPrefetch) usedUp() bool { return s.limit > 0 && s.unacked >= s.limit }
 
-// pool groups a channel's consumers of one queue. Under a global prefetch, only one member has message credit at a time, and
-// keeps it until it runs out. This way, the leader sends messages in queue order and within the channel's limit. On a single
-// active consumer queue, each consumer has its own pool, so that an inactive consumer cannot tie up the credit.
+// A pool holds the consumers that share a channel and a queue. Under a global prefetch limit, only one member has message credit at a time.
+// That member keeps its turn until its credit is spent. As a result, the leader sends messages in queue order and within the channel's
+// limit. If the queue uses single active consumer, each consumer has its own pool. Otherwise an inactive consumer could tie up the credit.
 type pool struct {
 	shared  *sharedPrefetch
 	key     string
 	members []*consumer
-	turn    int // the index of the member that is next
+	turn    int // index of the next member to receive credit
 }
 
 // add puts k into the pool of its queue.
@@ -54,13 +54,13 @@ func (p *pool) remove(k *consumer) {
 	}
 }
 
-// idle reports whether no member has credit and none is requeuing messages.
+// idle reports whether the pool has no outstanding credit and no requeue in progress.
 func (p *pool) idle() bool {
 	return !slices.ContainsFunc(p.members, func(k *consumer) bool { return k.granted > 0 || k.returning > 0 })
 }
 
-// free returns the pool's share of the unused global prefetch. A share is proportional to the pool's consumer count, but at least 1. The
-// shares can therefore add up to more than the limit, in which case the surplus deliveries are requeued unsent.
+// free returns the pool's share of the unused global prefetch. The share is proportional to the pool's consumer count, with a minimum of 1.
+// Because of this minimum, the shares can add up to more than the limit. Surplus deliveries are requeued without being sent.
 func (p *pool) free() int {
 	s := p.shared
 	free := max(s.limit-s.unacked, 0)
@@ -70,7 +70,8 @@ func (p *pool) free() int {
 	return free
 }
 
-// topUp grants the pool's free credit to the highest-priority member that is below its own prefetch limit. Ties take turns.
+// topUp grants the pool's free credit to the highest-priority member that is below its own prefetch limit. Members of equal priority take
+// turns.
 func (p *pool) topUp() grant {
 	free := p.free()
 	if free == 0 || !p.idle() {

@@ -39,9 +39,9 @@ func (ch *channel) flow(active bool) {
 	}
 }
 
-// mustStop reports whether the consumer's byte credit must be withdrawn. As in RabbitMQ, no-ack deliveries do not count
-// against the global prefetch, but they pause while that limit is reached. Deliveries already in flight are still sent,
-// because they have been removed from the queue. The caller holds the outbox lock.
+// mustStop reports whether the consumer's byte credit must be withdrawn. As in RabbitMQ, no-ack deliveries do not count toward the global
+// prefetch limit, but do pause when it is reached. In-flight deliveries are still sent, because they have already left the queue. The
+// caller must hold the outbox lock.
 func (k *consumer) mustStop() bool { return k.ch.paused || (k.gated && k.ch.shared.usedUp()) }
 
 // windowChange returns the byte credit that a consumer gains or loses when mustStop changes. The caller holds the outbox
@@ -57,8 +57,8 @@ func (k *consumer) windowChange() int64 {
 	return k.Window
 }
 
-// updateGates returns the credit changes that pause no-ack consumers (see consumer.gated) when the global prefetch is reached, or resume
-// them when it has room again. The caller holds the outbox lock.
+// updateGates returns the credit changes needed to pause or resume no-ack consumers (see consumer.gated). These consumers are paused while
+// the channel is at its global prefetch limit. The caller must hold the outbox lock.
 func (ch *channel) updateGates() (grants []grant) {
 	if ch.shared.gatesShut == ch.shared.usedUp() {
 		return nil
@@ -72,7 +72,7 @@ func (ch *channel) updateGates() (grants []grant) {
 	return grants
 }
 
-// qos sets the prefetch of new consumers, or of all consumers of the channel together.
+// qos sets either the prefetch limit for each new consumer or the channel's global prefetch limit.
 func (ch *channel) qos(m *wire.BasicQos) error {
 	if m.PrefetchSize != 0 {
 		return protocolError(wire.NotImplemented, "prefetch_size!=0 (%d)", m.PrefetchSize)
@@ -89,7 +89,7 @@ func (ch *channel) qos(m *wire.BasicQos) error {
 	return nil
 }
 
-// grant gives all consumers of the channel the credit that they should have.
+// grant replenishes the credit of every consumer on the channel.
 func (ch *channel) grant() {
 	ch.out.mu.Lock()
 	ch.collectGrants()
@@ -97,7 +97,7 @@ func (ch *channel) grant() {
 	ch.c.giveGrants()
 }
 
-// collectGrants adds the missing credit of all consumers to conn.grants. The outbox is locked.
+// collectGrants appends a grant to conn.grants for each consumer that needs credit. The caller must hold the outbox lock.
 func (ch *channel) collectGrants() {
 	c := ch.c
 	c.grants = append(c.grants, ch.updateGates()...)

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// withGlobalPrefetch is like bubble, but sets up a global prefetch of 1, a consumer of "acked", and a queue "free".
+// withGlobalPrefetch is like bubble, but sets a global prefetch of 1. It declares the queues "acked" and "free" and consumes from "acked".
 func withGlobalPrefetch(t *testing.T, f func(t *testing.T, c *amqptest.Client, useUp func())) {
 	bubble(t, func(t *testing.T, _ *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Send(1, &wire.BasicQos{PrefetchCount: 1, Global: true})
@@ -69,8 +69,7 @@ func TestQ3GlobalPrefetchHoldsBackNoAckConsumers(t *testing.T) {
 	}
 }
 
-// As in RabbitMQ, the limit holds back neither basic.get, nor direct replies, nor no-ack consumers of quorum queues
-// (compatibility row Q3).
+// As in RabbitMQ, the limit does not apply to basic.get, direct replies, or no-ack consumers of quorum queues (compatibility row Q3).
 func TestQ3GlobalPrefetchExemptions(t *testing.T) {
 	withGlobalPrefetch(t, func(t *testing.T, c *amqptest.Client, useUp func()) {
 		get := func() {

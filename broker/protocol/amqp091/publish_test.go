@@ -109,7 +109,7 @@ func TestG2MandatoryReturnsBeforeConfirm(t *testing.T) {
 	}
 }
 
-// An oversized message is rejected at its header, without waiting for the body (compatibility row G4).
+// An oversized message is rejected as soon as its content header arrives (compatibility row G4).
 func TestG4MessageSize(t *testing.T) {
 	_, c := open(t, func(c *amqptest.Config) { c.MaxMessageBytes = 1000 })
 	c.Declare(1, &wire.QueueDeclare{Queue: "q", Exclusive: true})
@@ -158,7 +158,7 @@ func TestPartialMessagesAreBoundedAcrossConnections(t *testing.T) {
 	half().Channel(2)
 }
 
-// Properties and bodies come out as they went in, whatever their size (compatibility row G5).
+// Properties and bodies of any size are delivered unchanged (compatibility row G5).
 func TestG5ContentIsKept(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q", Exclusive: true})
@@ -222,8 +222,7 @@ func TestG15ShutdownUnblocksPublishers(t *testing.T) {
 	<-done
 }
 
-// A connection shows the flow state while a publish waits for the queue's leader, unless the wait is brief
-// (compatibility row L2).
+// A connection's state is "flow" while a publish waits for the queue's leader. Brief waits do not count (compatibility row L2).
 func TestL2FlowStateIsReported(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, l *core.Broker, c *amqptest.Client) {
 		b.OnPublish = func(ctx context.Context, _ *queue.Message) error {
@@ -270,7 +269,7 @@ func TestBlockedPublishDoesNotDelayEarlierAcks(t *testing.T) {
 	})
 }
 
-// Permissions are enforced, and write permission is checked before existence (compatibility rows K10, K11).
+// Permissions are enforced. The write permission check precedes the existence check (compatibility rows K10, K11).
 func TestK11Permissions(t *testing.T) {
 	b := coretest.New(t)
 	b.Permission.Write, b.Permission.Read, b.Permission.Configure = "^ok", "^ok", "^ok"
@@ -370,8 +369,8 @@ func TestI6Transactions(t *testing.T) {
 	c.ExpectChannelClose(1, 406, "PRECONDITION_FAILED - partial tx completion")
 }
 
-// A client that publishes and then inspects the queue sees its messages, with or without confirms. The wait for slow
-// publishes is bounded (compatibility row C5).
+// A client that inspects a queue sees its own earlier publishes, with or without confirms. The wait for slow publishes is bounded
+// (compatibility row C5).
 func TestC5ClientSeesItsOwnPublishes(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -496,7 +495,7 @@ func TestI6CommitWaitsForItsAcks(t *testing.T) {
 	c.ExpectChannelClose(1, 406, "PRECONDITION_FAILED - partial tx completion")
 }
 
-// A delayed message waits in the exchange's hidden queue for its x-delay, and is confirmed once it is stored there
+// A delayed message stays in the exchange's hidden queue until its x-delay elapses. It is confirmed as soon as that queue stores it
 // (compatibility row D18).
 func TestD18DelayedPublish(t *testing.T) {
 	b := coretest.New(t)

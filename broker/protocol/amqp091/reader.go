@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// source is the socket's receiving side. The frame reader reads from it when its buffer is used up.
+// source is the socket's receiving side. The frame reader uses it to refill the read buffer.
 type source struct{ c *conn }
 
 func (s source) Read(p []byte) (int, error) {
@@ -26,7 +26,7 @@ func (s source) Read(p []byte) (int, error) {
 		return 0, err
 	}
 	if (c.closing.Load() != 0 && !c.ended) || c.client.Woken() {
-		return 0, os.ErrDeadlineExceeded // SetReadDeadline may have replaced the expired deadline that Interrupt set
+		return 0, os.ErrDeadlineExceeded // SetReadDeadline may have undone a concurrent Interrupt
 	}
 	n, err := c.nc.Read(p)
 	if c.shouldRecheck(err) {
@@ -38,11 +38,11 @@ func (s source) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// recheckTimeout is the timeout for one extra read after a heartbeat timeout. If the cause was a pause of this process, the
-// client's data is already waiting in the socket.
+// recheckTimeout limits the one extra read after a heartbeat timeout. A pause of this process can cause a false heartbeat timeout. In that
+// case, the client's data is already waiting in the socket.
 const recheckTimeout = 50 * time.Millisecond
 
-// shouldRecheck reports whether a read that failed with err should be tried once more, and sets the deadline for that.
+// shouldRecheck reports whether to retry a read that failed with err. If so, it sets the deadline for the retry.
 func (c *conn) shouldRecheck(err error) bool {
 	if c.rechecked || !c.isHeartbeatTimeout(err) {
 		return false
@@ -59,8 +59,8 @@ func (c *conn) isHeartbeatTimeout(err error) bool {
 		c.closing.Load() == 0 && !c.client.Woken()
 }
 
-// readDeadline is computed for each read, so time under backpressure does not count toward the heartbeat timeout. RabbitMQ
-// disconnects only after two to three missed heartbeats, and clients on busy machines rely on that.
+// readDeadline returns a fresh deadline for each read, so time under backpressure does not count toward the heartbeat timeout. RabbitMQ
+// disconnects only after two to three missed heartbeats, and clients on busy machines rely on this tolerance.
 func (c *conn) readDeadline() time.Time {
 	if closing := c.closing.Load(); closing != 0 {
 		return time.Unix(0, closing)
@@ -145,8 +145,7 @@ func (c *conn) readFailed(ctx context.Context, err error, closing bool) error {
 	return err
 }
 
-// drain discards input after a framing error. It stops when the last bytes read are connection.close-ok, or when the client
-// disconnects.
+// drain discards input after a framing error. It stops when the input ends with connection.close-ok or the client disconnects.
 func (c *conn) drain() {
 	closeOk := wire.AppendMethodFrame(nil, 0, &wire.ConnectionCloseOk{})
 	var buf [4 << 10]byte

@@ -138,7 +138,7 @@ func TestG13DeliveryCount(t *testing.T) {
 	}
 }
 
-// A reply to a requester that has disconnected counts as routed, even if it is mandatory (compatibility rows M4, G11).
+// A reply to a disconnected requester counts as routed, even if the mandatory flag is set (compatibility rows M4, G11).
 func TestM4RepliesCountAsRouted(t *testing.T) {
 	_, c := open(t)
 	c.Send(1, &wire.ConfirmSelect{})

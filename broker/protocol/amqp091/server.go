@@ -19,8 +19,8 @@ type Server struct {
 	broker *core.Broker
 	cfg    Config
 
-	// AMQP10 serves the clients that send an AMQP 1.0 header. It gets the bytes that were read so far, header
-	// included. If it is nil, those clients are refused. It must be set before the first call of Serve.
+	// AMQP10 serves clients that send an AMQP 1.0 header. It receives all bytes read so far, including the header. If AMQP10 is nil, these
+	// clients are refused. Set it before the first call to Serve.
 	AMQP10 func(ctx context.Context, socket *listener.Conn, received []byte)
 }
 
@@ -40,7 +40,7 @@ func (s *Server) Serve(ctx context.Context, socket *listener.Conn) {
 	}
 }
 
-// serve returns the bytes read so far if the connection must be handed to Server.AMQP10, and nil otherwise.
+// serve runs one connection. If Server.AMQP10 must take over, serve returns the bytes read so far. Otherwise it returns nil.
 func (s *Server) serve(ctx context.Context, socket *listener.Conn) (received []byte) {
 	c := newConn(s, socket)
 	defer c.client.Close()

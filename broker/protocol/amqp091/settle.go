@@ -20,7 +20,7 @@ type subscription struct {
 
 	// Guarded by the outbox.
 	unacked int
-	ended   bool // deliveries have stopped; the last acknowledgement releases the subscription
+	ended   bool // whether deliveries have stopped; if so, the last acknowledgement releases the subscription
 
 	// Settlements buffered until conn.Flush. Used only by the reader.
 	outcome leader.Answer
@@ -54,7 +54,7 @@ func (ch *channel) rejectUnless(requeue bool, outcome leader.Answer) leader.Answ
 	return outcome
 }
 
-// settle acknowledges, rejects or requeues one delivery, or all up to tag.
+// settle acknowledges, rejects or requeues the delivery with the given tag. The "multiple" flag includes all earlier deliveries.
 func (ch *channel) settle(tag uint64, multiple bool, outcome leader.Answer) error {
 	ch.out.mu.Lock()
 	defer ch.out.mu.Unlock()
@@ -121,8 +121,8 @@ func (s settlement) send() {
 	s.of.ch.session.Settle(s.of.queue, s.of.sub, s.outcome, unacked.Normalize(s.ranges))
 }
 
-// Flush forwards the buffered settlements and the credit they free. The reader calls Flush after handling all received
-// frames, and before every method other than an acknowledgement.
+// Flush forwards the buffered settlements and the freed credit to the queues. The reader goroutine calls it after handling all received
+// frames. It is also called before every method except an acknowledgement.
 func (c *conn) Flush() {
 	if len(c.settling) == 0 {
 		return
@@ -144,8 +144,8 @@ func (c *conn) Flush() {
 	c.settling = c.settling[:0]
 }
 
-// refill grants credit to the consumers that have settled messages. Under a global prefetch, the channel's other
-// consumers get credit too.
+// refill replenishes the credit of consumers after their settlements. Under a global prefetch limit, the channel's other consumers also get
+// credit.
 func (c *conn) refill() {
 	c.out.mu.Lock()
 	var last *channel

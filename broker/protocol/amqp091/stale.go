@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// Offsets of the redelivered flag in a method frame. It follows the frame header, the class and
-// method IDs, and the delivery tag. In basic.deliver, a consumer tag of variable length comes before it too.
+// Offsets of the redelivered flag in a method frame. The flag follows the frame header, the class and method IDs, and the delivery tag. For
+// basic.deliver, add the length of the consumer tag.
 const (
 	getOkFlagOffset   = 7 + 4 + 8
 	deliverFlagOffset = getOkFlagOffset + 1
@@ -27,15 +27,15 @@ func (o *outbox) putGetOk(d *leader.Delivery, frame []byte) {
 	}
 }
 
-// noteFresh records d, whose method frame is about to be appended to the buffer.
+// noteFresh tracks d for flagStale. Call it just before appending d's method frame to the buffer.
 func (w *writer) noteFresh(d *leader.Delivery, flagOffset int) {
 	if d.Lease != nil && !d.Redelivered {
 		w.fresh = append(w.fresh, freshDelivery{len(w.buf) + flagOffset, d.Lease})
 	}
 }
 
-// flagStale sets the redelivered flag on buffered deliveries whose leader lease has expired, because another consumer may have received the
-// same messages. It runs right before the write, to catch leases that expired while a delivery was waiting.
+// flagStale marks a buffered delivery as redelivered if its leader's lease has expired, because another consumer may have received the same
+// message. A lease can expire while the delivery is buffered, so flagStale runs immediately before the write.
 func (w *writer) flagStale() {
 	if len(w.fresh) == 0 {
 		return

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// leasedQueues gives deliveries whose body starts with "stale" an expired lease, and all others a valid one.
+// leasedQueues attaches a lease to each delivery. The lease is expired if the body starts with "stale", and valid otherwise.
 type leasedQueues struct{ core.Queues }
 
 func withLease(d leader.Delivery) leader.Delivery {

@@ -104,7 +104,7 @@ func TestH8Offsets(t *testing.T) {
 	}
 }
 
-// Stream deliveries wait in order while the channel is paused. A global prefetch set later does not apply to streams
+// Deliveries from a stream keep their order while the channel is paused. Setting a global prefetch limit later does not affect streams
 // (compatibility rows C2, Q3).
 func TestC2StreamsAndFlow(t *testing.T) {
 	_, c := open(t)

@@ -10,17 +10,17 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// The consumer timeout works as in RabbitMQ 4.3, for queues of every type. A delivery that is not acknowledged in
-// time goes back to its queue, and its consumer is cancelled. If the client does not understand basic.cancel, its
-// channel is closed. Each connection has one timer, which is set for the earliest deadline.
+// The consumer timeout works as in RabbitMQ 4.3 and applies to all queue types. If a delivery is not acknowledged in time, the broker
+// requeues it and cancels the consumer. If the client does not support basic.cancel, the broker closes the channel. Each connection has a
+// single timer for its earliest deadline.
 
 // clock returns the milliseconds since the connection was accepted, starting at 1.
 func (c *conn) clock() int64 { return time.Since(c.client.Info.ConnectedAt).Milliseconds() + 1 }
 
-// minAckTimer is the shortest time between two checks, in milliseconds.
+// minAckTimer is the minimum interval between checks for overdue deliveries, in milliseconds.
 const minAckTimer = 100
 
-// setAckTimer makes sure that the timer fires by the given time. The outbox is locked.
+// setAckTimer ensures that the timer fires by the given time. The caller must hold the outbox lock.
 func (c *conn) setAckTimer(now, due int64) {
 	if c.ackDue != 0 && c.ackDue <= due {
 		return
@@ -89,8 +89,8 @@ func (ch *channel) expire(ctx context.Context, now int64) error {
 	return nil
 }
 
-// takeRemaining marks all remaining deliveries of a stopped consumer as timed out, and returns them. This keeps message groups in order
-// when an overdue delivery is requeued. If an open transaction has settled any of them, its commit will fail.
+// takeRemaining marks a stopped consumer's remaining deliveries as timed out and returns them. Requeuing them along with the overdue
+// delivery keeps message groups in order. If an open transaction has settled one of these deliveries, the transaction will fail to commit.
 func (ch *channel) takeRemaining(k *consumer) (taken []delivery) {
 	ch.out.mu.Lock()
 	defer ch.out.mu.Unlock()
@@ -112,8 +112,8 @@ func (ch *channel) takeRemaining(k *consumer) (taken []delivery) {
 	return taken
 }
 
-// takeOverdue returns the overdue deliveries and their consumers. It returns an error if the channel must close instead: either ch.failure
-// is set, or an overdue delivery has no consumer that can be canceled, as with basic.get.
+// takeOverdue returns the overdue deliveries and their consumers, or an error if the channel must close. The channel must close if
+// ch.failure is set or an overdue delivery has no consumer to cancel, as with basic.get.
 func (ch *channel) takeOverdue(now int64) (overdue []delivery, slow []*consumer, err error) {
 	ch.out.mu.Lock()
 	defer ch.out.mu.Unlock()

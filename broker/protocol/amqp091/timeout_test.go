@@ -66,8 +66,8 @@ func TestH11RollbackKeepsTheOriginalAckDeadline(t *testing.T) {
 	})
 }
 
-// The consumer's timeout overrides the queue's, which overrides the node's. A timeout closes the channel for basic.get,
-// for a canceled consumer, and for a client without consumer_cancel_notify (compatibility rows H7, H11).
+// A consumer's timeout takes precedence over the queue's timeout, and both take precedence over the node's. A timeout closes the channel in
+// three cases: basic.get, a canceled consumer, and a client without consumer_cancel_notify (compatibility rows H7, H11).
 func TestH11PrecedenceAndChannelClose(t *testing.T) {
 	const text = "PRECONDITION_FAILED - delivery acknowledgement on channel 1 timed out. Timeout value used: "
 	const more = " ms. This timeout value can be configured, see consumers doc guide to learn more"

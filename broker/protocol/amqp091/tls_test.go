@@ -92,7 +92,7 @@ func TestB22TLS(t *testing.T) {
 	}
 }
 
-// verify_peer accepts a valid certificate or none. fail_if_no_peer_cert requires a valid one (compatibility row B22).
+// With verify_peer, a client certificate is optional but must be valid. With fail_if_no_peer_cert, it is required (compatibility row B22).
 func TestB22ClientCertificates(t *testing.T) {
 	ca, untrusted := tlstest.NewCA(t), tlstest.NewCA(t)
 	pair := func(ca *tlstest.CA) []tls.Certificate {

@@ -60,7 +60,7 @@ func (ch *channel) restore(settlements []txSettlement) {
 	ch.unacked.Restore(deliveries)
 }
 
-// commit commits the transaction. If that fails, its deliveries are unacknowledged again.
+// commit commits the transaction. On failure, the deliveries settled in the transaction become unacknowledged again.
 func (ch *channel) commit(ctx context.Context, settlements []txSettlement) error {
 	for _, s := range settlements {
 		ch.tx.messages.Settle(s.delivery.Owner.sub, s.delivery.Seq, s.outcome)
@@ -85,8 +85,8 @@ func (ch *channel) commit(ctx context.Context, settlements []txSettlement) error
 	return cmp.Or(premature, err)
 }
 
-// prematureMethod waits for the commit or the next frame, to detect a client that uses the channel before receiving
-// tx.commit-ok. As in RabbitMQ, that client's connection is closed, but only after the commit.
+// prematureMethod detects use of the channel before tx.commit-ok. It blocks until the commit finishes or the next frame arrives. As in
+// RabbitMQ, premature use closes the connection, but only after the commit.
 func (ch *channel) prematureMethod() error {
 	channel, method, err := ch.c.frames.Peek()
 	if err != nil || channel != ch.id || method == 0 || method == wire.KeyChannelClose || method == wire.KeyChannelOpen {

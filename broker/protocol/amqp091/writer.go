@@ -13,8 +13,8 @@ import (
 const (
 	writeBytes     = 64 << 10  // bytes to buffer before writing
 	writeBytesKept = 256 << 10 // largest buffer kept for reuse
-	wholeBodyMax   = 32 << 10  // larger bodies are encoded frame by frame
-	deadlineBytes  = 256 << 10 // writes are split into chunks of this size, each with its own timeout
+	wholeBodyMax   = 32 << 10  // largest body encoded in one piece; larger bodies are encoded frame by frame
+	deadlineBytes  = 256 << 10 // maximum size of one socket write; each write has its own timeout
 
 	trimAfter = 30 * time.Second // idle check interval for a connection without heartbeats
 )
@@ -30,13 +30,13 @@ type writer struct {
 
 	batch     batch
 	buf       []byte
-	responses int             // bytes of frames in buf or written since the last take
+	responses int             // response bytes buffered or written since the last call to outbox.take
 	consumers []*consumer     // consumers with deliveries in buf
-	fresh     []freshDelivery // deliveries in buf without the redelivered flag
+	fresh     []freshDelivery // buffered deliveries whose redelivered flag is not set
 	wrote     bool            // something was written since the last tick
 }
 
-// run writes until the outbox has ended and is empty, or the socket fails.
+// run is the write loop. It returns when the socket fails, or when the outbox is closed and empty.
 func (w *writer) run() error {
 	interval := trimAfter
 	if w.heartbeat > 0 {
@@ -144,7 +144,7 @@ func (w *writer) encodeDelivery(p *item) error {
 	return nil
 }
 
-// encodeLarge writes a body frame by frame, so that copies of large bodies do not pile up for slow clients.
+// encodeLarge writes a body one frame at a time. This avoids keeping a full copy of the body for every slow client.
 func (w *writer) encodeLarge(channel uint16, properties, body []byte) error {
 	header := make([]byte, 0, 12+len(properties))
 	header = binary.BigEndian.AppendUint32(header, uint32(wire.ClassBasic)<<16)
@@ -172,7 +172,7 @@ func (w *writer) flushFull() error {
 	return w.flush()
 }
 
-// flush writes the buffer, and refunds the byte credit of the written deliveries to their queues.
+// flush writes the buffer and then returns the deliveries' byte credit to their queues.
 func (w *writer) flush() error {
 	if len(w.buf) == 0 {
 		return nil

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/core/coretest"
 )
 
-// If the writer retained consumers, they would leak, and every write would get slower with each past consumer.
+// Consumers retained by the writer would leak, and each leaked consumer would slow down every later write.
 func TestWriterDoesNotRetainConsumers(t *testing.T) {
 	here, there := net.Pipe()
 	defer here.Close()

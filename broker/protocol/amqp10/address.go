@@ -25,15 +25,15 @@ type address struct {
 	kind                 addressKind
 	exchange, key, queue string
 	v1                   bool
-	hasKey               bool // false if each message's subject is the routing key or the queue name
-	declare              bool // the queue is declared if it does not exist
-	topic                bool // a JMS topic, which accepts a message that has no subscriber
+	hasKey               bool // if false, each message's subject supplies the routing key or queue name
+	declare              bool // whether to declare the queue if it does not exist
+	topic                bool // set for a JMS topic; topics accept messages even without subscribers
 }
 
 // maxNameBytes is the longest name or routing key.
 const maxNameBytes = 255
 
-// parseAddress parses an address in RabbitMQ's v2 format or, if that is permitted, in the older v1 format.
+// parseAddress parses an address in RabbitMQ's v2 format. If the older v1 format is enabled, it accepts that format too.
 func (c *conn) parseAddress(text string) (address, error) {
 	a, ok := parseAddressV2(text)
 	if !strings.HasPrefix(text, "/exchanges/") && !strings.HasPrefix(text, "/queues/") {
@@ -107,7 +107,7 @@ func queueAddress(name string) string {
 	return "/queues/" + strings.ReplaceAll(url.QueryEscape(name), "+", "%20")
 }
 
-// declareV1Queue declares the classic queue of a version 1 address. An existing queue of any type is used as it is.
+// declareV1Queue declares a classic queue for a v1 address. If the queue already exists, it is used unchanged, regardless of its type.
 func (s *session) declareV1Queue(ctx context.Context, name string, terminusDurable uint32) error {
 	client := s.c.client
 	if err := client.CheckQueueAccess(auth.Configure, name); err != nil {

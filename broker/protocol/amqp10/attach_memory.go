@@ -2,8 +2,9 @@ package amqp10
 
 import "github.com/warrenmq/warren/broker/wire10"
 
-// A link retains its decoded attach frame, which can be 40 times the encoded size. Each link may use smallAttachBytes for it, and the
-// number of links is limited. Anything beyond that counts toward maxExcessAttachBytes, a limit per connection.
+// A link retains its decoded attach frame, which can be 40 times larger than the encoded frame. Each link has an allowance of
+// smallAttachBytes, and the number of links is limited. Memory above the allowance counts toward the per-connection limit
+// maxExcessAttachBytes.
 const (
 	smallAttachBytes     = 2 << 10
 	maxExcessAttachBytes = 8 << 20
@@ -12,7 +13,7 @@ const (
 	expressionBytes = 32 // memory of a compiled filter expression per byte of its text
 )
 
-// attachBytes estimates the memory that a link needs for the attach that was decoded last.
+// attachBytes estimates the memory needed to retain the most recently decoded attach frame.
 func (c *conn) attachBytes(a *wire10.Attach, frameBytes int) int {
 	bytes := frameBytes + elementBytes*c.decoder.Elements()
 	if a.Source != nil {

@@ -11,21 +11,21 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// When a message must wait for a queue, an alarm or a quota, its link buffers ("holds") it and all later messages, and gets no more credit.
-// The server keeps reading the connection. Credit limits only the message count, so a connection's held bytes have two thresholds: above
-// the first, the server stops renewing session windows, and above the second, it stops reading.
+// A congested queue, an alarm or a quota can block a published message. The link then buffers ("holds") that message and all later
+// messages, and receives no more credit. The server keeps reading from the connection. Credit does not limit bytes, so each connection has
+// two thresholds for held bytes. Above the first threshold, the server stops renewing session windows. Above the second, it stops reading.
 
-// heldOverhead is the approximate memory of a held message beside its payload.
+// heldOverhead is the approximate memory used by a held message, excluding its payload.
 const heldOverhead = 128
 
-// backlog is the state of a connection's held messages. Only the reader uses it.
+// backlog tracks the messages that a connection holds under backpressure. Only the reader goroutine uses it.
 type backlog struct {
 	bytes     int64
 	woken     []*publisher // links that may be able to resume publishing
 	postponed []*postponed
 }
 
-// nodeBacklog counts the bytes that the links of all connections hold. Any goroutine may use it.
+// nodeBacklog counts the bytes of held messages across all connections. It is safe for concurrent use.
 type nodeBacklog struct {
 	bytes atomic.Int64
 	// relief is closed when the byte count drops to the limit. It is nil until a reader waits on it.
@@ -40,7 +40,7 @@ func (b *nodeBacklog) add(bytes int64, limit uint64) {
 	}
 }
 
-// exceeds reports whether the node holds too many bytes. If so, relief is closed when that may have changed.
+// exceeds reports whether the node's held bytes exceed limit. If so, the returned channel is closed when the caller should check again.
 func (b *nodeBacklog) exceeds(limit uint64) (relief <-chan struct{}, exceeded bool) {
 	for uint64(b.bytes.Load()) > limit {
 		if current := b.relief.Load(); current != nil && uint64(b.bytes.Load()) > limit {
@@ -88,7 +88,7 @@ func (l *link) setPaused(paused bool) {
 	l.grantLocked()
 }
 
-// wake is called on any goroutine when the oldest held message should be routed again.
+// wake schedules another attempt to route the oldest held message. Any goroutine may call it.
 func (p *publisher) wake() {
 	c := p.link.s.c
 	c.post(func(context.Context) { c.backlog.woken = append(c.backlog.woken, p) })
@@ -109,8 +109,8 @@ func (p *publisher) resume(ctx context.Context) error {
 	return nil
 }
 
-// resumeLinks resumes the woken links and the frames waiting for them. It must not run while a frame is being handled,
-// because the handler may be blocked in the middle of routing another message.
+// resumeLinks resumes the woken links and handles the frames that were waiting for those links. It must not run inside a frame handler,
+// because the handler may be blocked partway through routing another message.
 func (c *conn) resumeLinks(ctx context.Context) {
 	c.busy = true
 	for again := true; again; again = len(c.backlog.woken) > 0 {
@@ -141,7 +141,7 @@ func (p *publisher) close(context.Context, ending) {
 	}
 }
 
-// addHeld counts held bytes, and stops or resumes the renewal of the session windows.
+// addHeld adjusts the count of held bytes. It pauses or resumes session window renewal as needed.
 func (c *conn) addHeld(bytes int64) {
 	c.backlog.bytes += bytes
 	c.server.held.add(bytes, c.limits.AssemblyTotal)
@@ -155,15 +155,15 @@ func (c *conn) addHeld(bytes int64) {
 	}
 }
 
-// renewWindowLocked renews the session's window when half of it is used. It runs on the reader.
+// renewWindowLocked renews the session's window once half of the window is used. It runs on the reader goroutine.
 func (s *session) renewWindowLocked() {
 	if s.incomingWindow <= incomingWindow/2 && !s.c.congested.Load() && !s.stopped {
 		s.sendSessionFlowLocked()
 	}
 }
 
-// awaitBacklog blocks the reader while this connection's held messages exceed the per-connection byte limit. While the node-wide limit is
-// exceeded, holding any message at all blocks the reader.
+// awaitBacklog blocks the reader goroutine while the connection's held messages exceed the per-connection byte limit. If the node-wide
+// limit is exceeded, a single held message is enough to block the reader.
 func (c *conn) awaitBacklog(ctx context.Context) {
 	for c.resumeLinks(ctx); c.backlog.bytes > 0; {
 		relief, exceeded := c.server.held.exceeds(c.limits.AssemblyTotal)
@@ -173,7 +173,7 @@ func (c *conn) awaitBacklog(ctx context.Context) {
 	}
 }
 
-// awaitWake waits until the reader is woken or relief is closed, without reading. It reports false if ctx has ended.
+// awaitWake blocks the reader goroutine until it is woken or the relief channel is closed. It returns false if ctx is done.
 func (c *conn) awaitWake(ctx context.Context, relief <-chan struct{}) bool {
 	c.client.Flush()
 	select {

@@ -19,7 +19,7 @@ import (
 
 var guestTenant = quota.Tenant{User: true, Name: "guest"}
 
-// fullBuffer is a publish buffer that has no capacity for some queues until their channels are closed.
+// fullBuffer is a fake publish buffer. Each queue in the map is full until its Go channel is closed.
 type fullBuffer map[queue.ID]chan struct{}
 
 func (b fullBuffer) HasCapacity(to []queue.ID, _ *queue.Message) bool {
@@ -43,7 +43,7 @@ func (b fullBuffer) AwaitCapacity(ctx context.Context, to []queue.ID, _ int, _ b
 	}
 }
 
-// fillBuffer declares a queue whose publish buffer is full until free is called.
+// fillBuffer declares a queue with a full publish buffer. The returned function frees the buffer.
 func (r *rig) fillBuffer(name string) (free func()) {
 	if r.coreCfg.Capacity == nil {
 		r.coreCfg.Capacity = make(fullBuffer)

@@ -12,8 +12,8 @@ const capabilitySharedSubscriptions wire10.Symbol = "SHARED-SUBS"
 // offeredCapabilities are announced in the server's open.
 var offeredCapabilities = []wire10.Symbol{"LINK_PAIR_V1_0", "ANONYMOUS-RELAY", "DELAYED_DELIVERY", capabilitySharedSubscriptions}
 
-// completeOpen adds the capabilities to the server's open, after the client was admitted to its virtual host. An
-// error refuses the connection.
+// completeOpen adds capabilities to the server's open frame. It runs after the client is admitted to its virtual host. If it returns an
+// error, the connection is refused.
 func (c *conn) completeOpen(ctx context.Context, reply *wire10.Open) error {
 	reply.OfferedCapabilities = offeredCapabilities
 	sole, err := c.claimContainer(ctx)

@@ -10,24 +10,24 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// A client that has received the response to its end or close expects everything it sent to have taken effect. So the
-// response waits up to CallTimeout for the sessions' publishes and settlements. If they take longer, this node keeps
-// trying to commit them.
+// Once the server responds to an end or close frame, the client expects all its operations to have taken effect. The server therefore
+// delays the response by up to CallTimeout while the sessions' publishes and settlements commit. After the timeout, this node keeps trying
+// to commit them.
 
-// lastFramesTimeout is how long a client has to read the last frames when the server ends the connection.
+// lastFramesTimeout limits the time for a client to read the final frames of a server-initiated close.
 const lastFramesTimeout = 5 * time.Second
 
 // ending says why a link ends.
 type ending struct {
 	scope     scope
 	byClient  bool  // the client sent detach, end or close
-	closed    bool  // the client sent a closing detach
-	lost      bool  // the socket has failed, so nothing waits for a response
+	closed    bool  // the client sent a detach frame with the closed flag
+	lost      bool  // the socket failed, so the client is not waiting for a response
 	blameless bool  // the broker closes the connection, and the client is not at fault
 	err       error // the cause; nil if the client ended the link
 }
 
-// byBroker reports whether the broker ends the link through no fault of the application.
+// byBroker reports whether the broker ended the link and the application is not at fault.
 func (why ending) byBroker() bool {
 	f, failed := errors.AsType[*failure](why.err)
 	return why.blameless || (failed && f.refusal)
@@ -62,16 +62,16 @@ func (s *session) stop(ctx context.Context, why ending) {
 	s.core.Close()
 }
 
-// awaitRelease makes the session's end wait until the requeues of a released subscription are committed.
+// awaitRelease records a released subscription. The session's end frame is delayed until the subscription's requeues are committed.
 func (s *session) awaitRelease(sub core.Subscription) { s.released = append(s.released, sub) }
 
-// awaitEffects waits for the publishes and settlements of a stopped session. Any goroutine may call it.
+// awaitEffects waits for a stopped session's publishes and settlements to commit. Any goroutine may call it.
 func (s *session) awaitEffects(ctx context.Context) {
 	s.c.client.AwaitReleased(ctx, s.released)
 	_ = s.c.client.AwaitClosed(ctx, s.released, s.core) // AwaitClosed logs a timeout, and AMQP 1.0 cannot report one to the client
 }
 
-// end stops the session and sends an end frame. It waits in a separate goroutine, so other sessions are not blocked.
+// end stops the session and sends an end frame. A separate goroutine waits for pending operations, so other sessions are not blocked.
 func (s *session) end(ctx context.Context, why ending, reason *wire10.Error) {
 	c := s.c
 	bounded, cancel := s.boundAfterCommits(ctx, why)
@@ -101,7 +101,7 @@ func (s *session) end(ctx context.Context, why ending, reason *wire10.Error) {
 	}()
 }
 
-// awaitEnd waits until the end frame of the channel's previous session has been queued for writing.
+// awaitEnd waits until the previous session on the channel has queued its end frame for writing.
 func (c *conn) awaitEnd(channel uint16) {
 	if done := c.endings[channel]; done != nil {
 		<-done
@@ -109,8 +109,8 @@ func (c *conn) awaitEnd(channel uint16) {
 	}
 }
 
-// close ends an open connection. A nil err means that the client sent close. The returned channel is closed when the
-// last frame is written.
+// close ends an open connection. A nil err means that the client sent a close frame. The returned channel is closed after the last frame is
+// written.
 func (c *conn) close(ctx context.Context, err error) <-chan struct{} {
 	f, failed := errors.AsType[*failure](err)
 	why := ending{scope: connectionScope, byClient: err == nil, lost: err != nil && !failed, blameless: failed && f.blameless, err: err}
@@ -122,7 +122,7 @@ func (c *conn) close(ctx context.Context, err error) <-chan struct{} {
 	}
 	c.runClosers()
 	c.client.DeleteExclusiveQueues()
-	if why.byClient && ctx.Err() != nil { // the wait was cut short, so the close must not look like a success
+	if why.byClient && ctx.Err() != nil { // the wait was interrupted, so the close frame must not report success
 		f, failed = errors.AsType[*failure](endReason(ctx))
 	}
 	var last wire10.Close
@@ -163,7 +163,7 @@ func (c *conn) stopSessions(ctx context.Context, why ending) {
 	}
 }
 
-// onClose registers a function that the reader calls when the connection has ended, before the client is notified.
+// onClose registers f to run when the connection ends. The reader goroutine calls f before notifying the client.
 func (c *conn) onClose(f func()) { c.closers = append(c.closers, f) }
 
 func (c *conn) runClosers() {
@@ -173,8 +173,7 @@ func (c *conn) runClosers() {
 	c.closers = nil
 }
 
-// linger waits until the last frames are written. Once ctx has ended, it waits only lastFramesTimeout for a client
-// that does not read.
+// linger waits until the last frames are written. After ctx is done, the wait is limited to lastFramesTimeout.
 func (c *conn) linger(ctx context.Context, written <-chan struct{}) {
 	defer context.AfterFunc(ctx, func() {
 		select {

@@ -8,20 +8,22 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// commitQueue runs a session's commits one at a time, without blocking the reader. Only the reader uses it.
+// commitQueue runs a session's commits one at a time in the background. Only the reader goroutine uses it.
 //
-// Declaring a transaction also waits for the running commit, whose failure may detach the coordinator link. Qpid JMS declares right after
-// each commit, and would keep using the new transaction despite that detach. A commit whose messages are held by backpressure does not
-// block other requests, so other transactions can acknowledge messages during an alarm.
+// Declare requests also wait for the running commit, because a failed commit may detach the coordinator link. Qpid JMS declares a new
+// transaction right after each commit, and would keep using it after the detach.
+//
+// If backpressure holds a commit's messages, that commit does not block other requests. Other transactions can therefore acknowledge
+// messages during an alarm.
 type commitQueue struct {
 	waiting []coordinatorRequest // bounded by the coordinators' link credit
 	running *core.BackgroundCommit
 	current coordinatorRequest // the request being committed
 	delayed []*publisher       // links that hold a message until the running commit ends
-	overdue bool               // waiting for the running commit has timed out once, so do not wait for it again
+	overdue bool               // set after a wait for the running commit times out; later waits are skipped
 }
 
-// delays reports whether a message must wait, because it would overtake the running commit.
+// delays reports whether d must wait to avoid overtaking the running commit.
 func (q *commitQueue) delays(p *publisher, d *incoming) bool {
 	if q.running == nil {
 		return false
@@ -33,7 +35,8 @@ func (q *commitQueue) delays(p *publisher, d *incoming) bool {
 	return !transactional
 }
 
-// countHeld is called with 1 when a link begins to hold a delivery, and with -1 when it stops.
+// countHeld adjusts a transaction's count of held deliveries. The change is 1 when a link holds a delivery and -1 when it releases the
+// delivery.
 func (s *session) countHeld(state wire10.DeliveryState, change int) {
 	if tx := s.transactions.of(state); tx != nil {
 		tx.held += change
@@ -71,7 +74,7 @@ func (s *session) serveRequests(ctx context.Context) {
 	}
 }
 
-// pollCommit responds to the running commit if it has ended.
+// pollCommit checks whether the running commit has finished and, if so, sends the response.
 func (s *session) pollCommit(ctx context.Context) {
 	if s.commits.running == nil {
 		return
@@ -85,7 +88,7 @@ func (s *session) pollCommit(ctx context.Context) {
 	}
 }
 
-// endCommit returns the request of the running commit and its result.
+// endCommit returns the running commit's request and result.
 func (s *session) endCommit() (coordinatorRequest, error) {
 	q := &s.commits
 	r, err := q.current, q.current.commit.finishCommit(q.running)
@@ -96,8 +99,8 @@ func (s *session) endCommit() (coordinatorRequest, error) {
 	return r, err
 }
 
-// awaitCommits waits for all requested commits before one of the session's links ends. Otherwise, closing a consumer would
-// requeue messages that those commits acknowledge.
+// awaitCommits waits for all requested commits. It must run before any of the session's links ends. Otherwise closing a consumer would
+// requeue the messages acknowledged in those commits.
 func (s *session) awaitCommits(ctx context.Context) {
 	q := &s.commits
 	for s.pollCommit(ctx); q.running != nil && !q.overdue; s.pollCommit(ctx) {
@@ -109,8 +112,8 @@ func (s *session) awaitCommits(ctx context.Context) {
 	}
 }
 
-// boundAfterCommits calls awaitCommits, and then returns the context for ending links. The wait has its own time
-// limit, so that a slow commit leaves time to release consumers and delete temporary queues.
+// boundAfterCommits calls awaitCommits and then returns a context from conn.bound. The two steps have separate timeouts, so a slow commit
+// still leaves time to release consumers and delete temporary queues.
 func (s *session) boundAfterCommits(ctx context.Context, why ending) (context.Context, context.CancelFunc) {
 	if s.commits.running != nil {
 		waiting, cancel := s.c.bound(ctx, why)
@@ -120,7 +123,7 @@ func (s *session) boundAfterCommits(ctx context.Context, why ending) (context.Co
 	return s.c.bound(ctx, why)
 }
 
-// dropRequests forgets the requests of a coordinator that has ended. Its running commit continues without a response.
+// dropRequests discards the requests of a detached coordinator. A running commit continues, but no response is sent.
 func (s *session) dropRequests(co coordinator) {
 	q := &s.commits
 	q.waiting = slices.DeleteFunc(q.waiting, func(r coordinatorRequest) bool { return r.coordinator == co })

@@ -19,7 +19,7 @@ import (
 // committer commits to an in-memory broker.
 type committer struct {
 	b       *coretest.Broker
-	results chan error // if set, each commit waits for its result
+	results chan error // if set, each commit receives its result from this channel
 }
 
 func (c committer) Commit(ctx context.Context, messages []queue.Routed, settlements []core.Settlement) error {
@@ -52,8 +52,8 @@ func control(j *amqp10test.JMS, request interface{ Append([]byte) []byte }) uint
 	return j.Publish(0, request.Append(wire10.AppendDescriptor(nil, wire10.CodeValue)))
 }
 
-// jmsDuringAlarm returns a client with a coordinator on link 0, a producer for the blocked queue "slow" on link 1,
-// and a consumer of the queue "q" on link 2.
+// jmsDuringAlarm returns a client with three links. Link 0 is a coordinator, link 1 publishes to the blocked queue "slow", and link 2
+// consumes from the queue "q".
 func (r *rig) jmsDuringAlarm(t *testing.T) (j *amqp10test.JMS, clear func()) {
 	r.declare("slow")
 	alarm := &queueAlarm{r.Queue("/", "slow").ID, make(chan struct{})}
@@ -133,8 +133,8 @@ func TestCommitFailsIfItsHeldMessageIsDropped(t *testing.T) {
 	})
 }
 
-// startCommit commits a transaction that consumes "a" from the queue "q" on link 2, and publishes "result" to the
-// queue "out" on link 1. It does not wait for the outcome.
+// startCommit commits a transaction without waiting for the outcome. The transaction consumes "a" from the queue "q" on link 2 and
+// publishes "result" to the queue "out" on link 1.
 func (r *rig) startCommit(t *testing.T) (j *amqp10test.JMS, commit uint32) {
 	r.fillQueue("a")
 	j = r.jms("a")
@@ -243,7 +243,7 @@ func TestCommitOutlivesItsConnection(t *testing.T) {
 	})
 }
 
-// Waiting for a slow commit times out, and must still leave enough time to end the link.
+// After the wait for a slow commit times out, there must still be enough time to end the link.
 func TestSlowCommitDoesNotPreventTemporaryQueueDeletion(t *testing.T) {
 	for _, ending := range []wire10.Performative{&wire10.Detach{Handle: 3, Closed: true}, &wire10.End{}} {
 		run(t, func(t *testing.T, r *rig) {
@@ -288,7 +288,7 @@ func TestCloseFlushesMessagesWaitingForASlowCommit(t *testing.T) {
 	}
 }
 
-// Qpid JMS does not wait for the outcomes of a transaction's messages, so only the commit can report the loss.
+// Qpid JMS does not wait for the outcomes of transactional publishes, so only the commit can report a lost message.
 func TestCommitFailsIfItsTargetQueueWasDeleted(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		j := r.jms("a")

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// Config holds the settings of the protocol. Zero values are replaced by the defaults in the comments.
+// Config holds the protocol settings. A zero field selects the default given in its comment.
 type Config struct {
 	// Properties sent in the server's open frame. Clients enable features based on Product and Version.
 	Product     string // default "RabbitMQ"
@@ -21,7 +21,7 @@ type Config struct {
 
 	DefaultVHost    string        // used if the hostname lacks the prefix "vhost:"; default "/"
 	FrameMax        uint32        // default 131072
-	InitialFrameMax uint32        // limit before open; default 8192
+	InitialFrameMax uint32        // maximum frame size before the open frame; default 8192
 	Heartbeat       time.Duration // twice the announced idle timeout; default 60 s; negative: none
 	MaxSessions     int           // per connection; default 64
 	MaxLinks        int           // per session; default 256
@@ -29,8 +29,8 @@ type Config struct {
 	ForbidAddressV1 bool
 	MaxQueues       uint64 // cluster-wide, as in topology.Limits; 0: no limit
 
-	// ClaimContainer reserves a container ID in the cluster until release is called. If it is nil,
-	// sole-connection-for-container is not offered.
+	// ClaimContainer reserves a container ID cluster-wide until release is called. If ClaimContainer is nil, the server does not offer the
+	// sole-connection-for-container capability.
 	ClaimContainer func(ctx context.Context, vhost, id string) (release func(), ok bool)
 }
 

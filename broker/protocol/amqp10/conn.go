@@ -31,7 +31,7 @@ type conn struct {
 	decoder  wire10.Decoder
 	incoming incoming                 // the delivery that is being handled
 	scratch  *publishScratch          // nil until the first publish
-	endings  map[uint16]chan struct{} // by channel; closed once the session's end is queued
+	endings  map[uint16]chan struct{} // by AMQP channel; each value is closed once the session's end frame is queued
 	backlog  backlog
 	busy     bool // a frame or a held message is being handled
 	closers  []func()
@@ -42,13 +42,13 @@ type conn struct {
 	// Used by any goroutine.
 	writer      socket.Writer[output]
 	encoder     encoder
-	congested   atomic.Bool   // too many bytes are held, so session windows are not renewed
-	interrupted chan struct{} // signaled by Interrupt, for a reader that waits for its backlog
+	congested   atomic.Bool   // set while too many bytes are held; stops the renewal of session windows
+	interrupted chan struct{} // lets Interrupt wake the reader goroutine while the backlog blocks it
 
 	mu       sync.Mutex
 	sessions map[uint16]*session // changed only by the reader
 
-	postMu sync.Mutex // may be taken under any other lock
+	postMu sync.Mutex // may be acquired while holding any other lock
 	posted []func(context.Context)
 }
 
@@ -80,8 +80,8 @@ func (c *conn) serve(ctx context.Context) {
 	}
 }
 
-// run returns once the client is removed from the broker. If the connection was open, the returned channel is closed
-// after its last frames are written.
+// run serves the connection until the client is removed from the broker. If the connection was opened, the returned channel is closed after
+// the last frames are written.
 func (c *conn) run(ctx context.Context) (written <-chan struct{}) {
 	defer c.client.Close()
 	defer c.runClosers()
@@ -192,7 +192,7 @@ func (c *conn) handle(ctx context.Context, f wire10.Frame) (closed bool, err err
 // abort closes the connection with an error. Any goroutine may call it. Only the first call has an effect.
 func (c *conn) abort(err error) { c.cancel(atLeast(connectionScope, err)) }
 
-// post makes the reader call f soon, unless the connection ends first. Any goroutine may call it.
+// post schedules f on the reader goroutine. If the connection ends first, f does not run. Any goroutine may call post.
 func (c *conn) post(f func(context.Context)) {
 	c.postMu.Lock()
 	c.posted = append(c.posted, f)
@@ -200,7 +200,7 @@ func (c *conn) post(f func(context.Context)) {
 	c.client.Wake()
 }
 
-// Attend runs the posted functions, and checks the links after permissions have changed.
+// Attend runs the functions scheduled by post. If permissions have changed, it also reauthorizes the links.
 func (c *conn) Attend(ctx context.Context, permissionsChanged bool) {
 	c.postMu.Lock()
 	posted := c.posted
@@ -231,7 +231,7 @@ func (c *conn) recheckLinks(ctx context.Context) {
 	}
 }
 
-// Blocked does nothing: AMQP 1.0 clients notice an alarm by the lack of link credit.
+// Blocked does nothing. In AMQP 1.0, the server signals an alarm by withholding link credit.
 func (c *conn) Blocked(string) {}
 
 // Flush does nothing, because package core batches the settlements.

@@ -14,16 +14,17 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// consumer is a link on which the client receives a queue's messages. It implements sender and core.Sink.
+// consumer is a link that delivers a queue's messages to the client. It implements sender and core.Sink.
 //
-// The queue keeps a message until the link settles it, even if the link sends it pre-settled. A message that is
-// never sent therefore goes back to the queue unchanged. Only direct replies are consumed without acknowledgements.
+// The queue keeps every message until the link settles it, even for pre-settled deliveries. Unsent messages can therefore return to the
+// queue unchanged. Only direct replies are consumed without acknowledgements.
 type consumer struct {
 	l    *link
 	core *core.Consumer
 	plan sourcePlan
 	jms  bool // the link belongs to a JMS client
-	// replies is set only for a direct reply-to link, which needs its own core session because each has just one reply address.
+	// replies is set only for a direct reply-to link. The link needs its own core session, because a core session has only one reply
+	// address.
 	replies *core.Session
 
 	progress progress
@@ -36,7 +37,7 @@ type consumer struct {
 	closed  bool
 }
 
-// openConsumer subscribes to the queue that a link's source resolves to.
+// openConsumer resolves the link's source to a queue and subscribes to that queue.
 func openConsumer(ctx context.Context, l *link) (sender, error) {
 	presettled := l.attach.SenderSettleMode == wire10.SenderSettled
 	k := &consumer{l: l, jms: isJMSAttach(l.attach), plan: sourcePlan{link: l, answer: l.reply.Source, options: core.ConsumeOptions{
@@ -115,15 +116,15 @@ func (k *consumer) sendLocked(d *core.Delivery) {
 	k.l.sendLocked(outgoing{delivery: *d, tag: d.Tag, settled: k.core.Presettled})
 }
 
-// maxSentBatch is how many pre-settled deliveries are acknowledged together while more are waiting to be sent.
+// maxSentBatch is the batch size for acknowledging pre-settled deliveries while more deliveries are waiting to be sent.
 const maxSentBatch = 256
 
-// encode runs right before the write, so it can clear first-acquirer if the leader's lease expired while the message waited.
+// encode runs immediately before the write. This lets it clear the first-acquirer flag if the leader's lease has expired in the meantime.
 func (k *consumer) encode(dst []byte, o *outgoing, now time.Time) (head []byte, rest [3][]byte, err error) {
 	d := &o.delivery
 	redelivered, failed := d.MayBeDuplicate(now), d.Failed
-	// Report a delivery count of at least 1 to Qpid JMS, which derives JMSRedelivered only from that count. After a failover, do the same
-	// for any client whose default outcome treats a lost delivery as failed.
+	// Qpid JMS derives JMSRedelivered only from the delivery count, so report a count of at least 1. After a failover, do the same for any
+	// link whose default outcome counts as a failed delivery.
 	if redelivered && !k.core.Browse && (k.jms || (d.Returned == 0 && k.answerFor(nil) == leader.Fail)) {
 		failed = max(failed, 1)
 	}
@@ -132,7 +133,7 @@ func (k *consumer) encode(dst []byte, o *outgoing, now time.Time) (head []byte, 
 		about.Requeued = d.Returned
 	}
 	head, rest[0], rest[1] = format10.AppendDelivery(dst, &d.Message, about)
-	// The size is checked here, so that a message that is too large does not count as sent.
+	// Check the size here, so that an oversized message does not count as sent.
 	size := len(head) - len(dst) + len(rest[0]) + len(rest[1])
 	if limit := k.l.attach.MaxMessageSize; limit > 0 && uint64(size) > limit && k.failure == nil {
 		k.failure = asRefusal(sessionErrorf(wire10.MessageSizeExceeded, "message size (%d bytes) > maximum message size (%d bytes)", size, limit))
@@ -159,7 +160,7 @@ func (k *consumer) flushSentLocked() {
 	k.queued, k.sent = k.queued[:copy(k.queued, k.queued[k.sent:])], 0
 }
 
-// Cancelled ends the link, or the session if a permission was revoked.
+// Cancelled ends the link. If a permission was revoked, it ends the whole session.
 func (k *consumer) Cancelled(_ *core.Consumer, reason error) {
 	if q := k.core.Queue; errors.Is(reason, leader.ErrNoQueue) || errors.Is(reason, leader.ErrDying) {
 		reason = queueDeleted(q.VHost, q.Name)
@@ -167,7 +168,7 @@ func (k *consumer) Cancelled(_ *core.Consumer, reason error) {
 	k.l.failLater(reason)
 }
 
-// close requeues the link's unsettled messages. Those that the client has not received do not count as redelivered.
+// close requeues the link's unsettled messages. Messages that never reached the client are not marked as redelivered.
 func (k *consumer) close(ctx context.Context, why ending) {
 	s, client := k.l.s, k.l.s.c.client
 	client.Flush()

@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// manualQueue lets a test deliver to its consumer, and counts the acknowledged messages.
+// manualQueue is a fake queue whose deliveries are made by the test. It counts acknowledged messages.
 type manualQueue struct {
 	core.Queues
 	core.Subscription

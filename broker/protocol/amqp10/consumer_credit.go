@@ -12,20 +12,20 @@ import (
 
 // creditState keeps the consumer's credit on the queue leader equal to the link's credit.
 //
-// When the client lowers its credit, deliveries may be in flight from the leader or waiting for the session window. The link holds them,
-// and sends them first if it gets credit again. It also requests the leader's ready count, as a barrier: the response arrives after the
-// last in-flight delivery, so the link can then requeue all held deliveries in order.
+// When the client lowers its credit, some deliveries may already be in flight or waiting for the session window. The link holds these
+// deliveries and sends them first if it receives more credit. It also requests the leader's ready count as a barrier. The response arrives
+// after the last in-flight delivery, so the link can then requeue all held deliveries in order.
 type creditState struct {
-	granted int             // credit given to the leader, less the deliveries that have arrived
+	granted int             // credit granted to the leader, minus the deliveries received
 	held    []core.Delivery // deliveries waiting for link credit; empty while the link has credit
 
-	drainWanted bool // the client's last flow asked for a drain that has not begun
+	drainWanted bool // the client's last flow frame requested a drain, which has not started yet
 	draining    bool // the leader has not responded to a drain yet
-	superseded  bool // a flow arrived during the drain
+	superseded  bool // a newer flow frame arrived during the drain
 	echoWanted  bool
 	counting    bool // the leader has not responded with its ready count yet
 	recount     bool // credit was lowered after the count was requested
-	flowed      bool // the client has sent a flow
+	flowed      bool // the client has sent at least one flow frame
 }
 
 func (k *consumer) flow(_ context.Context, f *wire10.Flow) error {
@@ -57,8 +57,8 @@ func (k *consumer) flow(_ context.Context, f *wire10.Flow) error {
 	return nil
 }
 
-// setCreditLocked applies the credit from a flow frame. Deliveries that the client had not seen when it sent the frame count against that
-// credit. Delivery counts wrap around at 32 bits.
+// setCreditLocked applies the credit from a flow frame. Deliveries not yet included in clientCount are deducted from the credit. Delivery
+// counts wrap around at 32 bits.
 func (k *consumer) setCreditLocked(clientCount, credit uint32) {
 	l := k.l
 	unseen := uint32(max(int32(l.deliveryCount-clientCount), 0))
@@ -78,8 +78,8 @@ func (k *consumer) setCreditLocked(clientCount, credit uint32) {
 	k.held = append(k.held, later...)
 }
 
-// recall removes up to n of a link's newest deliveries that are waiting for the session window, and returns them in order.
-// Deliveries already counted in a queued flow frame are not removed.
+// recall removes the link's newest deliveries from the send queue, up to n, and returns them in order. It does not remove deliveries
+// already counted in a queued flow frame.
 func (q *sendQueue) recall(l *link, n int) (recalled []core.Delivery) {
 	if q.empty() {
 		return nil
@@ -125,10 +125,10 @@ func (k *consumer) advanceLocked() {
 	}
 }
 
-// maxGranted limits the credit that is passed on at a time, so that it fits an int on every platform.
+// maxGranted limits the credit granted to the leader at one time, so that the value fits in an int on every platform.
 const maxGranted = 1 << 30
 
-// grantLocked adjusts the credit granted to the leader. It adds none during a drain, because the drain would revoke the new credit.
+// grantLocked adjusts the credit granted to the leader. It does not add credit during a drain, because the drain would revoke it.
 func (k *consumer) grantLocked() {
 	if change := int(min(k.l.credit, maxGranted)) - k.granted; change < 0 || (change > 0 && !k.draining) {
 		k.granted += change
@@ -147,9 +147,9 @@ func (k *consumer) drained(unused int, ready uint64) {
 		k.returnHeldLocked()
 	}
 	switch {
-	case k.superseded: // a newer flow frame has replaced the drain request, so do not respond to it
+	case k.superseded: // a newer flow frame replaced the drain request, so send no drain response
 		k.superseded = false
-	case unused == 0 && k.l.credit > 0: // skipped deliveries used up the leader's credit but not the link's, so drain again
+	case unused == 0 && k.l.credit > 0: // the leader spent its credit on skipped deliveries, but link credit remains, so drain again
 		k.drainWanted = true
 	default:
 		k.respondLocked(ready, true)
@@ -157,7 +157,7 @@ func (k *consumer) drained(unused int, ready uint64) {
 	k.advanceLocked()
 }
 
-// counted receives the leader's ready count, after all deliveries that the leader sent before it.
+// counted receives the leader's ready count. By then, all earlier deliveries from the leader have arrived.
 func (k *consumer) counted(ready uint64) {
 	k.l.s.mu.Lock()
 	defer k.l.s.mu.Unlock()
@@ -174,7 +174,7 @@ func (k *consumer) counted(ready uint64) {
 	k.advanceLocked()
 }
 
-// respondLocked sends the link's state after its queued transfers. A drain uses up the remaining credit.
+// respondLocked queues a flow frame behind the link's pending transfers. If drain is set, it first consumes the remaining credit.
 func (k *consumer) respondLocked(available uint64, drain bool) {
 	l := k.l
 	if drain {
@@ -184,8 +184,8 @@ func (k *consumer) respondLocked(available uint64, drain bool) {
 	l.sendFlowLocked(linkFlow{deliveryCount: l.deliveryCount, credit: l.credit, available: wire10.Some(uint32(min(available, 1<<32-1))), drain: drain})
 }
 
-// readsOnly reports whether the link reads a stream or browses a queue. Such a link never requeues the messages that it holds for lack of
-// credit: it would not receive them again, and holding them blocks no other consumer.
+// readsOnly reports whether the link reads a stream or browses a queue. When such a link runs out of credit, it keeps its held messages
+// instead of requeuing them. It would not receive requeued messages again, and keeping them does not block other consumers.
 func (k *consumer) readsOnly() bool { return k.core.Browse || k.core.Type == stats.Stream }
 
 // Direct reply-to normally has no buffer. However, clients grant their initial credit asynchronously, so a fast reply can
@@ -195,7 +195,7 @@ const (
 	maxEarlyReplyBytes = 16 << 10
 )
 
-// flushEarlyRepliesLocked sends the replies that came before the first flow, and drops those beyond its credit.
+// flushEarlyRepliesLocked sends the replies buffered before the first flow frame. It drops any replies that exceed the link's credit.
 func (k *consumer) flushEarlyRepliesLocked() {
 	for i := range k.held {
 		if k.l.credit > 0 {
@@ -221,7 +221,7 @@ func (k *consumer) holdLocked(d *core.Delivery) {
 	}
 	k.held = append(k.held, *d)
 	if k.readsOnly() {
-		k.core.SettleNow(leader.Unseen, d.Tag) // settle it in the core, so that holding it cannot trigger the consumer timeout
+		k.core.SettleNow(leader.Unseen, d.Tag) // settle the delivery in the core, so that it cannot trigger the consumer timeout while held
 	}
 }
 
@@ -238,7 +238,7 @@ func (k *consumer) returnHeldLocked() {
 	k.held = nil
 }
 
-// activeChanged tells the client that it has become, or is no longer, the queue's single active consumer.
+// activeChanged notifies the client when the link gains or loses the role of single active consumer.
 func (k *consumer) activeChanged(active bool) {
 	k.l.s.mu.Lock()
 	defer k.l.s.mu.Unlock()

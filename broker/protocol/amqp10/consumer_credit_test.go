@@ -2,7 +2,7 @@ package amqp10_test
 
 import "testing"
 
-// Deliveries beyond the lowered credit must be requeued. If the link held them, they would use up its byte credit and stall the drain.
+// Deliveries that exceed the lowered credit must be requeued. Holding them would exhaust the link's byte credit and stall the drain.
 func TestCreditLoweredDuringADrainReturnsTheMessages(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.coreCfg.DeliveryWindow = 1

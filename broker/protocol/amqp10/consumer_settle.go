@@ -47,19 +47,19 @@ func (k *consumer) answerFor(state wire10.DeliveryState) leader.Answer {
 	return leader.Requeue
 }
 
-// answerAtEnd returns how unsettled messages are requeued when the link ends. They are requeued even if the default
-// outcome would remove them, because nothing shows that the client has received them.
+// answerAtEnd returns the outcome used to requeue unsettled messages when the link ends. The client may never have received these messages,
+// so they are requeued even if the default outcome would remove them.
 func (k *consumer) answerAtEnd(why ending) leader.Answer {
 	switch {
 	case why.byBroker(), k.l.s.c.client.IsMover():
-	case why.byClient && k.jms: // a JMS client settles every message the application saw; the rest were only prefetched
+	case why.byClient && k.jms: // a JMS client settles all messages seen by the application, so the rest were only prefetched
 	case why.scope != linkScope && !why.byClient, k.answerFor(nil) == leader.Fail:
 		return leader.Fail // count a failed delivery, since a message may have crashed the client
 	}
 	return leader.Interrupt
 }
 
-// applyOutcome settles deliveries. On error, the unsettled deliveries are requeued when the link ends.
+// applyOutcome settles deliveries. If it fails, some may remain unsettled until the link ends and requeues them.
 func (k *consumer) applyOutcome(tags []uint64, state wire10.DeliveryState) (err error) {
 	var annotations queue.Annotations
 	var notBefore int64
@@ -84,10 +84,10 @@ func (k *consumer) applyOutcome(tags []uint64, state wire10.DeliveryState) (err 
 	return nil
 }
 
-// releasesPrefetch reports whether messages released now were only prefetched, and never reached the application. Qpid JMS takes away a
-// link's credit before it releases those. A release while the link has credit means that a MessageListener threw.
+// releasesPrefetch reports whether the client is releasing prefetched messages that never reached the application. Qpid JMS revokes the
+// link's credit before such a release. If the link still has credit, the release means that a MessageListener threw an exception.
 //
-// The result is false below cluster level 4, where a classic queue would count leader.Interrupt as a failed delivery.
+// The result is always false below cluster level 4, because a classic queue would count leader.Interrupt as a failed delivery.
 func (k *consumer) releasesPrefetch() (yes bool) {
 	s := k.l.s
 	s.mu.Lock()
@@ -99,11 +99,11 @@ func (k *consumer) releasesPrefetch() (yes bool) {
 	return yes
 }
 
-// redeliveryTimeKey is the annotation of a modified outcome that delays the next delivery.
+// redeliveryTimeKey is the annotation that delays redelivery. A client sets it in a "modified" outcome.
 const redeliveryTimeKey = "x-opt-delivery-time"
 
-// modifiedAnnotations validates and encodes the annotations of a modified outcome. notBefore is in Unix
-// milliseconds, or 0 if the message is redelivered at once.
+// modifiedAnnotations validates and encodes the annotations of a "modified" outcome. The notBefore result is the earliest redelivery time
+// in Unix milliseconds, or 0 for immediate redelivery.
 func modifiedAnnotations(m wire10.Map) (annotations queue.Annotations, notBefore int64, err error) {
 	var encoded []byte
 	for _, entry := range m {

@@ -21,7 +21,7 @@ import (
 
 func sourceAt(address string) *wire10.Source { return &wire10.Source{Address: wire10.Some(address)} }
 
-// fillQueue declares the quorum queue q, and adds messages whose bodies are separated by spaces.
+// fillQueue declares the quorum queue "q" and adds one message for each word in bodies.
 func (r *rig) fillQueue(bodies string) {
 	must(r.Apply(r.t.Context(), topology.DeclareQueue{Queue: topology.Queue{
 		VHost: "/", Name: "q", Durable: true, Arguments: topology.Arguments{"x-queue-type": "quorum"},
@@ -31,7 +31,7 @@ func (r *rig) fillQueue(bodies string) {
 	}
 }
 
-// attachConsumer attaches handle 0 to queue q on a new connection, and returns the server's attach.
+// attachConsumer opens a connection and attaches handle 0 to the queue "q". It returns the client and the server's attach frame.
 func (r *rig) attachConsumer(changes ...func(*wire10.Attach)) (*amqp10test.Client, *wire10.Attach) {
 	r.t.Helper()
 	c := r.connect()
@@ -45,7 +45,7 @@ func (r *rig) attachConsumer(changes ...func(*wire10.Attach)) (*amqp10test.Clien
 
 func presettledLink(a *wire10.Attach) { a.SenderSettleMode = wire10.SenderSettled }
 
-// expectQueue checks the ready and the unacknowledged messages of queue q.
+// expectQueue checks the ready and unacknowledged message counts of the queue "q".
 func (r *rig) expectQueue(ready uint64, unacked int) {
 	r.t.Helper()
 	if gotReady, gotUnacked := r.ready("q"), r.Held("/", "q"); gotReady != ready || gotUnacked != unacked {
@@ -82,7 +82,7 @@ func (q *spyQueues) Subscribe(ctx context.Context, id queue.ID, c leader.Consume
 	return q.Queues.Subscribe(ctx, id, c, q)
 }
 
-// pause stops deliveries, and all events behind them, until resume is called.
+// pause holds back deliveries and all subsequent events until resume is called.
 func (q *spyQueues) pause() (resume func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -116,7 +116,7 @@ func TestConsumerCreditCountsAgainstTheDeliveryCount(t *testing.T) {
 			t.Errorf("transfer %+v with header %+v", d.Transfer, d.Header)
 		}
 		c.Settle(0, 1, wire10.Accepted{}) // settling does not restore link credit
-		c.Credit(0, 0, 2)                 // a stale delivery count, as if this flow was sent before the transfers arrived
+		c.Credit(0, 0, 2)                 // use a stale delivery count, as if the transfers had not arrived yet
 		c.ExpectNothing()
 		c.Credit(0, 1, 2)
 		c.ExpectBodies("c")
@@ -420,7 +420,7 @@ func TestConsumerTimeoutReleasesDeliveriesAndKeepsTheLink(t *testing.T) {
 			r.expectQueue(2, 0)
 			c.Credit(0, first+2, 1)
 			c.ExpectBodies("a")
-			c.Settle(first+2, first+2, wire10.Released{}) // in time, which resets the count of consecutive timeouts
+			c.Settle(first+2, first+2, wire10.Released{}) // settling in time resets the count of consecutive timeouts
 			r.expectQueue(2, 0)
 		}
 		f := c.LinkFlow(0, 6, 2)

@@ -8,12 +8,12 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// timedOut is called when a delivery reaches the consumer timeout. It either releases the client's unsettled deliveries, or returns false
-// to detach the link, which makes the client drop its prefetched messages.
+// timedOut handles a consumer timeout. It releases the client's unsettled deliveries if possible. Otherwise it returns false to detach the
+// link, and the client then drops its prefetched messages.
 //
-// Releasing is not always enough. Qpid JMS would still process the released messages, even outside its transaction. With message groups, an
-// in-flight message would overtake the released ones. A delivery that is still unsent or in an open transaction cannot be released at all.
-// In these cases, the link is detached.
+// The link must be detached in three cases. Qpid JMS would still process released messages, even outside its transaction. With message
+// groups, an in-flight message would overtake the released messages. Finally, a delivery cannot be released while it is unsent or in an
+// open transaction.
 func (k *consumer) timedOut() bool {
 	if k.jms || k.core.HasGroups() {
 		return false
@@ -27,8 +27,8 @@ func (k *consumer) timedOut() bool {
 	return len(tags) > 0
 }
 
-// progress distinguishes a stuck consumer from a slow one that has prefetched too much. Releasing deliveries does not help a slow consumer:
-// it may keep processing its prefetched copies, so the redeliveries would time out as well, in an endless loop.
+// progress distinguishes a stuck consumer from a slow consumer with too large a prefetch. Releasing deliveries does not help a slow
+// consumer, because it may keep processing its prefetched copies. The redeliveries would then time out too, in an endless loop.
 type progress struct {
 	mu        sync.Mutex
 	settledAt time.Time
@@ -41,8 +41,8 @@ func (p *progress) settled() {
 	p.settledAt, p.released = time.Now(), false
 }
 
-// beginRelease records a consumer timeout and reports whether the deliveries may be released. They may if the client has settled nothing
-// for a full timeout period, but only once until the client settles again.
+// beginRelease records a consumer timeout and reports whether the deliveries may be released. A release is allowed if the client has
+// settled nothing for a full timeout period. After one release, the client must settle a delivery before the next release is allowed.
 func (p *progress) beginRelease(timeout time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

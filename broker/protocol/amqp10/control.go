@@ -6,15 +6,14 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// maxKeptControlBytes is the capacity of the frame buffer that a session keeps between writes.
+// maxKeptControlBytes is the maximum capacity of a frame buffer kept for reuse between writes.
 const maxKeptControlBytes = 4 << 10
 
-// controlFrames is a session's output that does not wait for the client's window. It is written before the transfers
-// that are still queued.
+// controlFrames holds the frames that are exempt from the client's session window. They are written ahead of any queued transfers.
 type controlFrames struct {
 	encoded []byte
 	counted int // encoded bytes already counted as pending by the writer
-	// Delivery IDs whose dispositions are written after the encoded frames. They are batched into ranges.
+	// Ranges of delivery IDs that need a disposition. The dispositions are written after the already encoded frames.
 	accepted, released []queue.Range
 }
 
@@ -32,8 +31,8 @@ func (s *session) sendFrameLocked(p wire10.Performative) {
 	}
 }
 
-// scheduleLocked schedules the session for writing. It also counts new control frames as pending output, so that the server
-// stops reading from a client that leaves too many of them unread.
+// scheduleLocked schedules the session for writing. It also counts new control frames as pending output. If a client has too much pending
+// output, the server stops reading from that client.
 func (s *session) scheduleLocked() {
 	added := len(s.control.encoded) - s.control.counted
 	if added > 0 || !s.scheduled {
@@ -92,8 +91,8 @@ func (s *session) encodeDispositionLocked(role wire10.Role, first, last uint32, 
 	s.control.encoded = wire10.EndFrame(d.Append(b), mark)
 }
 
-// appendFlowLocked completes a flow with the session's state and appends its frame. It renews the window, unless
-// the connection is congested.
+// appendFlowLocked fills in the session fields of f and appends the encoded frame to dst. It renews the session window unless the
+// connection is congested.
 func (s *session) appendFlowLocked(dst []byte, f *wire10.Flow) []byte {
 	if !s.c.congested.Load() {
 		s.incomingWindow = incomingWindow

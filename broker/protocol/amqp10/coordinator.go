@@ -76,22 +76,22 @@ func (co coordinator) receive(ctx context.Context, d *incoming) error {
 type coordinatorRequest struct {
 	coordinator
 	deliveryID uint32
-	commit     *transaction // nil unless it is a commit
+	commit     *transaction // transaction to commit; nil for other requests
 }
 
-// respond sends the outcome, or reports err. A *wire10.Error means that the request certainly had no effect other than
-// a rollback. Any other error detaches the link.
+// respond sends the outcome or reports err. A *wire10.Error guarantees that the request had no effect, except possibly a rollback. Any
+// other error detaches the link.
 func (r coordinatorRequest) respond(ctx context.Context, outcome wire10.DeliveryState, err error) {
 	if refusal, ok := errors.AsType[*wire10.Error](err); ok && r.mayReject() {
 		outcome = wire10.Rejected{Error: r.l.s.c.fit(refusal)}
 	} else if err != nil {
-		r.l.fail(context.WithoutCancel(ctx), asRefusal(err)) // ctx may carry the deadline of another link's detach, which must not apply here
+		r.l.fail(context.WithoutCancel(ctx), asRefusal(err)) // ignore ctx's deadline, which may belong to the detach of another link
 		return
 	}
 	r.l.finish(r.deliveryID, false, outcome)
 }
 
-// mayReject reports whether the client understands the rejected outcome. If not, an error detaches the link.
+// mayReject reports whether the client supports the "rejected" outcome. If it does not, errors are reported by detaching the link.
 func (co coordinator) mayReject() bool {
 	source := co.l.attach.Source
 	return source == nil || len(source.Outcomes) == 0 || slices.Contains(source.Outcomes, wire10.OutcomeRejected)
@@ -110,7 +110,7 @@ func (co coordinator) declare() (wire10.DeliveryState, error) {
 	return wire10.Declared{TxnID: []byte(tx.id)}, nil
 }
 
-// discharge rolls a transaction back, or returns it for the commit.
+// discharge handles a discharge request. It performs a rollback itself. For a commit, it returns the transaction to the caller.
 func (co coordinator) discharge(request *wire10.Discharge) (*transaction, error) {
 	tx, err := co.l.s.transactions.find(request.TxnID)
 	switch {

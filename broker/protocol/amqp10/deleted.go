@@ -9,10 +9,10 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// As in RabbitMQ, a link that has published to its target queue is detached as soon as the queue is deleted. Before its first
-// message, the link refers to the queue only by name.
+// As in RabbitMQ, deleting a queue immediately detaches the links that have published to it as their target. Until a link publishes its
+// first message, it refers to the queue only by name.
 
-// queueWatchers are the links that have published to each queue. Any goroutine may use it.
+// queueWatchers maps each queue to the links that have published to it. It is safe for concurrent use.
 type queueWatchers struct {
 	mu      sync.Mutex
 	byQueue map[queue.ID]map[*publisher]struct{}
@@ -71,7 +71,7 @@ func (p *publisher) unwatchQueue() {
 	}
 }
 
-// currentQueue returns the ID of the queue that has the target's name, or 0.
+// currentQueue looks up the target queue by name and returns its ID, or 0 if it does not exist.
 func (p *publisher) currentQueue() (id queue.ID) {
 	c := p.link.s.c
 	c.limits.Definitions.View(func(t *topology.Topology) {
@@ -82,7 +82,7 @@ func (p *publisher) currentQueue() (id queue.ID) {
 	return id
 }
 
-// checkQueue detaches the link if the queue that it has published to is gone.
+// checkQueue detaches the link if its target queue was deleted after the link published to it.
 func (p *publisher) checkQueue(ctx context.Context) {
 	if id := p.currentQueue(); id == 0 || id != p.queueID {
 		p.link.fail(ctx, queueDeleted(p.link.s.c.client.Info.VHost, p.to.queue))

@@ -47,8 +47,8 @@ func (s *session) describe() (core.SessionInfo, bool) {
 
 var settleModeNames = map[wire10.SenderSettleMode]string{wire10.SenderUnsettled: "unsettled", wire10.SenderSettled: "settled", wire10.SenderMixed: "mixed"}
 
-// info describes a link using the server's attach frame. An endpoint can add details by implementing
-// describe(*core.LinkInfo), which is called on any goroutine and without session.mu.
+// info describes a link based on the server's attach frame. An endpoint can add details by implementing describe(*core.LinkInfo). That
+// method may be called from any goroutine, without session.mu held.
 func (l *link) info() (i core.LinkInfo, attached bool) {
 	l.s.mu.Lock()
 	i = core.LinkInfo{Handle: l.handle, Name: l.name, DeliveryCount: l.deliveryCount, Credit: l.credit, Unconfirmed: l.unfinished}

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// maxKeptSettlements is the capacity of the scratch slices that a session keeps.
+// maxKeptSettlements is the maximum capacity of a scratch slice kept for reuse.
 const maxKeptSettlements = 1024
 
 // settleScratch holds the deliveries of one disposition.
@@ -18,8 +18,8 @@ type settleScratch struct {
 	ids   []uint64
 }
 
-// disposition passes the client's outcome to the links of the deliveries. Unknown delivery IDs are ignored, because
-// their link may have just been detached.
+// disposition passes the client's outcome to each delivery's link. It ignores unknown delivery IDs, which may belong to a recently detached
+// link.
 func (s *session) disposition(ctx context.Context, d *wire10.Disposition) error {
 	first, last, state := d.First, d.Last.Or(d.First), d.State
 	if int32(last-first) < 0 {
@@ -32,7 +32,7 @@ func (s *session) disposition(ctx context.Context, d *wire10.Disposition) error 
 			state = nil
 		}
 	}
-	if d.Role == wire10.Sender { // the server always settles incoming deliveries first, so it has no state to update
+	if d.Role == wire10.Sender { // the server settles incoming deliveries before the client does, so there is nothing to update
 		return nil
 	}
 	if s.takeUnsettled(first, last) {
@@ -61,8 +61,8 @@ func (s *session) disposition(ctx context.Context, d *wire10.Disposition) error 
 	return nil
 }
 
-// answerDisposition settles the deliveries in s.settling whose links have applied the state. The other deliveries were
-// requeued when their links ended.
+// answerDisposition sends a settled disposition for the deliveries in s.settling. It skips the deliveries of detached links, because those
+// deliveries were requeued.
 func (s *session) answerDisposition(state wire10.DeliveryState) {
 	var applied []queue.Range
 	for i, l := range s.settling.links {
@@ -103,7 +103,7 @@ func withoutDetails(state wire10.DeliveryState) wire10.DeliveryState {
 	return state
 }
 
-// echo returns the state for the response to an unsettled disposition: the same one, if it fits into a frame.
+// echo chooses the delivery state for the response to an unsettled disposition. It repeats the client's state if that fits in a frame.
 func (c *conn) echo(state wire10.DeliveryState) wire10.DeliveryState {
 	if len(state.Append(nil))+errorOverhead <= int(c.frameMax) {
 		return state
@@ -121,9 +121,8 @@ func isTerminal(state wire10.DeliveryState) bool {
 	return true
 }
 
-// takeUnsettled moves a range of deliveries to s.settling. Its cost is limited by the number of unsettled
-// deliveries, however wide the range is. It reports whether the range may include a delivery that the server has
-// requeued, after a detach or a consumer timeout.
+// takeUnsettled moves a range of deliveries to s.settling. Its cost is bounded by the number of unsettled deliveries, even for a huge
+// range. It reports whether the range may include a delivery already requeued by a detach or a consumer timeout.
 func (s *session) takeUnsettled(first, last uint32) (revoked bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

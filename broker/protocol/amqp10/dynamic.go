@@ -21,7 +21,7 @@ var dynamicNodeProperties = wire10.Map{
 }
 
 // dynamicPrefix returns the name prefix of a link's dynamic queue. The standard recommends including the container ID and the link name.
-// They are omitted if long, because a client may send the queue's address as the reply-to of every request.
+// Long values are omitted, because a client may repeat the queue's address in the reply-to field of every request.
 func dynamicPrefix(l *link) string {
 	if container := l.s.c.open.ContainerID; len(container)+len(l.name) < 150 {
 		return "amq.dyn-" + container + "-" + l.name
@@ -53,7 +53,7 @@ func resolveDynamic(ctx context.Context, p *sourcePlan) (bool, error) {
 	default:
 		return false, linkErrorf(wire10.NotImplemented, "a dynamic source needs capability '%s' or '%s'", capabilityTemporaryQueue, capabilityVolatileQueue)
 	}
-	a := p.answer // its address is set when the queue's name is known
+	a := p.answer // the address is set later, once the queue's name is known
 	a.Durable, a.ExpiryPolicy, a.Timeout, a.DistributionMode = 0, wire10.ExpiryLinkDetach, 0, wire10.DistributionMove
 	a.DynamicNodeProperties, a.Capabilities = dynamicNodeProperties, []wire10.Symbol{capability}
 	return true, nil

@@ -24,7 +24,7 @@ type failure struct {
 	scope     scope
 	reason    *wire10.Error
 	cause     error // for the log only; may be nil
-	blameless bool  // the broker ends the connection through no fault of the client
+	blameless bool  // the broker is closing the connection, and the client is not at fault
 	refusal   bool  // caused by the broker's state; see core.Blameless
 }
 
@@ -61,8 +61,8 @@ var conditions = map[core.Kind]wire10.Symbol{
 	core.NotImplemented:     wire10.NotImplemented,
 }
 
-// classify returns the scope and condition of any error. A missing permission ends the session, as in RabbitMQ.
-// Other errors of the core, and a plain *wire10.Error, end the link. The result must not be changed.
+// classify returns an error's scope and condition. A missing permission ends the session, as in RabbitMQ. Other core errors and plain
+// *wire10.Error values end only the link. The caller must not modify the result.
 func classify(err error) *failure {
 	if f, ok := errors.AsType[*failure](err); ok {
 		return f
@@ -100,7 +100,7 @@ func atLeast(s scope, err error) *failure {
 	return &f
 }
 
-// errorOverhead is room for the frame, the performative and the condition around an error's description.
+// errorOverhead is the space reserved in an error frame for the frame header, the performative and the condition.
 const errorOverhead = 160
 
 // fit truncates an error to fit the client's frame size. A description can be long because it quotes client input.

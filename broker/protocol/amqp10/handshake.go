@@ -26,8 +26,8 @@ type refusal struct{ error }
 
 func (r refusal) Unwrap() error { return r.error }
 
-// handshake reads from the protocol header through the client's open frame, and returns the server's open frame. It runs
-// entirely on the reader, with a small frame size limit and within the login deadline.
+// handshake handles everything from the protocol header to the client's open frame, and returns the server's open frame. It runs entirely
+// on the reader goroutine and enforces the initial frame size limit and the login deadline.
 func (c *conn) handshake(ctx context.Context) (*wire10.Open, error) {
 	if err := c.exchangeHeaders(ctx, wire10.HeaderSASL); err != nil {
 		return nil, err
@@ -41,7 +41,7 @@ func (c *conn) handshake(ctx context.Context) (*wire10.Open, error) {
 	reply := c.serverOpen()
 	err := c.acceptOpen(ctx, reply)
 	if f, ok := errors.AsType[*failure](err); ok {
-		// The server must send open before close. This property tells Qpid JMS to wait for the close.
+		// A close frame must be preceded by an open frame. This property tells Qpid JMS that a close frame follows.
 		reply.Properties = wire10.Map{{Key: wire10.Symbol("amqp:connection-establishment-failed"), Value: true}}
 		frames := wire10.AppendFrame(wire10.AppendFrame(nil, 0, reply), 0, &wire10.Close{Error: c.fit(f.reason)})
 		return nil, refusal{errors.Join(err, c.writeNow(frames))}
@@ -49,7 +49,7 @@ func (c *conn) handshake(ctx context.Context) (*wire10.Open, error) {
 	return reply, err
 }
 
-// exchangeHeaders reads a protocol header, and always responds with the expected header, want.
+// exchangeHeaders reads the client's protocol header. It responds with the expected header even if the two differ.
 func (c *conn) exchangeHeaders(ctx context.Context, want string) error {
 	c.nc.AwaitClient()
 	got, err := c.input.header(ctx)
@@ -65,7 +65,7 @@ func (c *conn) exchangeHeaders(ctx context.Context, want string) error {
 	return refusal{fmt.Errorf("unexpected protocol header % x after SASL", got)}
 }
 
-// await reads the only performative that is allowed at this step of the handshake.
+// await reads the next handshake performative, which must have type P.
 func await[P wire10.Performative](ctx context.Context, c *conn, frameType uint8, name string) (p P, err error) {
 	c.nc.AwaitClient()
 	var f wire10.Frame
@@ -148,7 +148,7 @@ func (c *conn) serverOpen() *wire10.Open {
 	return open
 }
 
-// acceptOpen reads the client's open and admits the client to its virtual host.
+// acceptOpen reads the client's open frame and admits the client to the requested virtual host.
 func (c *conn) acceptOpen(ctx context.Context, reply *wire10.Open) error {
 	open, err := await[*wire10.Open](ctx, c, wire10.FrameAMQP, "open")
 	if err != nil {
@@ -186,8 +186,8 @@ func (c *conn) acceptOpen(ctx context.Context, reply *wire10.Open) error {
 	return nil
 }
 
-// clientProperties converts the properties of an open for listings. Values other than texts, integers and booleans
-// are listed in their printed form.
+// clientProperties converts an open frame's properties for connection listings. Values other than strings, integers and booleans are
+// formatted as strings.
 func clientProperties(m wire10.Map) map[string]any {
 	properties := make(map[string]any, len(m))
 	for _, e := range m {
@@ -206,7 +206,7 @@ func (c *conn) writeFrame(p wire10.Performative) error {
 	return c.writeNow(wire10.AppendFrame(nil, 0, p))
 }
 
-// writeNow writes during the handshake, before the writer is used.
+// writeNow writes directly to the socket. It is used during the handshake, before the writer goroutine starts.
 func (c *conn) writeNow(b []byte) error {
 	err := c.nc.SetWriteDeadline(time.Now().Add(handshakeWriteTimeout))
 	if err == nil {

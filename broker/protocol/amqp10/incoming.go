@@ -38,7 +38,7 @@ func (s *session) transfer(ctx context.Context, t *wire10.Transfer, payload []by
 	return nil
 }
 
-// countTransfer counts a frame against the session's window, and the first frame of a delivery against the credit.
+// countTransfer counts a frame against the session window. The first frame of a delivery also consumes link credit.
 func (l *link) countTransfer() error {
 	s := l.s
 	s.mu.Lock()
@@ -63,7 +63,7 @@ func (l *link) countTransfer() error {
 	return nil
 }
 
-// transfer adds a frame to its delivery, and passes a complete delivery to the receiver.
+// transfer adds a frame to the current delivery. After the last frame, it passes the delivery to link.receiver.
 func (l *link) transfer(ctx context.Context, t *wire10.Transfer, payload []byte) error {
 	if err := l.checkTransfer(t, len(payload)); err != nil {
 		return err
@@ -158,8 +158,8 @@ func (l *link) dropPartial() {
 	}
 }
 
-// finish records the outcome of a received delivery, and sends it unless the client has settled the delivery. Any
-// goroutine may call it.
+// finish records the outcome of a received delivery. If the delivery is unsettled, it also sends the outcome to the client. Any goroutine
+// may call finish.
 func (l *link) finish(id uint32, settled bool, state wire10.DeliveryState) {
 	l.s.mu.Lock()
 	defer l.s.mu.Unlock()
@@ -174,7 +174,7 @@ func (l *link) finishLocked(id uint32, settled bool, state wire10.DeliveryState)
 	l.grantLocked()
 }
 
-// grantLocked renews the link credit when half of it is used, unless creditWindow or more deliveries still await their outcome.
+// grantLocked renews the link credit once half of it is used. It grants nothing while creditWindow or more deliveries await an outcome.
 func (l *link) grantLocked() {
 	if l.credit <= l.creditWindow/2 && l.unfinished < int(l.creditWindow) && !l.paused && !l.detached {
 		l.credit = l.creditWindow
@@ -182,7 +182,7 @@ func (l *link) grantLocked() {
 	}
 }
 
-// senderFlow handles a flow on a link on which the client sends. A sender may give up credit by advancing its count.
+// senderFlow handles a flow frame from a sending client. The client may give up credit by advancing its delivery count.
 func (l *link) senderFlow(f *wire10.Flow) {
 	l.s.mu.Lock()
 	defer l.s.mu.Unlock()

@@ -10,11 +10,11 @@ import (
 const (
 	minReadBuffer = 2 << 10  // for a new or idle connection
 	maxReadAhead  = 64 << 10 // for a busy connection; exceeded only to fit a larger frame
-	quietReads    = 16       // small reads in a row before the buffer is halved
+	quietReads    = 16       // number of consecutive small reads after which the buffer is halved
 )
 
-// input splits the client's bytes into frames. Its buffer grows with the bytes that arrive, not with the size that a
-// frame announces, and shrinks when traffic is light.
+// input splits the client's bytes into frames. Its buffer grows only as bytes arrive, regardless of the announced frame size. The buffer
+// shrinks when traffic is light.
 type input struct {
 	socket     socket.Reader
 	frameMax   uint32

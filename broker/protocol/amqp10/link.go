@@ -7,14 +7,14 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// link holds the state common to all links. A function from openers.go adds the receiver or sender that gives it its behavior.
+// link holds the state common to all links. Its behavior comes from a receiver or sender, which an opener creates (see openers.go).
 type link struct {
 	s      *session
 	name   string
 	handle uint32
 	attach *wire10.Attach // the client's attach frame
-	reply  *wire10.Attach // the server's attach frame, which the opener completes
-	// excessBytes is the memory that the client's attach uses beyond smallAttachBytes.
+	reply  *wire10.Attach // the server's attach frame; the link's opener fills it in
+	// excessBytes is the memory used by the client's attach frame in excess of smallAttachBytes.
 	excessBytes int
 
 	// Either receiver or sender is set, unless the attach was refused.
@@ -23,13 +23,13 @@ type link struct {
 
 	// For a link on which the client sends.
 	creditWindow uint32    // credit granted at a time; guarded by session.mu once the opener returns
-	partial      *incoming // the delivery whose last frame has not arrived; used only by the reader
+	partial      *incoming // incompletely received delivery; used only by the reader goroutine
 
 	// Guarded by session.mu. If the client is the receiving end, link.sender maintains deliveryCount and credit.
 	deliveryCount, credit uint32
-	unfinished            int  // deliveries that were received and have no outcome yet
+	unfinished            int  // number of received deliveries without an outcome
 	paused                bool // no credit is granted
-	detached              bool // the link has ended, perhaps with its session; written only by the reader
+	detached              bool // whether the link or its session has ended; written only by the reader goroutine
 	detachSent            bool
 }
 
@@ -38,29 +38,29 @@ type link struct {
 //	start(context.Context)         // called after the server's attach is queued
 //	recheck(context.Context) error // called after permissions have changed
 type endpoint interface {
-	// close is called once, before the client is notified. It may wait until ctx ends.
+	// close is called once, before the client is notified. It may block until ctx is done.
 	close(ctx context.Context, why ending)
 }
 
-// receiver is the server's end of a link on which the client sends.
+// receiver is an endpoint that receives messages from the client.
 type receiver interface {
 	endpoint
 	// receive handles a complete delivery and must not retain d. On success, link.finish must be called eventually.
 	receive(ctx context.Context, d *incoming) error
 }
 
-// sender is the server's end of a link on which the client receives.
+// sender is an endpoint that sends messages to the client.
 type sender interface {
 	endpoint
-	// flow handles the link's part of a flow, including echo and drain.
+	// flow handles the link fields of a flow frame, including echo and drain.
 	flow(ctx context.Context, f *wire10.Flow) error
-	// settle handles the outcome of the given deliveries and must not retain tags. state is nil if the client settled the
-	// deliveries without an outcome.
+	// settle applies an outcome to the given deliveries. It must not retain tags. A nil state means that the client settled without an
+	// outcome.
 	settle(ctx context.Context, tags []uint64, state wire10.DeliveryState) error
-	// encode appends the first sections of a message to dst, and returns the others without copying them. The writer
-	// calls it right before the write, with session.mu held.
+	// encode appends a message's leading sections to dst, and returns the remaining sections without copying them. The writer goroutine
+	// calls it immediately before the write, with session.mu held.
 	encode(dst []byte, o *outgoing, now time.Time) (head []byte, rest [3][]byte, err error)
-	// encoded is called, with session.mu held, once the last frame of a message that encode produced has been built.
+	// encoded is called after encode, once the message's last frame has been built. The caller holds session.mu.
 	encoded()
 }
 
@@ -79,7 +79,7 @@ func (s *session) attach(ctx context.Context, a *wire10.Attach, frameBytes int) 
 		return connectionErrorf(wire10.FramingError, "link handle value (%d) exceeds maximum link handle value (%d)", a.Handle, s.handleMax)
 	case s.links[a.Handle] != nil:
 		return sessionErrorf(wire10.HandleInUse, "link handle %d is already in use", a.Handle)
-	case excess > 0 && excess+s.c.excessAttachBytes() > maxExcessAttachBytes: // end the session, because a link that is merely refused still retains its attach frame
+	case excess > 0 && excess+s.c.excessAttachBytes() > maxExcessAttachBytes: // end the session, because refusing only the link would still retain the attach frame
 		return sessionErrorf(wire10.ResourceLimitExceeded,
 			"the filters and properties of the connection's links need more than %d bytes of memory, not counting %d for each link; "+
 				"use shorter filters and properties, or more connections", maxExcessAttachBytes, smallAttachBytes)
@@ -147,7 +147,8 @@ func tryOpeners[E endpoint](ctx context.Context, l *link, openers []func(context
 	return linkErrorf(wire10.NotImplemented, "this kind of link is not supported")
 }
 
-// checkReplySize fails if the server's attach, which repeats much of the client's, exceeds the client's frame size.
+// checkReplySize fails if the server's attach frame exceeds the client's frame size limit. The frame can be large because it echoes much of
+// the client's attach frame.
 func (l *link) checkReplySize() error {
 	if size, limit := len(wire10.AppendFrame(nil, 0, l.reply)), l.s.c.frameMax; size > int(limit) {
 		return connectionErrorf(wire10.FrameSizeTooSmall, "the response to attach has %d bytes, but max-frame-size is %d", size, limit)
@@ -165,7 +166,8 @@ func (s *session) addLink(l *link) {
 	l.grantLocked()
 }
 
-// refuse responds to an attach with a null terminus and a detach. Session and connection errors are returned instead.
+// refuse rejects a link by sending an attach frame with a null terminus, followed by a detach frame. If err is a session or connection
+// error, refuse returns it instead.
 func (l *link) refuse(ctx context.Context, err error) error {
 	s := l.s
 	l.stop(ctx, ending{err: err})

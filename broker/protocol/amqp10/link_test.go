@@ -93,8 +93,8 @@ func TestADispositionIsNotAnsweredForRequeuedDeliveries(t *testing.T) {
 	})
 }
 
-// Qpid Proton derives a link's name from the container ID and the address, so its clients repeat names. RabbitMQ
-// allows that, although the standard lets the second link replace the first.
+// Qpid Proton derives link names from the container ID and the address, so two links can have the same name. RabbitMQ keeps both links,
+// although the standard lets the second replace the first.
 func TestLinksWithTheSameNameAreIndependent(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.fillQueue("a b c")

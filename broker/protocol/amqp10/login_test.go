@@ -20,10 +20,10 @@ func TestSASLMechanisms(t *testing.T) {
 	for _, test := range []struct {
 		name                string
 		mechanism           wire10.Symbol
-		response, challenge string // challenge is the response to an empty challenge
+		response, challenge string // the initial SASL response, and the response to an empty challenge
 		anonymous           string
 		tls                 *tls.ConnectionState
-		offer, want         string // want is the user, or "" for a refusal
+		offer, want         string // want is the expected user name, or "" if the login must fail
 	}{
 		{name: "PLAIN after a challenge", mechanism: "PLAIN", challenge: "\x00app\x00secret", want: "app"},
 		{name: "AMQPLAIN", mechanism: "AMQPLAIN", response: amqplain + "secret", want: "app"},

@@ -10,15 +10,15 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// A client reaches the management node through a link pair: two links of one session that have the same name. It
-// sends requests on one, and receives the responses on the other.
+// A client reaches the management node through a link pair: two identically named links in the same session. One link carries requests, and
+// the other carries responses.
 
 const managementCredit = 8
 
-// managementRequests is the half of a pair on which the client sends.
+// managementRequests is the request link of a link pair.
 type managementRequests struct{ l *link }
 
-// managementResponses is the half of a pair on which the client receives.
+// managementResponses is the response link of a link pair.
 type managementResponses struct{ l *link }
 
 func openManagementRequests(_ context.Context, l *link) (receiver, error) {
@@ -63,7 +63,7 @@ func joinPair(l *link) error {
 	return nil
 }
 
-// pairHalf returns the attached link of l's pair on which the client has the given role, or nil.
+// pairHalf returns one link of l's pair, selected by the client's role. It returns nil if that link is not attached.
 func pairHalf(l *link, role wire10.Role) *link {
 	for _, other := range l.s.links {
 		switch other.endpoint().(type) {
@@ -112,8 +112,8 @@ func (r managementRequests) receive(ctx context.Context, d *incoming) error {
 	return nil
 }
 
-// refreshToken replaces the connection's credentials, and ends the links that the new ones do not permit.
-// A refused token closes the connection.
+// refreshToken replaces the connection's credentials and ends any links that are no longer authorized. If the token is refused, the
+// connection is closed.
 func (c *conn) refreshToken(ctx context.Context, token string) error {
 	call, cancel := c.client.CallContext(ctx)
 	defer cancel()

@@ -112,8 +112,7 @@ func TestTheResponseLinkDrains(t *testing.T) {
 	})
 }
 
-// durationTokens is an auth backend in which each token is a duration that says how long it is valid. The prefix "read "
-// makes a token read-only.
+// durationTokens is a fake auth backend. Each token is its own lifetime, written as a duration. The prefix "read " makes a token read-only.
 type durationTokens struct {
 	auth.Backend
 	auth.Rights

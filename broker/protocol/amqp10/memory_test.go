@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// costlyMap returns a map with n elements, each of which takes 1 byte encoded and 40 bytes decoded.
+// costlyMap returns a map with n elements. Each element occupies 1 byte when encoded and 40 bytes when decoded.
 func costlyMap(n int) wire10.Map {
 	list := make(wire10.List, n)
 	for i := range list {

@@ -2,8 +2,8 @@ package amqp10
 
 import "context"
 
-// The openers are tried in order for each attach. An opener returns nil, nil if it does not handle the link. An opener that
-// fails must undo its side effects.
+// An opener creates a link's endpoint. The openers are tried in order for each attach frame. An opener returns nil, nil if it does not
+// handle the link. If it fails, it must undo its side effects.
 
 // receiverOpeners open links on which the client sends.
 var receiverOpeners = []func(context.Context, *link) (receiver, error){

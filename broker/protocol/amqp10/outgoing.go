@@ -11,33 +11,33 @@ import (
 )
 
 const (
-	// turnBytes is how much a session adds to a write before other sessions get their turn.
+	// turnBytes is the number of bytes that one session may add to a write before yielding to other sessions.
 	turnBytes = 64 << 10
-	// maxQueuedResponseBytes limits the flows and responses that wait for a session's window. Byte credit limits
-	// the deliveries.
+	// maxQueuedResponseBytes limits the total size of the flow frames and responses in a sendQueue. Deliveries are limited separately, by
+	// byte credit.
 	maxQueuedResponseBytes = 16 << 20
 	// queuedBytes is the approximate memory of a queued item.
 	queuedBytes = 512
-	// maxPooledItems is the capacity above which a queue's array is not recycled.
+	// maxPooledItems is the maximum capacity of a recycled sendQueue array.
 	maxPooledItems = 8192
 )
 
 // outgoing is a message for the client.
 type outgoing struct {
-	delivery core.Delivery // for sender.encode; if it has a Consumer, its byte credit is returned after the write
+	delivery core.Delivery // input to sender.encode; if its Consumer is set, byte credit is refunded after the write
 	payload  []byte        // an already encoded message, used instead of delivery
-	tag      uint64        // the delivery tag, which sender.settle gets back
+	tag      uint64        // delivery tag, later passed to sender.settle
 	settled  bool
 }
 
-// queued is a message, or a flow that must not overtake the messages before it.
+// queued is an item in a sendQueue: a message or a flow frame. Flow frames are queued to keep them from overtaking earlier messages.
 type queued struct {
 	outgoing
 	link *link
 	flow *linkFlow
 }
 
-// responseBytes returns the item's memory use if the item is not limited by credit.
+// responseBytes returns the memory used by a flow frame or response. It returns 0 for a delivery, because credit limits deliveries.
 func (q *queued) responseBytes() int {
 	if q.flow == nil && q.payload == nil {
 		return 0
@@ -45,12 +45,12 @@ func (q *queued) responseBytes() int {
 	return queuedBytes + len(q.payload)
 }
 
-// sendQueue holds a session's output until the client's window admits it. An empty queue has no array.
+// sendQueue holds a session's output until the client's session window has space. An empty queue has no backing array.
 type sendQueue struct {
 	items         *[]queued
 	first         int
 	responseBytes int
-	started       bool      // some frames of the first item are written
+	started       bool      // whether the first item is partly written
 	parts         [4][]byte // the unwritten remainder of the first item
 	tag           [8]byte   // the first item's delivery tag; a local array would escape to the heap
 }
@@ -89,7 +89,7 @@ func (q *sendQueue) recycle() {
 	q.items, q.first = nil, 0
 }
 
-// remove drops the items of a link, including one that is partly written.
+// remove drops all of a link's items, even a partly written item.
 func (q *sendQueue) remove(l *link) {
 	if !q.empty() && q.front().link == l {
 		q.pop()
@@ -118,7 +118,7 @@ func (l *link) sendLocked(o outgoing) {
 	}
 }
 
-// sendFlowLocked queues a flow behind the link's messages. Any goroutine may call it.
+// sendFlowLocked queues a flow frame behind the link's messages. Any goroutine may call it.
 func (l *link) sendFlowLocked(f linkFlow) {
 	if l.s.queue.empty() && !l.detached {
 		l.sendFlowNowLocked(f)
@@ -197,7 +197,7 @@ func (s *session) appendQueuedLocked(dst []byte, b *batch, now time.Time) []byte
 	return dst
 }
 
-// startDeliveryLocked encodes a message into the queue's parts, and takes the next delivery ID for it.
+// startDeliveryLocked encodes a message into sendQueue.parts and assigns it the next delivery ID.
 func (s *session) startDeliveryLocked(item *queued, b *batch, now time.Time) error {
 	q, l := &s.queue, item.link
 	q.parts = [4][]byte{item.payload}
@@ -223,7 +223,7 @@ func (q *sendQueue) unwritten() int {
 	return len(q.parts[0]) + len(q.parts[1]) + len(q.parts[2]) + len(q.parts[3])
 }
 
-// appendTransferLocked appends one frame with as much of the queue's parts as fits, and sets t.More.
+// appendTransferLocked fills one transfer frame from sendQueue.parts and appends it to dst. It sets t.More if data remains.
 func (s *session) appendTransferLocked(dst []byte, t *wire10.Transfer) []byte {
 	q, start := &s.queue, len(dst)
 	dst, mark := wire10.BeginFrame(dst, wire10.FrameAMQP, s.channel)

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// output is an item for the writer: an encoded frame of the connection, or a session that has something to send.
+// output is a work item for the writer goroutine: either an encoded connection-level frame or a session with pending output.
 type output struct {
 	frame   []byte
 	session *session
@@ -74,7 +74,7 @@ func (e *encoder) Failed(err error) { e.c.cancel(writeError{err}) }
 
 var emptyFrame = wire10.AppendFrame(nil, 0, nil)
 
-// sendHeartbeats keeps the connection from being silent for longer than interval, until stop is called.
+// sendHeartbeats sends heartbeats until stop is called. It ensures that at least one frame is written per interval.
 func (c *conn) sendHeartbeats(interval time.Duration) (stop func()) {
 	if interval == 0 {
 		return func() {}

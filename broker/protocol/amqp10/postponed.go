@@ -8,15 +8,16 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// Presettled messages get no outcome, so a client cannot tell that backpressure is still holding them. Its detach, end or close is
-// therefore postponed until they are published, or CallTimeout passes without progress. Other links and sessions continue.
+// Presettled messages get no outcome, so a client cannot tell when backpressure is holding them. The server therefore postpones the
+// client's detach, end or close frame until these messages are published. It gives up after CallTimeout without progress. Other links and
+// sessions are unaffected.
 
-// postponed is a client's frame that waits for held messages. Only the reader uses it.
+// postponed is a client frame that is deferred until held messages are published. Only the reader goroutine uses it.
 type postponed struct {
 	channel  uint16
 	handle   wire10.Optional[uint32] // set for a detach
 	links    []*link
-	held     int // presettled messages at the last check
+	held     int // number of presettled messages held at the last check
 	deadline time.Time
 	timer    *time.Timer
 	finish   func(context.Context)
@@ -42,7 +43,7 @@ func (s *session) blockedLinks() (links []*link) {
 	return links
 }
 
-// stopUnblockedLinks ends the links that are not blocked, so that consumers get no messages during the wait.
+// stopUnblockedLinks ends all unblocked links immediately, so that consumers receive no messages while an end or close frame is postponed.
 func (s *session) stopUnblockedLinks(ctx context.Context, why ending) {
 	s.c.client.Flush()
 	for _, l := range s.links {
@@ -52,7 +53,8 @@ func (s *session) stopUnblockedLinks(ctx context.Context, why ending) {
 	}
 }
 
-// postpone makes the reader call p.finish when p.links have published their presettled messages, or time out.
+// postpone defers p.finish until p.links have published their presettled messages or the wait times out. The reader goroutine makes the
+// call.
 func (c *conn) postpone(p *postponed) {
 	for _, l := range p.links {
 		p.held += l.heldPresettled()
@@ -64,8 +66,8 @@ func (c *conn) postpone(p *postponed) {
 	c.backlog.postponed = append(c.backlog.postponed, p)
 }
 
-// due reports whether the wait is over. Progress extends the deadline. The wait does not time out while the reader has a
-// pending wake-up, which may unblock a link.
+// due reports whether p should be handled now. Progress extends the deadline. A pending wake-up of the reader goroutine suppresses the
+// timeout, because the wake-up may unblock a link.
 func (p *postponed) due(now time.Time, timeout time.Duration, woken bool) bool {
 	held := 0
 	for _, l := range p.links {
@@ -78,8 +80,7 @@ func (p *postponed) due(now time.Time, timeout time.Duration, woken bool) bool {
 	return held == 0 || (!woken && !now.Before(p.deadline))
 }
 
-// finishPostponed handles the postponed frames that are due, in the order of their arrival. A session's end is never
-// due before the detach of one of its links.
+// finishPostponed handles the due frames in arrival order. A session's end frame never becomes due before its links' detach frames.
 func (c *conn) finishPostponed(ctx context.Context) {
 	if len(c.backlog.postponed) == 0 {
 		return
@@ -99,7 +100,8 @@ func (c *conn) finishPostponed(ctx context.Context) {
 	}
 }
 
-// precedes reports whether p must finish before the frame is handled, because the frame reuses the handle or channel that p frees.
+// precedes reports whether p must finish before the given frame is handled. This is the case if the frame reuses the handle or channel
+// freed by p.
 func (p *postponed) precedes(channel uint16, frame wire10.Performative) bool {
 	if channel != p.channel || !p.handle.Set {
 		return channel == p.channel
@@ -117,7 +119,7 @@ func (p *postponed) precedes(channel uint16, frame wire10.Performative) bool {
 	return false
 }
 
-// awaitPostponed blocks the reader until no postponed frame matches. It reports false if ctx has ended first.
+// awaitPostponed blocks the reader goroutine until all matching postponed frames are handled. It returns false if ctx is done first.
 func (c *conn) awaitPostponed(ctx context.Context, matches func(*postponed) bool) bool {
 	for c.resumeLinks(ctx); slices.ContainsFunc(c.backlog.postponed, matches); {
 		if !c.awaitWake(ctx, nil) {
@@ -127,7 +129,7 @@ func (c *conn) awaitPostponed(ctx context.Context, matches func(*postponed) bool
 	return true
 }
 
-// publishBeforeClose waits for the presettled messages of all sessions, after the client has sent close.
+// publishBeforeClose waits until all sessions have published their presettled messages. It runs after the client's close frame.
 func (c *conn) publishBeforeClose(ctx context.Context) {
 	var links []*link
 	for _, s := range c.sessions {

@@ -22,12 +22,12 @@ type publisher struct {
 
 	waiter     *core.Waiter // nil until the first message
 	held       []incoming   // oldest first
-	presettled int          // how many of the held messages are presettled
+	presettled int          // number of held presettled messages
 
-	watching bool     // the link is detached when its target queue is deleted
+	watching bool     // if set, deleting the target queue detaches the link
 	queueID  queue.ID // ID of the watched target queue
 
-	// An anonymous relay caches the last "to" address, because consecutive messages often have the same one.
+	// An anonymous relay caches the last "to" address, because consecutive messages often go to the same address.
 	lastTo     string
 	lastParsed address
 }
@@ -41,7 +41,7 @@ type publishScratch struct {
 
 func newPublisher(l *link, to address) *publisher { return &publisher{link: l, to: to} }
 
-// openPublisher accepts any link on which the client sends, so it must be the last opener.
+// openPublisher accepts every link from a sending client, so it must be the last opener.
 func openPublisher(ctx context.Context, l *link) (receiver, error) {
 	s, target := l.s, l.attach.Target
 	switch {
@@ -183,8 +183,8 @@ func (p *publisher) parseTo(ctx context.Context, m *queue.Message, to []byte) er
 	return nil
 }
 
-// reject handles a message that is not published because of err. If the link stays usable and the client waits for
-// an outcome, only the delivery is rejected. Otherwise the error is returned, which ends the link or the session.
+// reject handles a failed publish. If the link is still usable and the client expects an outcome, it rejects only the delivery. Otherwise
+// it returns the error to end the link or the session.
 func (p *publisher) reject(d *incoming, err error) error {
 	f, relay := classify(err), p.to.kind == addressNone
 	if f.scope != linkScope {
@@ -224,14 +224,14 @@ func (p *publisher) routingFailed(d *incoming, pub *core.Publication, err error)
 	return p.reject(d, err)
 }
 
-// publish sends a routed message to its queues. It is accepted only when all of them have confirmed it.
+// publish sends a routed message to its queues. The outcome is "accepted" only after every queue has confirmed the message.
 func (p *publisher) publish(ctx context.Context, d *incoming, pub *core.Publication, unroutable bool) error {
 	l := p.link
 	var tag uint64
 	if !d.settled && !unroutable {
 		tag = p.track(d.id)
 	} else if !d.settled {
-		l.s.core.Count(stats.NoQueue, stats.PublishConfirm, 1) // count it here, because the core counts only messages that have a confirm tag
+		l.s.core.Count(stats.NoQueue, stats.PublishConfirm, 1) // count the confirm here, because the core counts only messages with a confirm tag
 	}
 	if err := l.s.core.Publish(ctx, pub, tag); err != nil {
 		return atLeast(sessionScope, err) // end the session, or the core would wait forever for this message's outcome

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// pendingPublishes are a session's unsettled messages that wait for their confirm. In the list, Tag is the confirm
-// tag and Seq is the delivery ID.
+// pendingPublishes holds a session's unsettled publishes until they are confirmed. In each list entry, Tag is the confirm tag and Seq is
+// the delivery ID.
 type pendingPublishes struct {
 	lastTag uint64
 	list    unacked.List[publisher]
@@ -25,7 +25,7 @@ func (p *publisher) track(id uint32) uint64 {
 	return s.publishes.lastTag
 }
 
-// forgetPublishesLocked drops the link's messages that wait for a confirm, so that they do not keep the link in memory.
+// forgetPublishesLocked stops tracking the link's unconfirmed publishes, so that the link can be garbage collected.
 func (l *link) forgetPublishesLocked() {
 	if l.unfinished == 0 {
 		return

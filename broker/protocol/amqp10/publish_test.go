@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// expectOutcome skips flows, and returns the state of the next disposition, which must settle exactly this delivery.
+// expectOutcome returns the state of the next disposition, ignoring flow frames. The disposition must settle exactly the given delivery.
 func expectOutcome[S wire10.DeliveryState](t *testing.T, c *amqp10test.Client, id uint32) S {
 	t.Helper()
 	for {
@@ -186,7 +186,7 @@ func TestAnIdlePublisherIsDetachedWhenItsQueueIsDeleted(t *testing.T) {
 				c.AttachSender(uint32(handle), target)
 				expectOutcome[wire10.Accepted](t, c, c.Publish(uint32(handle), amqp10test.Data("x")))
 			}
-			c.AttachSender(2, "/queues/q") // has not published yet, so it can use the re-created queue
+			c.AttachSender(2, "/queues/q") // this link has not published yet, so it can use the re-created queue
 			synctest.Wait()
 			old := r.Queue("/", "q")
 			must(r.Delete(t.Context(), *old, false, false, ""))
@@ -217,7 +217,8 @@ func (a *queueAlarm) Blocked(to []queue.ID) (string, <-chan struct{}, bool) {
 	}
 }
 
-// connectDuringAlarm returns a client whose link 0 goes to the blocked queue "slow", and link 1 to the queue "fast".
+// connectDuringAlarm returns a client with two links. Link 0 publishes to the blocked queue "slow", and link 1 publishes to the queue
+// "fast".
 func (r *rig) connectDuringAlarm() (c *amqp10test.Client, clear func()) {
 	r.declare("slow", "fast")
 	alarm := &queueAlarm{r.Queue("/", "slow").ID, make(chan struct{})}

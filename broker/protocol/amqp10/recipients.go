@@ -11,13 +11,13 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// origins returns the two names by which a subscription with the no-local filter can refer to this connection.
+// origins returns the two names that identify this connection in a subscription's no-local filter.
 func (c *conn) origins() (connection, container string) {
 	return "connection:" + c.client.Info.ID, "container:" + c.open.ContainerID
 }
 
-// narrowRecipients applies the JMS rules that bindings cannot express. It removes a subscription from the route if its
-// filters reject the message. A message for a temporary topic goes only to that topic's own subscriptions.
+// narrowRecipients applies the JMS routing rules that cannot be expressed as bindings. A subscription is removed from the route if the
+// message fails the subscription's filters. A message for a temporary topic goes only to that topic's own subscriptions.
 func (c *conn) narrowRecipients(pub *core.Publication) {
 	m, route := &pub.Message, &pub.Route
 	if m.Exchange != topicExchange {
@@ -30,7 +30,7 @@ func (c *conn) narrowRecipients(pub *core.Publication) {
 	if len(route.Queues) == 0 {
 		return
 	}
-	var subscriptions map[queue.ID]terms // the subscriptions with a filter or no-local; for a temporary topic, all of them
+	var subscriptions map[queue.ID]terms // subscriptions with a filter or no-local, or all subscriptions of a temporary topic
 	c.limits.Definitions.View(func(t *topology.Topology) {
 		for _, id := range route.Queues {
 			q := t.QueueByID(id)
@@ -48,7 +48,7 @@ func (c *conn) narrowRecipients(pub *core.Publication) {
 	if subscriptions == nil && !temporary {
 		return
 	}
-	route.Queues = slices.DeleteFunc(slices.Clone(route.Queues), func(id queue.ID) bool { // the router may share its slice
+	route.Queues = slices.DeleteFunc(slices.Clone(route.Queues), func(id queue.ID) bool { // clone first, because the router may share the slice
 		t := subscriptions[id]
 		return (temporary && t.topic != m.RoutingKey) || c.isOrigin(t.noLocal) || c.selectors.refuses(t.filters, m)
 	})
@@ -62,26 +62,26 @@ func (c *conn) isOrigin(name string) bool {
 	return name == connection || name == container
 }
 
-// selectorCache holds the compiled filters of the subscriptions that a connection publishes to. Filtering at publish time
-// keeps non-matching messages from piling up while a subscription has no consumer. Consumers apply the filters again, so it
-// is safe to skip a filter that does not fit in the cache.
+// selectorCache caches compiled subscription filters for a publishing connection. Filtering at publish time keeps non-matching messages
+// from piling up in a subscription without consumers. Consumers apply the filters again, so the publisher can safely skip a filter when the
+// cache is full.
 type selectorCache struct {
-	filters map[string]*filter.Filter // by text; nil for an invalid one
+	filters map[string]*filter.Filter // keyed by filter text; the value is nil for an invalid filter
 	size    int
 	cleared time.Time
-	timed   bool // the filter being evaluated has read the clock, so its result may change later
+	timed   bool // whether the current filter has read the clock; if so, its result may change later
 }
 
 const (
-	// The size of a cache counts each filter's text, and selectorOverhead for its compiled form.
+	// Each cached filter counts as the length of its text, plus selectorOverhead for the compiled form.
 	maxSelectorCache = 256 << 10
 	selectorOverhead = 256
 	// selectorCacheAge is the minimum age at which a full cache is cleared. It limits how often filters are recompiled.
 	selectorCacheAge = time.Minute
 )
 
-// refuses reports whether the filters given by text can never match m. A filter that calls UTC() does not qualify, because it
-// may match later, when a consumer examines the message.
+// refuses reports whether the filters in text can never match m. It returns false for a filter that calls UTC(), because that filter may
+// still match at delivery time.
 func (c *selectorCache) refuses(text string, m *queue.Message) bool {
 	if text == "" {
 		return false
@@ -113,7 +113,7 @@ func (c *selectorCache) add(text string) *filter.Filter {
 	}
 	f, err := filter.Load(text, nil, c.now)
 	if err != nil {
-		f = nil // skip the invalid filter; attach validates filters, so this queue was declared another way
+		f = nil // skip an invalid filter; it can only come from a queue that was not declared by an attach
 	}
 	c.filters[text], c.size = f, c.size+size
 	return f

@@ -95,7 +95,7 @@ func (r *rig) declare(names ...string) {
 	}
 }
 
-// ready returns the number of ready messages in a queue, once the server is idle.
+// ready waits until the server is idle and returns the queue's ready message count.
 func (r *rig) ready(queue string) uint64 {
 	synctest.Wait()
 	n, _, err := r.Counts(r.t.Context(), r.Queue("/", queue).ID)

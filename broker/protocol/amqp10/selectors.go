@@ -41,7 +41,7 @@ func (p *sourcePlan) checkFilters() error {
 	return nil
 }
 
-// applyNoLocal only records the filter, whose value has no meaning. resolveTopic applies or refuses it.
+// applyNoLocal records that the no-local filter is present and ignores its value. Later, resolveTopic applies or rejects the filter.
 func applyNoLocal(p *sourcePlan, _ any) error {
 	p.noLocal = true
 	return nil

@@ -25,12 +25,12 @@ func New(b *core.Broker, cfg Config) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	b.Config().Stats.ForProtocol(protocolLabel) // export the protocol's metrics from the start, at 0
+	b.Config().Stats.ForProtocol(protocolLabel) // export the protocol's metrics as zeros before the first client connects
 	return &Server{broker: b, cfg: cfg.withDefaults()}, nil
 }
 
-// Serve serves one client until its connection ends. received holds the bytes that were already read from nc to
-// detect the protocol, and Serve takes ownership of them. When ctx ends, the client is notified of the shutdown.
+// Serve serves one client until its connection ends. The last argument holds the bytes already read from nc during protocol detection, and
+// Serve takes ownership of it. When ctx is done, the client is notified of the shutdown.
 func (s *Server) Serve(ctx context.Context, nc *listener.Conn, received []byte) {
 	newConn(s, nc, received).serve(ctx)
 }

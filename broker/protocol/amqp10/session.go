@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// incomingWindow is the session's window in frames, which is renewed when half of it is used. It limits
-	// the bytes that can still arrive once the connection is congested.
+	// incomingWindow is the size of the session window, in frames. The window is renewed once half of it is used. Its size bounds the data
+	// that can still arrive after the connection becomes congested.
 	incomingWindow = 400
-	// outgoingWindow is announced to the client. The server has no limit of its own.
+	// outgoingWindow is the outgoing window announced to the client. The server does not enforce it.
 	outgoingWindow = math.MaxInt32
 )
 
@@ -26,7 +26,7 @@ type session struct {
 	handleMax uint32
 
 	// Used only by the reader.
-	stopped      bool                // its links have ended, and frames other than end are discarded
+	stopped      bool                // set once the links have ended; all frames except "end" are then discarded
 	released     []core.Subscription // closed subscriptions, whose requeues must commit before the session ends
 	transactions transactions
 	commits      commitQueue
@@ -34,8 +34,8 @@ type session struct {
 	excessBytes  int // sum of link.excessBytes over the session's links
 
 	mu    sync.Mutex
-	links map[uint32]*link // by handle, until both sides have detached; changed only by the reader
-	ended bool             // end is queued, so nothing else may be sent
+	links map[uint32]*link // by handle; a link stays until both sides detach; written only by the reader goroutine
+	ended bool             // set once the end frame is queued; nothing may be sent after it
 
 	nextIncomingID, incomingWindow             uint32
 	nextOutgoingID                             uint32
@@ -44,9 +44,9 @@ type session struct {
 	control    controlFrames
 	queue      sendQueue
 	scheduled  bool               // the writer will call appendOutput
-	deliveries uint64             // the next delivery ID, without wrapping around
+	deliveries uint64             // next delivery ID, extended to 64 bits so that it does not wrap around
 	unsettled  unacked.List[link] // Tag is the unwrapped delivery ID; Seq is the link's delivery tag
-	revokedEnd uint64             // exclusive upper bound on the IDs of deliveries that the server has requeued by itself
+	revokedEnd uint64             // exclusive upper bound on the delivery IDs of server-initiated requeues
 	publishes  pendingPublishes
 }
 
@@ -76,7 +76,7 @@ func (c *conn) begin(ctx context.Context, channel uint16, b *wire10.Begin) error
 	return nil
 }
 
-// handle handles a frame of the session. Its errors end the session or the connection.
+// handle processes one of the session's frames. A returned error ends the session or the connection.
 func (s *session) handle(ctx context.Context, p wire10.Performative, payload []byte, frameBytes int) error {
 	if end, ok := p.(*wire10.End); ok {
 		s.endByClient(ctx, end)
@@ -115,7 +115,7 @@ func (s *session) endByClient(ctx context.Context, e *wire10.End) {
 	s.stopUnblockedLinks(ctx, why)
 }
 
-// finishEnd responds to the client's end, and frees the channel.
+// finishEnd responds to the client's end frame and frees the channel number.
 func (s *session) finishEnd(ctx context.Context) {
 	if !s.stopped {
 		s.end(ctx, ending{scope: sessionScope, byClient: true}, nil)
@@ -125,8 +125,7 @@ func (s *session) finishEnd(ctx context.Context) {
 	delete(s.c.sessions, s.channel)
 }
 
-// fail ends the session, or the connection if the error has that scope. The channel stays in use until the client
-// has responded.
+// fail ends the session or the whole connection, depending on the error's scope. The channel number stays in use until the client responds.
 func (s *session) fail(ctx context.Context, err error) {
 	switch f := classify(err); {
 	case ctx.Err() != nil: // the connection is closing, which is probably what caused err

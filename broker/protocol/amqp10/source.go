@@ -16,23 +16,23 @@ type sourcePlan struct {
 	answer  *wire10.Source      // source for the server's attach frame
 	queue   string              // name of the queue to consume from
 	options core.ConsumeOptions // Arguments is never nil
-	// subscription is set for a topic subscription's queue, where distribution mode "copy" does not mean browsing.
+	// subscription is set if the queue belongs to a topic subscription. In that case, distribution mode "copy" does not mean browsing.
 	subscription bool
 	noLocal      bool // the source has the no-local filter
-	// release, if not nil, undoes a resolver's setup after the consumer has ended or failed to start. closed is true if the
-	// client sent a closing detach.
+	// release, if not nil, undoes a resolver's setup after the consumer ends or fails to start. Its last argument is true if the client
+	// sent a detach frame with the closed flag.
 	release func(ctx context.Context, closed bool)
 }
 
-// sourceResolvers are tried in order. A resolver sets the plan's queue, or returns false to leave the source to the
-// next one. The client's source may be nil.
+// sourceResolvers are tried in order. Each resolver either sets the plan's queue or returns false to defer to the next resolver. The
+// client's source may be nil.
 var sourceResolvers = []func(ctx context.Context, p *sourcePlan) (bool, error){
 	resolveTopic,
 	resolveDynamic,
 	resolveAddress,
 }
 
-// resolve checks the client's attach, and only then declares what the source needs.
+// resolve validates the client's attach frame before declaring any resources for the source.
 func (p *sourcePlan) resolve(ctx context.Context) error {
 	if err := p.applyProperties(); err != nil {
 		return err
@@ -80,7 +80,7 @@ func (p *sourcePlan) applyProperties() error {
 	return nil
 }
 
-// argumentOrigins names the part of an attach that each consumer argument comes from.
+// argumentOrigins maps each consumer argument to the corresponding field of the attach frame.
 var argumentOrigins = map[string]string{
 	"x-stream-offset":           "filter '" + filterStreamOffset + "'",
 	"x-stream-filter":           "filter '" + filterStreamValues + "'",
@@ -91,7 +91,7 @@ var argumentOrigins = map[string]string{
 	core.FilterArgument:         "filter",
 }
 
-// renameArgument rewrites a core error to name the attach field instead of the consumer argument derived from it.
+// renameArgument rewrites a core error, replacing the consumer argument's name with the corresponding attach field.
 func renameArgument(err error) error {
 	if err == nil {
 		return nil
@@ -108,7 +108,7 @@ func renameArgument(err error) error {
 
 var supportedOutcomes = []wire10.Symbol{wire10.OutcomeAccepted, wire10.OutcomeRejected, wire10.OutcomeReleased, wire10.OutcomeModified}
 
-// applyOutcomes checks the source's outcomes and its default outcome, and fills in those that the client left out.
+// applyOutcomes validates the source's list of outcomes and its default outcome. It supplies defaults for omitted values.
 func (p *sourcePlan) applyOutcomes() error {
 	for _, outcome := range p.answer.Outcomes {
 		if !slices.Contains(supportedOutcomes, outcome) {
@@ -158,7 +158,7 @@ func resolveAddress(ctx context.Context, p *sourcePlan) (bool, error) {
 	return false, linkErrorf(wire10.InvalidField, "'%.255s' is not a source address; use /queues/NAME", source.Address.Value)
 }
 
-// declareTemporary gives the link a queue of its own, which is deleted with the link.
+// declareTemporary declares a private queue for the link. The queue is deleted when the link ends.
 func (p *sourcePlan) declareTemporary(ctx context.Context, prefix string) error {
 	session := p.link.s.core
 	q, err := session.DeclareTemporaryQueue(ctx, prefix)

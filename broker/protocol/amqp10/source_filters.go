@@ -13,9 +13,9 @@ import (
 // sourceFilter is a type of filter in a source's filter set.
 type sourceFilter struct {
 	name  wire10.Symbol // its descriptor
-	code  uint64        // its numeric descriptor; 0: none
-	byKey bool          // also accepted without a descriptor, if its map key is the name
-	// apply gets the value without its descriptor. An error refuses the attach.
+	code  uint64        // numeric descriptor, or 0 if there is none
+	byKey bool          // if set, the client may omit the descriptor and use the name as the map key
+	// apply receives the filter's value without the descriptor. If it returns an error, the link is refused.
 	apply func(p *sourcePlan, value any) error
 }
 
@@ -36,11 +36,12 @@ var sourceFilters = []sourceFilter{
 	{name: "apache.org:no-local-filter:list", code: 0x468C_0000_0003, apply: applyNoLocal},
 }
 
-// applyFilters applies every filter of the client's source and repeats it in the server's attach frame, or fails.
+// applyFilters applies the filters in the client's source and echoes them in the server's attach frame. It fails if any filter cannot be
+// applied.
 func (p *sourcePlan) applyFilters() error {
 	var seen []*sourceFilter
 	for _, entry := range p.link.attach.Source.Filter {
-		if entry.Value == nil { // the standard's way to say that there is no such filter
+		if entry.Value == nil { // in AMQP 1.0, a null value means that the filter is absent
 			continue
 		}
 		f, value := findFilter(entry)
@@ -59,7 +60,7 @@ func (p *sourcePlan) applyFilters() error {
 	return nil
 }
 
-// findFilter returns the type of a filter, or nil, and the filter's value.
+// findFilter returns a filter's type and value. The type is nil for an unknown filter.
 func findFilter(entry wire10.Entry) (*sourceFilter, any) {
 	described, isDescribed := entry.Value.(wire10.Described)
 	name, _ := textValue(entry.Key)
@@ -135,7 +136,7 @@ func textValue(value any) (string, bool) {
 	return text, ok
 }
 
-// integerValue returns an integer of any width. A ulong beyond the range of a long becomes the largest long.
+// integerValue converts an integer of any width to int64. Larger unsigned values are capped at math.MaxInt64.
 func integerValue(value any) (int64, bool) {
 	if n, ok := value.(uint64); ok {
 		return int64(min(n, math.MaxInt64)), true

@@ -19,13 +19,13 @@ import (
 // The capabilities of a source that belongs to a shared subscription.
 const (
 	capabilityShared wire10.Symbol = "shared"
-	capabilityGlobal wire10.Symbol = "global" // the container ID is not part of the subscription's identity
+	capabilityGlobal wire10.Symbol = "global" // excludes the container ID from the subscription's identity
 )
 
 // subscriptionPrefix begins the name of each subscription's queue.
 const subscriptionPrefix = "jms-subscription-"
 
-// The queue arguments that store which messages a subscription receives. See the terms type.
+// These queue arguments store a subscription's selection criteria (see type terms).
 const (
 	topicArgument   = "x-jms-topic"
 	filtersArgument = "x-jms-filters"
@@ -36,14 +36,14 @@ const (
 // subscription is a JMS topic subscription: a queue that is bound to topicExchange.
 type subscription struct {
 	s       *session
-	name    string // as the client knows it
+	name    string // subscription name used by the client
 	queue   string
 	durable bool
 	created bool // this attach created the subscription's queue
 	terms
 }
 
-// terms defines which messages a subscription receives. It is stored with the queue, so that any node can resume the
+// terms holds a subscription's criteria for selecting messages. They are stored with the queue, so that any node can resume the
 // subscription.
 type terms struct {
 	topic   string
@@ -60,12 +60,11 @@ func termsOf(q *topology.Queue) (t terms) {
 	return t
 }
 
-// sharedExpiry is the time after which a nondurable shared subscription is deleted if no consumer ever attaches, for example
-// because the first consumer's node failed.
+// sharedExpiry is the lifetime of a nondurable shared subscription that never gets a consumer. This can happen if the first consumer's node
+// fails.
 const sharedExpiry = 10 * time.Minute
 
-// arguments returns the arguments of the subscription's queue, whose type must not depend on the virtual host's
-// default.
+// arguments returns the subscription's queue arguments. The queue type must not depend on the virtual host's default queue type.
 func (sub *subscription) arguments() map[string]any {
 	t := sub.terms
 	arguments := map[string]any{topicArgument: t.topic, "x-queue-type": "classic"}
@@ -84,8 +83,8 @@ func (sub *subscription) arguments() map[string]any {
 	return arguments
 }
 
-// namedSubscription identifies a durable or shared subscription. Link names are unique in a connection, so Qpid JMS
-// appends "|" and a suffix to the name of a shared subscription.
+// namedSubscription derives a durable or shared subscription from a link name. For a shared subscription, Qpid JMS appends "|" and a suffix
+// to keep link names unique within the connection.
 func (s *session) namedSubscription(link string, durable, shared, global bool) *subscription {
 	name, scope := link, "container:"+s.c.open.ContainerID
 	if shared {
@@ -104,7 +103,7 @@ func (s *session) namedSubscription(link string, durable, shared, global bool) *
 	return &subscription{s: s, name: name, durable: durable, queue: fmt.Sprintf("%s%.64s-%x", subscriptionPrefix, readable, hash[:16])}
 }
 
-// resolveTopic resolves a source that is a topic, and a null source, which refers to a durable subscription.
+// resolveTopic resolves topic sources and null sources. A null source refers to an existing durable subscription.
 func resolveTopic(ctx context.Context, p *sourcePlan) (bool, error) {
 	s, source := p.link.s, p.link.attach.Source
 	if source == nil {
@@ -170,8 +169,8 @@ func (s *session) newSubscription(p *sourcePlan) (*subscription, error) {
 	return sub, nil
 }
 
-// resumeSubscription attaches a link with a null source to the durable subscription of its name. Qpid JMS does that
-// to unsubscribe, and closes the link at once.
+// resumeSubscription handles a null source by attaching the link to the durable subscription with the same name. To unsubscribe, Qpid JMS
+// attaches such a link and immediately closes it.
 func resumeSubscription(ctx context.Context, s *session, p *sourcePlan) error {
 	global := slices.Contains(p.link.attach.DesiredCapabilities, capabilityGlobal)
 	sub := s.namedSubscription(p.link.attach.Name, true, global, global)
@@ -200,7 +199,7 @@ func resumeSubscription(ctx context.Context, s *session, p *sourcePlan) error {
 func (sub *subscription) releaseWithLink(p *sourcePlan) {
 	p.release = func(ctx context.Context, closed bool) {
 		if refused := p.link.sender == nil; refused && sub.created {
-			sub.discard(ctx) // the attach was refused, so the new queue would fill up with no client to read it
+			sub.discard(ctx) // the link was refused, so the new queue would fill up without a consumer
 		} else if err := sub.release(ctx, closed); err != nil {
 			p.link.sendError(classify(err)) // report the error in the response to the client's detach
 		}
@@ -220,7 +219,7 @@ func (sub *subscription) configure(p *sourcePlan) {
 	}
 }
 
-// find returns the subscription's queue. Its field Queue is nil if there is none.
+// find looks up the subscription's queue. If the queue does not exist, the result's Queue field is nil.
 func (sub *subscription) find(ctx context.Context) (core.QueueInfo, error) {
 	info, err := sub.s.core.DeclareQueue(ctx, core.QueueSpec{Name: sub.queue, Passive: true})
 	if err != nil && core.Classify(err).Kind == core.NotFound {
@@ -229,11 +228,12 @@ func (sub *subscription) find(ctx context.Context) (core.QueueInfo, error) {
 	return info, err
 }
 
-// declare creates or resumes the subscription. It binds even an existing queue, in case an earlier attempt failed before binding.
+// declare creates or resumes the subscription. It always binds the queue, because an earlier attempt may have failed between declaring and
+// binding.
 func (sub *subscription) declare(ctx context.Context, options core.ConsumeOptions) error {
 	client, named := sub.s.c.client, sub.durable || sub.shared
 	binding := topology.Binding{VHost: client.Info.VHost, Source: topicExchange, Destination: sub.queue, RoutingKey: sub.topic}
-	// A client that may not subscribe must not replace an existing subscription.
+	// Check read permission first, so that an unauthorized client cannot replace an existing subscription.
 	if err := client.CheckQueueAccess(auth.Read, sub.queue); err != nil {
 		return err
 	}
@@ -251,7 +251,7 @@ func (sub *subscription) declare(ctx context.Context, options core.ConsumeOption
 	if err != nil {
 		return err
 	}
-	if termsOf(info.Queue) != sub.terms { // another client has just created it
+	if termsOf(info.Queue) != sub.terms { // another client has just created the subscription
 		return sub.inUse()
 	}
 	sub.created = info.Created
@@ -281,8 +281,8 @@ func (sub *subscription) deleteIfChanged(ctx context.Context, options core.Consu
 	return nil
 }
 
-// checkReplacement runs the link's checks early, so that the link is not refused after the old queue is deleted. The old and
-// new queues have the same name and type, so the same policies apply to both.
+// checkReplacement validates the link before the old queue is deleted, so that a refused link does not destroy the subscription. The old
+// and new queues have the same name and type, so the same policies apply to both.
 func (sub *subscription) checkReplacement(ctx context.Context, old *topology.Queue, options core.ConsumeOptions) (err error) {
 	c := sub.s.c
 	c.limits.Definitions.View(func(t *topology.Topology) {
@@ -294,8 +294,7 @@ func (sub *subscription) checkReplacement(ctx context.Context, old *topology.Que
 	return sub.s.core.CheckConsume(ctx, sub.queue, options)
 }
 
-// release deletes a durable subscription if the client has closed the link, and a nondurable one if it has no consumer
-// left.
+// release deletes a durable subscription if the client has closed the link. It deletes a nondurable subscription if no consumers remain.
 func (sub *subscription) release(ctx context.Context, closed bool) error {
 	if sub.durable && closed {
 		return sub.delete(ctx)
@@ -315,11 +314,11 @@ func (sub *subscription) delete(ctx context.Context) error {
 	return err
 }
 
-// discard deletes the subscription and only logs a failure. Auto-delete is not enough, because it never removes a queue that has not had a
+// discard deletes the subscription and logs any error. Auto-delete is not enough, because it takes effect only after a queue has had a
 // consumer.
 func (sub *subscription) discard(ctx context.Context) {
 	if ctx.Err() != nil {
-		return // the connection is gone, which ends its consumers and deletes its exclusive queues
+		return // the closing connection cancels its own consumers and deletes its exclusive queues
 	}
 	// A failed precondition is expected: the queue must stay if it has another consumer, or is durable and has messages.
 	if _, err := sub.s.core.DeleteQueue(ctx, sub.queue, true, sub.durable); err != nil && !errors.Is(err, topology.ErrPreconditionFailed) {

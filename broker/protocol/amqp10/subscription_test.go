@@ -120,7 +120,7 @@ func TestOversizedAttachResponseDoesNotReplaceADurableSubscription(t *testing.T)
 	})
 }
 
-// Qpid JMS would wait forever for the response to an attach whose session has ended.
+// If the server ended the session, Qpid JMS would wait forever for the response to its attach frame.
 func TestMissingPermissionRefusesOnlyTheJMSLink(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		j := r.jms("a")
@@ -205,7 +205,7 @@ func TestTemporaryTopicDeliversOnlyToTheOwningConnection(t *testing.T) {
 	})
 }
 
-// If no consumer ever attaches, for example after a node failure, only the expiry deletes the queue.
+// After a node failure, the queue may never get a consumer. In that case, only queue expiry deletes it.
 func TestSharedSubscriptionExpiresUnlessItIsDurable(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		wantCondition(t, r.jms("a").Consume(1, "s|volatile1", amqp10test.JMSSource("t", "", "topic", "shared")), "")

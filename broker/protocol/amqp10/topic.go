@@ -32,8 +32,8 @@ func isTopic(capabilities []wire10.Symbol) bool {
 	return slices.Contains(capabilities, capabilityTopic) || slices.Contains(capabilities, capabilityTemporaryTopic)
 }
 
-// scopeJMSRefusal narrows a JMS client's permission error from the session to the link. Qpid JMS does not fail a pending
-// attach when its session ends, so the application would wait forever.
+// scopeJMSRefusal makes a JMS client's permission error end only the link instead of the session. If the session ended, Qpid JMS would
+// leave the attach pending and the application would wait forever.
 func (l *link) scopeJMSRefusal(err error) error {
 	if err == nil || !errors.Is(err, auth.ErrRefused) || !isJMSAttach(l.attach) {
 		return err
@@ -45,8 +45,8 @@ func (l *link) scopeJMSRefusal(err error) error {
 	return &f
 }
 
-// isJMSAttach reports whether an attach comes from a JMS client. The temporary-queue capability does not prove that, because RabbitMQ's own
-// clients use it too. For such a link, Qpid JMS is recognized only by the link name.
+// isJMSAttach reports whether an attach frame comes from a JMS client. RabbitMQ's own clients also use the temporary-queue capability, so
+// for temporary queues only the link name identifies Qpid JMS.
 func isJMSAttach(a *wire10.Attach) bool {
 	var capabilities []wire10.Symbol
 	switch {
@@ -60,8 +60,8 @@ func isJMSAttach(a *wire10.Attach) bool {
 	return isTopic(capabilities) || slices.Contains(capabilities, capabilityQueue)
 }
 
-// queueDurability returns the terminus durability for declaring the queue of a version 1 address. A JMS queue must
-// keep persistent messages, although Qpid JMS asks for no durability.
+// queueDurability returns the terminus durability to use when declaring a queue for a v1 address. A JMS queue must keep persistent
+// messages, even though Qpid JMS does not request durability.
 func queueDurability(requested uint32, capabilities []wire10.Symbol) uint32 {
 	if slices.Contains(capabilities, capabilityQueue) {
 		return 1
@@ -69,7 +69,7 @@ func queueDurability(requested uint32, capabilities []wire10.Symbol) uint32 {
 	return requested
 }
 
-// topicAddress parses the address of a topic: its name, or the address of an exchange.
+// topicAddress parses a topic's address, which is either a topic name or an exchange address.
 func (c *conn) topicAddress(text string) (a address, err error) {
 	a = address{kind: addressExchange, exchange: topicExchange, key: text, hasKey: true}
 	if strings.HasPrefix(text, "/") {
@@ -105,10 +105,10 @@ func (c *conn) checkPlainSource(source *wire10.Source) error {
 	return nil
 }
 
-// temporaryTopic is the link that has created a temporary topic.
+// temporaryTopic is the endpoint of a link that created a temporary topic.
 type temporaryTopic struct{ *publisher }
 
-// openTopicTarget opens a link that publishes to a topic, or creates a temporary one.
+// openTopicTarget opens a link for publishing to a topic or for creating a temporary topic.
 func openTopicTarget(ctx context.Context, l *link) (receiver, error) {
 	c, target := l.s.c, l.attach.Target
 	if target == nil || !isTopic(target.Capabilities) || (!target.Dynamic && !target.Address.Set) {

@@ -13,13 +13,13 @@ import (
 // transactions are a session's open transactions by ID. Only the reader uses them.
 type transactions map[string]*transaction
 
-// transaction is the work that takes effect when the client commits.
+// transaction holds the operations to apply when the client commits.
 type transaction struct {
 	id          string
 	coordinator coordinator
 	work        *core.Transaction
-	// missing counts the deliveries that the client has started but that have not been added to tx.work. A client need not
-	// wait for their outcomes, so the commit must fail if any was refused, dropped or left incomplete.
+	// missing counts the started deliveries that are not in tx.work. The commit must fail if any delivery was refused, dropped or left
+	// incomplete, because the client may not have waited for that delivery's outcome.
 	missing     int
 	held        int  // number of missing deliveries held by backpressure
 	refused     bool // a frame was refused, or came too late
@@ -28,7 +28,7 @@ type transaction struct {
 	reserved    uint64 // buffer bytes reserved for settlements
 }
 
-// txSettlement is one disposition. Its deliveries stay unacknowledged in the consumer until the transaction ends.
+// txSettlement is a disposition within a transaction. Its deliveries stay unacknowledged until the transaction ends.
 type txSettlement struct {
 	consumer *consumer
 	tags     []uint64
@@ -53,7 +53,7 @@ func (ts transactions) check(state wire10.DeliveryState) (err error) {
 	return err
 }
 
-// of returns the transaction that a delivery state names, or nil.
+// of returns the transaction referenced by state, or nil.
 func (ts transactions) of(state wire10.DeliveryState) *transaction {
 	if state, ok := state.(wire10.TransactionalState); ok {
 		return ts[string(state.TxnID)]
@@ -68,22 +68,22 @@ func (ts transactions) expect(state wire10.DeliveryState) {
 	}
 }
 
-// refuse makes the commit fail, because a frame with this state cannot take effect.
+// refuse records that a frame with the given state was refused. The frame's transaction will fail to commit.
 func (ts transactions) refuse(state wire10.DeliveryState) {
 	if tx := ts.of(state); tx != nil {
 		tx.refused = true
 	}
 }
 
-// sameTransaction reports whether two delivery states name the same transaction, or both name none.
+// sameTransaction reports whether two delivery states refer to the same transaction. It also returns true if neither is transactional.
 func sameTransaction(a, b wire10.DeliveryState) bool {
 	x, xOK := a.(wire10.TransactionalState)
 	y, yOK := b.(wire10.TransactionalState)
 	return xOK == yOK && bytes.Equal(x.TxnID, y.TxnID)
 }
 
-// addToTransaction adds a copy of a routed message, and reports the outcome that the delivery has if the transaction
-// commits. The message is discarded if the transaction was rolled back while the link held it.
+// addToTransaction copies a routed message into its transaction and reports the provisional outcome to the client. If the transaction was
+// rolled back while backpressure held the message, the message is discarded.
 func (p *publisher) addToTransaction(d *incoming, state wire10.TransactionalState, pub *core.Publication) error {
 	l := p.link
 	if tx := l.s.transactions.of(d.state); tx != nil {
@@ -106,7 +106,7 @@ func (k *consumer) settleInTransaction(tags []uint64, state wire10.Transactional
 	if err != nil {
 		return err
 	}
-	if k.core.Browse || k.core.Type == stats.Stream { // settling does not change a stream or a browsed queue, so it need not wait for the commit
+	if k.core.Browse || k.core.Type == stats.Stream { // settle without waiting for the commit, since this changes neither a stream nor a browsed queue
 		return k.applyOutcome(tags, state.Outcome)
 	}
 	size := uint64(txSettlementBytes + txTagBytes*len(tags))
@@ -124,7 +124,7 @@ func (k *consumer) settleInTransaction(tags []uint64, state wire10.Transactional
 	return nil
 }
 
-// prepareCommit adds the settlements to the work. If the transaction cannot commit, it rolls back and fails.
+// prepareCommit adds the settlements to tx.work. If the transaction cannot commit, prepareCommit rolls it back and returns an error.
 func (tx *transaction) prepareCommit() error {
 	if reason := tx.obstacle(); reason != "" {
 		tx.abort()
@@ -141,8 +141,8 @@ func (tx *transaction) prepareCommit() error {
 	return nil
 }
 
-// finishCommit ends the transaction. It returns a *wire10.Error only if nothing was committed. That error type rejects the discharge, which
-// tells the client that it can safely repeat the transaction.
+// finishCommit ends the transaction. It returns a *wire10.Error only if nothing was committed. The discharge is then rejected, so the
+// client knows that it can safely retry the transaction.
 func (tx *transaction) finishCommit(commit *core.BackgroundCommit) error {
 	err := commit.Finish(func() {
 		for _, t := range tx.settlements {
@@ -163,7 +163,7 @@ func (tx *transaction) finishCommit(commit *core.BackgroundCommit) error {
 	return asRefusal(linkErrorf(wire10.InternalError, "%s", classify(err).reason.Description))
 }
 
-// obstacle says why the transaction cannot commit, or returns "".
+// obstacle returns the reason that prevents the commit, or "" if there is none.
 func (tx *transaction) obstacle() string {
 	switch {
 	case tx.missing > 0:
@@ -179,8 +179,8 @@ func (tx *transaction) obstacle() string {
 	return ""
 }
 
-// abort is a server-initiated rollback, so its requeues do not count as failed deliveries. A consumer that uses message
-// groups is detached, so that its later messages are requeued too.
+// abort performs a server-initiated rollback. The requeues do not count as failed deliveries. If a consumer uses message groups, abort also
+// detaches it to requeue its later messages.
 func (tx *transaction) abort() {
 	for _, t := range tx.settlements {
 		switch k := t.consumer; {
@@ -198,7 +198,8 @@ func (tx *transaction) abort() {
 	tx.rollback()
 }
 
-// rollback ends the transaction without effect. It requeues the deliveries settled in it, because the client no longer tracks them.
+// rollback discards the transaction's operations. Deliveries settled in the transaction are requeued, because the client no longer tracks
+// them.
 func (tx *transaction) rollback() {
 	tx.work.Rollback()
 	for _, t := range tx.settlements {

@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// A client can settle a prefetched message before it learns that the server has requeued it. If the transaction's
-// publishes were committed, the message would be processed twice.
+// A client may settle a prefetched message that the server has already requeued. Committing the transaction's publishes would then cause
+// the message to be processed twice.
 func TestCommitFailsIfItSettlesARequeuedDelivery(t *testing.T) {
 	for name, requeue := range map[string]func(*amqp10test.JMS){
 		"consumer timeout": func(j *amqp10test.JMS) { amqp10test.Expect[*wire10.Disposition](j.Client) },

@@ -134,7 +134,7 @@ func TestProtocolViolationClosesOnlyTheAffectedEndpoint(t *testing.T) {
 	}
 }
 
-// Whatever follows the handshake, the server does not panic, sends only valid frames, and forgets the connection.
+// For any input after the handshake, the server must not panic or send an invalid frame. It must also clean up the connection.
 func FuzzConnection(f *testing.F) {
 	var seed []byte
 	source := &wire10.Source{Address: wire10.Some("/queues/q")}
@@ -157,7 +157,7 @@ func FuzzConnection(f *testing.F) {
 		run(t, func(t *testing.T, r *rig) {
 			r.declare("q")
 			c := r.connect()
-			go c.Conn.Write(input) // it fails if the server closes first
+			go c.Conn.Write(input) // the write fails if the server closes the connection first
 			for {
 				frame, err := c.Read(10 * time.Minute) // the server's idle timeout closes the connection before this limit
 				if err == io.EOF {

@@ -10,7 +10,7 @@ import (
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 
-// Ending a session deletes its queue, and the queue of any shared subscription that is left without members.
+// Ending a session deletes the session's queue. If the session was a shared subscription's last member, the shared queue is deleted too.
 func TestEndingASessionNeedsConfigurePermission(t *testing.T) {
 	for filter, queueName := range map[string]string{"a": mqttstate.QueueName("c"), "$share/g/a": mqttstate.ShareQueueName("g", "a")} {
 		run(t, func(t *testing.T, r *rig) {

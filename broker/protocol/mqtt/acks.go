@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	// receiveMaximum is how many QoS 1 and 2 messages an MQTT 5.0 client may have in flight to the server.
+	// receiveMaximum limits the number of in-flight QoS 1 and 2 publishes from an MQTT 5.0 client.
 	receiveMaximum = 1024
-	// maxPendingAcks exceeds the number of acknowledgements any client can be waiting for, since packet IDs are 16 bits.
+	// maxPendingAcks limits the number of pending acknowledgements. A conforming client cannot reach it, because packet IDs have 16 bits.
 	maxPendingAcks = 2 * math.MaxUint16
 )
 
-// acks acknowledges a client's messages in the order of their arrival, and holds the state of its QoS 2 exchanges.
+// acks acknowledges a client's messages in arrival order. It also tracks the client's inbound QoS 2 handshakes (see type exchange).
 type acks struct {
 	conn *conn
 
@@ -39,19 +39,19 @@ type pendingAck struct {
 	ready  bool
 }
 
-// exchange is an inbound QoS 2 message between PUBLISH and PUBREL.
+// exchange is the state of an inbound QoS 2 message between PUBLISH and PUBREL. It is unrelated to AMQP exchanges.
 type exchange struct {
-	number  uint64 // deduplication stamp, in a durable session
-	current bool   // it was received on this connection
+	number  uint64 // publish number, used for deduplication in a durable session
+	current bool   // whether the message arrived on this connection
 }
 
 // receipt identifies a message that is owed an acknowledgement.
 type receipt struct {
-	tag       uint64 // for Confirmed; 0 with QoS 0
+	tag       uint64 // tag passed to Confirmed; 0 for QoS 0
 	id        uint16
 	number    uint64
-	resent    bool // an earlier connection has recorded its packet ID, and may have published it
-	forwarded bool // this connection has already published it
+	resent    bool // an earlier connection recorded the packet ID and may have published the message
+	forwarded bool // this connection has already published the message
 }
 
 // restore loads the unfinished QoS 2 exchanges from a session record.
@@ -157,8 +157,8 @@ func (a *acks) markUnroutable(tag uint64) {
 	a.at(tag).reason = packet.NoMatchingSubscribers
 }
 
-// Confirmed implements confirm.Hearer. A publish does not fail if a transient queue was lost with its node, because that
-// queue's subscribers are gone too.
+// Confirmed implements confirm.Hearer. The loss of a transient queue in a node failure does not fail the publish, because the queue's
+// subscribers are gone too.
 func (a *acks) Confirmed(tags []uint64, err error) {
 	if err != nil && !errors.Is(err, confirm.ErrLost) {
 		for _, tag := range tags {
@@ -174,8 +174,8 @@ func (a *acks) Confirmed(tags []uint64, err error) {
 	a.sendReady()
 }
 
-// fail reports a refused publish with a reason code. If the client cannot receive one, or the outcome is unknown, fail closes the
-// connection instead, which makes the client resend the message.
+// fail reports a refused publish with a reason code. If the client does not support reason codes or the outcome is unknown, fail closes the
+// connection instead. The client then resends the message.
 func (a *acks) fail(tag uint64, err error) {
 	c, reason := a.conn, reasonOf(err)
 	if c.version != packet.V5 || (reason != packet.QuotaExceeded && reason != packet.NotAuthorized) {

@@ -25,7 +25,8 @@ func (d *discard) Publish(_ context.Context, _ []queue.ID, _ *queue.Message, r c
 	return nil
 }
 
-// Reads, writes and the test's network allocate, so these tests only require far fewer allocations than messages.
+// Socket I/O and the fake network allocate memory, so these tests cannot require zero allocations. They require far fewer than one per
+// message.
 const burst = 1000
 
 func checkAllocs(t *testing.T, what string, f func()) {

@@ -10,14 +10,13 @@ import (
 const (
 	// maxBacklogBytes limits the feed messages buffered for one client, regardless of mailbox_soft_limit.
 	maxBacklogBytes = 4 << 20
-	// busyAfter is how long a write must take before the socket counts as busy and mailbox_soft_limit applies.
+	// busyAfter is the write duration after which a socket counts as busy. Only then does mailbox_soft_limit apply.
 	busyAfter = 100 * time.Millisecond
 	// retainedBacklogBytes limits the bytes of retained messages queued for writing at a time.
 	retainedBacklogBytes = 256 << 10
 )
 
-// backlog limits the buffered feed messages and retained messages, which are not subject to queue credit. It is guarded by
-// outbox.mu.
+// backlog limits the buffering of feed messages and retained messages, because queue credit covers neither. It is guarded by outbox.mu.
 type backlog struct {
 	messages   int // not written yet
 	bytes      int64
@@ -26,11 +25,12 @@ type backlog struct {
 
 	held     []item // feed messages that arrived while the outbox was paused
 	retained fifo[retainedMessage]
-	// superseded holds the topics for which the feed has delivered a message newer than the pending retained message.
+	// superseded holds the topics whose pending retained message is obsolete because the feed has delivered a newer message.
 	superseded map[string]struct{}
 }
 
-// offer sends a message from the feed, if it is for this client and the client keeps up, and reports whether it did.
+// offer tries to send a message from the feed and reports whether it was sent. The message is skipped if it is not for this client or the
+// client is too slow.
 func (b *outbox) offer(m *convert.Message, now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -82,7 +82,7 @@ func (l *backlog) supersede(m *convert.Message) {
 	l.superseded[m.Topic] = struct{}{}
 }
 
-// resume adds retained messages, and then sends the messages that were held back.
+// resume queues the given retained messages, and then sends the feed messages held during the pause.
 func (l *backlog) resume(b *outbox, retained []retainedMessage) {
 	for _, r := range retained {
 		delete(l.superseded, r.Topic)
@@ -121,7 +121,7 @@ func (l *backlog) sendRetained(b *outbox) bool {
 	return true
 }
 
-// directGrant is the grant of a message that carries its own delivery options.
+// directGrant builds a grant from the delivery options stored in m itself.
 func directGrant(m *convert.Message) grant {
 	return grant{matched: true, queued: true, qos: m.QoS, retain: m.Retain, ids: subscriptionIDs{first: m.Direct.SubscriptionID}}
 }

@@ -20,7 +20,7 @@ type batch struct {
 
 type staged struct {
 	incoming
-	refused bool // it has been reported as failed
+	refused bool // whether a failure has already been reported
 }
 
 var batches = sync.Pool{New: func() any { return new(batch) }}
@@ -75,7 +75,7 @@ func (c *conn) commit(ctx context.Context) error {
 	return nil
 }
 
-// storeRetained stores the messages that have the retain flag, and fails those that exceed a limit.
+// storeRetained stores each message that has the retain flag. A message that exceeds a limit is reported as failed.
 func (c *conn) storeRetained(ctx context.Context, messages []staged) error {
 	type outcome struct {
 		m   *staged
@@ -110,7 +110,7 @@ func (c *conn) storeRetained(ctx context.Context, messages []staged) error {
 			if reasonOf(o.err) != packet.QuotaExceeded {
 				return o.err
 			}
-			// A QoS 0 publisher cannot be told of the failure, so its message is still published, just not retained.
+			// QoS 0 has no way to report the failure, so publish the message without retaining it.
 			c.deny("retained message", o.err)
 			if o.m.QoS > 0 {
 				o.m.refused = true

@@ -11,10 +11,10 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// A subscription is stored as a binding of the session's queue. The options use RabbitMQ's argument and its keys.
+// A subscription is stored as a binding to the session's queue. Its options are stored in a binding argument, in RabbitMQ's format.
 const (
 	optionsArgument = "x-mqtt-subscription-opts"
-	// filterArgument stores a filter that contains "*", which cannot be reconstructed from the binding key.
+	// filterArgument stores the topic filter if it contains "*". Such a filter cannot be reconstructed from the binding key.
 	filterArgument = "x-mqtt-filter"
 
 	retainHandlingShift = 4
@@ -41,8 +41,8 @@ func (c *conn) binding(s *subscription, queueName string) topology.Binding {
 	return b
 }
 
-// storedSubscriptions reads the subscriptions from a queue's bindings. qos is the default for bindings without options, as
-// created by RabbitMQ for MQTT 3. If a filter has several bindings, the newest wins.
+// storedSubscriptions reads the subscriptions from a queue's bindings. Bindings without options get the given QoS. RabbitMQ creates such
+// bindings for MQTT 3. If a filter has several bindings, the newest wins.
 func (c *conn) storedSubscriptions(queueName string, qos uint8) map[string]*subscription {
 	var bindings []*topology.Binding
 	c.server.node.Definitions.View(func(t *topology.Topology) { bindings = t.BindingsTo(c.key.VHost, queueName, false) })
@@ -84,13 +84,13 @@ func parseOptions(table map[string]any) (o packet.Options, id uint32) {
 	return o, uint32(number("id", maxSubscriptionID))
 }
 
-// bind adds the binding of a subscription to a queue. Topic permissions see RabbitMQ's form of the key.
+// bind creates a subscription's binding to the given queue. Topic permissions are checked against RabbitMQ's form of the binding key.
 func (c *conn) bind(ctx context.Context, s *subscription, queueName string) (topology.Binding, error) {
 	b := c.binding(s, queueName)
 	return b, c.core.BindAlias(ctx, b, c.server.converter.RoutingKey(s.filter))
 }
 
-// unbind removes the bindings of s, except those shared with replacement, which may be nil.
+// unbind removes the bindings of s. If replacement is not nil, bindings shared with it are kept.
 func (c *conn) unbind(ctx context.Context, s, replacement *subscription) error {
 	for _, b := range s.bindings {
 		same := func(other topology.Binding) bool { return other.Identity() == b.Identity() }
@@ -104,7 +104,8 @@ func (c *conn) unbind(ctx context.Context, s, replacement *subscription) error {
 	return nil
 }
 
-// mergeQoS0Queue moves the subscriptions of a QoS 0 queue imported from RabbitMQ to the session queue, and deletes the QoS 0 queue.
+// mergeQoS0Queue handles a QoS 0 queue imported from RabbitMQ. It moves the subscriptions to the session queue and deletes the imported
+// queue.
 func (c *conn) mergeQoS0Queue(ctx context.Context, imported *topology.Queue) error {
 	name := mqttstate.QueueName(c.key.ClientID)
 	if err := c.declareQueue(ctx, name, true); err != nil {

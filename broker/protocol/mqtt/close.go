@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
 
-// closeTimeout is how long a closing connection waits for its publishes, and then again for its final write.
+// closeTimeout limits each of a closing connection's two waits: for its publishes, and for its final write.
 const closeTimeout = time.Second
 
 func (c *conn) handleDisconnect(p *packet.Control) error {
@@ -28,7 +28,7 @@ func (c *conn) handleDisconnect(p *packet.Control) error {
 	return errDisconnected
 }
 
-// checkExpiryChange checks that a client that shortens its session expiry may delete the session's queues.
+// checkExpiryChange authorizes a change of the session expiry. Shortening the expiry requires permission to delete the session's queues.
 func (c *conn) checkExpiryChange(expiry uint32) error {
 	if expiry >= c.settings.expiry {
 		return nil
@@ -38,7 +38,7 @@ func (c *conn) checkExpiryChange(expiry uint32) error {
 	return c.checkQueues(auth.Configure, c.storedQueues(record))
 }
 
-// close ends the connection. connected says whether the client was sent a successful CONNACK.
+// close ends the connection. The connected argument is true if a successful CONNACK was sent.
 func (c *conn) close(cause error, connected bool) {
 	if reason := c.stopReason(); reason != nil && cause != errDisconnected {
 		cause = reason
@@ -53,7 +53,7 @@ func (c *conn) close(cause error, connected bool) {
 		return
 	}
 	c.logClose(cause)
-	c.awaitPublishes() // publishes must be acknowledged before DISCONNECT, and stored before the will
+	c.awaitPublishes() // acknowledge publishes before DISCONNECT, and store them before the will message
 	written := c.out.Close(c.farewell(cause)...)
 	c.cleanUp(cause)
 	if !errors.Is(cause, errSocket) {
@@ -73,14 +73,14 @@ func (c *conn) awaitPublishes() {
 	}
 }
 
-// farewell returns the DISCONNECT packet, if the client gets one.
+// farewell returns the DISCONNECT packet to send, if any.
 func (c *conn) farewell(cause error) []item {
 	if c.version != packet.V5 || cause == errDisconnected || errors.Is(cause, errSocket) {
 		return nil
 	}
 	reason, text := explain(cause)
 	if reason == packet.ServerUnavailable {
-		reason = packet.ServerBusy // the nearest code that DISCONNECT may carry
+		reason = packet.ServerBusy // the closest reason code allowed in DISCONNECT
 	}
 	p := packet.Control{Type: packet.DISCONNECT, Reason: reason.In(packet.DISCONNECT), Properties: reasonString(text, c.out.maxPacketSize)}
 	return []item{{payload: p.Append(nil, c.version)}}

@@ -11,7 +11,7 @@ import (
 
 // Config holds the mqtt.* settings. Start from DefaultConfig: zero values are not replaced by defaults.
 type Config struct {
-	// VHost is the virtual host of clients that select no other one (mqtt.vhost).
+	// VHost is the default virtual host for clients (mqtt.vhost).
 	VHost string
 	// Exchange is the topic exchange that carries all MQTT messages (mqtt.exchange).
 	Exchange string
@@ -21,14 +21,14 @@ type Config struct {
 	// DefaultUser and DefaultPass are the credentials used for anonymous clients. If DefaultUser is empty, these clients log
 	// in as the node's anonymous user (anonymous_login_user).
 	DefaultUser, DefaultPass string
-	// CertLogin lets clients without credentials log in as the user that their certificate names (mqtt.ssl_cert_login).
+	// CertLogin lets a client without credentials log in as the user named in its certificate (mqtt.ssl_cert_login).
 	CertLogin bool
-	// CertClientID selects the name in a client's certificate that its client ID must equal. Nil disables the check
+	// CertClientID selects a name from the client's certificate. The client ID must equal that name. Nil disables the check
 	// (mqtt.ssl_cert_client_id_from, mqtt.ssl_cert_login_san_type, mqtt.ssl_cert_login_san_index).
 	CertClientID *auth.CertLogin
 	// DisconnectOnUnauthorized closes a connection after a denied publish or subscription (mqtt.disconnect_on_unauthorized).
 	DisconnectOnUnauthorized bool
-	// LoginTimeout bounds the time from accepting a connection to its CONNECT packet (mqtt.login_timeout).
+	// LoginTimeout limits the wait for a new connection's CONNECT packet (mqtt.login_timeout).
 	LoginTimeout time.Duration
 	// MaxConnections limits the MQTT connections of this node. Zero means no limit (mqtt.max_connections).
 	MaxConnections int
@@ -37,28 +37,29 @@ type Config struct {
 
 	// Prefetch limits the unacknowledged QoS 1 and 2 messages that are sent to one client (mqtt.prefetch).
 	Prefetch int
-	// MailboxSoftLimit is the number of QoS 0 messages that may wait for a client whose socket is busy.
-	// Zero disables the limit (mqtt.mailbox_soft_limit).
+	// MailboxSoftLimit limits the number of QoS 0 messages buffered for a client while its socket is busy. Zero disables the limit
+	// (mqtt.mailbox_soft_limit).
 	MailboxSoftLimit int
 	// MaxSessionExpiry caps the session expiry interval, in seconds. NeverExpires means no cap
 	// (mqtt.max_session_expiry_interval_seconds).
 	MaxSessionExpiry uint32
-	// QuorumQueues declares the queues of persistent sessions with the type quorum instead of classic.
-	// Both types are replicated (mqtt.durable_queue_type).
+	// QuorumQueues makes persistent sessions use quorum queues instead of classic queues. Both types are replicated
+	// (mqtt.durable_queue_type).
 	QuorumQueues bool
 
 	// MaxPacketSizeUnauthenticated limits the CONNECT packet, in bytes (mqtt.max_packet_size_unauthenticated).
 	MaxPacketSizeUnauthenticated int
-	// MaxPacketSize limits all later packets, in bytes. The node's max_message_size applies if it is lower
+	// MaxPacketSize limits the size of packets after CONNECT, in bytes. The node's max_message_size applies if it is lower
 	// (mqtt.max_packet_size_authenticated).
 	MaxPacketSize int
 	// TopicAliasMaximum limits the topic aliases of a connection, in each direction (mqtt.topic_alias_maximum).
 	TopicAliasMaximum int
-	// Sparkplug writes the dot of a topic that starts with "spAv1.0/" or "spBv1.0/" as "___" in routing keys (mqtt.sparkplug).
+	// Sparkplug affects topics that start with "spAv1.0/" or "spBv1.0/". If it is set, the dot in that prefix becomes "___" in the routing
+	// key (mqtt.sparkplug).
 	Sparkplug bool
 }
 
-// NeverExpires is the session expiry interval of a session that is kept until its client discards it.
+// NeverExpires is a special expiry interval that keeps a session until the client discards it.
 const NeverExpires = math.MaxUint32
 
 const (

@@ -17,9 +17,10 @@ import (
 )
 
 const (
-	// stopGrace is how long a connection that was told to stop may finish the packets that it has received.
+	// stopGrace is the grace period for handling already received packets after conn.stop.
 	stopGrace = time.Second
-	// lastReadTimeout is how long a stopping connection waits for one more packet, in case it is a DISCONNECT that cancels the will.
+	// lastReadTimeout limits a stopping connection's wait for one more packet. That packet may be a DISCONNECT, which can cancel the will
+	// message.
 	lastReadTimeout = 10 * time.Millisecond
 )
 
@@ -35,7 +36,7 @@ type conn struct {
 	version      packet.Version
 	settings     clientSettings
 	registration registration
-	admitted     *atomic.Int64 // the counter that this connection was added to
+	admitted     *atomic.Int64 // connection counter that includes this connection
 
 	// Used only by the connection's goroutine.
 	in        input
@@ -46,12 +47,12 @@ type conn struct {
 	out     output
 	acks    acks
 	box     outbox
-	// feedSerial identifies the last feed message offered to this client, so that none is offered twice. Guarded by feed.mu.
+	// feedSerial identifies the last feed message offered to this client. It prevents offering a message twice. Guarded by feed.mu.
 	feedSerial uint64
 
 	cancel   context.CancelFunc
 	stopping atomic.Pointer[error]
-	// spawn runs a task until the connection closes. The caller holds box.mu, and box is not closed.
+	// spawn starts a task that is canceled when the connection closes. The caller must hold box.mu, and the outbox must be open.
 	spawn func(task func(context.Context))
 	tasks sync.WaitGroup
 }
@@ -106,7 +107,7 @@ func onOwnStack(f func() error) error {
 	return err
 }
 
-// run handles packets until the connection ends, and returns why it did.
+// run handles packets until the connection ends, and returns the cause.
 func (c *conn) run(ctx context.Context) error {
 	for {
 		err := c.handleReceived(ctx)

@@ -21,7 +21,7 @@ type clientSettings struct {
 	cleanStart bool
 	bridge     bool
 	assignedID bool   // the server chose the client ID
-	tokenAuth  bool   // the client chose tokenMethod as its Authentication Method, so it may send AUTH
+	tokenAuth  bool   // whether the Authentication Method is tokenMethod; if so, the client may send AUTH
 	expiry     uint32 // session expiry interval, in seconds
 	window     int    // maximum number of unacknowledged QoS 1 and 2 messages sent to the client
 	willTopic  string
@@ -29,7 +29,7 @@ type clientSettings struct {
 	userProperties map[string]any // for listings; nil if there are none
 }
 
-// connect reads CONNECT, opens the session and sends CONNACK. It returns the context for all later calls of the core.
+// connect reads CONNECT, opens the session and sends CONNACK. It returns the context for all later calls to package core.
 func (c *conn) connect(ctx context.Context) (context.Context, error) {
 	p, err := c.readConnect(ctx)
 	if err != nil {
@@ -144,7 +144,7 @@ func (c *conn) ClientProperties() map[string]any {
 	return properties
 }
 
-// maxListedProperties limits the user properties of CONNECT that are kept for listings.
+// maxListedProperties limits the number of CONNECT user properties kept for connection listings.
 const maxListedProperties = 64
 
 // checkLevel refuses clients until all nodes can store MQTT messages and sessions.

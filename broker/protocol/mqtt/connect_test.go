@@ -244,7 +244,7 @@ func TestTakeover(t *testing.T) {
 func TestConcurrentTakeoversHaveOneWinner(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.cluster.TakeOver = func(ctx context.Context, vhost, id string, rank uint64) bool {
-			return !r.server.Yield(ctx, vhost, id, rank-1) // simulate a lower-ranked connection on another node that wants the same ID
+			return !r.server.Yield(ctx, vhost, id, rank-1) // simulate a lower-ranked connection with the same client ID on another node
 		}
 		r.connect(v5, mc.Clean("c")).expectOnly()
 	})

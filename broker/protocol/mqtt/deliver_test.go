@@ -156,7 +156,7 @@ func TestPacketIDIsReusedOnlyAfterItsMessageIsSettled(t *testing.T) {
 		r.publish(mc.Publish(1, "a", "first", 1))
 		c.expect("PUBLISH #1 a=first q1")
 		to := []queue.ID{r.Queue("/", mqttstate.QueueName("c")).ID}
-		for range queueIDs - 1 { // advance the sequence numbers with unmatched messages, until packet ID 1 comes up again
+		for range queueIDs - 1 { // publish unmatched messages until the packet ID wraps around to 1
 			if err := r.Publish(t.Context(), to, &queue.Message{Exchange: "amq.topic", RoutingKey: "b", Properties: []byte{0, 0}}, confirm.Receipt{}); err != nil {
 				t.Fatal(err)
 			}

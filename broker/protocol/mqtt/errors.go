@@ -24,7 +24,7 @@ var (
 	errShutdown  = packet.Errorf(packet.ServerShuttingDown, "this node is shutting down or in maintenance; connect to another node")
 )
 
-// reasons maps the errors of other packages to reason codes. The first match counts.
+// reasons maps errors from other packages to reason codes. The first match wins.
 var reasons = [...]struct {
 	err    error
 	reason packet.Reason
@@ -46,7 +46,7 @@ var reasons = [...]struct {
 	{context.DeadlineExceeded, packet.ServerUnavailable},
 }
 
-// explain returns the reason code and text that report an error to the client.
+// explain converts an error to a reason code and a text for the client.
 func explain(err error) (packet.Reason, string) {
 	if e, ok := errors.AsType[*packet.Error](err); ok {
 		return e.Reason, e.Text
@@ -75,7 +75,7 @@ func reasonOf(err error) packet.Reason {
 	return reason
 }
 
-// requeueAfter returns how the messages in flight are requeued when a connection ends for this reason.
+// requeueAfter returns the outcome used to requeue in-flight messages when a connection ends with the given cause.
 func requeueAfter(cause error) leader.Answer {
 	switch reasonOf(cause) {
 	case packet.KeepAliveTimeout, packet.MalformedPacket, packet.ProtocolError:

@@ -19,13 +19,13 @@ const (
 	feedCredit = 1 << 20
 	// feedMaxBytes limits a feed's queue. If the node cannot keep up, the oldest messages are dropped.
 	feedMaxBytes = 64 << 20
-	// feedMaxLength limits the number of messages in a feed's queue, which matters for small messages.
+	// feedMaxLength limits the number of messages in a feed's queue. Small messages reach this limit before feedMaxBytes.
 	feedMaxLength = 1_000_000
 )
 
-// feed serves the QoS 0 subscriptions of the clean sessions of one virtual host on this node. One transient queue
-// brings each message to the node once, and a filter tree finds its clients. Subscribing usually changes no
-// definitions, so a reconnect storm does not load the meta group.
+// A feed serves QoS 0 subscriptions for clean sessions. A node has one feed per virtual host. The feed receives each message once through a
+// transient queue, and uses a filter tree to find the matching clients. Subscribing rarely changes the definitions, so a reconnect storm
+// does not load the meta group.
 type feed struct {
 	server *Server
 	vhost  string
@@ -70,7 +70,7 @@ func (f *feed) open() {
 	ctx, cancel := context.WithTimeout(context.Background(), s.node.CallTimeout)
 	defer cancel()
 	f.queue = result.Queue
-	f.mu.Lock() // Deliver must wait for f.sub; it cannot block Subscribe, as the queue has no bindings yet
+	f.mu.Lock() // block Deliver until f.sub is set; this cannot deadlock, as the queue has no bindings yet
 	defer f.mu.Unlock()
 	consumer := leader.Consumer{Tag: consumerTag, NoAck: true, Messages: -1, Bytes: feedCredit, Since: time.Now()}
 	if f.sub, err = s.node.Queues.Subscribe(ctx, f.queue.ID, consumer, f); err != nil {
@@ -133,7 +133,7 @@ func (e *feedEntry) remove() {
 	}
 }
 
-// Deliver implements core.Deliveries. It offers each message once to each client that has a matching filter.
+// Deliver implements core.Deliveries. It offers every message to the matching clients, once per client.
 func (f *feed) Deliver(ds []leader.Delivery) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

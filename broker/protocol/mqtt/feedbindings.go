@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// feedBinding is a binding of a feed's queue, which any number of subscriptions share.
+// feedBinding is a binding to a feed's queue. Any number of subscriptions can share the binding.
 type feedBinding struct {
 	topology.Binding
 	ready chan struct{} // closed when err is set
@@ -20,12 +20,12 @@ type feedBinding struct {
 	linger      *time.Timer // delays the binding's removal while no subscription uses it
 }
 
-// A new key is widened with a wildcard once the wider key would cover this many existing bindings. For example, subscriptions
-// to devices/1/cmd, devices/2/cmd and so on eventually share the binding devices.*.cmd.
+// Thresholds for generalizing a new binding key with a wildcard. Each threshold is the number of existing bindings that the wider key must
+// cover. For example, subscriptions to devices/1/cmd, devices/2/cmd and so on eventually share the binding devices.*.cmd.
 const (
 	widenWordAt   = 16  // threshold for replacing one word with *
 	widenPrefixAt = 256 // threshold for replacing all words after a prefix with #
-	// maxWidenedWords is how many leading words of a key are considered.
+	// maxWidenedWords is the number of leading words considered when widening a key.
 	maxWidenedWords = 8
 )
 
@@ -40,7 +40,7 @@ type widerKey struct {
 	threshold int
 }
 
-// widerKeys returns keys that match at least what key matches, the narrowest first.
+// widerKeys returns wildcard generalizations of key, narrowest first.
 func widerKeys(key string) (keys []widerKey) {
 	words := strings.Split(key, ".")
 	n := min(len(words), maxWidenedWords)

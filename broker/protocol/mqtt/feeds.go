@@ -9,10 +9,10 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// bindingLinger is how long a feed keeps an unused binding, for a client that reconnects.
+// bindingLinger is the delay before a feed removes an unused binding. The delay lets a reconnecting client reuse the binding.
 const bindingLinger = time.Minute
 
-// feeds holds a node's feeds, and keeps their queues and bindings in step with the subscriptions.
+// feeds manages a node's feeds. It creates and deletes their queues and bindings as subscriptions change.
 type feeds struct {
 	server *Server
 
@@ -42,8 +42,8 @@ func (fs *feeds) subscribe(ctx context.Context, c *conn, filter string) (*feedEn
 	return e, nil
 }
 
-// acquire returns a binding that covers key and increments its reference count. If the feed or binding does not exist,
-// acquire starts creating it.
+// acquire finds a binding that covers key, and increments the binding's reference count. If the feed or binding does not exist, acquire
+// starts creating it.
 func (fs *feeds) acquire(vhost, key string) (*feed, *feedBinding) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()

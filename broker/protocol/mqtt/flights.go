@@ -11,14 +11,14 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
 
-// queueIDs is the number of packet IDs, starting at 1, reserved for the session's queue. A message's packet ID is derived from its sequence
-// number in the queue, so a resumed session resends it with the same ID. The remaining "local" IDs are for deliveries that do not outlive
-// the connection.
+// queueIDs is the highest packet ID reserved for the session's queue. These IDs start at 1 and are derived from the queue's sequence
+// numbers, so a resumed session resends each message with its original ID. Higher IDs are "local": they are used for deliveries that do not
+// outlive the connection.
 const queueIDs = 3 << 14
 
 func queueID(seq uint64) uint16 { return uint16((seq-1)%queueIDs) + 1 }
 
-// localID returns an unused packet ID above queueIDs. One is always free, because that range is larger than maxPrefetch.
+// localID returns an unused packet ID above queueIDs. It cannot fail, because there are more than maxPrefetch such IDs.
 func (b *outbox) localID() uint16 {
 	for {
 		if b.lastLocalID == math.MaxUint16 {
@@ -38,7 +38,7 @@ type flight struct {
 	lease *leader.Lease
 	qos   uint8
 	step  step
-	held  bool // delivered to this connection by the queue; false if known only from the session record
+	held  bool // true if the queue delivered the message here; false if only the session record lists it
 	noted bool // the session record lists the message in Released or Pinned
 }
 
@@ -46,12 +46,12 @@ type step uint8
 
 const (
 	published step = iota // waiting for PUBACK or PUBREC
-	releasing             // PUBREC has arrived; waiting for the session record to store that
+	releasing             // PUBREC was received but is not yet stored in the session record
 	released              // waiting for PUBCOMP
 )
 
-// outcomeAtClose returns how the message is settled if the connection ends now. A QoS 2 message sent from a shared queue is never requeued,
-// because it must not go to another member (MQTT 5.0, 4.8.2). Only clean sessions have such flights.
+// outcomeAtClose returns the outcome used to settle the message if the connection ends now. A QoS 2 message sent directly from a shared
+// queue is never requeued, because it must not go to another member (MQTT 5.0, 4.8.2). Only clean sessions receive such messages.
 func (f *flight) outcomeAtClose(requeue leader.Answer) leader.Answer {
 	switch {
 	case f.from.share == nil || f.qos == 1:
@@ -80,7 +80,7 @@ func (b *outbox) acknowledged(ack *packet.Ack) error {
 	f, known := b.flights[ack.ID]
 	switch {
 	case !known:
-		// Send no PUBREL to a durable session: the client would forget the packet ID, and accept a redelivery as a new message.
+		// Do not send PUBREL in a durable session. The client would forget the packet ID and mistake a redelivery for a new message.
 		if ack.Type == packet.PUBREC && !ack.Reason.Failed() && !c.session.durable {
 			c.out.sendAck(packet.PUBREL, ack.ID, packet.PacketIdentifierNotFound)
 		}
@@ -114,7 +114,7 @@ func (b *outbox) received(ack *packet.Ack, f flight) {
 	b.flights[ack.ID] = f
 }
 
-// released sends PUBREL for the given messages, now that the session record has stored their PUBREC.
+// released sends PUBREL for the given messages. It is called after their PUBREC is stored in the session record.
 func (b *outbox) released(deliveries []mqttstate.Delivery) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -127,7 +127,7 @@ func (b *outbox) released(deliveries []mqttstate.Delivery) {
 	}
 }
 
-// resendPubrels continues the exchanges of the previous connection, in their original order.
+// resendPubrels resumes the previous connection's QoS 2 handshakes in their original order.
 func (b *outbox) resendPubrels() {
 	for _, f := range slices.SortedFunc(maps.Values(b.flights), func(x, y flight) int { return cmp.Compare(x.seq, y.seq) }) {
 		b.conn.out.sendAck(packet.PUBREL, queueID(f.seq), packet.Success)

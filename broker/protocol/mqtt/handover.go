@@ -23,14 +23,14 @@ import (
 //
 // Any member that gets a redelivered QoS 2 message checks for a claim, and finishes an interrupted handover.
 
-// refusedPause is how long a member waits after its own queue has refused a message.
+// refusedPause is the retry delay after a member's own queue refuses a message.
 const refusedPause = time.Second
 
 type handoverState struct {
 	running   bool
-	unclaimed seqSet // redelivered messages that no other session has claimed, and that are sent directly
-	retried   seqSet // messages that are pending again after a failed handover, and may have a claim
-	// progress counts the messages sent from the session's own queue. For a shared queue, it is that count at the last handover.
+	unclaimed seqSet // redelivered messages not claimed by another session; they are sent without a handover
+	retried   seqSet // messages to retry after a failed handover; they may already have a claim
+	// progress counts the messages sent from the session's own queue. A shared queue's source stores a copy taken at its last handover.
 	progress int
 }
 
@@ -40,10 +40,10 @@ type transfer struct {
 	message  convert.Message
 	keep     bool // this session wants to move the message into its own queue
 	claim    mqttstate.Handover
-	outcome  leader.Answer // settlement in the shared queue; 0 means send the message straight to the client
+	outcome  leader.Answer // outcome for the shared queue; if 0, the message is sent directly to the client
 }
 
-// keeps reports whether a shared subscription's message, delivered with the options in g, must move to the session's own queue.
+// keeps reports whether a message from a shared subscription must move to the session's own queue. The message's delivery options are in g.
 func (s *source) keeps(g grant) bool { return g.qos == 2 && s.box.conn.session.durable }
 
 func (s *source) needsClaim(d *leader.Delivery, m *convert.Message, g grant) bool {
@@ -90,7 +90,7 @@ func (s *source) startHandover() {
 	})
 }
 
-// handOver claims and publishes the messages, and sets their outcomes. After an error they are requeued.
+// handOver claims and publishes the messages, and sets their outcomes. After an error, the messages are requeued.
 func (s *source) handOver(ctx context.Context, share *subscription, transfers []*transfer) error {
 	c := s.box.conn
 	if err := s.claim(ctx, share, transfers); err != nil {
@@ -101,7 +101,7 @@ func (s *source) handOver(ctx context.Context, share *subscription, transfers []
 	for _, t := range transfers {
 		own := t.claim.ClientID == c.key.ClientID && !t.claim.Ended
 		switch {
-		case t.delivery.Lease.Expired(time.Now()): // requeue it, because another member may already have completed its handover
+		case t.delivery.Lease.Expired(time.Now()): // requeue the message, because another member may already have handed it over
 		case own && !t.keep && !c.session.durable:
 			s.unclaim(share, t)
 			t.outcome = 0
@@ -149,8 +149,8 @@ func (s *source) unclaim(share *subscription, t *transfer) {
 	c.server.cluster.Store.Submit(mqttstate.Unclaim{VHost: c.key.VHost, Name: share.share, Filter: share.filter, Delivery: s.claimKey(t)}, nil)
 }
 
-// address prepares a message for the queue of the session that has claimed it. It returns false if that session or its
-// queue is gone. The message then goes to any member, because a duplicate is better than a loss.
+// address prepares a message for the claiming session's queue. It returns false if the session or its queue no longer exists. Any member
+// may then receive the message, because a duplicate is better than a loss.
 func (s *source) address(t *transfer, share *subscription, own bool) bool {
 	c := s.box.conn
 	q := c.durableQueue(mqttstate.QueueName(t.claim.ClientID))
@@ -183,7 +183,8 @@ func (s *Server) memberOptions(member mqttstate.Key, share *subscription) *subsc
 	return found
 }
 
-// finishHandover settles the messages. Those that go straight to the client are put back at the front of s.pending instead.
+// finishHandover settles the messages in the shared queue. Messages to be sent directly to the client are instead put back at the front of
+// s.pending.
 func (s *source) finishHandover(transfers []*transfer) {
 	b := s.box
 	grouped := s.subscriber.HasGroups()
@@ -199,7 +200,7 @@ func (s *source) finishHandover(transfers []*transfer) {
 		} else if grouped && t.outcome == leader.Interrupt && !t.delivery.Lease.Expired(time.Now()) {
 			t.delivery.Redelivered = true
 			s.handover.retried.add(t.delivery.Seq)
-			pending.push(t.delivery) // retry locally: if it were requeued, the other pending messages would overtake it
+			pending.push(t.delivery) // retry locally, because the other pending messages would overtake a requeued message
 		} else {
 			s.discard(&t.delivery, leader.Interrupt)
 		}
@@ -224,8 +225,8 @@ func (s *source) returnPending() {
 	}
 }
 
-// removeClaims removes the claims of messages that were acknowledged in the shared queue. If a delivery's lease has expired, the queue may
-// have ignored the acknowledgement and may redeliver the message, so that claim is kept.
+// removeClaims removes the claims on messages acknowledged in the shared queue. It keeps a claim if the delivery's lease has expired. In
+// that case, the queue may have ignored the acknowledgement and may redeliver the message.
 func (s *source) removeClaims(ctx context.Context, share *subscription, transfers []*transfer) error {
 	if err := s.sub.Settled(ctx); err != nil {
 		return err

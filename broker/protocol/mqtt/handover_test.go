@@ -14,7 +14,7 @@ import (
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 
-// refusedHandover returns a member of a shared subscription with message groups. Its queue has refused message 1.
+// refusedHandover sets up a shared subscription with message groups and returns a member. The member's own queue has refused message 1.
 func (r *rig) refusedHandover() *client {
 	r.apply(topology.SetPolicy{VHost: "/", Policy: policy.Policy{Name: "p", Pattern: "share", Definition: map[string]any{"group-key": "routing-key"}}})
 	refusal := make(chan error, 1)

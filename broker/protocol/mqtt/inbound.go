@@ -21,7 +21,7 @@ type publisher struct {
 	stamp       queue.Stamp
 	topic       string
 	aliases     map[uint16]string
-	properties  packet.Properties // storage for the packets that were read together
+	properties  packet.Properties // buffer for the properties of all packets from one socket read
 }
 
 // incoming is a message from the client. Its slices are valid until the next read from the socket.
@@ -44,7 +44,7 @@ func (c *conn) handlePublish(ctx context.Context, flags uint8, body []byte) erro
 	if err != nil {
 		return err
 	}
-	if p.QoS == 2 && c.batch != nil && slices.Contains(c.batch.update.Forget, p.ID) { // the client reused the packet ID before PUBCOMP, so finish the old exchange first
+	if p.QoS == 2 && c.batch != nil && slices.Contains(c.batch.update.Forget, p.ID) { // the client reused the packet ID before PUBCOMP, so finish the old handshake first
 		if err := c.commit(ctx); err != nil {
 			return err
 		}
@@ -107,7 +107,7 @@ func (pub *publisher) applyAlias(alias uint16, in *incoming, limit int) error {
 	return nil
 }
 
-// release drops the references to the packets that were read together.
+// release drops the references to the packets from the last socket read.
 func (pub *publisher) release() {
 	if pub == nil {
 		return
@@ -120,8 +120,8 @@ func (pub *publisher) release() {
 	}
 }
 
-// route checks a message, finds its queues and waits for resource alarms. The result is c.publisher.publication.
-// step is the core's Route or Check.
+// route validates a message, finds its queues and waits for resource alarms to clear. It stores the result in c.publisher.publication. The
+// step argument is core.Session.Route or core.Session.Check.
 func (c *conn) route(ctx context.Context, in *incoming, step func(*core.Session, context.Context, *core.Publication) error) error {
 	stored, err := c.publisher.encoder.Encode(&in.Message, in.at)
 	if err != nil {
@@ -137,7 +137,7 @@ func (c *conn) route(ctx context.Context, in *incoming, step func(*core.Session,
 	return err
 }
 
-// publish sends a message to its queues. Its acknowledgement follows their confirms.
+// publish sends a message to its queues. The client receives an acknowledgement after the queues confirm the message.
 func (c *conn) publish(ctx context.Context, in *incoming, stamp *queue.Stamp) error {
 	if err := c.route(ctx, in, (*core.Session).Route); err != nil {
 		return c.reject(in, err)
@@ -150,7 +150,7 @@ func (c *conn) publish(ctx context.Context, in *incoming, stamp *queue.Stamp) er
 	return c.core.Publish(ctx, p, in.tag)
 }
 
-// reject handles a message that cannot be routed. It returns the error, unless the connection stays open.
+// reject handles a routing failure. It returns the error if the connection must close.
 func (c *conn) reject(in *incoming, err error) error {
 	if c.server.cfg.DisconnectOnUnauthorized || !denied(err) {
 		return err

@@ -13,8 +13,8 @@ import (
 
 const (
 	smallBuffer = 256      // buffer size for an idle connection
-	largeBuffer = 32 << 10 // pooled, for a busy connection
-	// shrinkAfter is how long a connection may be silent before it gives up its large buffer.
+	largeBuffer = 32 << 10 // size of the pooled buffer for a busy connection
+	// shrinkAfter is the idle time after which a connection releases its large buffer.
 	shrinkAfter = 100 * time.Millisecond
 )
 
@@ -26,7 +26,7 @@ type input struct {
 	version packet.Version
 	limit   int // maximum packet size
 
-	data     []byte // received and not yet consumed; its capacity reaches to the end of the current buffer
+	data     []byte // unconsumed input; the slice's capacity extends to the end of the current buffer
 	want     int    // the size of the incomplete packet at the start of data, or 0 if that is not known
 	busy     bool   // the last read filled the buffer
 	large    *[largeBuffer]byte
@@ -34,7 +34,8 @@ type input struct {
 	small    [smallBuffer]byte
 }
 
-// next returns the next complete packet, or false if fill must be called first. body is valid until the next fill.
+// next returns the next complete packet. If it returns false, the caller must call fill first. The body is valid until the next call to
+// fill.
 func (in *input) next() (h packet.Header, body []byte, ok bool, err error) {
 	in.want = 0
 	if h, ok, err = packet.ParseHeader(in.version, in.data); !ok {
@@ -124,7 +125,7 @@ func (in *input) unreserve() {
 	in.reserved = 0
 }
 
-// release discards the data and returns to the small buffer.
+// release discards the data and switches back to the small buffer.
 func (in *input) release() {
 	if in.large != nil {
 		largeBuffers.Put(in.large)

@@ -106,7 +106,7 @@ func TestRetainedMessagesAreNotEnqueuedDuringAnAlarm(t *testing.T) {
 	})
 }
 
-// slowStore takes a second for each lookup of retained messages, like a search of many topics.
+// slowStore delays each lookup of retained messages by one second, to simulate searching many topics.
 type slowStore struct {
 	mqttstate.Store
 	lookups atomic.Int64

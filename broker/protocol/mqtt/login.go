@@ -13,7 +13,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// tokenMethod is the only Authentication Method. Its data is an access token, which the client can renew with AUTH.
+// tokenMethod is the only supported Authentication Method. The Authentication Data is an access token, which the client can renew with
+// AUTH.
 const tokenMethod = "OAUTH2-JWT"
 
 // The global parameters that select a virtual host.
@@ -105,7 +106,8 @@ func (c *conn) attempt(p *packet.Connect) (auth.Attempt, error) {
 	return a, nil
 }
 
-// selectVHost picks the virtual host using RabbitMQ's precedence. If it uses a "vhost:" prefix, it strips it from name.
+// selectVHost picks the virtual host using RabbitMQ's precedence rules. If the choice comes from a "vhost:" prefix in the user name, the
+// returned name omits the prefix.
 func (c *conn) selectVHost(user, certName string) (vhost, name string) {
 	_, port, _ := net.SplitHostPort(c.nc.LocalAddr().String())
 	byPort, mapped := c.server.mapping(portMapping, port)
@@ -124,7 +126,7 @@ func (c *conn) selectVHost(user, certName string) (vhost, name string) {
 	return c.server.cfg.VHost, user
 }
 
-// mapping looks up a key in a global parameter whose value is an object of strings.
+// mapping looks up a key in a global parameter. The parameter is a JSON object with string values.
 func (s *Server) mapping(parameter, key string) (value string, ok bool) {
 	s.node.Definitions.View(func(t *topology.Topology) {
 		p, _ := t.Parameter("", "", parameter)

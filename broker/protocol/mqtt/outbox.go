@@ -17,14 +17,14 @@ type outbox struct {
 	conn *conn
 
 	mu sync.Mutex
-	// subs and queue are changed only by the connection's goroutine, which therefore reads them without the lock.
+	// Only the connection's goroutine writes subs and queue, so it may read them without locking.
 	subs    subscriptions
 	queue   *sessionQueue // nil until a subscription needs it
-	sources []*source     // the session's queue and the shared ones
+	sources []*source     // consumers of the session's queue and of shared queues
 	turn    int           // index of the source to serve next, for round-robin
 	running bool          // false before CONNACK, and while subscriptions change
 	closed  bool
-	counted bool // counted as a subscriber in the metrics
+	counted bool // whether the metrics count this client as a subscriber
 
 	flights     map[uint16]flight // by packet ID
 	lastLocalID uint16
@@ -162,8 +162,8 @@ func (b *outbox) counts() (unacknowledged, subscriptions int, dropped uint64) {
 	return len(b.flights), b.subs.len(), b.backlog.dropped
 }
 
-// expired reports whether an unsent message is past its expiry time. A small margin allows for clock skew between nodes, and lets a message
-// with a Message Expiry Interval of 0 still reach the connected subscribers.
+// expired reports whether an unsent message is past its expiry time. A small margin allows for clock skew between nodes. The margin also
+// lets connected subscribers receive a message whose Message Expiry Interval is 0.
 func (b *outbox) expired(at time.Time) bool {
 	const margin = 500 * time.Millisecond
 	return !at.IsZero() && b.conn.server.node.Clock.Now().Sub(at) > margin

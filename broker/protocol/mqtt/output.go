@@ -13,7 +13,7 @@ import (
 
 // item is a packet that waits to be written.
 type item struct {
-	kind   packet.Type // 0: payload is an encoded packet
+	kind   packet.Type // packet type, or 0 if payload is an already encoded packet
 	id     uint16
 	reason packet.Reason // set for acknowledgements
 
@@ -26,7 +26,7 @@ type item struct {
 	topic       string
 	properties  packet.Properties
 	payload     []byte
-	from        *source // nil if the message is charged to the backlog instead of a source's credit
+	from        *source // source whose credit is charged; if nil, the backlog is charged
 	cost        int64   // bytes charged to the source's credit or to the backlog
 }
 
@@ -106,7 +106,8 @@ func (o *output) Encode(out *socket.Output, it *item) {
 	}
 }
 
-// addAlias assigns aliases to a connection's first topics, and omits the topic if the client already knows its alias.
+// addAlias adds a topic alias to p. Aliases are assigned first come, first served. If the client already knows the alias, the topic is
+// omitted.
 func (o *output) addAlias(p *packet.Publish, topic string) {
 	const aliasBytes, growth = 3, 5 // size of the property, and maximum growth of two length fields
 	if o.maxAliases == 0 || len(topic) <= aliasBytes {
@@ -128,7 +129,7 @@ func (o *output) addAlias(p *packet.Publish, topic string) {
 	p.Properties = p.Properties.AppendNumber(packet.TopicAlias, uint32(alias))
 }
 
-// Written implements socket.Encoder. It counts the deliveries, and frees their credit or backlog.
+// Written implements socket.Encoder. It counts the deliveries and releases their credit or backlog space.
 func (o *output) Written(items []item) {
 	for len(items) > 0 {
 		from := items[0].from

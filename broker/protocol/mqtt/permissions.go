@@ -5,7 +5,7 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 )
 
-// checkTopic checks the permissions for the exchange, and for a topic or filter in it.
+// checkTopic checks both the exchange permission and the topic permission for a topic or filter.
 func (c *conn) checkTopic(a auth.Access, topic string) error {
 	exchange := auth.Resource{VHost: c.key.VHost, Name: c.server.cfg.Exchange, Exchange: true}
 	if err := c.client.CheckExchangeAccess(a, exchange.Name); err != nil {
@@ -14,8 +14,8 @@ func (c *conn) checkTopic(a auth.Access, topic string) error {
 	return c.client.Identity().CheckTopicAccess(a, exchange, c.server.converter.RoutingKey(topic))
 }
 
-// checkSubscription checks read permission for a subscription's topics, and the given permissions for its queue. A QoS 0 subscription
-// served by the node's feed has no queue of its own, but needs the same queue permissions as in RabbitMQ.
+// checkSubscription checks read permission on a subscription's topics and the given permissions on its queue. A subscription served by the
+// QoS 0 feed has no queue of its own. It still requires the same queue permissions as in RabbitMQ.
 func (c *conn) checkSubscription(s *subscription, queueAccess ...auth.Access) error {
 	name := qos0QueueName(c.key.ClientID)
 	if s.share != "" {
@@ -40,7 +40,7 @@ func (c *conn) checkQueues(a auth.Access, names []string) error {
 	return nil
 }
 
-// checkPermissions checks that the client may still use its virtual host, its will and all its subscriptions.
+// checkPermissions reauthorizes the client's virtual host, will message and subscriptions.
 func (c *conn) checkPermissions() error {
 	c.dropRevokedWill()
 	if err := c.client.Identity().VHostAccess(c.key.VHost); err != nil {

@@ -19,7 +19,7 @@ import (
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 
-// bindQueue declares the queue q, which gets the messages for a key.
+// bindQueue declares the queue "q" and binds it with the given key.
 func (r *rig) bindQueue(key string) {
 	r.apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "q", Durable: true}},
 		topology.Bind{Binding: topology.Binding{VHost: "/", Source: "amq.topic", Destination: "q", RoutingKey: key}})

@@ -19,7 +19,7 @@ func TestLogExplainsARefusal(t *testing.T) {
 			r.coreCfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 			c := r.dial(packet.V311)
 			c.write([]byte(first))
-			for range c.packets { // until the server closes the connection
+			for range c.packets { // read until the server closes the connection
 			}
 			r.stop()
 			if !strings.Contains(log.String(), want) {

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
 
-// takeoverTimeout limits the wait for the previous connection with the same client ID to clean up. It is safe to proceed
-// after the timeout, because the session record fences the old connection.
+// takeoverTimeout limits the wait for the cleanup of a client ID's previous connection. It is safe to proceed after the timeout, because
+// the session record fences off the old connection.
 const takeoverTimeout = 2 * time.Second
 
 // registry holds this node's connections by client ID.
@@ -22,14 +22,14 @@ type registry struct {
 
 type registration struct {
 	conn *conn
-	// rank is not zero while the connection is taking over its client ID on the other nodes. Of two connections that
-	// do so at the same time, the one with the higher rank keeps the ID. Guarded by registry.mu.
+	// rank breaks ties between concurrent takeovers of a client ID: the higher rank wins. It is nonzero only while the connection is taking
+	// over the ID on other nodes. Guarded by registry.mu.
 	rank uint64
 	done chan struct{} // closed when the connection has cleaned up
 }
 
-// takeOver closes all other connections with c's client ID, on every node that responds. The "generated" argument is true if the server
-// chose the ID, which is then known to be unique.
+// takeOver closes all other connections with c's client ID on every reachable node. The last argument is true for a server-generated ID,
+// which is known to be unique.
 func (s *Server) takeOver(ctx context.Context, c *conn, generated bool) error {
 	r := &s.clients
 	const tieBreak = 1<<10 - 1
@@ -68,7 +68,7 @@ func (s *Server) Yield(ctx context.Context, vhost, clientID string, rank uint64)
 	return !outranks
 }
 
-// displace stops the connection, if there is one, and waits for it.
+// displace stops the registered connection, if any, and waits for its cleanup.
 func (old *registration) displace(ctx context.Context) {
 	if old == nil {
 		return
@@ -81,7 +81,7 @@ func (old *registration) displace(ctx context.Context) {
 	}
 }
 
-// remove ends a registration. It does nothing for a connection that has none.
+// remove unregisters c. It does nothing if c is not registered.
 func (r *registry) remove(c *conn) {
 	if c.registration.conn == nil {
 		return

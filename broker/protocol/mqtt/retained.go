@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// maxPendingRetained limits the retained messages that wait for one client.
+// maxPendingRetained limits the number of unsent retained messages per client.
 const maxPendingRetained = 1 << 20
 
 // retainedMessage is a retained message for a new subscription.
@@ -47,9 +47,9 @@ func (c *conn) appendRetained(ctx context.Context, list []retainedMessage, s *su
 	return list, nil
 }
 
-// enqueueRetained puts QoS 1 and 2 retained messages into a durable session's queue, so that their delivery survives a disconnect. It
-// returns the rest, to be sent from memory. During a resource alarm it enqueues nothing: waiting for the alarm to clear would block the
-// connection, and keep the subscriber from draining its queue.
+// enqueueRetained puts retained messages with QoS 1 or 2 into a durable session's queue, so that they survive a disconnect. It returns the
+// other messages, which the caller sends from memory. It enqueues nothing during a resource alarm. Waiting for the alarm to clear would
+// block the connection and keep the subscriber from draining its queue.
 func (c *conn) enqueueRetained(ctx context.Context, list []retainedMessage) (others []retainedMessage, err error) {
 	if !c.session.durable || len(list) == 0 {
 		return list, nil
@@ -57,7 +57,7 @@ func (c *conn) enqueueRetained(ctx context.Context, list []retainedMessage) (oth
 	copies := c.newCopier(len(list))
 	for _, r := range list {
 		if r.qos == 0 || c.queueHasAlarm() {
-			r.qos = min(r.qos, 1) // the message is only in memory, so a QoS 2 exchange could not resume after a reconnect
+			r.qos = min(r.qos, 1) // downgrade, because QoS 2 cannot resume an in-memory message after a reconnect
 			others = append(others, r)
 			continue
 		}

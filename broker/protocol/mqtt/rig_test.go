@@ -158,7 +158,7 @@ func (r *rig) subscriber(v packet.Version, p packet.Connect, filter string, o pa
 	return r.connect(v, p).subscribe(filter, o)
 }
 
-// publish publishes with a connection of its own, and completes the exchanges.
+// publish sends the packets on a separate connection and completes their QoS handshakes.
 func (r *rig) publish(packets ...*packet.Publish) {
 	r.t.Helper()
 	c := r.connect(v5, mc.Clean(""))
@@ -181,7 +181,7 @@ func (c *client) write(b []byte) {
 	synctest.Wait()
 }
 
-// send sends packets in one piece, and waits until the server is idle.
+// send sends the packets in a single write and waits until the server is idle.
 func (c *client) send(packets ...mc.Encodable) *client {
 	var b []byte
 	for _, p := range packets {

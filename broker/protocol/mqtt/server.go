@@ -18,10 +18,10 @@ import (
 // Cluster holds a Server's dependencies other than the core.
 type Cluster struct {
 	Store mqttstate.Store
-	// TakeOver calls Server.Yield on the other nodes, within its own timeout. It returns false if any call returns
-	// false. Nil means that there are no other nodes.
+	// TakeOver calls Server.Yield on the other nodes and returns false if any call returns false. It applies its own timeout. TakeOver is
+	// nil if there are no other nodes.
 	TakeOver func(ctx context.Context, vhost, clientID string, rank uint64) bool
-	// CertName selects the user name in a client's certificate, for the parameter mqtt_default_vhosts.
+	// CertName selects the user name from a client's certificate. That name is looked up in the mqtt_default_vhosts parameter.
 	CertName auth.CertLogin
 }
 
@@ -66,7 +66,7 @@ func (s *Server) Serve(ctx context.Context, nc *listener.Conn) { newConn(s, nc).
 // Close deletes the queues that feed this node's QoS 0 subscriptions.
 func (s *Server) Close() { s.feeds.close() }
 
-// admit counts a connection against the limit of its transport.
+// admit counts a connection against the connection limit for its transport.
 func (s *Server) admit(webSocket bool) (count *atomic.Int64, err error) {
 	count, limit, key := &s.open, s.cfg.MaxConnections, "mqtt.max_connections"
 	if webSocket {
@@ -79,7 +79,7 @@ func (s *Server) admit(webSocket bool) (count *atomic.Int64, err error) {
 	return count, nil
 }
 
-// findQueue returns a queue as this node knows it, or nil.
+// findQueue looks up a queue in this node's copy of the definitions. It returns nil if the queue is not found.
 func (s *Server) findQueue(vhost, name string) (q *topology.Queue) {
 	s.node.Definitions.View(func(t *topology.Topology) { q = t.Queue(vhost, name) })
 	return q

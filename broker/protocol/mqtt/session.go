@@ -14,14 +14,15 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// willTimeout limits how long a new connection waits for its predecessor's will to be published first.
+// willTimeout limits how long a new connection waits until the previous connection's will message is published.
 const willTimeout = 2 * time.Second
 
 // session is a connection's state for the MQTT session that it owns.
 type session struct {
-	// generation is the fencing token for session record updates, or 0 without a record. It is set before tasks use it.
+	// generation is the fencing token for updates to the session record, or 0 if there is no record. It is set before any background task
+	// reads it.
 	generation uint64
-	durable    bool // the session's state is replicated, because it was resumed or outlives the connection
+	durable    bool // whether the state is replicated; true if the session was resumed or outlives the connection
 	producer   queue.ProducerID
 	cleanStart bool // the client set Clean Start, or the stored session has lost its queue
 
@@ -30,10 +31,10 @@ type session struct {
 	finalExpiry *uint32 // the session expiry interval sent in DISCONNECT, if any
 }
 
-// qos0QueueName returns the name of RabbitMQ's queue for a client's QoS 0 subscriptions. In Warren, only an import creates one.
+// qos0QueueName returns RabbitMQ's queue name for a client's QoS 0 subscriptions. In Warren, this queue exists only after an import.
 func qos0QueueName(clientID string) string { return "mqtt-subscription-" + clientID + "qos0" }
 
-// durableQueue returns a queue that can hold a stored session, or nil.
+// durableQueue returns the named queue, or nil if it is missing or exclusive. An exclusive queue cannot hold a stored session.
 func (c *conn) durableQueue(name string) *topology.Queue {
 	if q := c.server.findQueue(c.key.VHost, name); q != nil && !q.Exclusive {
 		return q
@@ -41,7 +42,7 @@ func (c *conn) durableQueue(name string) *topology.Queue {
 	return nil
 }
 
-// openSession takes over the client ID, and resumes or discards the stored session. It reports whether it resumed one.
+// openSession takes over the client ID and then resumes or discards the stored session. It reports whether a session was resumed.
 func (c *conn) openSession(ctx context.Context, w *packet.Will) (present bool, err error) {
 	c.session.cleanStart = c.settings.cleanStart
 	will, err := c.prepareWill(w)
@@ -104,21 +105,21 @@ func (c *conn) findSession(ctx context.Context) (stored bool, err error) {
 	return record != nil || len(queues) > 0, err
 }
 
-// queueIsLost reports whether the session's queue, and with it the subscriptions, was deleted by an operator or a
-// policy. Such a session must not be resumed: a client that is told Session Present does not subscribe again.
+// queueIsLost reports whether an operator or a policy deleted the session's queue. The deletion also removes the subscriptions. Such a
+// session must not be resumed, because the client would see Session Present and would not resubscribe.
 func (c *conn) queueIsLost() bool {
 	var record *mqttstate.Session
 	c.server.cluster.Store.Read(func(s *mqttstate.State) { record, _ = s.Session(c.key) })
 	return record != nil && record.HasQueue && c.durableQueue(mqttstate.QueueName(c.key.ClientID)) == nil
 }
 
-// shortens reports whether the connection ends a stored session, or lowers its expiry. record may be nil.
+// shortens reports whether the connection's settings would end a stored session or lower its expiry. The record may be nil.
 func (c *conn) shortens(record *mqttstate.Session) bool {
 	s := &c.settings
 	return c.session.cleanStart || s.expiry == 0 || (record != nil && s.expiry < min(record.Expiry, c.server.cfg.MaxSessionExpiry))
 }
 
-// storedQueues lists the queues that may be deleted when the session ends. record may be nil.
+// storedQueues lists the queues that may be deleted when the session ends. The record may be nil.
 func (c *conn) storedQueues(record *mqttstate.Session) (names []string) {
 	for _, name := range [...]string{mqttstate.QueueName(c.key.ClientID), qos0QueueName(c.key.ClientID)} {
 		if c.durableQueue(name) != nil {
@@ -133,7 +134,7 @@ func (c *conn) storedQueues(record *mqttstate.Session) (names []string) {
 	return names
 }
 
-// claimRecord opens the session's record. It returns nil for a session that needs none.
+// claimRecord opens the session record. It returns nil if the session does not need a record.
 func (c *conn) claimRecord(ctx context.Context, stored bool, will *mqttstate.Will) (record *mqttstate.Session, resumed bool, err error) {
 	s := &c.settings
 	if s.expiry > 0 || will != nil || (stored && !c.session.cleanStart) {
@@ -203,7 +204,7 @@ func (c *conn) submit(u mqttstate.Update) {
 	})
 }
 
-// prepareWill returns the will to store. It is nil if there is none, or if the user may not publish it.
+// prepareWill converts w to its stored form. It returns nil if w is nil or the user lacks permission to publish it.
 func (c *conn) prepareWill(w *packet.Will) (*mqttstate.Will, error) {
 	if w == nil {
 		return nil, nil
@@ -235,8 +236,8 @@ func (c *conn) mayPublishWill() bool {
 	return err == nil
 }
 
-// dropRevokedWill removes the will from the session record if the user may no longer publish it. Otherwise a failure of this
-// node would trigger the will, and store it as a retained message if its retain flag is set.
+// dropRevokedWill removes the will message from the session record if the user has lost permission to publish it. Otherwise a failure of
+// this node would trigger the message, and the message could even be retained.
 func (c *conn) dropRevokedWill() {
 	s := &c.session
 	if s.generation == 0 || s.dropWill || c.settings.willTopic == "" || c.mayPublishWill() {
@@ -254,7 +255,7 @@ func (c *conn) awaitWills(ctx context.Context) {
 	}
 }
 
-// closeSession releases the session record, which triggers the will. The Store keeps retrying even after ctx ends.
+// closeSession releases the session record and thereby triggers the will message. The Store keeps retrying even after ctx is done.
 func (c *conn) closeSession(ctx context.Context) error {
 	s := &c.session
 	if s.generation == 0 {
@@ -272,7 +273,7 @@ func (c *conn) closeSession(ctx context.Context) error {
 	}
 }
 
-// unlessFenced returns err, but ignores ErrFenced: the connection has lost its session, and the new owner finishes the work.
+// unlessFenced returns nil for ErrFenced, and err otherwise. A fenced connection has lost its session, so the new owner finishes the work.
 func unlessFenced(err error) error {
 	if errors.Is(err, mqttstate.ErrFenced) {
 		return nil

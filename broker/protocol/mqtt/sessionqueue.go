@@ -13,30 +13,30 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// sweepDelay is the delay used to batch many completed messages into one session record update.
+// sweepDelay delays each sweep, so that one update of the session record covers many completed messages.
 const sweepDelay = 50 * time.Millisecond
 
 // sessionQueue consumes from a session's own queue. It is guarded by outbox.mu.
 //
-// A durable session's record keeps a note for two kinds of messages. A released message has been acknowledged with PUBREC, so
-// PUBREL must be resent instead of PUBLISH. A pinned message was in flight when the subscriptions changed, and must keep its
-// QoS. A note is removed only when its message is known to have left the queue.
+// A durable session's record lists two kinds of message. A released message has been acknowledged with PUBREC, so a resend must use PUBREL
+// instead of PUBLISH. A pinned message was in flight when the subscriptions changed, and must keep its QoS. A message stays in the record
+// until it is known to have left the queue.
 type sessionQueue struct {
 	*source
 
-	// resuming is true while the queue may be redelivering messages that an earlier connection sent to the client. Once it is false, a
-	// redelivered message counts as new to the client, unless source.absorb finds that this connection sent it.
+	// resuming is true while the queue may be redelivering messages sent by an earlier connection. Afterward, a redelivered message is
+	// treated as new, unless this connection has already sent it (see source.absorb).
 	resuming bool
-	before   *subscriptions   // subscriptions as of CONNECT, if they changed while resuming
-	pinned   map[uint64]uint8 // QoS by sequence number, of the pinned messages that are not sent yet
+	before   *subscriptions   // subscriptions at CONNECT time; set only if they change while resuming
+	pinned   map[uint64]uint8 // QoS of each unsent pinned message, by sequence number
 
 	acknowledged []completion        // released or pinned messages whose acknowledgement may not be committed yet
 	uncertain    map[uint64]struct{} // released or pinned messages that may or may not still be in the queue
 	gone         []uint64            // released or pinned messages that have left the queue
 	sweeping     bool
 
-	// floor is the lowest sequence number that was sent and may still be redelivered, or 0 before the first send. A packet ID
-	// is reused only when the last message that used it is below the floor.
+	// floor is the lowest sequence number among the sent messages that may still be redelivered. It is 0 before the first send. A packet ID
+	// can be reused only when its previous message is below the floor.
 	floor     uint64
 	nextFloor uint64 // the floor that the next sweep will set
 }
@@ -46,7 +46,7 @@ type completion struct {
 	lease *leader.Lease
 }
 
-// openQueue starts to consume from the session's queue. record is nil unless the session is being resumed.
+// openQueue starts consuming from the session's queue. The record is nil unless the session is being resumed.
 func (c *conn) openQueue(ctx context.Context, name string, record *mqttstate.Session) error {
 	// Prefetch twice the window, so that more messages are ready as soon as the client acknowledges.
 	s, err := c.newSource(ctx, name, core.ConsumeOptions{Exclusive: true, Prefetch: 2 * c.settings.window})
@@ -101,8 +101,8 @@ func (q *sessionQueue) markUncertain(seq uint64) {
 	q.uncertain[seq] = struct{}{}
 }
 
-// arrived updates q.uncertain for a new delivery. The queue delivers in order, so uncertain messages older than d have left the queue. This
-// holds only if d was published over MQTT: a message from another protocol may have jumped ahead by priority.
+// arrived updates q.uncertain for a new delivery. The queue delivers in order, so any uncertain message older than d has left the queue.
+// This conclusion is valid only if d was published over MQTT. Other protocols can set a priority, which lets d overtake older messages.
 func (q *sessionQueue) arrived(d *leader.Delivery) {
 	if len(q.uncertain) == 0 {
 		return
@@ -122,7 +122,7 @@ func isFromMQTT(d *leader.Delivery) bool {
 	return ok
 }
 
-// send sends or discards a message, and returns false if its packet ID is not free yet.
+// send sends or discards a message. It returns false if the message must wait for its packet ID to become free.
 func (q *sessionQueue) send(d *leader.Delivery) bool {
 	if !q.idIsFree(d.Seq) {
 		return false
@@ -159,14 +159,15 @@ func (q *sessionQueue) grant(d *leader.Delivery, m *convert.Message, dup bool) g
 		}
 	}
 	g := q.box.subs.match(m, c.key.ClientID)
-	if !g.matched && d.Message.Exchange != c.server.cfg.Exchange { // published directly to the queue, or routed by a binding that an operator added
+	if !g.matched && d.Message.Exchange != c.server.cfg.Exchange { // the message was published directly to the queue or routed by an operator's binding
 		return grant{matched: true, qos: min(m.QoS, 1)}
 	}
 	g.matched = g.queued || (g.matched && d.Message.Exchange == "") // skip a routed message that matches only feed subscriptions; the feed delivers it
 	return g
 }
 
-// idIsFree reports whether the packet ID derived from seq is safe to use: no other message with that ID can still be delivered.
+// idIsFree reports whether the packet ID derived from seq is free. An ID stays in use while another message with that ID can still be
+// delivered.
 func (q *sessionQueue) idIsFree(seq uint64) bool {
 	if _, used := q.box.flights[queueID(seq)]; used {
 		return false
@@ -187,8 +188,8 @@ func (q *sessionQueue) idIsFree(seq uint64) bool {
 	return false
 }
 
-// completed records that the client has finished acknowledging a released or pinned message. The "settled" argument is false if the message
-// could not be acknowledged in the queue, because the queue has not delivered it to this connection.
+// completed records the client's final acknowledgement of a released or pinned message. The last argument reports whether the message was
+// also settled in the queue. Settling is possible only if the queue has delivered the message to this connection.
 func (q *sessionQueue) completed(seq uint64, lease *leader.Lease, settled bool) {
 	switch {
 	case !q.box.conn.session.durable:
@@ -226,8 +227,8 @@ func (q *sessionQueue) scheduleSweep() {
 	})
 }
 
-// sweep waits until the queue has committed the acknowledgements so far. It then removes those messages from the session record and raises
-// q.floor. The caller must not hold the lock.
+// sweep waits until the queue has committed all earlier acknowledgements. It then removes the acknowledged messages from the session record
+// and raises q.floor. The caller must not hold outbox.mu.
 func (q *sessionQueue) sweep(ctx context.Context) error {
 	b := q.box
 	b.mu.Lock()
@@ -254,8 +255,8 @@ func (q *sessionQueue) sweep(ctx context.Context) error {
 	return nil
 }
 
-// removals returns the session record update to apply once the first n acknowledgements are committed. If a delivery's lease has expired,
-// the queue may have requeued the message and ignored the acknowledgement. Such a message is marked as uncertain instead of gone.
+// removals returns an update for the session record, to be applied after the first n acknowledgements commit. If a delivery's lease has
+// expired, the queue may have requeued the message and ignored the acknowledgement. That message is added to q.uncertain instead of q.gone.
 func (q *sessionQueue) removals(n int, floor uint64) mqttstate.Update {
 	now := time.Now()
 	for _, c := range q.acknowledged[:n] {
@@ -304,8 +305,8 @@ func (c *conn) pinInFlight(ctx context.Context) error {
 	return c.update(ctx, mqttstate.Update{Pin: pins})
 }
 
-// pinPending records the QoS of pending redeliveries if the subscriptions have changed since CONNECT, because an earlier connection may
-// have sent them at the old QoS. It returns the entries to add to the session record.
+// pinPending records the QoS of pending redeliveries if the subscriptions have changed since CONNECT. An earlier connection may have sent
+// these messages at the old QoS. It returns the entries to add to the session record.
 func (q *sessionQueue) pinPending() (pins []mqttstate.Pinned) {
 	if q.before == nil || q.sub == nil {
 		return nil

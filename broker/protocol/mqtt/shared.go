@@ -15,8 +15,8 @@ func (s *subscription) asShare() []mqttstate.Share {
 	return []mqttstate.Share{{Name: s.share, Filter: s.filter, Options: uint8(s.options), ID: s.id}}
 }
 
-// joinShare adds the session to a shared subscription, or updates the options of its existing membership, old. The membership
-// is recorded first, because a shared queue without members is deleted.
+// joinShare adds the session to a shared subscription. If old is not nil, it updates that existing membership's options instead. It records
+// the membership before declaring the queue, because a shared queue without members is deleted.
 func (c *conn) joinShare(ctx context.Context, old, s *subscription) error {
 	if c.session.generation == 0 {
 		if _, err := c.openRecord(ctx, mqttstate.Open{IfAbsent: true}); err != nil {
@@ -38,7 +38,7 @@ func (c *conn) joinShare(ctx context.Context, old, s *subscription) error {
 	return nil
 }
 
-// prepareHandovers ensures that the session has its own queue, if messages from s will be moved into it.
+// prepareHandovers creates the session's own queue if s needs it for handovers (see handover.go).
 func (c *conn) prepareHandovers(ctx context.Context, s *subscription) error {
 	if !c.session.durable || s.options.QoS() < 2 {
 		return nil
@@ -69,8 +69,8 @@ func (c *conn) openShare(ctx context.Context, s *subscription) (err error) {
 	return nil
 }
 
-// confirmMembership checks that the connection still owns its session before a shared queue is first bound. If the session ended before the
-// queue was declared, nothing would delete the queue, and once bound it would collect messages forever.
+// confirmMembership checks that the connection still owns its session. It runs before a shared queue is first bound. A queue declared after
+// the session ended would never be deleted, so binding it would make it collect messages forever.
 func (c *conn) confirmMembership(ctx context.Context, s *subscription, queueName string) error {
 	if c.server.bound(new(c.binding(s, queueName))) {
 		return nil
@@ -82,7 +82,8 @@ func (c *conn) confirmMembership(ctx context.Context, s *subscription, queueName
 	return err
 }
 
-// leaveShare ends a membership. The messages in flight can still be acknowledged, and the others go to other members.
+// leaveShare removes the session from a shared subscription. In-flight messages can still be acknowledged. Unsent messages go to other
+// members.
 func (c *conn) leaveShare(ctx context.Context, s *subscription) error {
 	b, from := &c.box, s.source
 	b.mu.Lock()

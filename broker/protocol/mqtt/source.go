@@ -16,8 +16,8 @@ import (
 
 const (
 	consumerTag = "mqtt"
-	// attachTimeout limits the wait for a queue leader, or for the previous connection's consumer to be removed. It exceeds
-	// the time a leader needs to drop the consumers of an unreachable node.
+	// attachTimeout limits the wait for a queue leader or for the removal of the previous connection's consumer. It is long enough for a
+	// leader to drop the consumers of an unreachable node.
 	attachTimeout = time.Minute
 	attachRetry   = 20 * time.Millisecond
 	// qos0Credit is extra credit for a source that has seen a QoS 0 message. The client's window does not apply to QoS 0.
@@ -28,14 +28,14 @@ const (
 type source struct {
 	box        *outbox
 	subscriber *core.Subscriber
-	sub        core.Subscription // nil until it is attached
+	sub        core.Subscription // nil until source.attach succeeds
 	share      *subscription     // nil for the session's queue
 	decoder    convert.Decoder
 
 	pending  fifo[leader.Delivery] // not sent yet
 	inFlight int
-	// finished holds the sequence numbers of the messages that this connection is done with. The queue may redeliver them after losing
-	// contact with this node, and they must not be sent to the client twice.
+	// finished holds the sequence numbers of the messages completed on this connection. The queue may redeliver these messages after losing
+	// contact with this node, but the client must not receive them twice.
 	finished seqSet
 	handover handoverState
 
@@ -45,12 +45,12 @@ type source struct {
 	credit  int
 	bytes   int64
 
-	widened  bool // qos0Credit was added to its credit
-	leaving  bool // unsubscribed; it is released when no message is in flight
+	widened  bool // whether qos0Credit has been granted
+	leaving  bool // set after an unsubscribe; the source is released once no message is in flight
 	released bool
 }
 
-// newSource checks that the client may consume from a queue.
+// newSource returns a source for the named queue. It fails if the client may not consume from the queue.
 func (c *conn) newSource(ctx context.Context, name string, o core.ConsumeOptions) (*source, error) {
 	o.Tag = consumerTag
 	subscriber, err := c.core.NewSubscriber(ctx, name, o)
@@ -60,8 +60,8 @@ func (c *conn) newSource(ctx context.Context, name string, o core.ConsumeOptions
 	return &source{box: &c.box, subscriber: subscriber, decoder: convert.Decoder{Converter: c.server.converter}}, nil
 }
 
-// add starts a source. If wait is set, it tries to attach before it returns. Further attempts run in the background,
-// so the client can publish and ping meanwhile.
+// add starts a source. If wait is set, the first attempt to attach is synchronous. Further attempts run in the background, so the client
+// can still publish and ping.
 func (b *outbox) add(ctx context.Context, s *source, wait bool) {
 	attached := false
 	if wait {
@@ -75,8 +75,8 @@ func (b *outbox) add(ctx context.Context, s *source, wait bool) {
 	}
 }
 
-// attach retries until the consumer is subscribed. The session's queue is consumed exclusively, so this succeeds only after the previous
-// connection's consumer is gone. That consumer's messages are requeued by then, and are delivered first.
+// attach subscribes to the queue, retrying as needed. A session's queue has an exclusive consumer, so attach succeeds only after the
+// previous connection's consumer is gone. That consumer's messages have been requeued by then, so they are delivered first.
 func (s *source) attach(ctx context.Context) {
 	deadline := time.Now().Add(attachTimeout)
 	for pause := attachRetry; ; pause = min(2*pause, 10*attachRetry) {
@@ -127,7 +127,7 @@ func (s *source) Cancelled(err error) {
 	s.fail(packet.Errorf(packet.ImplementationSpecificError, "deliveries from the subscription's queue %q have ended: %v", s.subscriber.Queue.Name, err))
 }
 
-// fail closes the connection, unless it no longer needs the source.
+// fail closes the connection if the source is still needed.
 func (s *source) fail(err error) {
 	s.box.mu.Lock()
 	defer s.box.mu.Unlock()
@@ -153,8 +153,7 @@ func (s *source) receive(ds []leader.Delivery) {
 	s.box.pump()
 }
 
-// absorb reports whether d is a redelivery of an in-flight or finished message, and if so handles it without resending
-// it.
+// absorb reports whether d is a redelivery of an in-flight or finished message. If so, it handles d without resending the message.
 func (s *source) absorb(d *leader.Delivery) bool {
 	if s.finished.has(d.Seq) {
 		s.discard(d, leader.Ack)
@@ -208,7 +207,8 @@ func (s *source) sendNext() bool {
 	return true
 }
 
-// send sends or discards a message. dup means that an earlier connection may have sent it, and noted that the session record lists it.
+// send sends or discards a message. If dup is set, an earlier connection may have sent the message. If noted is set, the session record
+// lists the message.
 func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, noted bool) {
 	b := s.box
 	it := publishItem(m, g, b.conn.server.node.Clock)
@@ -240,7 +240,7 @@ func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, note
 	}
 }
 
-// discard settles a message that is not sent, and returns its credit.
+// discard settles a message without sending it, and refunds the message's credit.
 func (s *source) discard(d *leader.Delivery, outcome leader.Answer) {
 	if outcome != leader.Interrupt {
 		s.finished.add(d.Seq)
@@ -270,7 +270,7 @@ func (s *source) flushSettlements() {
 	}
 }
 
-// flush passes on the settlements and the credit. Byte credit is returned in a few large grants.
+// flush forwards settlements and credit to the queue. It batches byte credit into a few large grants.
 func (s *source) flush() {
 	s.flushSettlements()
 	var bytes int64
@@ -293,7 +293,7 @@ func (s *source) written(bytes int64) {
 	}
 }
 
-// finishLeaving releases a source that was unsubscribed, once its messages are acknowledged. It reports whether it did.
+// finishLeaving releases an unsubscribed source if all its messages are acknowledged. It reports whether the source was released.
 func (s *source) finishLeaving() bool {
 	done := s.leaving && s.inFlight == 0 && !s.handover.running
 	if done {
@@ -302,7 +302,7 @@ func (s *source) finishLeaving() bool {
 	return done
 }
 
-// release ends the consumer. The messages that it has not settled have never reached the client.
+// release ends the consumer. Any unsettled messages never reached the client, so they are requeued as undelivered.
 func (s *source) release() {
 	s.released = true
 	if s.sub != nil {

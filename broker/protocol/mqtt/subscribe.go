@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// handleSubscribe pauses deliveries while it changes the subscriptions, so SUBACK precedes their messages.
+// handleSubscribe pauses deliveries while changing the subscriptions, so that SUBACK precedes any message for the new subscriptions.
 func (c *conn) handleSubscribe(ctx context.Context, p *packet.Subscribe) error {
 	subs, err := c.parseFilters(p)
 	if err != nil {
@@ -46,7 +46,7 @@ func (c *conn) handleSubscribe(ctx context.Context, p *packet.Subscribe) error {
 	return fatal
 }
 
-// parseFilters returns a subscription for each filter in the packet. An overlong filter is rejected individually later.
+// parseFilters returns a subscription for each filter in the packet. Overlong filters are rejected later, one by one.
 func (c *conn) parseFilters(p *packet.Subscribe) ([]*subscription, error) {
 	subs := make([]*subscription, len(p.Filters))
 	for i, f := range p.Filters {
@@ -78,7 +78,7 @@ func (c *conn) subscriptionError(err error) error {
 	return err
 }
 
-// subscribe adds or replaces one subscription, and appends the retained messages that it gets.
+// subscribe adds or replaces one subscription. It appends the subscription's retained messages to the given slice.
 func (c *conn) subscribe(ctx context.Context, s *subscription, retained []retainedMessage) ([]retainedMessage, error) {
 	old := c.box.subs.find(s.share, s.filter)
 	if n := max(len(s.filter), len(c.server.converter.BindingKey(s.filter))); n > topicfilter.MaxLength {
@@ -137,7 +137,7 @@ func (c *conn) subscribeQueue(ctx context.Context, s *subscription) error {
 	return err
 }
 
-// ensureQueue declares and consumes the session's queue, unless that is done.
+// ensureQueue declares the session's queue and starts consuming from it. It does nothing if the queue is already open.
 func (c *conn) ensureQueue(ctx context.Context) error {
 	if c.box.queue != nil {
 		return nil
@@ -154,7 +154,8 @@ func (c *conn) ensureQueue(ctx context.Context) error {
 	return c.openQueue(ctx, name, nil)
 }
 
-// declareQueue creates a replicated or an exclusive queue. An existing replicated queue is used whatever its arguments are.
+// declareQueue creates either a replicated queue or an exclusive queue. It reuses an existing replicated queue regardless of that queue's
+// arguments.
 func (c *conn) declareQueue(ctx context.Context, name string, durable bool) error {
 	existing := c.server.findQueue(c.key.VHost, name)
 	if existing != nil && !existing.Exclusive && durable {

@@ -10,12 +10,12 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// subscription is one topic filter of a session. It is constant once it is in a table.
+// subscription is one of a session's topic filters. It must not be modified after subscriptions.put.
 type subscription struct {
 	share   string // the name of a shared subscription, or ""
 	filter  string
 	options packet.Options
-	queued  bool   // its messages come from a queue, and not from the feed
+	queued  bool   // whether messages come from a queue rather than from the feed
 	id      uint32 // the subscription identifier, or 0
 
 	bindings []topology.Binding // bindings to the session's queue; more than one only if a change was interrupted
@@ -47,16 +47,16 @@ func (ids *subscriptionIDs) appendTo(p packet.Properties) packet.Properties {
 	return p
 }
 
-// grant says how a message is delivered, according to all subscriptions that match it.
+// grant holds a message's delivery options, combined from all matching subscriptions.
 type grant struct {
 	matched bool
-	queued  bool // a matching subscription uses a queue, so deliver the queue's copy and not the feed's
+	queued  bool // whether a matching subscription uses a queue; if so, the feed's copy is skipped
 	qos     uint8
 	retain  bool
 	ids     subscriptionIDs
 }
 
-// add merges in a subscription whose filter matches m. own is true if this session published m.
+// add merges a matching subscription's options into g. The last argument is true if this session published m.
 func (g *grant) add(s *subscription, m *convert.Message, own bool) {
 	if own && s.options.Has(packet.NoLocal) {
 		return
@@ -70,7 +70,7 @@ func (g *grant) add(s *subscription, m *convert.Message, own bool) {
 const (
 	// maxSubscriptions limits the subscriptions of one session.
 	maxSubscriptions = 10_000
-	// maxUnindexed is the number of filters that are searched without an index.
+	// maxUnindexed is the maximum number of filters to search without an index.
 	maxUnindexed = 8
 )
 
@@ -134,7 +134,7 @@ func (t *subscriptions) remove(s *subscription) {
 	}
 }
 
-// match combines the subscriptions that match a message, except for shared ones, which get their own copies.
+// match combines the options of all subscriptions matching m. It skips shared subscriptions, because they receive separate copies.
 func (t *subscriptions) match(m *convert.Message, clientID string) (g grant) {
 	own := m.ClientID == clientID
 	if t.index != nil {

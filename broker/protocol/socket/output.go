@@ -12,14 +12,14 @@ import (
 
 const (
 	flushBytes    = 64 << 10  // bytes to buffer before writing
-	maxKeptBytes  = 512 << 10 // a larger buffer is not recycled
-	maxCopyBytes  = 256 << 10 // a larger body is written without a copy
-	deadlineBytes = 256 << 10 // large writes are split into chunks of this size, each with its own timeout
+	maxKeptBytes  = 512 << 10 // largest buffer kept for reuse
+	maxCopyBytes  = 256 << 10 // largest body to copy into the buffer; larger bodies are written directly
+	deadlineBytes = 256 << 10 // chunk size for large writes; each chunk has its own timeout
 )
 
 // Output gathers encoded packets for one write.
 type Output struct {
-	B   []byte    // an Encoder appends to it
+	B   []byte    // output buffer, filled by an Encoder
 	Now time.Time // approximate write time of B, for core.Delivery.MayBeDuplicate
 
 	conn    net.Conn

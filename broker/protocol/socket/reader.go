@@ -1,6 +1,5 @@
-// Package socket is the input and output of a client connection, for front ends that must keep idle connections
-// small. A connection has one goroutine, which reads. A second one runs only while there is output, and the output
-// buffers come from a pool.
+// Package socket implements client connection I/O for front ends, using little memory per idle connection. Each connection has one reader
+// goroutine. A writer goroutine runs only while there is output, and takes its buffers from a pool.
 package socket
 
 import (
@@ -19,7 +18,7 @@ var ErrIdle = errors.New("timed out waiting for the client")
 // ErrSlow is returned by Reader.ReadMore when an incomplete packet makes too little progress.
 var ErrSlow = errors.New("timed out waiting for the rest of a packet")
 
-// A client has PacketTimeout to finish a packet, or to send PacketProgress more bytes of it.
+// Within each PacketTimeout, a client must either finish the current packet or send PacketProgress more bytes.
 const (
 	PacketTimeout  = time.Minute
 	PacketProgress = 16 << 10
@@ -33,13 +32,13 @@ const lastCheck = 50 * time.Millisecond
 type Reader struct {
 	Conn   net.Conn
 	Client *core.Client
-	// Deadline limits all reads, for example until the login. Zero means none.
+	// Deadline is an absolute deadline for all reads, such as the login deadline. Zero means no deadline.
 	Deadline time.Time
-	// IdleTimeout limits each read, unless there is a Deadline. Time between reads does not count, so a client is
-	// not penalized for backpressure. Zero means none.
+	// IdleTimeout limits the duration of each read. It is ignored if Deadline is set. Time between reads does not count, so backpressure
+	// cannot cause a timeout. Zero means no limit.
 	IdleTimeout time.Duration
 
-	// Measured since the current packet began or last made progress. Only time spent in ReadMore counts.
+	// Time spent and bytes received in ReadMore since the current packet began or last made progress.
 	waited   time.Duration
 	received int
 }
@@ -47,7 +46,7 @@ type Reader struct {
 // BeginPacket restarts the timeout of ReadMore. The front end calls it after each complete packet.
 func (r *Reader) BeginPacket() { r.waited, r.received = 0, 0 }
 
-// ReadMore is like Read, for the rest of an incomplete packet. PacketTimeout also applies, unless Deadline is set.
+// ReadMore is like Read, but continues an incomplete packet. It also enforces PacketTimeout, unless Deadline is set.
 func (r *Reader) ReadMore(ctx context.Context, p []byte) (int, error) {
 	if !r.Deadline.IsZero() {
 		return r.Read(ctx, p)
@@ -72,9 +71,9 @@ func (r *Reader) ReadMore(ctx context.Context, p []byte) (int, error) {
 	return n, err
 }
 
-// Read flushes the client's settlements and counters, then waits for data. While waiting, it calls Client.Attend after each
-// Client.Wake, so the front end's Attend runs inside Read and must not read. If ctx ends and Interrupt is called, Read
-// returns the context's cause.
+// Read flushes the client's settlements and counters, then waits for data. While waiting, it calls Client.Attend after each Client.Wake.
+// The front end's Attend method therefore runs inside Read, and must not read from the socket. If Interrupt is called after ctx is done,
+// Read returns context.Cause(ctx).
 func (r *Reader) Read(ctx context.Context, p []byte) (int, error) {
 	return r.read(ctx, p, r.IdleTimeout)
 }
@@ -89,7 +88,7 @@ func (r *Reader) read(ctx context.Context, p []byte, timeout time.Duration) (int
 		if err := r.Conn.SetReadDeadline(deadline); err != nil {
 			return 0, err
 		}
-		// SetReadDeadline may have undone a concurrent Interrupt, so check the context and the wake flag after it.
+		// SetReadDeadline may have undone a concurrent Interrupt, so check the context and the wake flag afterward.
 		if ctx.Err() != nil {
 			return 0, context.Cause(ctx)
 		}

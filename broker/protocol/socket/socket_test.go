@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/socket"
 )
 
-// conn is a front end whose items are raw bytes.
+// conn is a fake front end that writes raw bytes.
 type conn struct {
 	coretest.Conn
 	in  socket.Reader

@@ -20,7 +20,7 @@ type Encoder[T any] interface {
 	Failed(err error)
 }
 
-// MaxPending is how many bytes of responses a client may leave unread before its connection is no longer read.
+// MaxPending limits a client's unread responses, in bytes. Above the limit, the server stops reading from the connection.
 const MaxPending = 1 << 20
 
 // Writer writes items to a client in order. Any goroutine may call its methods, and only AwaitRoom blocks.
@@ -34,17 +34,17 @@ type Writer[T any] struct {
 	mu      sync.Mutex
 	queue   *[]T // nil while empty
 	queued  int  // response bytes in queue
-	pending int  // response bytes in queue or being written
+	pending int  // total size of the responses that are queued or being written
 	running bool
 	closed  bool
-	room    chan struct{} // not nil while the reader waits
+	room    chan struct{} // non-nil while AwaitRoom is blocked
 	done    chan struct{} // made by Close
 }
 
-// Pool recycles the queues of all Writers of one front end. The zero value is ready.
+// Pool recycles item queues among a front end's Writers. The zero value is ready to use.
 type Pool[T any] struct{ pool sync.Pool }
 
-// maxPooledItems is the capacity above which a queue is not recycled.
+// maxPooledItems is the maximum capacity of a recycled item queue.
 const maxPooledItems = 4096
 
 func (p *Pool[T]) get() *[]T {
@@ -62,13 +62,13 @@ func (p *Pool[T]) put(queue *[]T) {
 	}
 }
 
-// Init prepares a Writer. Traffic is counted for client. timeout limits a write to a client that does not read.
+// Init prepares a Writer. Written bytes count toward the client's traffic statistics. The timeout applies to each socket write.
 func (w *Writer[T]) Init(conn net.Conn, client *core.Client, encoder Encoder[T], timeout time.Duration, queues *Pool[T]) {
 	w.conn, w.client, w.encoder, w.timeout, w.queues = conn, client, encoder, timeout, queues
 }
 
-// Send queues an item, and reports whether the Writer accepted it. responseBytes is the approximate memory use of a response
-// to a client request. Pass 0 for a delivery, since deliveries are already limited by credit.
+// Send queues an item and reports whether the Writer accepted it. For a response, responseBytes is the item's approximate memory use. For a
+// delivery, pass 0, because credit already limits deliveries.
 func (w *Writer[T]) Send(item T, responseBytes int) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -88,7 +88,7 @@ func (w *Writer[T]) Send(item T, responseBytes int) bool {
 	return true
 }
 
-// AwaitRoom blocks the reader while more than MaxPending bytes of responses are unwritten, or until ctx ends.
+// AwaitRoom blocks until at most MaxPending bytes of responses remain unwritten, or until ctx is done. The reader goroutine calls it.
 func (w *Writer[T]) AwaitRoom(ctx context.Context) {
 	w.mu.Lock()
 	if w.pending <= MaxPending || w.closed {
@@ -111,8 +111,8 @@ func (w *Writer[T]) Status() core.Status {
 	return core.Status{Closing: w.closed, Pending: w.pending, Stalled: w.room != nil}
 }
 
-// Close queues the final items, unless the Writer is already closed, and rejects further items. The returned channel is
-// closed when everything is written or the socket has failed. Close does not close the socket.
+// Close queues the final items and makes the Writer reject any further items. Repeated calls queue nothing. The returned channel is closed
+// when everything is written or the socket has failed. Close does not close the socket.
 func (w *Writer[T]) Close(last ...T) <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -18,7 +18,7 @@ func (c *conn) appendMessageID(dst []byte, name subscriptionName, tag uint64) []
 	return strconv.AppendUint(dst, tag, 10)
 }
 
-// parseMessageID splits from the right, because a subscription's id can contain the separator.
+// parseMessageID splits a message-id into its parts. It scans from the right, because a subscription ID can contain the separator.
 func parseMessageID(id []byte) (name, session []byte, tag uint64, ok bool) {
 	second := bytes.LastIndex(id, []byte(idSeparator))
 	first := bytes.LastIndex(id[:max(second, 0)], []byte(idSeparator))

@@ -18,11 +18,11 @@ import (
 	"github.com/warrenmq/warren/test/stompclient"
 )
 
-// burst is how many messages an allocation test handles in one run.
+// burst is the number of messages per run of an allocation test.
 const burst = 1000
 
-// checkAllocations fails if f allocates per message, or if the handled counter misses any message. Per-read and per-write
-// allocations are tolerated, since they stay far below the limit.
+// checkAllocations fails the test if f allocates for every message. It tolerates allocations per read or write. It also uses the counter to
+// verify that every message was handled.
 func checkAllocations(t *testing.T, handled *atomic.Uint64, f func()) {
 	t.Helper()
 	const runs = 5
@@ -72,7 +72,7 @@ func TestAllocationsOfSend(t *testing.T) {
 	}
 }
 
-// manualQueue lets a test deliver to its consumer, and counts the settled messages.
+// manualQueue is a fake queue whose deliveries are made by the test. It counts settled messages.
 type manualQueue struct {
 	core.Queues
 	core.Subscription
@@ -101,7 +101,7 @@ func TestAllocationsOfMessageAndAck(t *testing.T) {
 		synctest.Wait()
 		message := queue.Message{RoutingKey: "orders", Properties: []byte{0x10, 0, 2}, Body: []byte("payload")}
 
-		// The first message shows how the server forms ack IDs.
+		// Learn the server's ack ID format from the first message.
 		seq := uint64(1)
 		q.sink.Deliver([]leader.Delivery{{Seq: seq, Message: message}})
 		ackPrefix := "ACK\nid:" + strings.TrimSuffix(must(c.Read()).Header("ack"), "1")

@@ -11,10 +11,10 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
 )
 
-// lastFramesTimeout is how long a client has to read its ERROR when the server ends the connection.
+// lastFramesTimeout limits the time for a client to read the ERROR frame of a server-initiated close.
 const lastFramesTimeout = 5 * time.Second
 
-// refuse ends a connection that has not logged in. first is nil if no frame has arrived.
+// refuse ends a connection before login. Its frame argument is nil if the client has not sent a frame.
 func (c *conn) refuse(ctx context.Context, first *frame.Frame, err error) {
 	if ctx.Err() != nil {
 		err = endReason(ctx)
@@ -28,7 +28,7 @@ func (c *conn) refuse(ctx context.Context, first *frame.Frame, err error) {
 		return
 	}
 	c.nc.LogFailure(e, first != nil && ctx.Err() == nil, "protocol", protocolLabel)
-	// Send ERROR immediately, but keep the connection counted against the per-address limit to slow password guessing.
+	// Send ERROR immediately. To slow down password guessing, keep counting the connection toward the per-address limit.
 	if errors.Is(err, errLoginRefused) {
 		defer c.nc.BeginPenalty()()
 		defer core.Sleep(ctx, c.server.broker.Config().LoginPenalty)
@@ -41,15 +41,15 @@ func (c *conn) refuse(ctx context.Context, first *frame.Frame, err error) {
 	}
 }
 
-// disconnect handles DISCONNECT. The receipt guarantees that all earlier messages and acknowledgements are committed, and
-// that the connection's queue names can be reused.
+// disconnect handles DISCONNECT. The RECEIPT is sent only after all earlier messages and acknowledgements are committed. By then, the
+// connection's queue names are also free for reuse.
 func (c *conn) disconnect(ctx context.Context, f *frame.Frame) error {
 	c.client.Flush()
 	if err := c.receipts.await(ctx, 0); err != nil {
 		return err
 	}
 	c.encoder.closing.Store(true)
-	// Close these consumers first. Shutdown would delete their auto-delete queues one at a time, which is too slow for many.
+	// Close these consumers first. Shutdown would delete their auto-delete queues sequentially, which is too slow if there are many queues.
 	for _, list := range c.subscriptions {
 		for _, s := range list {
 			if s.randomQueue && s.consumer.Queue.AutoDelete {
@@ -62,7 +62,7 @@ func (c *conn) disconnect(ctx context.Context, f *frame.Frame) error {
 		e.cause = err
 		return e
 	}
-	if ctx.Err() != nil { // ctx is canceled if a SEND that requested no receipt was refused
+	if ctx.Err() != nil { // a refused SEND without a receipt header cancels ctx
 		return ctx.Err()
 	}
 	c.client.DeleteExclusiveQueues()
@@ -97,8 +97,7 @@ func (c *conn) close(reason error) <-chan struct{} {
 	return c.writer.Close()
 }
 
-// linger waits until the last frames are written. Once ctx has ended, it waits
-// only lastFramesTimeout for a client that does not read.
+// linger waits until the last frames are written. After ctx is done, the wait is limited to lastFramesTimeout.
 func (c *conn) linger(ctx context.Context, written <-chan struct{}) {
 	defer context.AfterFunc(ctx, func() {
 		select {

@@ -8,8 +8,8 @@ import (
 
 // Config holds the STOMP settings. Start from DefaultConfig.
 type Config struct {
-	// DefaultUser and DefaultPass log in a client that sends no login header.
-	// With an empty DefaultUser such a client is refused.
+	// DefaultUser and DefaultPass are the credentials used if a client sends no login header. If DefaultUser is empty, such clients are
+	// refused.
 	DefaultUser string // stomp.default_user
 	DefaultPass string // stomp.default_pass
 	// DefaultVHost is the vhost of a client that sends no host header.
@@ -26,8 +26,8 @@ type Config struct {
 	ServerInfo string // product.name and product.version
 	// SSLCertLogin authenticates a client by its certificate if it sends no login header.
 	SSLCertLogin bool // stomp.ssl_cert_login
-	// UseHTTPAuth authenticates a WebSocket client with the credentials in its HTTP upgrade request instead of those in
-	// CONNECT. If the request has no credentials, the default user is used.
+	// UseHTTPAuth takes a WebSocket client's credentials from the HTTP upgrade request instead of from CONNECT. If the request has no
+	// credentials, the client logs in as the default user.
 	UseHTTPAuth bool // web_stomp.use_http_auth
 
 	// LoginTimeout bounds the time from accepting a connection to CONNECTED.
@@ -36,8 +36,8 @@ type Config struct {
 	MaxFrameSize int // stomp.max_frame_size
 	// MaxFrameSizeUnauthenticated is the frame size limit before login. MaxFrameSize applies if it is lower.
 	MaxFrameSizeUnauthenticated int // stomp.max_frame_size_unauthenticated
-	// MaxConnections limits this node's STOMP connections over TCP and TLS, and MaxWebConnections limits those over
-	// WebSocket. Zero means no STOMP-specific limit.
+	// MaxConnections limits this node's STOMP connections over TCP and TLS. MaxWebConnections is the corresponding limit for WebSocket.
+	// Zero means no STOMP-specific limit.
 	MaxConnections    int // stomp.max_connections
 	MaxWebConnections int // web_stomp.max_connections
 }

@@ -27,7 +27,7 @@ type conn struct {
 	sessionID string
 	version   frame.Version
 	details   map[string]any
-	counted   *atomic.Int64 // the server counter that this connection was added to
+	counted   *atomic.Int64 // connection counter that includes this connection
 	cancel    context.CancelCauseFunc
 
 	// Used only by the connection's goroutine.
@@ -37,8 +37,8 @@ type conn struct {
 	publication       core.Publication
 	properties        []byte
 	declared          map[string]struct{}                  // the queues that this connection has declared for /queue destinations
-	tempQueues        map[string]string                    // client-chosen name to actual queue name
-	subscriptions     map[subscriptionName][]*subscription // only the last subscription of each name can be active
+	tempQueues        map[string]string                    // maps client-chosen names to actual queue names
+	subscriptions     map[subscriptionName][]*subscription // subscriptions by name; only the last in each list can be active
 	subscriptionCount int
 	transactions      map[string]*transaction
 
@@ -76,8 +76,8 @@ func (c *conn) serve(ctx context.Context) {
 	}
 }
 
-// run returns once the client is removed from the broker. If it was logged in, the returned channel is closed after its
-// last frames are written.
+// run serves the connection until the client is removed from the broker. If the client had logged in, the returned channel is closed after
+// the last frames are written.
 func (c *conn) run(ctx context.Context) (written <-chan struct{}) {
 	defer func() {
 		c.client.Close()
@@ -127,7 +127,7 @@ func (c *conn) handshake(ctx context.Context) (first *frame.Frame, r connectRequ
 // errDisconnected is the close reason after a successful DISCONNECT.
 var errDisconnected = errors.New("the client has disconnected")
 
-// handleFrames handles f, if it is not nil, and all further frames. It returns why it has stopped.
+// handleFrames handles frames in a loop, starting with f if it is not nil. It returns the reason for stopping.
 func (c *conn) handleFrames(ctx context.Context, f *frame.Frame) (err error) {
 	for ; ; f = nil {
 		if f == nil {
@@ -149,7 +149,7 @@ func (c *conn) handleFrames(ctx context.Context, f *frame.Frame) (err error) {
 		}
 		c.writer.AwaitRoom(ctx)
 		if err := c.receipts.await(ctx, maxWaitingReceiptBytes); err != nil {
-			return endReason(ctx) // a refused SEND also cancels ctx, so ctx has the reason in every case
+			return endReason(ctx) // ctx always holds the reason, because even a refused SEND cancels it
 		}
 	}
 }
@@ -165,7 +165,7 @@ func endReason(ctx context.Context) error {
 
 func (c *conn) handle(ctx context.Context, f *frame.Frame) (err error) {
 	switch string(f.Command) {
-	case "SEND": // these three send their own receipts
+	case "SEND": // these three commands send their own receipts
 		return c.send(ctx, f)
 	case "SUBSCRIBE":
 		return c.subscribe(ctx, f)
@@ -204,7 +204,7 @@ func (c *conn) Blocked(string) {}
 // Flush does nothing, because package core batches the acknowledgements.
 func (c *conn) Flush() {}
 
-// Attend does nothing: the core checks the permissions of its consumers.
+// Attend does nothing, because package core rechecks the consumers' permissions itself.
 func (c *conn) Attend(context.Context, bool) {}
 
 func (c *conn) Interrupt()                    { c.input.socket.Interrupt() }

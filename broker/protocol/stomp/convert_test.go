@@ -73,7 +73,7 @@ func TestConversionAllocatesNothing(t *testing.T) {
 	}
 }
 
-// FuzzSendHeaders checks that the headers of any SEND are refused or become valid properties.
+// FuzzSendHeaders checks that arbitrary SEND headers either are rejected or convert to valid properties.
 func FuzzSendHeaders(f *testing.F) {
 	f.Add([]byte(typicalSend))
 	f.Add([]byte("SEND\n" + strings.Repeat("n", 256) + ":v\n:\n\n\x00"))

@@ -13,7 +13,7 @@ type destinationKind string
 const (
 	kindQueue      destinationKind = "queue"       // declared on first use
 	kindAMQQueue   destinationKind = "amqqueue"    // must exist
-	kindReplyQueue destinationKind = "reply_queue" // must exist; the name may contain slashes
+	kindReplyQueue destinationKind = "reply_queue" // the queue must exist; its name may contain slashes
 	kindTempQueue  destinationKind = "temp_queue"  // valid only in reply-to
 	kindTopic      destinationKind = "topic"
 	kindExchange   destinationKind = "exchange"
@@ -37,8 +37,8 @@ var destinationPrefixes = [...]struct {
 	{replyQueuePrefix, kindReplyQueue},
 }
 
-// maxNameSize bounds the names of queues and exchanges, routing keys, properties
-// and header names, which AMQP 0-9-1 encodes with one length byte.
+// maxNameSize limits the length of queue names, exchange names, routing keys, property values and header names. AMQP 0-9-1 encodes these
+// lengths in one byte.
 const maxNameSize = 255
 
 // destination is a parsed destination header.
@@ -134,9 +134,8 @@ func appendReplyTo(dst, replyTo []byte) []byte {
 	return append(append(dst, replyQueuePrefix...), replyTo...)
 }
 
-// subscriptionQueueName returns RabbitMQ's name for the queue of a subscription,
-// so that imported durable subscriptions find their queues. The hash covers the
-// tuple {key, id} in Erlang's external term format.
+// subscriptionQueueName returns the name of a subscription's queue. The name is the same as in RabbitMQ, so imported durable subscriptions
+// keep working. It contains a hash of the tuple {key, id} in Erlang's external term format.
 func subscriptionQueueName(key, id string) string {
 	const version, smallTuple, emptyList, str = 131, 104, 106, 107
 	term := []byte{version, smallTuple, 2}

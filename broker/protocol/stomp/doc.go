@@ -1,8 +1,6 @@
-// Package stomp is the front end for STOMP 1.0, 1.1 and 1.2. It translates
-// frames into operations of the broker's core, with RabbitMQ's destinations,
-// headers and error texts.
+// Package stomp is the front end for STOMP 1.0, 1.1 and 1.2. It translates frames into calls to package core. Destinations, headers and
+// error texts match RabbitMQ's.
 //
-// A RECEIPT for a SEND is written only after the message is committed, and
-// receipts are written in the order of their frames. Every ERROR frame is the
-// last frame of its connection.
+// A RECEIPT for a SEND is written only after the message is committed. Receipts are written in request order. An ERROR frame is always the
+// last frame on its connection.
 package stomp

@@ -17,8 +17,8 @@ type protocolError struct {
 	// The optional headers, which are nil if they do not apply.
 	receiptID, subscription []byte
 	cause                   error // for the log only
-	// blameless means that the client did not cause the close, so requeuing its messages does not count against a
-	// delivery limit.
+	// blameless is set if the client did not cause the connection to close. The resulting requeues then do not count toward a delivery
+	// limit.
 	blameless bool
 }
 
@@ -34,8 +34,8 @@ func errorf(message, format string, args ...any) *protocolError {
 	return &protocolError{message: message, detail: fmt.Sprintf(format, args...)}
 }
 
-// toProtocolError is the one place where an error becomes an ERROR frame. As in
-// RabbitMQ, the core's errors appear under the names of their AMQP reply codes.
+// toProtocolError converts an error to an ERROR frame. All such conversions go through this function. As in RabbitMQ, a core error is
+// identified by the name of its AMQP reply code.
 func toProtocolError(err error) *protocolError {
 	if e, ok := errors.AsType[*protocolError](err); ok {
 		return e

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// parseBool also takes True and False, which Python clients send.
+// parseBool parses a boolean header value. It also accepts "True" and "False", which Python clients send.
 func parseBool(value []byte) (b, ok bool) {
 	switch string(value) {
 	case "true", "True":
@@ -58,7 +58,8 @@ func isDurable(f *frame.Frame) bool { return isTrue(f, "durable") || isTrue(f, "
 // a kind of destination.
 func parseQueueSpec(f *frame.Frame, kind destinationKind) (o core.QueueSpec, err error) {
 	o.Durable = kind == kindQueue
-	// Tolerate a non-boolean "persistent" header. On a SEND it also sets the delivery mode, where such a value means false.
+	// Tolerate a non-boolean "persistent" header. On a SEND, this header also sets the delivery mode, and a non-boolean value counts as
+	// false.
 	persistent, _ := f.Header("persistent")
 	if b, ok := parseBool(persistent); ok {
 		o.Durable = b
@@ -82,7 +83,7 @@ func parseQueueSpec(f *frame.Frame, kind destinationKind) (o core.QueueSpec, err
 }
 
 // isGroupKeyArgument reports whether a header is the queue argument that enables message groups. On a SEND, x-group-key may instead hold
-// the message's own key, so it counts only if its value is valid for the argument.
+// the message's own key. A SEND header is therefore treated as the argument only if it has a valid argument value.
 func isGroupKeyArgument(f *frame.Frame, name, value []byte) bool {
 	return string(name) == "x-group-key" && (string(f.Command) == "SUBSCRIBE" || queue.GroupKey(value).Valid())
 }
@@ -134,7 +135,7 @@ func consumerArguments(f *frame.Frame) topology.Arguments {
 	return args
 }
 
-// streamOffset converts offset=N and timestamp=N. The core checks other values.
+// streamOffset parses the forms offset=N and timestamp=N. Other values are passed to package core for validation.
 func streamOffset(text string) any {
 	kind, number, _ := strings.Cut(text, "=")
 	switch n, err := strconv.ParseInt(number, 10, 64); {

@@ -11,7 +11,7 @@ import (
 // input is the frame reader's source.
 type input struct {
 	c        *conn
-	ctx      context.Context // context for reads, stored here because io.Reader.Read takes none
+	ctx      context.Context // context for reads; stored here because io.Reader has no context parameter
 	socket   socket.Reader
 	reserved uint64 // bytes of the client's buffer limit reserved for an incomplete frame
 	started  bool   // the client has sent its first bytes

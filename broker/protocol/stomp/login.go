@@ -15,11 +15,11 @@ import (
 
 const supportedVersions = "1.0,1.1,1.2"
 
-// connectRequest is a CONNECT frame, or the defaults of an implicit connect.
+// connectRequest holds the parameters of a CONNECT frame. For an implicit connect, it holds the defaults.
 type connectRequest struct {
 	version frame.Version
 	vhost   string
-	// The intervals between heartbeats from the server and from the client. Zero turns them off.
+	// Intervals for outgoing and incoming heartbeats. Zero disables heartbeats in that direction.
 	sendInterval, receiveInterval time.Duration
 
 	login, passcode       string
@@ -68,7 +68,7 @@ func negotiateVersion(accepted string) (frame.Version, error) {
 	return frame.V10, errorf("Version mismatch", "Supported versions are %s\n", supportedVersions)
 }
 
-// heartbeatInterval rounds milliseconds down to seconds, but not to zero.
+// heartbeatInterval parses an interval in milliseconds and rounds it down to whole seconds. A positive interval is never rounded to zero.
 func heartbeatInterval(text string) (time.Duration, bool) {
 	ms, err := strconv.ParseUint(strings.TrimSpace(text), 10, 32)
 	if ms == 0 {
@@ -77,7 +77,7 @@ func heartbeatInterval(text string) (time.Duration, bool) {
 	return time.Duration(max(ms/1000, 1)) * time.Second, err == nil
 }
 
-// attempt chooses the credentials to log in with. It also returns RabbitMQ's name for where they came from.
+// attempt selects the login credentials. It also returns RabbitMQ's name for the source of the credentials.
 func (c *conn) attempt(r *connectRequest) (a auth.Attempt, source string) {
 	cfg, nc := &c.server.cfg, c.nc
 	a = auth.Attempt{
@@ -99,7 +99,7 @@ func (c *conn) attempt(r *connectRequest) (a auth.Attempt, source string) {
 		}
 		return a, "config"
 	}
-	// Use the default password only for the default user. Otherwise it would be tried for any account.
+	// Use the default password only for the default user. Otherwise a client could try that password on any account.
 	if r.hasPasscode || r.login != cfg.DefaultUser {
 		a.Password = r.passcode
 	}
@@ -107,7 +107,7 @@ func (c *conn) attempt(r *connectRequest) (a auth.Attempt, source string) {
 	return a, "stomp_headers"
 }
 
-// errLoginRefused marks errors after which the connection is held open for the failed-login delay.
+// errLoginRefused marks a failed login. The connection is then kept open until the failed-login delay has passed.
 var errLoginRefused = errors.New("login refused")
 
 // login handles the client's first frame, and opens its vhost.
@@ -162,7 +162,8 @@ func loginError(a *auth.Attempt, err error) error {
 	return fmt.Errorf("%w: %w", errLoginRefused, e)
 }
 
-// openError returns the error for a failed vhost open. It names an exceeded limit, but hides whether the vhost exists.
+// openError returns the error to send when a vhost cannot be opened. The error names any exceeded limit, but does not reveal whether the
+// vhost exists.
 func (c *conn) openError(vhost string, err error) error {
 	if core.Classify(err).Kind == core.Internal {
 		return err

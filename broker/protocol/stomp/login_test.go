@@ -47,7 +47,7 @@ func TestLogin(t *testing.T) {
 		name    string
 		setup   func(*rig)
 		headers string
-		want    string // the user and the origin of the credentials, or a part of the error
+		want    string // expected user and credential source, or a substring of the expected error
 	}{
 		{"the default user", nil, "", "guest config"},
 		{"headers", nil, "|login:alice|passcode:guest", "alice stomp_headers"},

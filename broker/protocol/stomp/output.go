@@ -23,7 +23,7 @@ type encoder struct {
 	c       *conn
 	scratch []byte
 	wrote   atomic.Bool // something was written since the last heartbeat check
-	closing atomic.Bool // unacknowledged messages have been requeued
+	closing atomic.Bool // set once the closing connection has requeued its unacknowledged messages
 }
 
 func (e *encoder) Encode(out *socket.Output, o *output) {
@@ -86,8 +86,7 @@ func (e *encoder) Failed(err error) { e.c.cancel(&writeError{err}) }
 
 var heartbeat = []byte(frame.Heartbeat)
 
-// sendHeartbeats keeps the connection from being silent for longer than
-// interval, until stop is called.
+// sendHeartbeats sends heartbeats until stop is called. It ensures that something is written in every interval.
 func (c *conn) sendHeartbeats(interval time.Duration) (stop func()) {
 	if interval == 0 {
 		return func() {}

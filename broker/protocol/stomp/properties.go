@@ -35,7 +35,7 @@ var propertyHeaders = [...]struct {
 
 const persistentMode = 2
 
-// propertyFlag returns the property that a header stands for, or 0.
+// propertyFlag returns the flag of the AMQP property corresponding to a STOMP header, or 0 if there is no such property.
 func propertyFlag(name []byte) wire.PropertyFlags {
 	for _, p := range &propertyHeaders {
 		if string(name) == p.name && p.flag != wire.HasHeaders {
@@ -86,7 +86,7 @@ func appendProperties(dst []byte, f *frame.Frame, replyTo string) (_ []byte, err
 	return dst, nil
 }
 
-// appendHeaderTable encodes the headers that are not properties as long strings.
+// appendHeaderTable encodes STOMP headers as an AMQP table of long strings. It skips headers that map to AMQP properties.
 func appendHeaderTable(dst []byte, f *frame.Frame) ([]byte, error) {
 	dst = append(dst, 0, 0, 0, 0)
 	start := len(dst)
@@ -166,8 +166,8 @@ func appendTableHeaders(dst []byte, v frame.Version, view *wire.PropertyView) []
 	return dst
 }
 
-// isServerHeader reports whether a MESSAGE header is reserved for the server, so that publishers cannot set it. This includes
-// user-id, which the server validates and therefore takes only from the message property.
+// isServerHeader reports whether a MESSAGE header is reserved for the server. Publishers cannot set reserved headers. The user-id header is
+// reserved because it must come from the validated message property.
 func isServerHeader(name []byte) bool {
 	switch string(name) {
 	case "destination", "message-id", "subscription", "ack", "redelivered", "content-length", "user-id":
@@ -176,8 +176,7 @@ func isServerHeader(name []byte) bool {
 	return false
 }
 
-// formatValue returns the text of an encoded field value, or nil if it has none:
-// void, a number that is not finite, or bytes that are not UTF-8.
+// formatValue formats an encoded field value as text. It returns nil for void, non-finite numbers and invalid UTF-8.
 func formatValue(encoded []byte) []byte {
 	if encoded[0] == 'x' {
 		if text := encoded[5:]; utf8.Valid(text) {
@@ -185,7 +184,7 @@ func formatValue(encoded []byte) []byte {
 		}
 		return nil
 	}
-	value, _ := wire.ParseValue(encoded) // nil if it is too large to decode
+	value, _ := wire.ParseValue(encoded) // nil if the value is too large to decode
 	if value = message.JSONValue(value); value == nil {
 		return nil
 	}

@@ -10,28 +10,27 @@ import (
 )
 
 const (
-	// receiptBytes is the approximate memory of a receipt, beside its id.
+	// receiptBytes is the approximate memory used by a receipt, excluding its ID.
 	receiptBytes = 256
-	// maxWaitingReceiptBytes bounds the receipts that wait for a commit. Beyond
-	// it the connection is not read.
+	// maxWaitingReceiptBytes limits the total size of the receipts waiting for a commit. Above the limit, the server stops reading from the
+	// connection.
 	maxWaitingReceiptBytes = 4 << 20
-	// idChunkSize is how much memory is allocated at once for the ids of receipts.
+	// idChunkSize is the allocation size for the buffer that stores receipt IDs.
 	idChunkSize = 1 << 10
 )
 
-// receipts passes receipts to the writer in the order of their frames. It
-// implements confirm.Hearer, and any goroutine may call its methods.
+// receipts passes RECEIPT frames to the writer in request order. It implements confirm.Hearer and is safe for concurrent use.
 type receipts struct {
 	writer  *socket.Writer[output]
-	refused func(*protocolError) // called when a refused SEND reaches the front of the queue
+	refused func(*protocolError) // called when the next receipt belongs to a refused SEND
 
 	mu      sync.Mutex
-	waiting []receipt // waiting[first] awaits its SEND's outcome and blocks the later receipts
+	waiting []receipt // unsent receipts; waiting[first] blocks the rest until its SEND has an outcome
 	first   int
 	bytes   int
 	sent    uint64        // number of receipts sent; waiting[first] has the tag sent+1
 	ids     []byte        // preallocated space for copies of receipt IDs
-	changed chan struct{} // not nil while the connection's goroutine waits
+	changed chan struct{} // non-nil while receipts.await is blocked
 }
 
 type receipt struct {
@@ -90,7 +89,7 @@ func (r *receipts) advance() {
 	}
 }
 
-// refusal returns the ERROR that takes the place of the next receipt, if its SEND was refused.
+// refusal returns an ERROR if the next receipt belongs to a refused SEND. The ERROR replaces that receipt.
 func (r *receipts) refusal() *protocolError {
 	if r.first == len(r.waiting) || r.waiting[r.first].err == nil {
 		return nil
@@ -100,8 +99,8 @@ func (r *receipts) refusal() *protocolError {
 	return e
 }
 
-// await blocks until the waiting receipts take at most limit bytes. It fails if
-// ctx ends or the next receipt is refused.
+// await blocks until the total size of the unsent receipts is within the limit. It fails if ctx is done or the next receipt belongs to a
+// refused SEND.
 func (r *receipts) await(ctx context.Context, limit int) error {
 	for {
 		r.mu.Lock()

@@ -109,7 +109,7 @@ func (r *rig) ready(queue string) uint64 {
 	return must(n, err)
 }
 
-// send sends frames that are written as "COMMAND|header|header||body", and waits until the server is idle.
+// send sends frames and waits until the server is idle. Each frame has the form "COMMAND|header|header||body".
 func (c *client) send(frames ...string) {
 	c.t.Helper()
 	for _, f := range frames {
@@ -121,7 +121,7 @@ func (c *client) send(frames ...string) {
 	synctest.Wait()
 }
 
-// expect takes the next frame, which must have the command and the headers, and a body that contains the text.
+// expect returns the next frame. The frame must have the pattern's command and headers, and its body must contain the pattern's body.
 func (c *client) expect(pattern string) stompclient.Frame {
 	c.t.Helper()
 	f, ok := <-c.frames

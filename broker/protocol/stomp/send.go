@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// maxDeclared bounds the queue names that a connection remembers. Beyond it,
-// the connection forgets them and declares its queues again.
+// maxDeclared limits a connection's cache of declared queue names. When the cache is full, it is cleared, so the queues are redeclared on
+// their next use.
 const maxDeclared = 1024
 
 // destination returns the destination of a SEND or SUBSCRIBE.
@@ -38,8 +38,7 @@ func (c *conn) declare(ctx context.Context, f *frame.Frame, kind destinationKind
 	return c.session.DeclareQueue(ctx, spec)
 }
 
-// declareOnce declares the queue of a /queue destination on its first use by this connection. It returns true if it skipped the declaration
-// because the connection had already declared the queue.
+// declareOnce declares the queue for a /queue destination, once per connection. It reports whether the declaration was skipped.
 func (c *conn) declareOnce(ctx context.Context, f *frame.Frame, d destination) (remembered bool, err error) {
 	if d.kind != kindQueue {
 		return false, nil
@@ -126,15 +125,15 @@ func (c *conn) route(ctx context.Context, f *frame.Frame, d destination) error {
 	}
 }
 
-// refusedPublish is the error for a SEND that AMQP would answer with basic.nack.
+// refusedPublish returns the error for a refused SEND. It is the equivalent of AMQP's basic.nack.
 func refusedPublish(cause error) *protocolError {
 	e := errorf("Message refused", "The message was not confirmed: a destination queue is full or unavailable. Reconnect and send it again.\n")
 	e.cause, e.blameless = cause, true
 	return e
 }
 
-// tempQueue returns the queue behind a reply-to of the form /temp-queue/T, or ""
-// for any other reply-to. It creates and consumes the queue on first use.
+// tempQueue resolves a reply-to header of the form /temp-queue/T to a queue name. It returns "" for any other form. On first use, it
+// creates the queue and starts consuming from it.
 func (c *conn) tempQueue(ctx context.Context, f *frame.Frame) (string, error) {
 	value, _ := f.Header("reply-to")
 	if len(value) < len(tempQueuePrefix) || string(value[:len(tempQueuePrefix)]) != tempQueuePrefix {

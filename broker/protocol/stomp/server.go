@@ -18,7 +18,7 @@ type Server struct {
 	cfg    Config
 	queues socket.Pool[output]
 
-	open, openWeb atomic.Int64 // clients that are logged in
+	open, openWeb atomic.Int64 // numbers of logged-in clients
 }
 
 // New returns a Server. It starts nothing.

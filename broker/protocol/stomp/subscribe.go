@@ -10,15 +10,14 @@ import (
 )
 
 const (
-	// maxSubscriptions bounds a connection's subscriptions, including temp queues
-	// and ended subscriptions that still have unacknowledged messages.
+	// maxSubscriptions limits the number of subscriptions per connection. Temp queues count toward the limit. An ended subscription also
+	// counts until all its messages are acknowledged.
 	maxSubscriptions = 1 << 16
 	// maxIDSize bounds the id of a subscription.
 	maxIDSize = 1024
 )
 
-// subscriptionName is the consumer tag of a subscription: T_ and its id, or Q_
-// and its destination if it has no id.
+// subscriptionName is a subscription's consumer tag: "T_<id>", or "Q_<destination>" if the subscription has no ID.
 type subscriptionName string
 
 func idName(id string) subscriptionName { return subscriptionName("T_" + id) }
@@ -52,7 +51,7 @@ func parseSubscriptionName(f *frame.Frame) (subscriptionName, error) {
 	return idName(string(id)), nil
 }
 
-// active returns the subscription of that name that receives messages, or nil.
+// active returns the active subscription with the given name, or nil.
 func (c *conn) active(name subscriptionName) *subscription {
 	if list := c.subscriptions[name]; len(list) > 0 && !list[len(list)-1].ended {
 		return list[len(list)-1]
@@ -135,8 +134,7 @@ func (c *conn) consumeNamedQueue(ctx context.Context, f *frame.Frame, s *subscri
 	}
 }
 
-// ownQueueName returns the name of the queue for a subscription to a topic or an
-// exchange. chosen is false if the name is random.
+// ownQueueName returns the queue name for a topic or exchange subscription. The second result is false if the name is random.
 func ownQueueName(f *frame.Frame, key string) (name string, chosen bool) {
 	if name, _ := f.Header("x-queue-name"); len(name) > 0 {
 		return string(name), true
@@ -147,8 +145,8 @@ func ownQueueName(f *frame.Frame, key string) (name string, chosen bool) {
 	return subscriptionQueueName(key, core.RandomName()), false
 }
 
-// consumeOwnQueue declares, binds and consumes the queue of a subscription to a topic or an exchange. It binds before consuming because
-// Bind checks the topic permission. Otherwise an unauthorized client could receive an existing queue's messages.
+// consumeOwnQueue declares and binds the queue for a topic or exchange subscription, and then consumes from it. Bind must come first
+// because it checks the topic permission. Otherwise an unauthorized client could receive an existing queue's messages.
 func (c *conn) consumeOwnQueue(ctx context.Context, f *frame.Frame, s *subscription, o core.ConsumeOptions) error {
 	d := s.destination
 	name, chosen := ownQueueName(f, d.key)
@@ -165,7 +163,7 @@ func (c *conn) consumeOwnQueue(ctx context.Context, f *frame.Frame, s *subscript
 	if err = c.session.Bind(ctx, topology.Binding{Source: d.exchange, Destination: q.Name, RoutingKey: d.key}); err == nil {
 		err = c.consume(ctx, s, q.Name, o)
 	}
-	if err != nil && q.Created { // delete the new queue, because auto-delete never removes one that had no consumer
+	if err != nil && q.Created { // delete the new queue, because auto-delete applies only after a queue has had a consumer
 		ifUnused, ifEmpty := true, chosen // if the name is not random, another client may be using the queue
 		if _, failed := c.session.DeleteQueue(context.WithoutCancel(ctx), q.Name, ifUnused, ifEmpty); failed != nil {
 			c.client.Logger().Warn("cannot delete the queue of a failed STOMP subscription", "queue", q.Name, "error", failed)

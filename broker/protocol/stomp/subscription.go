@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// subscription is a SUBSCRIBE, or the consumer of a temp queue. After
-// UNSUBSCRIBE it remains until its messages are acknowledged. It implements core.Sink.
+// subscription is the state of one SUBSCRIBE frame or one temp queue consumer. After UNSUBSCRIBE, the state is kept until all delivered
+// messages are acknowledged. It implements core.Sink.
 type subscription struct {
 	c           *conn
 	name        subscriptionName
@@ -23,8 +23,8 @@ type subscription struct {
 	ended, closed bool
 }
 
-// Deliver queues messages for the client. The writer rejects them only if the connection is closing, in which case messages
-// that need an acknowledgement are requeued.
+// Deliver queues messages for the client. The writer rejects messages only if the connection is closing. Rejected messages are requeued if
+// they require an acknowledgement.
 func (s *subscription) Deliver(ds []core.Delivery) {
 	for i := range ds {
 		s.c.writer.Send(output{delivery: ds[i]}, 0)

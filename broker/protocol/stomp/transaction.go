@@ -23,7 +23,7 @@ type transaction struct {
 	reserved         uint64 // buffer bytes reserved for everything except the transaction's messages
 }
 
-// transactionOf returns the transaction that f names, or nil if it names none.
+// transactionOf returns the transaction named in f, or nil if f is not transactional.
 func (c *conn) transactionOf(f *frame.Frame) (*transaction, error) {
 	name, ok := f.Header("transaction")
 	if !ok {
@@ -109,7 +109,7 @@ func (tx *transaction) commit(ctx context.Context) error {
 	c := tx.c
 	outcomes := make(map[*subscription][]core.TagOutcome)
 	for _, a := range tx.acknowledgements {
-		if !a.outstanding() { // it was settled outside the transaction
+		if !a.outstanding() { // the message was settled outside the transaction
 			return unknownTag(a.tag)
 		}
 		outcomes[a.s] = append(outcomes[a.s], core.TagOutcome{Tag: a.tag, Outcome: a.outcome})

@@ -22,7 +22,7 @@ Write a space in a name as \20 and a backslash as \5c.`
 
 var errUsage = errorf("modify", "bad-request", "unknown command or wrong arguments. %s", helpText)
 
-// handleCommand runs a message that was sent to the gateway's domain, and responds with the result.
+// handleCommand executes a command sent to the gateway's domain, and responds with the result.
 func (c *conn) handleCommand(ctx context.Context, env *envelope, text string) error {
 	if !c.cfg.Commanders.allows(env.from) {
 		return errorf("auth", "forbidden", "%s may not send commands; an operator can add the address to xmpp.allow_commands", env.from.Bare())
@@ -124,7 +124,7 @@ func (c *conn) formatList(title string, lines []string) string {
 	return text.String()
 }
 
-// listBudget is the size limit of a list in a response. The rest of the stanza is left for the addresses.
+// listBudget returns the size limit for a list in a response. It leaves space in the stanza for the addresses.
 func (c *conn) listBudget() int { return c.cfg.MaxStanzaSize - MinStanzaSize/2 }
 
 func (c *conn) declareExchange(ctx context.Context, name string, options []string) (string, error) {
@@ -161,7 +161,7 @@ func (c *conn) deleteExchange(ctx context.Context, name string) (string, error) 
 	return fmt.Sprintf("Deleted %s.", c.address(name, "")), errors.Join(errs...)
 }
 
-// changeBinding runs bind or unbind. args are the JID and the routing key.
+// changeBinding runs the bind or unbind command. The command's arguments are the JID and the routing key.
 func (c *conn) changeBinding(ctx context.Context, add bool, exchange string, args []string) (string, error) {
 	user, err := stanza.ParseJID(args[0])
 	if err != nil {
@@ -185,6 +185,6 @@ func (c *conn) changeBinding(ctx context.Context, add bool, exchange string, arg
 	if err := c.bind(ctx, user, exchange, key, nil); err != nil {
 		return "", err
 	}
-	c.sendPresence("subscribe", exchange, user) // deliveries start when the user approves
+	c.sendPresence("subscribe", exchange, user) // deliveries start when the user approves the presence subscription
 	return fmt.Sprintf("Bound %s to %s.", user, c.address(exchange, key)), nil
 }

@@ -42,7 +42,8 @@ func TestCommands(t *testing.T) {
 	})
 }
 
-// Probing a user who has not approved the subscription gets the reply "unsubscribed", which makes the gateway delete the user's queue.
+// Until a user approves the subscription, a presence probe gets the reply "unsubscribed". That reply would make the gateway delete the
+// user's queue.
 func TestUserWhoHasNotApprovedIsAskedAgainInsteadOfProbed(t *testing.T) {
 	run(t, func(r *rig) {
 		s := r.connect()

@@ -14,7 +14,7 @@ const (
 	LargestStanzaSize = 16 << 20
 )
 
-// Config holds the gateway's settings. All are required, except that one allow-list may be empty.
+// Config holds the gateway's settings. All settings are required, but one of the allow-lists may be empty.
 type Config struct {
 	Server string // host:port of the XMPP server's component listener
 	Domain string // the component's domain, in lowercase

@@ -22,12 +22,12 @@ const (
 	closeTimeout = 2 * time.Second
 	// tickInterval is the resolution of retries and keepalives.
 	tickInterval = time.Second
-	// readAhead is the number of parsed stanzas that may wait to be handled.
+	// readAhead is the maximum number of parsed stanzas waiting to be handled.
 	readAhead = 8
 )
 
-// conn is one connection to the XMPP server. It implements core.Conn. One goroutine parses the input, one writes, and
-// the goroutine of serve does everything else.
+// conn is a connection to the XMPP server. It implements core.Conn. One goroutine parses the input, and another writes the output.
+// Everything else runs in conn.serve.
 type conn struct {
 	cfg     *Config
 	host    *Host
@@ -35,7 +35,7 @@ type conn struct {
 	reader  *stanza.Reader
 	client  *core.Client
 	session *core.Session
-	ids     string // random prefix of the IDs of deliveries and pings
+	ids     string // random prefix for delivery IDs and ping IDs
 
 	// Used only by the goroutine of serve.
 	publication core.Publication
@@ -68,7 +68,8 @@ func newConn(g *Gateway, nc net.Conn, state *tls.ConnectionState) *conn {
 	return c
 }
 
-// open logs in to the broker before the handshake, so that the XMPP server routes nothing to an unusable gateway.
+// open logs in to the broker and then performs the XMPP handshake. This order keeps the XMPP server from routing stanzas to an unusable
+// gateway.
 func (c *conn) open(ctx context.Context) error {
 	id, err := c.host.Identify(ctx, c.cfg.User, c.nc.RemoteAddr())
 	if err != nil {
@@ -115,7 +116,7 @@ type input struct {
 	err     error // the stream has ended
 }
 
-// serve handles the stream until it ends or Disconnect is called, closes the connection, and returns the reason.
+// serve handles the XMPP stream until the stream ends or Disconnect is called. It then closes the connection and returns the reason.
 func (c *conn) serve(ctx context.Context) error {
 	ctx, c.abort = context.WithCancelCause(context.WithoutCancel(ctx))
 	ctx = c.client.Start(ctx)
@@ -215,7 +216,7 @@ func (c *conn) close(ctx context.Context, reason error, inputs <-chan input) {
 	timeout := time.AfterFunc(closeTimeout, func() { c.nc.Close() })
 	defer timeout.Stop()
 	written := c.writer.Close(output{encoded: append(last, stanza.Footer...)})
-	for range inputs { // wait for the server to close its side, so that the next node can connect
+	for range inputs { // wait for the server to close its side, so that another node can connect
 	}
 	<-written
 	c.nc.Close()
@@ -231,13 +232,13 @@ func (c *conn) send(e *stanza.Element) {
 	c.writer.Send(output{encoded: encoded}, len(encoded))
 }
 
-// Blocked does nothing: a publish that an alarm would block is refused.
+// Blocked does nothing. During an alarm, the gateway refuses publishes instead of blocking.
 func (c *conn) Blocked(string) {}
 
 // Flush does nothing, because package core batches the acknowledgements.
 func (c *conn) Flush() {}
 
-// Attend stops the feeds whose consumers the broker has cancelled.
+// Attend stops each feed whose consumer was canceled by the broker.
 func (c *conn) Attend(_ context.Context, permissionsChanged bool) {
 	if permissionsChanged {
 		if err := c.client.Identity().VHostAccess(c.cfg.VHost); err != nil {

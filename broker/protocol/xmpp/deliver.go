@@ -13,19 +13,19 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/xmpp/stanza"
 )
 
-// prefetch limits the unacknowledged deliveries of one subscriber. The core's byte credit limits those not yet written.
+// prefetch limits the unacknowledged deliveries per subscriber. Unwritten deliveries are also limited by the core's byte credit.
 const prefetch = 32
 
-// feed consumes from a subscriber's queue. It implements core.Sink. A stopped feed writes nothing more. It is closed once the
-// next ping returns and its written deliveries are acknowledged.
+// A feed consumes from a subscriber's queue. It implements core.Sink. A stopped feed writes no more deliveries. When the next ping returns,
+// the feed's written deliveries are acknowledged and the feed is closed.
 type feed struct {
 	c          *conn
 	owner      *subscriber
 	consumer   *core.Consumer
 	to         atomic.Pointer[stanza.JID] // the recipient; nil once the feed is stopped
 	cancelled  atomic.Bool                // the broker has canceled the consumer
-	bounced    map[uint64]bool            // delivery tags; used only by the goroutine of serve
-	outOfOrder bool                       // a message bounced, and later ones must be requeued too to keep message groups in order
+	bounced    map[uint64]bool            // tags of bounced deliveries; used only by the conn.serve goroutine
+	outOfOrder bool                       // set after a bounce; later messages are requeued too, to keep message groups in order
 }
 
 func (f *feed) Deliver(ds []core.Delivery) {
@@ -44,7 +44,7 @@ func (f *feed) Cancelled(*core.Consumer, error) {
 	f.c.client.Wake()
 }
 
-// output is a delivery if feed is set, and otherwise an encoded stanza.
+// output is an item for the writer. It holds a delivery if its feed field is set, and an encoded stanza otherwise.
 type output struct {
 	feed      *feed
 	delivery  core.Delivery
@@ -55,17 +55,17 @@ type output struct {
 	isPing  bool
 }
 
-// sentDelivery is a written delivery that is acknowledged when the next ping returns.
+// sentDelivery is a delivery already written to the server. It is settled when the next ping returns.
 type sentDelivery struct {
 	feed    *feed
 	tag     uint64
 	outcome leader.Answer
 }
 
-// encoder implements socket.Encoder, and records which deliveries precede the ping on the stream.
+// encoder implements socket.Encoder. It also records which deliveries were written before the ping.
 type encoder struct {
 	c      *conn
-	closed atomic.Bool // the unacknowledged deliveries have been requeued
+	closed atomic.Bool // set once the closing connection has requeued its unacknowledged deliveries
 
 	mu                    sync.Mutex
 	beforePing, afterPing []sentDelivery
@@ -103,7 +103,7 @@ func (e *encoder) encodeDelivery(out *socket.Output, o *output) {
 	start, outcome := len(out.B), leader.Ack
 	out.B = m.Append(out.B)
 	if max(len(out.B)-start, o.bodyBytes) > c.cfg.MaxStanzaSize {
-		// The server would close the stream on this oversized stanza, and again on each redelivery, so reject the message.
+		// Reject the message. Otherwise every delivery attempt would make the server close the stream because of the oversized stanza.
 		c.client.Logger().Warn("message rejected: its stanza is larger than xmpp.max_stanza_size",
 			"queue", d.Consumer.Queue.Name, "bytes", o.bodyBytes, "limit", c.cfg.MaxStanzaSize)
 		notice := fmt.Sprintf("A message of %d bytes was not delivered, because stanzas are limited to %d bytes.", o.bodyBytes, c.cfg.MaxStanzaSize)

@@ -14,12 +14,12 @@ import (
 
 const (
 	maxNameBytes = 255  // for queue names, exchange names and routing keys
-	maxIDBytes   = 1024 // for a stanza ID, which the response repeats
+	maxIDBytes   = 1024 // limit for a stanza ID, since the response echoes it
 )
 
-// envelope is the part of a stanza that a response needs.
+// envelope holds the stanza fields needed to build a response.
 type envelope struct {
-	name, kind, id string // kind is the type attribute
+	name, kind, id string // the element name and the "type" and "id" attributes
 	from, to       stanza.JID
 }
 
@@ -127,12 +127,13 @@ func (c *conn) checkSender(j stanza.JID) error {
 	return nil
 }
 
-// address returns the JID of an exchange and a routing key. For the default exchange, it has no localpart.
+// address returns the JID for an exchange and routing key. The JID of the default exchange has no localpart.
 func (c *conn) address(exchange, key string) stanza.JID {
 	return stanza.JID{Local: stanza.EscapeLocal(exchange), Domain: c.cfg.Domain, Resource: stanza.EscapeResource(key)}
 }
 
-// parseAddress is the inverse of c.address. It rejects other spellings of an exchange, which a roster would treat as separate contacts.
+// parseAddress is the inverse of c.address. It rejects noncanonical spellings of an exchange name, because a roster would treat each
+// spelling as a separate contact.
 func parseAddress(j stanza.JID) (exchange, key string, err error) {
 	if exchange, err = parseName("exchange name", j.Local); err != nil {
 		return "", "", err

@@ -1,15 +1,15 @@
-// Package xmpp is a gateway between one virtual host and an XMPP server, to which it connects as an external
-// component (XEP-0114). The address exchange@domain/key stands for an exchange and a routing key.
+// Package xmpp is a gateway between one virtual host and an XMPP server. The gateway connects to the server as an external component
+// (XEP-0114). The address exchange@domain/key identifies an exchange and a routing key.
 //
-// One node of the cluster holds the connection (election.go). It keeps no state that a successor needs: a subscription
-// is a durable queue with bindings (subscriptions.go), and presence is requested again after every connect (presence.go).
+// One node of the cluster holds the connection (election.go). Another node can take over without any state transfer. Subscriptions are
+// stored as bindings to durable queues (subscriptions.go), and presence is requested again on every connection (presence.go).
 //
 // The gateway guarantees that:
 //
 //   - It acts only for addresses on its allow-lists, and only with the permissions of Config.User.
-//   - It consumes, binds and deletes only queues that carry its marker.
+//   - It consumes from, binds or deletes a queue only if the queue has the gateway's marker argument.
 //   - A delivery is acknowledged only after a later ping has come back through the XMPP server (deliver.go).
-//   - A receipt is sent only after the message is committed, and a refused message gets a stanza error (publish.go).
+//   - A receipt is sent only after the message is committed. A refused message gets a stanza error (publish.go).
 //
-// All users share one stream, so a stanza that is invalid or blocked by an alarm is refused, and the stream goes on.
+// All users share one XMPP stream. If a stanza is invalid or blocked by an alarm, the gateway therefore refuses only that stanza.
 package xmpp

@@ -7,15 +7,16 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 )
 
-// The election needs no consensus. Nodes take turns by rank, and a node connects if no reachable peer reports being connected. A node that
-// is not configured, or cannot reach the XMPP server, skips its turn. If two nodes connect anyway, the XMPP server refuses one, or the node
-// that is later in the ranking disconnects. Until then both consume from the same queues, and no messages are lost.
+// The election needs no consensus. Nodes take turns in rank order. On its turn, a node connects unless a reachable peer is already
+// connected. A node skips its turn if it has no gateway configuration or cannot reach the XMPP server. If two nodes connect anyway, either
+// the XMPP server refuses one connection or the later-ranked node disconnects. During the overlap, both nodes consume from the same queues,
+// so no messages are lost.
 
 const (
 	electionPoll = 250 * time.Millisecond
 	// rankDelay is the delay between the turns of two nodes. It is long enough to connect and announce the connection.
 	rankDelay = 750 * time.Millisecond
-	// leaderlessLimit is how long a node stays connected without a majority. It is longer than a Raft election.
+	// leaderlessLimit is the time after which a node without a majority disconnects. It is longer than a Raft election.
 	leaderlessLimit = 5 * time.Second
 )
 
@@ -29,14 +30,14 @@ type Cluster interface {
 
 // Standing is a node's position in the election.
 type Standing struct {
-	Eligible      bool // the node is not drained or stopping
-	Majority      bool // the node is in touch with a majority
+	Eligible      bool // the node is neither drained nor stopping
+	Majority      bool // the node can reach a majority of the cluster
 	Rank          int  // number of reachable nodes ranked before this one
 	PeerConnected bool // the gateway of a reachable node is connected
 	Outranked     bool // the connected peer is ranked before this node
 }
 
-// awaitTurn returns when this node should connect, or ctx has ended.
+// awaitTurn blocks until it is this node's turn to connect or ctx is done.
 func (g *Gateway) awaitTurn(ctx context.Context) {
 	for vacant := time.Duration(0); ctx.Err() == nil; core.Sleep(ctx, electionPoll) {
 		switch s := g.host.Cluster.Standing(); {
@@ -50,7 +51,7 @@ func (g *Gateway) awaitTurn(ctx context.Context) {
 	}
 }
 
-// awaitResignation blocks until this node must disconnect and returns the reason. It returns nil when ctx ends.
+// awaitResignation blocks until this node must disconnect, and then returns the reason. It returns nil if ctx is done first.
 func (g *Gateway) awaitResignation(ctx context.Context) *core.Error {
 	for majorityAt := time.Now(); ctx.Err() == nil; core.Sleep(ctx, electionPoll) {
 		switch s := g.host.Cluster.Standing(); {

@@ -18,10 +18,10 @@ import (
 const protocolLabel = "xmpp"
 
 const (
-	connectTimeout = 10 * time.Second // from the dial to the end of the handshake
+	connectTimeout = 10 * time.Second // covers both dialing and the handshake
 	minBackoff     = 250 * time.Millisecond
 	maxBackoff     = 5 * time.Second
-	// repeatWarning is how often the same failure to connect is logged.
+	// repeatWarning is the minimum interval between log lines for the same connection failure.
 	repeatWarning = time.Minute
 )
 
@@ -45,11 +45,11 @@ type Gateway struct {
 
 // New returns a gateway. cfg must be valid.
 func New(cfg Config, host Host) *Gateway {
-	host.Broker.Config().Stats.ForProtocol(protocolLabel) // export the protocol's metrics from the start, at 0
+	host.Broker.Config().Stats.ForProtocol(protocolLabel) // export the protocol's metrics as zeros before the first connection
 	return &Gateway{cfg: cfg, host: host, logger: host.Broker.Config().Logger.With("xmpp_server", cfg.Server, "domain", cfg.Domain)}
 }
 
-// Run takes part in the election, and connects and reconnects, until ctx ends.
+// Run participates in the election until ctx is done. It connects to the XMPP server whenever this node is elected.
 func (g *Gateway) Run(ctx context.Context) error {
 	var warnedAt time.Time
 	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {

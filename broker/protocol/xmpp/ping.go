@@ -16,16 +16,16 @@ const (
 	pingTimeout       = 30 * time.Second
 )
 
-// pings tracks the XEP-0199 pings that the gateway sends to its own domain, one at a time. The server processes a stream in
-// order, so a returned ping proves that every earlier stanza was routed or bounced.
+// pings tracks the gateway's XEP-0199 pings to its own domain. Only one ping is in flight at a time. The server processes stanzas in order,
+// so a returned ping proves that every earlier stanza was routed or bounced.
 type pings struct {
 	count   uint64
 	id      string // ID of the ping in flight, or ""
-	wanted  bool   // a ping is needed even if no delivery awaits one
+	wanted  bool   // forces a ping even if there are no deliveries to acknowledge
 	sentAt  time.Time
 	heardAt time.Time // when the last stanza was handled
 
-	stopped []*feed // feeds to close when the next ping, which is not sent yet, returns
+	stopped []*feed // feeds stopped since the last ping was sent; they close when the next ping returns
 	closing []*feed // feeds to close when the ping in flight returns
 }
 
@@ -48,7 +48,8 @@ func (c *conn) pingIfNeeded() {
 	c.writer.Send(output{encoded: ping.Append(nil), isPing: true}, 0)
 }
 
-// handleEcho settles the deliveries that preceded the ping, if the stanza is that ping or the server's response to it.
+// handleEcho checks whether a stanza is the returning ping or the server's response to that ping. If so, it settles the deliveries written
+// before the ping.
 func (c *conn) handleEcho(ctx context.Context, env *envelope) {
 	p := &c.pings
 	if env.name != "iq" || p.id == "" || env.id != p.id {

@@ -17,7 +17,7 @@ import (
 
 const (
 	maxResources  = 16              // per subscriber
-	probeBatch    = 64              // subscribers probed per ping round trip, so that probes cannot flood the server
+	probeBatch    = 64              // number of subscribers to probe per ping round trip; avoids flooding the server
 	retryInterval = 5 * time.Second // after a failed consume or a bounced delivery
 )
 
@@ -33,8 +33,8 @@ type subscriber struct {
 // resource is one client of a subscriber.
 type resource struct {
 	priority int
-	// exchanges is the set of exchanges to which this resource is available. Presence is tracked per exchange, because unsubscribing from
-	// one exchange sends "unavailable" only to that exchange.
+	// exchanges is the set of exchanges that see this resource as available. Presence is tracked per exchange, because an unsubscribing
+	// user sends "unavailable" to only one exchange.
 	exchanges map[string]bool
 }
 
@@ -54,7 +54,7 @@ func (c *conn) handlePresence(ctx context.Context, env *envelope, e *stanza.Elem
 		}
 	case err != nil:
 		if env.kind != "subscribed" {
-			return nil // presence is broadcast, so errors would only add noise
+			return nil // send no error, because the user broadcasts presence to all contacts
 		}
 	case env.kind == "subscribed":
 		err = c.handleSubscribed(ctx, user, exchange, key)
@@ -86,7 +86,7 @@ func (c *conn) handleSubscribed(ctx context.Context, user stanza.JID, exchange, 
 	if err := c.client.RequireLease(ctx); err != nil {
 		return err
 	}
-	if key != "" || len(c.bindings(user, exchange)) == 0 { // skip this if the user is only approving bindings that a bind command has made
+	if key != "" || len(c.bindings(user, exchange)) == 0 { // do not bind if the user is only approving an earlier bind command
 		if err := c.bind(ctx, user, exchange, key, topology.Arguments{approvedArgument: true}); err != nil {
 			return err
 		}
@@ -128,7 +128,7 @@ func (c *conn) setAvailable(ctx context.Context, from stanza.JID, exchange strin
 	return nil
 }
 
-// setUnavailable withdraws the presence of a resource from an exchange. A bare JID stands for all its resources.
+// setUnavailable marks a resource as unavailable for an exchange. A bare JID selects all of the user's resources.
 func (c *conn) setUnavailable(ctx context.Context, from stanza.JID, exchange string) {
 	s := c.online[from.Bare()]
 	if s == nil {
@@ -143,7 +143,7 @@ func (c *conn) setUnavailable(ctx context.Context, from stanza.JID, exchange str
 	c.updateFeed(ctx, s)
 }
 
-// handleBounce handles a delivery that the server could not route: the message stays queued and the subscriber pauses.
+// handleBounce handles a delivery that the server could not route. The message stays in the queue, and deliveries to the subscriber pause.
 func (c *conn) handleBounce(env *envelope) {
 	s := c.online[env.from.Bare()]
 	number, ours := strings.CutPrefix(env.id, c.ids)
@@ -154,7 +154,7 @@ func (c *conn) handleBounce(env *envelope) {
 	if s.feed.consumer.IsUnacked(tag) {
 		s.feed.bounced[tag] = true
 	}
-	clear(s.resources) // the known presence may be stale; the retry probes for it again
+	clear(s.resources) // the cached presence may be stale, so the retry sends a new probe
 	s.retryAt = time.Now().Add(retryInterval)
 	c.stopFeed(s)
 }
@@ -162,7 +162,7 @@ func (c *conn) handleBounce(env *envelope) {
 // updateFeed starts, redirects or stops a subscriber's deliveries, and forgets a subscriber who is offline.
 func (c *conn) updateFeed(ctx context.Context, s *subscriber) {
 	switch {
-	case s.feed != nil && s.feed.to.Load() == nil: // wait for the stopped feed to close, or a new feed would overtake its requeued messages
+	case s.feed != nil && s.feed.to.Load() == nil: // wait for the old feed to requeue its messages, or a new feed would deliver out of order
 	case s.feed != nil && len(s.resources) == 0:
 		c.stopFeed(s)
 	case s.feed != nil:
@@ -182,7 +182,7 @@ func (c *conn) updateFeed(ctx context.Context, s *subscriber) {
 	}
 }
 
-// preferred returns the full JID of the resource with the highest priority. Ties go to the first name.
+// preferred returns the full JID of the highest-priority resource. On a tie, the name that sorts first wins.
 func (s *subscriber) preferred() *stanza.JID {
 	to := s.jid
 	to.Resource = slices.MaxFunc(slices.Sorted(maps.Keys(s.resources)), func(a, b string) int {
@@ -230,7 +230,7 @@ func (c *conn) retrySubscribers(ctx context.Context) {
 	}
 }
 
-// probeSome requests the presence of the next few subscribers, once for each of their exchanges.
+// probeSome requests presence from the next batch of subscribers. It sends one request per subscriber and exchange.
 func (c *conn) probeSome() {
 	batch := c.unprobed[:min(len(c.unprobed), probeBatch)]
 	c.unprobed = c.unprobed[len(batch):]
@@ -243,7 +243,7 @@ func (c *conn) probeSome() {
 			if approved[exchange] {
 				c.sendPresence("", exchange, user)
 				c.sendPresence("probe", exchange, user)
-			} else { // ask for approval again; a probe would get "unsubscribed", which deletes the queue
+			} else { // request approval again; a probe's "unsubscribed" reply would delete the queue
 				c.sendPresence("subscribe", exchange, user)
 			}
 		}

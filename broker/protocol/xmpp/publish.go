@@ -16,11 +16,11 @@ import (
 
 const (
 	nsReceipts = "urn:xmpp:receipts" // XEP-0184
-	// nsWarren is the namespace of <base64/> and <redelivered/>, which mark a message.
+	// nsWarren is the XML namespace of the message flags <base64/> and <redelivered/>.
 	nsWarren = "urn:warren:xmpp:0"
 	// senderHeader holds the full JID of a published message's sender.
 	senderHeader = "x-xmpp-from"
-	// maxUnconfirmed limits the publishes that wait for their commit. Beyond it, the stream is not read.
+	// maxUnconfirmed limits the number of uncommitted publishes. At the limit, the gateway stops reading the XMPP stream.
 	maxUnconfirmed = 1024
 )
 
@@ -80,7 +80,7 @@ type publish struct {
 // publishes tells senders the outcome of their messages. It implements confirm.Hearer.
 type publishes struct {
 	c     *conn
-	slots chan struct{} // one element for each pending publish
+	slots chan struct{} // semaphore with one element per pending publish
 
 	mu      sync.Mutex
 	lastTag uint64
@@ -127,7 +127,7 @@ func (ps *publishes) respond(p *publish, err error) {
 	}
 }
 
-// abandon refuses the publishes whose outcome is still unknown when the connection closes.
+// abandon fails all publishes that have no outcome yet. It is called when the connection closes.
 func (ps *publishes) abandon(err error) {
 	ps.mu.Lock()
 	tags := slices.Sorted(maps.Keys(ps.pending))

@@ -40,7 +40,7 @@ type rig struct {
 
 	broker    *core.Broker
 	stop      func()
-	streams   chan *stream // one for each connection, after the gateway's handshake
+	streams   chan *stream // receives each connection's stream after the handshake
 	standing  atomic.Pointer[Standing]
 	announced atomic.Bool
 	log       lockedBuffer
@@ -226,7 +226,7 @@ func (s *stream) subscribe(user, to string) {
 	s.expect("type='subscribed'", "<presence from=", "type='probe'")
 }
 
-// online returns a stream on which alice is subscribed to amq.fanout, and available.
+// online returns a stream with the user alice online and subscribed to amq.fanout.
 func (r *rig) online() *stream {
 	s := r.connect()
 	s.subscribe(alice, "amq.fanout@gw")
@@ -253,7 +253,7 @@ func (r *rig) expectQueue(name string, ready, unacked int) {
 	}
 }
 
-// declare creates a queue that does not belong to the gateway, and binds it.
+// declare creates and binds an ordinary queue without the gateway's marker.
 func (r *rig) declare(name, exchange, key string) {
 	must(r.Apply(r.t.Context(), topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: name, Durable: true, Group: 1}}))
 	must(r.Apply(r.t.Context(), topology.Bind{Binding: topology.Binding{VHost: "/", Source: exchange, Destination: name, RoutingKey: key}}))

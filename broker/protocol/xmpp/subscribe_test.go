@@ -88,7 +88,7 @@ func TestDeliveryIsAcknowledgedOnlyAfterALaterPing(t *testing.T) {
 		s := r.online()
 		s.holdPings()
 		r.put(alice, "1")
-		r.put(alice, "2") // written after the ping, so that ping does not acknowledge it
+		r.put(alice, "2") // this message is written after the ping, so the ping does not acknowledge it
 		r.expectQueue(alice, 0, 2)
 		ping := s.heldPing
 		s.send("%s", strings.Replace(ping, "from='gw'", "from='"+alice+"'", 1))

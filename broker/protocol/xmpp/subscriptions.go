@@ -10,10 +10,11 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// A user's subscriptions are the bindings of one durable queue, which is named as the user's bare JID.
+// A user's subscriptions are stored as bindings to one durable queue. The queue's name is the user's bare JID.
 
 const (
-	// markerArgument holds the gateway's domain. A queue without it is not a subscription, whatever its name.
+	// markerArgument marks a queue as belonging to the gateway. Its value is the gateway's domain. A matching queue name alone is not
+	// enough.
 	markerArgument = "x-xmpp-gateway"
 	// approvedArgument marks a binding that was created when the user approved the exchange's presence subscription.
 	approvedArgument = "x-xmpp-approved"
@@ -27,7 +28,7 @@ func (c *conn) isSubscription(q *topology.Queue) bool {
 	return q != nil && q.Arguments[markerArgument] == c.cfg.Domain && !q.Exclusive && !q.Stream()
 }
 
-// subscriberOf returns the user whose subscriptions q holds, if the allow-list includes that user.
+// subscriberOf returns the user who owns the subscription queue q. It returns false unless that user is on the allow-list.
 func (c *conn) subscriberOf(q *topology.Queue) (user stanza.JID, ok bool) {
 	if !c.isSubscription(q) {
 		return user, false
@@ -131,7 +132,7 @@ func (c *conn) bind(ctx context.Context, user stanza.JID, exchange, key string, 
 	return c.session.Bind(ctx, topology.Binding{Source: exchange, Destination: user.String(), RoutingKey: key, Arguments: arguments})
 }
 
-// unbind removes the user's subscriptions to an exchange whose routing keys match, and returns their number.
+// unbind removes the user's bindings on an exchange if their routing keys match. It returns the number of bindings removed.
 func (c *conn) unbind(ctx context.Context, user stanza.JID, exchange string, matches func(key string) bool) (removed int, err error) {
 	if err := c.client.RequireLease(ctx); err != nil {
 		return 0, err

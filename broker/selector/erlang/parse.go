@@ -3,7 +3,7 @@
 //
 //	{'>',{'ident',<<"price">>},10}.
 //
-// The meta group uses Parse to accept or refuse a binding, so a change to what it accepts needs a new level.
+// The meta group validates bindings with Parse, so any change to the accepted syntax needs a new cluster level.
 package erlang
 
 import (
@@ -18,7 +18,7 @@ const (
 	MaxBytes = 64 << 10
 	// MaxDepth limits nesting. The client nests one level for each AND or OR in a chain.
 	MaxDepth = 256
-	// MaxPatternBytes limits the total size of the LIKE patterns, because each may be tried at every byte of a header.
+	// MaxPatternBytes limits the total size of the LIKE patterns. Matching may try each pattern at every byte of a header.
 	MaxPatternBytes = 4 << 10
 )
 
@@ -74,7 +74,7 @@ var comparisons = map[string]selector.Comparison{
 // negations maps each negated operator to its positive form.
 var negations = map[string]string{"not_null": "is_null", "not_in": "in", "not_like": "like", "not_between": "between"}
 
-// operation parses the elements of a tuple that follow its operator.
+// operation parses the rest of a tuple, after the operator.
 func (p *parser) operation(op string) selector.Expr {
 	if positive, ok := negations[op]; ok {
 		return selector.Not{Operand: p.operation(positive)}
@@ -142,7 +142,7 @@ func (p *parser) list() (list []selector.Literal) {
 	return list
 }
 
-// pattern parses a LIKE pattern and its escape, or the atom regex and a regular expression.
+// pattern parses either a LIKE pattern with its escape character, or the atom "regex" followed by a regular expression.
 func (p *parser) pattern() selector.Pattern {
 	var text, escape string
 	p.expect(",")

@@ -14,7 +14,7 @@ type scanner struct {
 	err  error
 }
 
-// end is what peek returns when no token is left.
+// end is returned by peek when no token is left.
 const end = -1
 
 func (s *scanner) fail(format string, args ...any) {

@@ -2,10 +2,10 @@
 //
 //	region IN ('eu', 'us') AND price * quantity > 100
 //
-// It also accepts names in double quotes, periods in names, != for <>, and numbers in the list of IN.
-// Type errors that do not depend on a message, such as 'a' + 1, are reported by Parse.
+// It also accepts double-quoted names, periods in names, != as an alias for <>, and numbers in an IN list.
+// Parse reports static type errors, such as 'a' + 1.
 //
-// A queue's leader parses the text that a consumer's node has accepted, so accepting more needs a new level.
+// The consumer's node and the queue's leader both parse a selector, so extending the syntax needs a new cluster level.
 package jms
 
 import (
@@ -47,7 +47,7 @@ type Name struct {
 // Selector is a parsed selector.
 type Selector struct {
 	Expr  selector.Expr
-	Names []Name // distinct; a selector.Field in Expr is an index into Names
+	Names []Name // names used in Expr, without duplicates; indexed by selector.Field
 }
 
 // Parse parses a selector. As in JMS, an empty selector matches every message. The error is an *Error.

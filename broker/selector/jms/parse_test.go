@@ -34,7 +34,8 @@ func evaluate(s Selector, text string, n int64) string {
 	return "null"
 }
 
-// results lists selectors by their value when n is 7 and s is "it's 5% größer\n".
+// results groups selectors by expected value. The test message has n = 7 and s = "it's 5% größer
+// ".
 var results = map[string][]string{
 	"true": {
 		``, " \t\n", `TRUE`, `yes`, `yes = true`, `yes <> FALSE`, `not false`, `(n = 7) = yes`,
@@ -138,7 +139,7 @@ func TestTheLimitsAreInclusive(t *testing.T) {
 	}
 }
 
-// FuzzParse checks that an error is short and points into the text, and that NOT negates an accepted selector.
+// FuzzParse checks that errors are short and have a position within the text. It also checks that NOT negates a valid selector.
 func FuzzParse(f *testing.F) {
 	for _, texts := range results {
 		for _, text := range texts {

@@ -36,7 +36,7 @@ func (p *parser) Scan(text string) (t syntax.Token, size int, problem string) {
 	case startsName(c):
 		name := leadingName(text)
 		switch upper := strings.ToUpper(name); {
-		case !keywords[upper] || len(upper) != len(name): // the length check catches non-ASCII letters, like U+0131, that uppercase to ASCII
+		case !keywords[upper] || len(upper) != len(name): // compare lengths, because ToUpper maps letters such as U+0131 to ASCII
 			t.Value = Name{Text: name}
 		case upper == "TRUE" || upper == "FALSE":
 			t.Value = upper == "TRUE"
@@ -56,7 +56,7 @@ func (p *parser) Scan(text string) (t syntax.Token, size int, problem string) {
 // startsName follows Java's rule for identifiers.
 func startsName(c rune) bool { return unicode.In(c, unicode.L, unicode.Nl, unicode.Sc, unicode.Pc) }
 
-// leadingName returns the name characters at the start of text. Unlike in Java, they include the period.
+// leadingName returns the name at the start of text. Unlike a Java identifier, a name may contain periods.
 func leadingName(text string) string {
 	rest := strings.TrimLeftFunc(text, func(c rune) bool {
 		return startsName(c) || c == '.' || unicode.In(c, unicode.Nd, unicode.Mn, unicode.Mc)
@@ -81,7 +81,7 @@ func quoted(text string) (t syntax.Token, size int, problem string) {
 	return syntax.Token{Value: content}, size, ""
 }
 
-// parseNumber converts a number in Java's syntax, with an optional sign, to an int64 or a float64.
+// parseNumber converts a Java number literal to an int64 or a float64. The literal may have a sign.
 func parseNumber(text string) (any, error) {
 	text = strings.ToLower(text)
 	switch {

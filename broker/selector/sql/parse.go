@@ -1,10 +1,10 @@
-// Package sql parses the SQL filters of AMQP 1.0 (amqp:sql-filter), in the subset that RabbitMQ supports, such as
+// Package sql parses AMQP 1.0 SQL filters (amqp:sql-filter). It supports the same subset as RabbitMQ. For example:
 //
 //	p.subject LIKE 'order.%' AND h.priority > 4 AND [unit price] * quantity > 100
 //
-// Unlike in a JMS selector, keywords are in upper case, both kinds of quotes enclose strings, and strings are ordered.
+// Filters differ from JMS selectors: keywords must be uppercase, strings take single or double quotes, and strings are ordered.
 //
-// A queue's leader parses the text that a consumer's node has accepted, so accepting more needs a new level.
+// The consumer's node and the queue's leader both parse a filter, so extending the syntax needs a new cluster level.
 package sql
 
 import (
@@ -17,13 +17,13 @@ import (
 	"github.com/warrenmq/warren/broker/selector/internal/syntax"
 )
 
-// The limits of one filter. The number of tokens also bounds the nesting.
+// The limits for one filter. The token limit also bounds the nesting depth.
 const (
 	MaxCharacters = 4096
 	MaxTokens     = 200
 )
 
-// Section says where the value of a name comes from.
+// Section identifies the source of a name's value.
 type Section uint8
 
 // The sections.
@@ -49,10 +49,10 @@ type Name struct {
 // Filter is a parsed filter.
 type Filter struct {
 	Expr  selector.Expr
-	Names []Name // distinct; a selector.Field in Expr is an index into Names
+	Names []Name // names used in Expr, without duplicates; indexed by selector.Field
 }
 
-// Parse parses a filter. An error gives the position in characters, from 1.
+// Parse parses a filter. Errors include a 1-based character position.
 func Parse(text string) (Filter, error) {
 	if !utf8.ValidString(text) {
 		return Filter{}, errors.New("the expression is not valid UTF-8")
@@ -89,7 +89,7 @@ func (p *parser) In(o syntax.Operand) selector.Expr {
 	return e
 }
 
-// AdmitPattern accepts every pattern, because MaxTokens and MaxCharacters already limit them.
+// AdmitPattern accepts every pattern, because MaxTokens and MaxCharacters already limit the number and size of patterns.
 func (p *parser) AdmitPattern(string, int) {}
 
 func (p *parser) Arithmetic(op string, left, right selector.Expr) selector.Expr {

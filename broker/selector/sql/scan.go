@@ -16,7 +16,7 @@ type token = syntax.Token
 
 var (
 	keywords = []string{"AND", "OR", "NOT", "LIKE", "IN", "IS", "NULL", "ESCAPE", "UTC"}
-	// reserved lists the standard's other reserved words. Like keywords, they cannot be names in upper or lower case.
+	// reserved lists the standard's other reserved words. Like keywords, they are invalid as names in both upper and lower case.
 	reserved = []string{"TRUE", "FALSE", "EXISTS", "NAN", "INF", "LOWER", "UPPER", "LEFT", "RIGHT", "SUBSTRING", "DATE"}
 
 	// lexemes are tried in order.
@@ -56,7 +56,7 @@ func binaryToken(text string) (token, string) {
 	return token{Value: b}, ""
 }
 
-// numberToken parses a number. An integer too large for int64 becomes a float, as it does when read from a message.
+// numberToken parses a number. An integer too large for int64 becomes a float. Integers in messages follow the same rule.
 func numberToken(text string) (token, string) {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return token{Value: n}, ""

@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
-// CA issues client and localhost server certificates that are valid for one hour.
+// CA issues client certificates, and server certificates for localhost. Each certificate is valid for one hour.
 type CA struct {
 	Cert *x509.Certificate
 	key  *ecdsa.PrivateKey
@@ -73,8 +73,8 @@ func (ca *CA) Roots() *x509.CertPool {
 	return roots
 }
 
-// Write writes a new key pair and the CA to files. It sets their modification time explicitly, because file system clocks can
-// be coarse.
+// Write saves a new key pair and the CA certificate. It sets each file's modification time explicitly, because file system clocks can be
+// coarse.
 func (ca *CA) Write(tb testing.TB, files tlsfiles.Files, name string, made time.Time) {
 	tb.Helper()
 	pair := ca.Sign(tb, name)

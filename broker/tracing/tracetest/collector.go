@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-// room is the number of unread spans that are buffered before exports block.
+// room is the capacity of the span buffer. Exports block when the buffer is full.
 const room = 64
 
 // Collect runs a collector until the test ends. It returns the endpoint and a channel of received spans.

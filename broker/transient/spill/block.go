@@ -11,10 +11,10 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// blockBytes limits the size of a block, unless it holds a single message.
+// blockBytes limits the size of a block. A block with a single message may be larger.
 const blockBytes = 64 << 10
 
-// slotBytes is the size of a directory slot: entry index (8), ordinal (4), end of the message (4).
+// slotBytes is the size of a directory slot: entry index (8 bytes), ordinal (4) and the message's end offset (4).
 const slotBytes = 16
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -29,7 +29,7 @@ type block struct {
 	checksum uint32
 }
 
-// find looks up a message in data, the block's content.
+// find looks up a message in the block. The data argument is the block's content.
 func (b *block) find(data []byte, ref queue.Ref) (message []byte, found bool) {
 	directory := data[len(data)-int(b.count)*slotBytes:]
 	i, found := sort.Find(int(b.count), func(i int) int {
@@ -100,7 +100,7 @@ func (w *writer) add(ref queue.Ref, message []byte) error {
 	return nil
 }
 
-// flush writes the messages and the directory of the open block, if there is one.
+// flush writes the open block's messages and directory. It does nothing if no block is open.
 func (w *writer) flush(messages []byte) error {
 	if len(w.directory) == 0 {
 		return nil

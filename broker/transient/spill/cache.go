@@ -10,8 +10,7 @@ type cacheKey struct {
 	offset int64
 }
 
-// cache keeps the blocks that were loaded last. Queues are read in order, so the oldest block is
-// the least likely to be needed again.
+// cache keeps the most recently loaded blocks. Queues are read in order, so the oldest block is the best one to evict.
 type cache struct {
 	mu     sync.Mutex
 	blocks map[cacheKey][]byte

@@ -2,8 +2,8 @@ package spill
 
 import "github.com/warrenmq/warren/broker/queue"
 
-// Live yields the messages that are still needed in the entry range [first, last], like queue.State.LiveEntries. Once
-// omitted, a message must never become live again.
+// Live yields the live messages in the entry range [first, last], like queue.State.LiveEntries. If one call omits a message, all later
+// calls must omit it too.
 type Live func(first, last uint64, yield func(index uint64, ordinals []uint32) bool)
 
 // TrimHead removes the oldest files, stopping at the first file with a live message. This is cheap, and sufficient for a
@@ -25,9 +25,8 @@ func (s *Store) TrimHead(live Live) error {
 	return nil
 }
 
-// Reclaim examines the first file whose last entry index is >= from. The file is removed if it has no live messages, and
-// compacted if it is at most half live. Even on error, Reclaim returns the index for the next call, or 0 if there was no file
-// to examine.
+// Reclaim examines the first file that ends at or after the given entry index. It removes a file without live messages, and compacts a file
+// with at most 50% live data. It returns the index for the next call, even on error. That index is 0 if there was no file to examine.
 func (s *Store) Reclaim(from uint64, live Live) (next uint64, err error) {
 	i := s.search(from)
 	if i == len(s.files) {
@@ -43,8 +42,8 @@ func (s *Store) Reclaim(from uint64, live Live) (next uint64, err error) {
 	return f.last + 1, err
 }
 
-// liveBytes estimates the size of the file's live messages by assuming that all messages in a block have the same size. This
-// overestimates by less than blockBytes per live message.
+// liveBytes estimates the total size of the file's live messages. It assumes that all messages in a block have the same size. Any
+// overestimate is less than blockBytes per live message.
 func (f *file) liveBytes(live Live) (total int64) {
 	n := 0
 	live(f.first, f.last, func(index uint64, ordinals []uint32) bool {
@@ -59,9 +58,9 @@ func (f *file) liveBytes(live Live) (total int64) {
 	return total
 }
 
-// compact replaces file i with one that holds only its live messages.
+// compact rewrites file i, keeping only the live messages.
 func (s *Store) compact(i int, live Live) error {
-	var refs []queue.Ref // collect the refs before any disk I/O, because the live callback holds a lock
+	var refs []queue.Ref // live holds a lock while it yields, so collect the refs first and do the I/O afterward
 	live(s.files[i].first, s.files[i].last, func(index uint64, ordinals []uint32) bool {
 		for _, ordinal := range ordinals {
 			refs = append(refs, queue.Ref{Index: index, Ordinal: ordinal})

@@ -1,12 +1,10 @@
-// Package spill stores the messages of transient queues that do not fit in memory.
+// Package spill stores transient queues' messages on disk when memory runs low.
 //
-// Messages are written in log order to immutable files, which are never synced: they are
-// worthless once the process has ended. A file is a sequence of blocks. Memory holds only the
-// position and checksum of each block, about 40 bytes for 64 KiB of messages. Because no other
-// process reads the files, they have no header and no format version.
+// Messages are written in log order to immutable files. The files are never synced, because they are useless after the process exits. No
+// other process reads them, so they have no header and no format version. A file is a sequence of blocks. Only the position and checksum of
+// each block stay in memory: about 40 bytes per 64 KiB of messages.
 //
-// The store does not know which messages are still needed. It asks through a Live function, and
-// deletes or compacts its files accordingly.
+// The store does not track which messages are still needed. It calls a Live function to decide which files to delete or compact.
 package spill
 
 import (
@@ -27,7 +25,7 @@ import (
 var (
 	// ErrNotFound means that the message was never stored, or was removed after it was settled.
 	ErrNotFound = errors.New("message is not on disk")
-	// ErrCorrupt means that a block differs from what was written.
+	// ErrCorrupt means that a block failed its checksum.
 	ErrCorrupt = errors.New("checksum mismatch")
 )
 
@@ -51,7 +49,7 @@ type Store struct {
 	created uint64 // number of files ever created; used to name the next file
 
 	mu    sync.RWMutex // read-locked during a disk read, so that the file is not removed meanwhile
-	files []*file      // in log order; an entry's messages are all in one file
+	files []*file      // sorted in log order; an entry never spans two files
 }
 
 // file is the in-memory index of one file.
@@ -68,7 +66,7 @@ func New(disk Disk) *Store { return &Store{disk: disk} }
 // Bytes returns the total size of the files.
 func (s *Store) Bytes() uint64 { return s.bytes.Load() }
 
-// Append writes a new file with the messages added by the fill callback. The messages must be in log order and follow all
+// Append writes a new file with the messages added by the fill callback. The messages must be in log order, and must be newer than all
 // stored entries. If Append fails, the store is unchanged.
 func (s *Store) Append(fill func(add Add) error) error {
 	f, err := s.write(fill)
@@ -82,7 +80,7 @@ func (s *Store) Append(fill func(add Add) error) error {
 	return nil
 }
 
-// Read returns a message as it was passed to Append. The caller owns the result.
+// Read returns the bytes of a message stored by Append. The caller owns the result.
 func (s *Store) Read(ref queue.Ref) ([]byte, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -143,12 +141,12 @@ func (e *ReadError) Error() string {
 
 func (e *ReadError) Unwrap() error { return e.Err }
 
-// search returns the position of the first file that ends at or after the entry.
+// search returns the position of the first file that ends at or after the given entry index.
 func (s *Store) search(index uint64) int {
 	return sort.Search(len(s.files), func(i int) bool { return s.files[i].last >= index })
 }
 
-// replace replaces file i with compacted, which may be nil, and deletes the old file from disk.
+// replace swaps file i for its compacted version and deletes the old file from disk. The compacted version may be nil.
 func (s *Store) replace(i int, compacted *file) error {
 	old := s.files[i]
 	s.mu.Lock()

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// writeCodes writes the reply codes, their names on the wire and their scope.
+// writeCodes generates the reply codes, with the wire name and scope (channel or connection) of each code.
 func writeCodes(w *bytes.Buffer, s *spec) {
 	var codes []constant
 	for _, c := range s.Constants {
@@ -93,7 +93,7 @@ func writeMethod(w *bytes.Buffer, c class, m method) {
 	fmt.Fprint(w, "return b\n}\n")
 }
 
-// writeFields calls bits() for each run of bit fields, which are packed on the wire, and one() for each other field.
+// writeFields calls bits() for each group of consecutive bit fields (packed on the wire), and one() for each remaining field.
 func writeFields(w *bytes.Buffer, fields []field, bits func(*bytes.Buffer, []field), one func(field)) {
 	for len(fields) > 0 {
 		if fields[0].Type != "bit" {

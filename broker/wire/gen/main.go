@@ -1,6 +1,5 @@
-// Command gen writes the methods and reply codes of package wire from the
-// specification's XML. It is run by go generate in broker/wire; the same XML
-// always gives the same bytes.
+// Command gen generates the methods and reply codes of package wire from the XML specification. Run it with "go generate" in broker/wire.
+// The output is deterministic.
 package main
 
 import (

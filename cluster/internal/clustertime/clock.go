@@ -1,7 +1,7 @@
 // Package clustertime estimates the cluster time: the time on which a majority of the nodes' wall clocks agree.
 //
-// The estimate advances with the monotonic clock, so a step of the node's own wall clock does not move it. It is
-// corrected whenever a peer reports its wall clock. The package does no I/O.
+// The estimate advances with the monotonic clock, so a jump of the local wall clock does not affect it. The estimate is corrected whenever
+// a peer reports its wall clock. The package does no I/O.
 package clustertime
 
 import (
@@ -19,21 +19,21 @@ const (
 	tolerance = 100 * time.Millisecond
 )
 
-// Reading is what a node reports to its peers, in Unix nanoseconds.
+// Reading holds the clock values that a node reports to its peers, in Unix nanoseconds.
 type Reading struct {
-	Wall    int64 // 0 from a release that does not report its clock
-	Cluster int64 // 0 until the node has synchronized
+	Wall    int64 // wall clock; 0 if the node's release does not report it
+	Cluster int64 // estimated cluster time; 0 until the node has synchronized
 }
 
-// Clock is one node's estimate of the cluster time. It represents each clock by its base: the Unix time in nanoseconds that
-// the clock would have shown at Clock.origin. A base is constant unless the clock drifts or jumps.
+// Clock is one node's estimate of the cluster time. Internally, each node's clock is represented by a "base": the clock's value
+// extrapolated back to Clock.origin, in Unix nanoseconds. A base is constant unless the clock drifts or jumps.
 type Clock struct {
 	wall   func() time.Time
 	origin time.Time
 	ready  chan struct{}
 
 	base      atomic.Int64 // base of the cluster time; written under mu
-	estimated atomic.Bool  // false: the cluster time is this node's wall clock; written under mu
+	estimated atomic.Bool  // if false, Now returns the local wall clock; written under mu
 
 	mu           sync.Mutex
 	members      int // 0: not known yet
@@ -41,17 +41,17 @@ type Clock struct {
 	synchronized bool
 }
 
-// sample is a reading that was taken at some moment between from and to, which are durations since Clock.origin.
+// sample is a Reading taken at an unknown moment in the interval [from, to]. Both bounds are durations since Clock.origin.
 type sample struct {
 	Reading
 	from, to time.Duration
 }
 
-// baseOf returns the base (see Clock) of a clock that showed t at some moment in the sample's interval. That moment is unknown, so baseOf
-// picks the possible base closest to the near argument. A network delay or a pause is thus never mistaken for skew.
+// baseOf returns the base (see Clock) of a clock that showed t during the sample's interval. The exact moment is unknown, so a range of
+// bases is possible. The result is the base closest to "near". A network delay or a pause is thus never mistaken for skew.
 func (s sample) baseOf(t, near int64) int64 { return min(max(near, t-int64(s.to)), t-int64(s.from)) }
 
-// New returns a Clock that follows the given wall clock until it has synchronized.
+// New returns a Clock. Until it has synchronized with its peers, the Clock follows the given wall clock.
 func New(wall func() time.Time) *Clock {
 	return &Clock{wall: wall, origin: time.Now(), ready: make(chan struct{}), samples: make(map[string]sample)}
 }
@@ -78,7 +78,7 @@ func (c *Clock) Read() Reading {
 	return r
 }
 
-// Observe records a peer's response to a request that was sent at the given time.
+// Observe records a peer's clock reading. The argument "sent" is the time at which this node requested the reading.
 func (c *Clock) Observe(peer string, r Reading, sent time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -90,7 +90,7 @@ func (c *Clock) Observe(peer string, r Reading, sent time.Time) {
 	c.adjust()
 }
 
-// SetMembers sets the number of nodes in the cluster, including this one and those that are down.
+// SetMembers sets the cluster size. The size includes this node and any nodes that are down.
 func (c *Clock) SetMembers(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -98,10 +98,11 @@ func (c *Clock) SetMembers(n int) {
 	c.adjust()
 }
 
-// Decide makes the clock ready when no peer knows the cluster time and no majority agrees. It ignores clocks before
-// lastStored, the newest time in this node's data, because they are provably wrong. It picks the earliest remaining
-// clock, which expires the fewest messages. Without readings from a majority, the node keeps its own wall clock and
-// synchronizes later.
+// Decide forces the clock to become ready when no peer knows the cluster time and no majority agrees.
+//
+// The argument is the newest timestamp in this node's data. Any clock behind that timestamp is provably wrong and is ignored. Decide picks
+// the earliest remaining clock, because that choice expires the fewest messages. Without readings from a majority, the node keeps its own
+// wall clock and synchronizes later.
 func (c *Clock) Decide(lastStored time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -168,11 +169,11 @@ func (c *Clock) survey() survey {
 	return v
 }
 
-// Skew is a measurement of the wall clocks. It understates differences by up to the round-trip time.
+// Skew describes the differences between the nodes' wall clocks. It may understate a difference by up to one round-trip time.
 type Skew struct {
 	Offset time.Duration            // this node's wall clock minus the cluster time
-	Peers  map[string]time.Duration // the same for the peers that report their clocks
-	Spread time.Duration            // between the earliest and the latest of these clocks
+	Peers  map[string]time.Duration // each reporting peer's wall clock minus the cluster time
+	Spread time.Duration            // difference between the earliest and latest wall clocks
 }
 
 // Skew measures the clock skew. It returns false if no peer's clock is available for comparison.

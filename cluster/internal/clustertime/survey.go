@@ -6,16 +6,16 @@ import (
 	"time"
 )
 
-// survey is a snapshot of the wall clocks known to a node, each represented by its base (see Clock).
+// survey is a snapshot of the wall clocks known to a node. Each clock is stored as a base (see Clock).
 type survey struct {
 	own        int64
 	bases      []int64 // sorted; includes this node's clock
 	majority   int     // size of a majority of all members
-	olderPeers int     // connected, but running a release that does not report its clock
+	olderPeers int     // number of connected peers whose release does not report a clock
 }
 
-// medians returns the known clocks that could be the median of all members' clocks. It returns exactly one if the
-// cluster size is odd and all clocks are known, and none if fewer than a majority are known.
+// medians returns the known clocks that could be the cluster-wide median. If the cluster size is odd and all clocks are known, there is
+// exactly one candidate. If fewer than a majority of the clocks are known, the result is empty.
 func (v survey) medians() []int64 {
 	if len(v.bases) < v.majority {
 		return nil
@@ -32,8 +32,9 @@ func (v survey) agreed() (base int64, ok bool) {
 	return m[0], true
 }
 
-// follow returns the new estimate of the cluster time: the element of v.medians() closest to the current one. A minority of wrong clocks
-// thus cannot move it far. The local clock is used instead if it agrees, because it is read without network delay.
+// follow returns the new estimate of the cluster time. It picks the element of v.medians() closest to the current estimate, so a minority
+// of wrong clocks cannot move the estimate far. If the local clock agrees with that element, follow prefers the local clock, which has no
+// network delay.
 func (v survey) follow(current int64) int64 {
 	next := current
 	if m := v.medians(); len(m) > 0 {

@@ -1,7 +1,7 @@
-// Package termguard keeps hashicorp/raft from panicking when it cannot store its term.
+// Package termguard keeps hashicorp/raft from panicking when the term cannot be stored.
 //
-// After a disk failure a node stops with an error that names the cause. A vote request that arrived during that stop
-// would crash the process instead.
+// After a disk failure, a node shuts down and reports the cause. Without this guard, a vote request during that shutdown would crash the
+// process.
 package termguard
 
 import (
@@ -11,20 +11,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Store is a stable store that only Raft may use.
+// Store wraps a raft.StableStore with the guard. Only Raft may use a Store.
 type Store struct {
 	raft.StableStore
-	// Failed is called before Raft's main loop ends. It must not block, and must cause Raft to be shut down.
+	// Failed is called just before the guard ends Raft's main loop. It must trigger a Raft shutdown without blocking.
 	Failed func(error)
 
 	running atomic.Bool
 }
 
-// Arm enables the guard. Call it only after raft.NewRaft, or a failed write there would terminate the caller's goroutine.
+// Arm enables the guard. Call it only after raft.NewRaft. Otherwise a failed write in NewRaft would end the caller's goroutine.
 func (s *Store) Arm() { s.running.Store(true) }
 
-// SetUint64 terminates Raft's main goroutine if the term cannot be stored. Returning an error would make Raft panic, and
-// returning nil would let it act in a term that is not on disk. Deferred cleanup still runs, so Shutdown completes.
+// SetUint64 stores a value. If the term cannot be stored, SetUint64 terminates Raft's main goroutine. Returning an error would make Raft
+// panic, and returning nil would let Raft act in an unpersisted term. Deferred functions still run, so Shutdown completes.
 func (s *Store) SetUint64(key []byte, value uint64) error {
 	err := s.StableStore.SetUint64(key, value)
 	if err != nil && string(key) == "CurrentTerm" && s.running.Load() {

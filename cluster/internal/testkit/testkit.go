@@ -1,4 +1,4 @@
-// Package testkit has helpers that the tests of several cluster packages share.
+// Package testkit has test helpers shared by several cluster packages.
 package testkit
 
 import (
@@ -28,7 +28,7 @@ func (l *Log) String() string {
 	return l.text.String()
 }
 
-// Count returns the number of lines that contain all of parts.
+// Count returns the number of lines that contain all the given substrings.
 func (l *Log) Count(parts ...string) int {
 	n := 0
 	for line := range strings.Lines(l.String()) {

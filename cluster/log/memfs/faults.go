@@ -54,7 +54,7 @@ func (d *FS) FailOpens(err error) {
 	d.openErr = err
 }
 
-// Limit caps the total size of all files. Growing beyond it fails with ENOSPC. A negative value removes the limit.
+// Limit caps the total size of all files. An operation that would exceed the cap fails with ENOSPC. A negative value removes the cap.
 func (d *FS) Limit(bytes int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -94,7 +94,7 @@ func (d *FS) Poke(name string, b []byte, off int64) error {
 	return nil
 }
 
-// Spoil makes the sector that contains off permanently unreadable and unwritable.
+// Spoil makes the sector at the given offset permanently unreadable and unwritable.
 func (d *FS) Spoil(name string, off int64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

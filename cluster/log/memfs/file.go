@@ -21,7 +21,7 @@ type page [pageBytes]byte
 
 // node is a file's content.
 type node struct {
-	pages  map[int64]*page // missing pages read as zeros
+	pages  map[int64]*page // current content; a missing page is all zeros
 	before map[int64]*page // durable content of the dirty pages; nil means zeros
 	size   int64
 	synced int64   // durable size
@@ -99,7 +99,7 @@ func (n *node) sync() {
 	n.synced = n.size
 }
 
-// crash returns the content after a crash. Each dirty page keeps all, none or some of its new sectors.
+// crash returns the file's content after a crash. In each dirty page, any subset of the newly written sectors may survive.
 func (n *node) crash(rng *rand.Rand, share float64) *node {
 	c := &node{pages: maps.Clone(n.pages), before: map[int64]*page{}, size: n.synced, bad: slices.Clone(n.bad)}
 	if rng.Float64() < share {

@@ -1,8 +1,8 @@
-// Package memfs is an in-memory disk for tests and simulations. A crash loses unsynced data, except for a
-// random subset of its blocks, some of which are torn.
+// Package memfs is an in-memory disk for tests and simulations. In a crash, only a random subset of the unsynced blocks survives, and some
+// surviving blocks are torn.
 //
-// Tests can inject and clear disk faults: slow, hanging, failing and full. The disk blocks only on channels
-// and timers, so it works inside testing/synctest.
+// Tests can make the disk slow, hung, failing or full, and can clear those faults. All waits use channels and timers, so the disk works
+// inside testing/synctest.
 package memfs
 
 import (
@@ -40,7 +40,7 @@ type FS struct {
 // faults holds the currently injected faults.
 type faults struct {
 	delay    time.Duration
-	hung     chan struct{} // if set, writes and syncs block until it is closed
+	hung     chan struct{} // if non-nil, writes and syncs block until this channel is closed
 	syncErr  error
 	writeErr error
 	openErr  error
@@ -48,7 +48,7 @@ type faults struct {
 	syncs    uint64
 }
 
-// change creates a directory entry, or removes it if node is nil.
+// change is the creation or removal of a directory entry. A nil node means removal.
 type change struct {
 	name string
 	node *node
@@ -78,7 +78,7 @@ func (d *FS) Crash() *FS {
 	return d.forkLocked()
 }
 
-// Fork is like Crash, but d stays usable, so that the old, isolated process can keep running until it exits.
+// Fork is like Crash, but d stays usable. The old process can keep using d until it exits, without affecting the returned disk.
 func (d *FS) Fork() *FS {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -119,7 +119,7 @@ func apply(names map[string]*node, c change) {
 	names[c.name] = c.node
 }
 
-// changeLocked makes a directory change visible now and durable later.
+// changeLocked applies a directory change. The change is visible at once, but is not yet durable.
 func (d *FS) changeLocked(name string, n *node) {
 	apply(d.names, change{name, n})
 	d.pending = append(d.pending, change{name, n})
@@ -191,7 +191,7 @@ func (d *FS) Rename(from, to string) error {
 	if err := d.check(); err != nil {
 		return err
 	}
-	d.changeLocked(to, n) // the new name first, so that a crash cannot lose both
+	d.changeLocked(to, n) // add the new name first, so that a crash cannot lose both names
 	d.changeLocked(from, nil)
 	return nil
 }

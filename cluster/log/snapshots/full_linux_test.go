@@ -43,7 +43,7 @@ func TestSnapshotOnAFullDiskLeavesNothing(t *testing.T) {
 	}
 }
 
-// fill makes writes to the unfinished snapshot under dir fail as on a full disk.
+// fill simulates a full disk for the unfinished snapshot under dir.
 func fill(t *testing.T, dir string) {
 	t.Helper()
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)

@@ -17,14 +17,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// metaBytesMax bounds the search for a flipped bit in a snapshot's metadata, which takes quadratic time.
+// metaBytesMax is the size of the largest metadata file to search for a flipped bit. The search takes quadratic time.
 const metaBytesMax = 4 << 10
 
-// EnableRepair makes List and Open fix a single flipped bit in a snapshot, and log the repair. A single-replica group has no other way to
-// recover, because the entries before a snapshot are compacted. Call it before using the store.
+// EnableRepair lets List and Open repair a single flipped bit in a snapshot. Each repair is logged. A single-replica group has no other way
+// to recover, because the log entries before the snapshot are gone. Call EnableRepair before using the store.
 func (s *Store) EnableRepair(logger *slog.Logger) { s.repairer = &repairer{logger: logger} }
 
-// readMeta reads a snapshot's metadata file, after an attempt to repair it if it is inconsistent.
+// readMeta reads a snapshot's metadata file. If the metadata is inconsistent and repair is enabled, it tries a repair first.
 func (s *Store) readMeta(id string) ([]byte, error) {
 	dir := filepath.Join(s.dir, id)
 	b, err := os.ReadFile(filepath.Join(dir, metaName))
@@ -34,7 +34,7 @@ func (s *Store) readMeta(id string) ([]byte, error) {
 	m, ok := parseMeta(b, id)
 	state, err := os.Stat(filepath.Join(dir, stateName))
 	if err != nil || (ok && m.Size == state.Size()) {
-		return b, nil // Open reports the missing state file
+		return b, nil // if the state file is missing, Open will report that
 	}
 	err = s.repairer.repair(dir)
 	if err != nil {
@@ -44,7 +44,7 @@ func (s *Store) readMeta(id string) ([]byte, error) {
 }
 
 type repairer struct {
-	mu     sync.Mutex // two concurrent repairs would invert the bit twice
+	mu     sync.Mutex // serializes repairs; two concurrent repairs would flip the bit twice
 	logger *slog.Logger
 }
 
@@ -70,7 +70,8 @@ type storedMeta struct {
 	CRC []byte
 }
 
-// parseMeta reports whether b is encoded exactly as hashicorp/raft writes it, and agrees with the directory name id.
+// parseMeta decodes snapshot metadata. The metadata is valid only if it has hashicorp/raft's exact encoding and matches the given snapshot
+// ID.
 func parseMeta(b []byte, id string) (m storedMeta, ok bool) {
 	err := json.Unmarshal(b, &m)
 	if err != nil || len(m.CRC) != crc64.Size || m.ID != id || !strings.HasPrefix(id, fmt.Sprintf("%d-%d-", m.Term, m.Index)) {
@@ -80,7 +81,7 @@ func parseMeta(b []byte, id string) (m storedMeta, ok bool) {
 	return m, err == nil && bytes.Equal(append(encoded, '\n'), b)
 }
 
-// findFlippedBit locates a single flipped bit in the snapshot in dir. If there is none, the file name is empty.
+// findFlippedBit locates a single flipped bit in the snapshot in dir. It returns an empty file name if it finds no such bit.
 func findFlippedBit(dir string) (file string, bit int64, err error) {
 	b, err := os.ReadFile(filepath.Join(dir, metaName))
 	if err != nil || len(b) > metaBytesMax {
@@ -114,8 +115,8 @@ func findFlippedBit(dir string) (file string, bit int64, err error) {
 	return metaName, candidates[0], nil
 }
 
-// locateBit finds the flipped bit that explains a checksum difference in data of the given size. A CRC is linear, so a bit's
-// effect depends only on its distance from the end. For 100 MB, multi-bit corruption gives a false match 1 time in 10^10.
+// locateBit finds the flipped bit that explains a checksum difference in data of the given size. A CRC is linear, so a bit's effect depends
+// only on its distance from the end. In 100 MB, multi-bit corruption has a 1 in 10^10 chance of a false match.
 func locateBit(difference uint64, size int64) (bit int64, ok bool) {
 	effect := uint64(1)
 	for bit = size*8 - 1; bit >= 0; bit-- {

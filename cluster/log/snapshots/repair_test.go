@@ -13,7 +13,7 @@ import (
 
 func TestOneFlippedBitIsRepaired(t *testing.T) {
 	for _, tt := range []struct {
-		file, after string // the byte after this text is changed
+		file, after string // the file to corrupt, and the text just before the corrupted byte
 		bits        byte
 		want        error
 	}{

@@ -1,7 +1,7 @@
 // Package snapshots stores the snapshots of one Raft group in a directory, in hashicorp/raft's format.
 //
-// Unlike hashicorp/raft's store, it distinguishes temporary read errors from corruption, and it removes unfinished snapshots.
-// A group therefore never skips an intact snapshot at startup.
+// Unlike hashicorp/raft's store, this store distinguishes temporary read errors from corruption, so a group never skips an intact snapshot
+// at startup. This store also removes unfinished snapshots.
 package snapshots
 
 import (
@@ -52,7 +52,7 @@ func Open(dir string) (*Store, error) {
 	return s, nil
 }
 
-// List returns the snapshots, newest first. It omits corrupt ones, and returns log.ErrCorrupt if all are corrupt.
+// List returns the snapshots, newest first, omitting corrupt snapshots. If all of them are corrupt, it returns log.ErrCorrupt.
 func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	folders, err := os.ReadDir(s.dir)
 	if err != nil {
@@ -67,7 +67,7 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 			continue
 		}
 		switch meta, err := s.meta(f.Name()); {
-		case errors.Is(err, fs.ErrNotExist): // it is being removed, because newer ones exist
+		case errors.Is(err, fs.ErrNotExist): // this old snapshot is being removed
 		case errors.Is(err, log.ErrCorrupt):
 			corrupt = err
 		case err != nil:
@@ -101,7 +101,7 @@ func (s *Store) meta(id string) (*raft.SnapshotMeta, error) {
 	return meta, nil
 }
 
-// Open verifies a snapshot's checksum and opens it. It returns log.ErrCorrupt if the snapshot is corrupt.
+// Open opens a snapshot and verifies its checksum. It returns log.ErrCorrupt if the snapshot is corrupt.
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, content, err := s.FileSnapshotStore.Open(id)
 	if err != nil && s.repairer != nil {
@@ -116,8 +116,8 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return meta, content, nil
 }
 
-// classifyError distinguishes corruption, which is permanent, from errors that only prevent this process from
-// reading now: no file descriptor, no memory or no permission.
+// classifyError distinguishes permanent corruption from temporary read errors. A lack of file descriptors, memory or permission counts as
+// temporary.
 func classifyError(id string, err error) error {
 	errno, refused := errors.AsType[syscall.Errno](err)
 	if refused && errno != syscall.EIO && errno != syscall.ENOENT {

@@ -30,7 +30,7 @@ func take(t *testing.T, s *Store, index uint64) string {
 	return filepath.Join(s.dir, k.ID())
 }
 
-// replace replaces a file with a symbolic link. A link loop makes Open fail with an error other than corruption.
+// replace replaces a file with a symbolic link. Tests use a symlink loop to cause a read error that is not corruption.
 func replace(t *testing.T, name, target string) {
 	t.Helper()
 	if err := errors.Join(os.Remove(name), os.Symlink(target, name)); err != nil {

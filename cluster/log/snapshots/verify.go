@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// Verify reads the snapshots under dir without changing them, and returns how many are intact. If any are corrupt, the error
-// lists them and wraps log.ErrCorrupt.
+// Verify reads the snapshots under dir without changing them, and returns the number of intact snapshots. If it finds corrupt snapshots,
+// the error lists them and wraps log.ErrCorrupt.
 func Verify(dir string) (intact int, err error) {
 	missing := each(dir, func(_ uint64, wrong error) {
 		if wrong == nil {
@@ -26,8 +26,8 @@ func Verify(dir string) (intact int, err error) {
 	return intact, errors.Join(err, missing)
 }
 
-// Reach reads the snapshots like Verify. It returns the last index of the newest intact snapshot and of the newest
-// corrupt one, or 0 where there is none.
+// Reach checks the snapshots like Verify. It returns the log indexes of the newest intact snapshot and the newest corrupt snapshot. An
+// index is 0 if there is no such snapshot.
 func Reach(dir string) (intact, corrupt uint64, err error) {
 	missing := each(dir, func(index uint64, wrong error) {
 		switch {
@@ -42,7 +42,7 @@ func Reach(dir string) (intact, corrupt uint64, err error) {
 	return intact, corrupt, errors.Join(err, missing)
 }
 
-// each calls visit with the last index of each snapshot and the result of verifying it.
+// each verifies every snapshot, and calls visit with the snapshot's log index and verification error.
 func each(dir string, visit func(index uint64, wrong error)) error {
 	folders, err := os.ReadDir(filepath.Join(dir, "snapshots"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -33,15 +33,15 @@ var (
 	sumKey       = []byte("sum")
 )
 
-// Verify checks the file without changing it, and returns the number of groups in it. It returns log.ErrCorrupt if the
-// file is corrupt, and log.ErrLocked if a process has it open.
+// Verify checks the file read-only and returns the number of stored groups. It returns log.ErrCorrupt if the file is corrupt, and
+// log.ErrLocked if a process has the file open.
 func Verify(path string) (groups int, err error) {
 	v, _, err := readFile(path)
 	return len(v), err
 }
 
-// readFile returns the verified content of the file. A missing file is empty. If corruption causes a panic in bbolt or
-// a fault in its memory map, readFile returns an error.
+// readFile returns the verified content of the file. A missing file counts as empty. Corruption can cause a panic or a memory fault in
+// bbolt, and readFile converts both to errors.
 func readFile(path string) (v values, s sum, err error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return values{}, sum{}, nil
@@ -77,8 +77,8 @@ func readFile(path string) (v values, s sum, err error) {
 	return v, s, errors.Join(err, db.Close())
 }
 
-// Layout of bbolt's two meta pages. Both are verified, because if the newer one is corrupt, bbolt silently uses the older one, which could
-// lose a vote. A crash cannot tear these single-sector records, so a bad hash always means corruption.
+// Layout of bbolt's two meta pages. Both pages must be verified. If the newer page is corrupt, bbolt silently uses the older page and could
+// lose a vote. Each meta record fits in one sector and cannot be torn by a crash, so a bad hash always means corruption.
 const (
 	metaOffset   = 16 // after the page header
 	metaBytes    = 64 // the last 8 bytes are the FNV-1a hash of the rest
@@ -92,7 +92,7 @@ func CheckMetas(path string) error {
 		return err
 	}
 	defer f.Close()
-	page := make([]byte, 4096) // the minimum; the first meta page gives the actual page size
+	page := make([]byte, 4096) // minimum page size; the first meta page gives the actual size
 	for at, size := int64(0), int64(0); at <= size; at += size {
 		n, err := f.ReadAt(page, at)
 		if errors.Is(err, syscall.EIO) { // a sector that the disk cannot read
@@ -146,7 +146,7 @@ func writeFile(path string, v values, s sum) (*bbolt.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	log.Reserve(unfinished, roomBytes) // best effort; without it, a write to a full disk stops the process
+	log.Reserve(unfinished, roomBytes) // best effort; without the reservation, a write to a full disk stops the process
 	err = db.Update(func(tx *bbolt.Tx) error { return fill(tx, v, s) })
 	if err == nil {
 		err = os.Rename(unfinished, path)

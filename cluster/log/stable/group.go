@@ -14,7 +14,7 @@ type group struct {
 	id    uint64
 }
 
-// Set returns when the value is on disk. The term of a vote is written together with its candidate.
+// Set durably stores a value. A vote's term is the exception: it is buffered, then written with the candidate (see VoteBuffer).
 func (g group) Set(key, value []byte) error {
 	var changes []*change
 	for _, p := range g.store.votes.Writes(g.id, key, value) {
@@ -26,7 +26,7 @@ func (g group) Set(key, value []byte) error {
 	return g.store.change(changes...)
 }
 
-// Get returns ErrNotFound for a key that was never set.
+// Get returns the value of a key, or ErrNotFound if the key was never set.
 func (g group) Get(key []byte) ([]byte, error) {
 	g.store.mu.Lock()
 	defer g.store.mu.Unlock()

@@ -16,7 +16,7 @@ import (
 const (
 	pageHeaderBytes = 16 // id (8), flags (2), element count (2), overflow pages (4)
 	elementBytes    = 16 // branch: offset (4), key size (4), child (8); leaf: flags (4), offset (4), key size (4), value size (4)
-	bucketBytes     = 16 // a bucket's value: root page (8), sequence (8), then the page itself if the root is 0
+	bucketBytes     = 16 // bucket header: root page (8), sequence (8); if the root is 0, an inline page follows
 	branchPage      = 1
 	leafPage        = 2
 	bucketElement   = 1
@@ -28,8 +28,8 @@ const (
 	maxTreeDepth = 64
 )
 
-// CheckPages verifies the page tree of a bbolt file. The file must have passed CheckMetas and have no writer. bbolt does not
-// checksum these pages, and a corrupt page makes it panic in a separate goroutine, where the caller cannot recover.
+// CheckPages verifies the page tree of a bbolt file. The file must have passed CheckMetas and must not be open for writing. The check is
+// needed because these pages have no checksums. A corrupt page makes bbolt panic in a separate goroutine, where the caller cannot recover.
 func CheckPages(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -144,7 +144,7 @@ type element struct {
 	bucket []byte // the value, if it is a nested bucket
 }
 
-// parseElements returns false if the page is neither a branch nor a leaf, or points outside itself.
+// parseElements decodes a branch or leaf page. It returns false for any other page type, or if an element points outside the page.
 func parseElements(page []byte) ([]element, bool) {
 	if len(page) < pageHeaderBytes {
 		return nil, false

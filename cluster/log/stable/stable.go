@@ -1,16 +1,16 @@
 // Package stable stores the hard state (terms and votes) of many Raft groups in one bbolt file.
 //
-// It provides a raft.StableStore for each group. Set returns when the value is on disk, and calls that arrive
-// meanwhile share the next transaction. All values are also held in memory, so reads never touch the disk.
+// The package provides a raft.StableStore for each group. Set returns when the value is on disk. Calls that arrive during a write share the
+// next transaction. All values are also held in memory, so reads never touch the disk.
 //
-// Open detects corruption, and corrupt values are never served. Each value has a checksum of its group, key and
-// value. The file also has a checksum over all values, because a lost vote is as dangerous as a changed one.
+// Open detects corruption, and corrupt values are never served. Each record has a checksum that covers the group, key and value. The file
+// also has a checksum over all records, because a lost vote is as dangerous as a changed vote.
 //
 // The file has two buckets:
 //
-//   - "values" maps the group (8 bytes, big-endian) and the key to a CRC32C (4 bytes, little-endian) and the
-//     value.
-//   - "format" maps "version" to 1, and "sum" to the number of values and the XOR of their checksums.
+//   - In "values", a key is the group ID (8 bytes, big-endian) followed by the Raft key. A value is a CRC32C (4 bytes,
+//     little-endian) followed by the Raft value.
+//   - In "format", the key "version" holds 1. The key "sum" holds the number of values and the XOR of their checksums.
 package stable
 
 import (
@@ -31,7 +31,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/stall"
 )
 
-// ErrNotFound is returned for a key that was never set. Raft compares the error's text.
+// ErrNotFound is returned for a key that was never set. The text must not change, because hashicorp/raft matches on it.
 var ErrNotFound = errors.New("not found")
 
 // Store holds the values of all groups.
@@ -46,7 +46,7 @@ type Store struct {
 	values  values
 	sum     sum
 	queue   []*change
-	writing bool // a goroutine is draining the queue
+	writing bool // whether a goroutine is writing the queued changes
 	err     error
 	ended   chan struct{} // closed when err is set
 	idle    sync.WaitGroup
@@ -55,16 +55,16 @@ type Store struct {
 // values maps a group and a key to a value.
 type values map[uint64]map[string][]byte
 
-// change sets a key of a group, or drops the group when the key is nil.
+// change is a request to set one key of a group. A nil key drops the whole group.
 type change struct {
 	group      uint64
 	key, value []byte
 	done       chan error
 }
 
-// Open opens or creates the file. It returns log.ErrLocked if another process has it open, log.ErrNewer if a newer
-// version has written it, and log.ErrCorrupt if it is corrupt. If a write takes longer than timeout (default 60 s), all
-// calls fail with log.ErrStalled.
+// Open opens or creates the file. It returns log.ErrLocked if the file is in use by another process, log.ErrNewer if the file is from a
+// newer release, and log.ErrCorrupt if the file is corrupt. If a later write exceeds the timeout (default 60 s), all calls on the Store
+// fail with log.ErrStalled.
 func Open(path string, timeout time.Duration) (_ *Store, err error) {
 	lock, err := log.OSFS().Lock(path + ".lock")
 	if err != nil {
@@ -103,7 +103,7 @@ func (s *Store) Groups() []uint64 {
 // DropGroup durably deletes all values of a group.
 func (s *Store) DropGroup(id uint64) error { return s.change(&change{group: id}) }
 
-// change queues changes for one transaction and waits until they are on disk.
+// change writes the given changes in one transaction and waits until they are on disk.
 func (s *Store) change(changes ...*change) error {
 	done := make(chan error, len(changes))
 	for _, c := range changes {
@@ -128,7 +128,7 @@ func (s *Store) change(changes ...*change) error {
 	}
 }
 
-// end fails all waiting and future calls with err. Only the first call has an effect.
+// end makes all pending and future store operations fail with err. Calling end again has no effect.
 func (s *Store) end(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

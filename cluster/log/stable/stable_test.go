@@ -156,7 +156,7 @@ func TestCorruptionIsFound(t *testing.T) {
 		switch i % 10 {
 		case 0:
 			b = b[:at]
-		case 1, 2: // a meta page: bbolt must not fall back to the older one
+		case 1, 2: // corrupt a meta page; bbolt must not fall back to the older meta page
 			at = rng.IntN(2)*os.Getpagesize() + rng.IntN(100)
 			fallthrough
 		default:

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// The keys under which hashicorp/raft stores a vote, in the order in which it sets them.
+// hashicorp/raft stores a vote by setting these keys, in this order.
 const (
 	keyVoteTerm      = "LastVoteTerm"
 	keyVoteCandidate = "LastVoteCand"
@@ -14,18 +14,18 @@ const (
 // Pair is a key and its value.
 type Pair struct{ Key, Value []byte }
 
-// VoteBuffer combines the two writes of a vote into one. hashicorp/raft sets the vote's term and then its candidate. A crash
-// between the two would record a vote for the previous candidate in the new term, and Raft would grant that vote again
-// without comparing logs. Raft acts on a vote only after the second write, so the first can be buffered in memory. The zero
-// value is ready to use.
+// VoteBuffer makes the two writes of a vote atomic. The zero value is ready to use.
+//
+// hashicorp/raft first stores the vote's term and then the candidate. A crash in between would leave a vote for the previous candidate in
+// the new term. Raft would later grant that vote without comparing logs. Raft acts on a vote only after the second write, so the first
+// write can safely be buffered in memory.
 type VoteBuffer struct {
 	mu    sync.Mutex
 	terms map[uint64][]byte // by group
 }
 
-// Writes returns the pairs to write in one transaction when a group sets a key. Setting a vote's term writes nothing.
-// Setting its candidate writes both the term and the candidate. Any other key is written as is. The result shares no
-// memory with the arguments.
+// Writes translates a group's Set call into key-value pairs for one transaction. For a vote's term, it returns nothing. For a vote's
+// candidate, it returns both the term and the candidate. Any other key is returned as is. The result shares no memory with the arguments.
 func (b *VoteBuffer) Writes(group uint64, key, value []byte) []Pair {
 	pair := Pair{append([]byte{}, key...), append([]byte{}, value...)}
 	b.mu.Lock()

@@ -1,8 +1,8 @@
-// Package stall detects a disk that has stopped responding, without touching the disk.
+// Package stall detects an unresponsive disk. The package itself does no disk I/O.
 //
-// A source of disk operations is stalled when it has an operation pending and completes none for
-// a while. A disk that is slow but makes progress is not stalled. The monitor counts its own
-// polls instead of reading the clock, so a paused process does not mistake the pause for a stall.
+// A Source is a component that performs disk operations. It is stalled if an operation is pending and no operation completes within the
+// threshold. A slow disk is not stalled as long as it makes progress. The monitor counts its own polls instead of reading the clock, so a
+// process pause is not mistaken for a stall.
 package stall
 
 import (
@@ -17,22 +17,21 @@ import (
 )
 
 const (
-	// DefaultTimeout is how long a stall may last before the node exits.
+	// DefaultTimeout is the stall duration after which the node exits.
 	DefaultTimeout = 60 * time.Second
-	// DefaultThreshold is how long a source may make no progress before it counts as stalled. It is
-	// well above a slow fsync and leaves time for an election within two seconds.
+	// DefaultThreshold is the time without progress after which a source counts as stalled. It is well above the duration of a slow fsync,
+	// yet allows a failover within two seconds.
 	DefaultThreshold = time.Second
 
 	pollInterval = 200 * time.Millisecond
-	// recoveryTime is how long the state stays Recovering. It keeps leadership from returning
-	// to a disk that stalls repeatedly.
+	// recoveryTime is the duration of the Recovering state. This delay keeps leadership away from a node whose disk stalls repeatedly.
 	recoveryTime = 10 * time.Second
 )
 
 // State is the condition of a node's disk.
 type State uint32
 
-// The states, in the order in which a stall passes through them.
+// The disk states. A stall passes through them in this order.
 const (
 	Healthy State = iota
 	Stalled
@@ -42,8 +41,8 @@ const (
 // Source is one kind of disk operation.
 type Source struct {
 	Name string
-	// Progress returns a number that changes whenever an operation completes, and whether an
-	// operation is pending. It must not block.
+	// Progress returns a counter that changes whenever an operation completes. It also reports whether an operation is pending. It must not
+	// block.
 	Progress  func() (completed uint64, pending bool)
 	Threshold time.Duration // default DefaultThreshold
 }
@@ -51,8 +50,8 @@ type Source struct {
 // Config configures a Monitor.
 type Config struct {
 	Sources []Source
-	Timeout time.Duration // a longer stall ends Run; default DefaultTimeout
-	Changed func(State)   // called from Run; must not block
+	Timeout time.Duration // stall duration after which Run fails; defaults to DefaultTimeout
+	Changed func(State)   // called by Run on each state change; must not block
 	Logger  *slog.Logger
 }
 

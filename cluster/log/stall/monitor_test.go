@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// observe runs work under a Monitor, and returns the reported states and the error from Monitor.Run.
+// observe calls the given function while a Monitor runs. It returns the reported states and the error from Monitor.Run.
 func observe(t *testing.T, source Source, work func()) (states []State, err error) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)

@@ -1,9 +1,9 @@
-// Package memnet is an in-memory network for gossip in tests and simulations. It provides memberlist transports
-// with partitions, delay, packet loss and silent failures.
+// Package memnet is an in-memory network for gossip in tests and simulations. It provides memberlist transports with partitions, delay,
+// packet loss and silent failures.
 //
-// It works both inside a testing/synctest bubble, where all its delays and timeouts use virtual time, and
-// outside one. Faults are drawn from a seed. It does not inspect the traffic. Hosts are IP addresses, and every
-// rule applies between two hosts.
+// The network works inside and outside a testing/synctest bubble. Inside a bubble, all delays and timeouts use virtual time. Faults come
+// from a seeded random source and do not depend on the content of the traffic. A host is an IP address, and every rule applies to a pair of
+// hosts.
 package memnet
 
 import (
@@ -39,7 +39,7 @@ func New(seed uint64) *Network {
 	}
 }
 
-// Listen opens a transport at addr, an IP address and port that is not in use.
+// Listen opens a transport at addr (ip:port). The address must not be in use.
 func (n *Network) Listen(addr string) (*Transport, error) {
 	at, err := netip.ParseAddrPort(addr)
 	if err != nil {
@@ -56,8 +56,8 @@ func (n *Network) Listen(addr string) (*Transport, error) {
 	return t, nil
 }
 
-// SetDelay delays every packet and stream chunk by between base and base+jitter. Packets may be reordered, but stream
-// chunks are not.
+// SetDelay sets the delay of each packet and stream chunk to a random time from base to base+jitter. Packets may be reordered, but stream
+// chunks stay in order.
 func (n *Network) SetDelay(base, jitter time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -71,7 +71,7 @@ func (n *Network) SetLoss(share float64) {
 	n.loss = share
 }
 
-// Partition separates the groups of hosts, and replaces any earlier partition. A host in no group reaches all hosts.
+// Partition isolates the groups of hosts from each other, replacing any earlier partition. An unlisted host can reach all hosts.
 func (n *Network) Partition(groups ...[]string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -137,8 +137,7 @@ func (n *Network) packet(from *Transport, to netip.AddrPort) (*Transport, time.D
 	return n.transports[to], n.transitLocked()
 }
 
-// listener returns the transport at an address, or nil. The boolean is false if a dial would get no response at all, because
-// of a partition or a crash.
+// listener returns the transport at an address, or nil. The boolean is false if a partition or a crash would leave a dial unanswered.
 func (n *Network) listener(from *Transport, to netip.AddrPort) (t *Transport, answers bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -149,7 +148,7 @@ func (n *Network) listener(from *Transport, to netip.AddrPort) (t *Transport, an
 	return n.transports[to], true
 }
 
-// remove takes t off the network. Traffic in flight to it is lost.
+// remove takes t off the network. Traffic on its way to t is lost.
 func (n *Network) remove(t *Transport, crashed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

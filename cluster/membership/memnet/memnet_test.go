@@ -18,7 +18,7 @@ func listen(t testing.TB, n *Network, at string) *Transport {
 	return tr
 }
 
-// arrives sends one packet, and returns its delay and whether it arrived.
+// arrives sends one packet and returns its delay. The boolean reports whether the packet arrived.
 func arrives(t testing.TB, from, to *Transport) (time.Duration, bool) {
 	t.Helper()
 	start := time.Now()

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// giveUp is how long the remote end takes to reset a stream if the network dropped the close.
+// giveUp is the timeout after which the remote end resets a stream. It applies if the network loses the close notification.
 const giveUp = 30 * time.Second
 
-// streamConn is one end of a stream: a pipe to a relay that simulates the network.
+// streamConn is one end of a simulated TCP connection. It is a pipe to a relay, and the relay simulates the network.
 type streamConn struct {
 	net.Conn
 	local, remote netip.AddrPort
@@ -28,8 +28,8 @@ func newStream(from, to *Transport) (near, far *streamConn) {
 		&streamConn{Conn: farEnd, local: to.at, remote: from.at}
 }
 
-// relay forwards one direction. Once data is lost to a partition or a dead transport, all later data is dropped too, so
-// a stream never has a gap.
+// relay forwards data in one direction. A stream must not have gaps, so after a partition or a dead transport causes a loss, relay drops
+// all later data too.
 func relay(from, to *Transport, source, target net.Conn) {
 	buf := make([]byte, 16<<10)
 	stalled := false

@@ -44,11 +44,11 @@ func newTransport(n *Network, at netip.AddrPort) *Transport {
 // Addr returns the address that the transport listens on.
 func (t *Transport) Addr() string { return t.at.String() }
 
-// Crash silently takes the transport off the network, like a power failure. Its streams stall, dials to it hang, and
-// its address can be reused.
+// Crash simulates a power failure by silently taking the transport off the network. Open streams stall, incoming dials hang, and the
+// address can be reused.
 func (t *Transport) Crash() { t.stop(true) }
 
-// Shutdown implements memberlist.Transport. As after a process exit, dials to the address are refused.
+// Shutdown implements memberlist.Transport. It simulates a process exit, so later dials to the address are refused.
 func (t *Transport) Shutdown() error {
 	t.stop(false)
 	return nil
@@ -137,7 +137,7 @@ func (t *Transport) DialTimeout(to string, timeout time.Duration) (net.Conn, err
 	}
 }
 
-// dialError builds an error of the same type as a real dial, because memberlist inspects it.
+// dialError returns the same type of error as a real dial does, because memberlist inspects the type.
 func dialError(to netip.AddrPort, err error) error {
 	return &net.OpError{Op: "dial", Net: "tcp", Addr: addr{to}, Err: err}
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// bufferBytes is the capacity of one direction. As with a socket buffer, the writer blocks when it is full.
+// bufferBytes is the buffer size for each direction. As with a socket, a write blocks while the buffer is full.
 const bufferBytes = 256 << 10
 
 // Conn is one end of a connection.
@@ -18,21 +18,20 @@ type Conn struct {
 	local, remote Addr
 	in, out       *flow
 	deadlines     [2]*deadline // the read deadline and the write deadline
-	dialed        bool         // this end opened the connection
+	dialed        bool         // whether this end opened the connection
 	closed        bool
 }
 
-// flow is one direction of a connection. Its fields are guarded by the network's mutex, which is also cond's lock.
+// flow is one direction of a connection. The network's mutex guards all fields and also serves as cond.L.
 type flow struct {
 	cond     *sync.Cond
 	from, to string
 	segments []segment
 	bytes    int
-	gone     bool // the reader has closed, so writes are discarded
+	gone     bool // set once the reading end is closed; writes are then discarded
 }
 
-// alarm wakes the waiters after d. It takes the lock, so that a goroutine that is about to wait does not miss the
-// wakeup.
+// alarm wakes the waiters after d. The timer takes the lock, so that the wakeup cannot be lost just before a goroutine starts to wait.
 func (f *flow) alarm(d time.Duration) *time.Timer {
 	return time.AfterFunc(d, func() {
 		f.cond.L.Lock()
@@ -46,7 +45,7 @@ type segment struct {
 	data []byte
 	due  time.Time
 	end  error
-	held bool // written while the sending host was paused
+	held bool // whether the segment was written while the sending host was paused
 }
 
 // pair creates both ends of a connection. The caller holds n.mu.
@@ -106,7 +105,7 @@ func (c *Conn) take(s *segment, b []byte) int {
 	return k
 }
 
-// Write blocks until the data is buffered, not until it arrives.
+// Write blocks until the data is buffered. It does not wait for the data to arrive.
 func (c *Conn) Write(b []byte) (int, error) {
 	n := c.network
 	n.mu.Lock()
@@ -138,9 +137,9 @@ func (c *Conn) Write(b []byte) (int, error) {
 	return written, nil
 }
 
-// told reports whether the peer's close has arrived. Writes start to fail at the same instant as reads, not earlier.
+// told reports whether the peer's close notification has arrived. Only then do writes fail, so they never fail earlier than reads.
 func (c *Conn) told() bool {
-	for i := range c.in.segments { // check all segments, because the close cannot overtake data sent with a higher latency
+	for i := range c.in.segments { // the close notification cannot overtake earlier data, even if that data has a higher latency
 		s := &c.in.segments[i]
 		if time.Now().Before(s.due) || !c.network.passes(c.in, s) {
 			return false
@@ -159,8 +158,7 @@ func (c *Conn) push(s segment) {
 	c.out.cond.Broadcast()
 }
 
-// Close closes both directions. The peer reads the remaining data and then EOF. Its writes fail once the close has
-// reached it.
+// Close closes both directions. The peer reads the remaining data and then EOF. The peer's writes fail once the close notification arrives.
 func (c *Conn) Close() error {
 	n := c.network
 	n.mu.Lock()
@@ -226,7 +224,7 @@ func (c *Conn) fail(op string, err error) error {
 	return &net.OpError{Op: op, Net: "mem", Source: c.local, Addr: c.remote, Err: err}
 }
 
-// deadline wakes the waiters of a flow when it expires.
+// deadline is a read or write deadline. On expiry, it wakes the goroutines waiting on a flow.
 type deadline struct {
 	flow  *flow
 	at    time.Time

@@ -147,7 +147,7 @@ func TestWritesFailNoSoonerThanReads(t *testing.T) {
 		n.Latency("b", "a", 30*time.Millisecond)
 		near, far := connect(t, n)
 		far.Close()
-		n.Cut("b", "a") // keep the close from reaching the other end
+		n.Cut("b", "a") // the other end must not learn of the close
 		time.AfterFunc(5*time.Second, func() { n.Heal("b", "a") })
 		for range 3 {
 			if k, err := near.Write(make([]byte, bufferBytes)); k != bufferBytes || err != nil {

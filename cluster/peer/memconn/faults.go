@@ -2,9 +2,9 @@ package memconn
 
 import "syscall"
 
-// Refuse simulates a firewall that rejects connections opened by the first host to the second. Established connections are
-// reset at both ends, and dials fail with ECONNREFUSED although the target is up. Connections opened in the opposite
-// direction still work. Calls may be nested.
+// Refuse simulates a firewall that rejects connections from the first host to the second host. Established connections are reset at both
+// ends, and dials fail with ECONNREFUSED although the target is up. Connections opened in the opposite direction still work. Calls to
+// Refuse may be nested.
 func (n *Network) Refuse(from, to string) (admit func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -24,9 +24,8 @@ func (n *Network) Refuse(from, to string) (admit func()) {
 	}
 }
 
-// Pause makes a host look like a stopped process until Resume. It neither reads nor
-// dials, and its writes are held back. Its kernel still delivers earlier writes and accepts
-// connections.
+// Pause simulates SIGSTOP on a host until Resume is called. The host neither reads nor dials, and new writes are held back. The simulated
+// kernel still delivers earlier writes and accepts connections.
 func (n *Network) Pause(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -41,7 +40,7 @@ func (n *Network) Resume(host string) {
 	n.wakeAll()
 }
 
-// passes reports whether the reader of a flow can get a segment now. The caller holds n.mu.
+// passes reports whether the network currently lets s through to the reader of f. The caller holds n.mu.
 func (n *Network) passes(f *flow, s *segment) bool {
 	return n.open(f.from, f.to) && !n.paused[f.to] && !(s.held && n.paused[f.from])
 }

@@ -22,7 +22,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// shut ends the listener; connections not yet accepted are reset.
+// shut closes the listener and resets the connections in its backlog.
 func (l *listener) shut() {
 	l.once.Do(func() { close(l.closed) })
 }

@@ -1,11 +1,11 @@
-// Package memconn is an in-memory network for tests. It provides listeners, dialers and stream connections between
-// named hosts. It simulates latency, partitions, refused connections, and killed, paused and vanished hosts.
+// Package memconn is an in-memory network for tests. It provides listeners, dialers and stream connections between named hosts. It
+// simulates latency, partitions and refused connections. Hosts can be killed, paused or silently disconnected.
 //
-// It behaves like TCP where tests depend on that. Bytes written to a cut path are held and arrive when the path heals.
-// A killed host resets its connections and refuses new ones. A vanished host does neither.
+// The network imitates TCP as far as the tests require. Bytes written to a cut path arrive when the path heals. A killed host resets its
+// connections and refuses dials. A disconnected host (see Vanish) does not respond at all.
 //
-// It is independent of any protocol, and blocks only in ways that testing/synctest supports, so whole nodes can run on
-// it in virtual time. Addresses are "host:port", and a host exists as soon as it is named.
+// The network works with any protocol. All its blocking operations are compatible with testing/synctest, so entire nodes can run in virtual
+// time. Addresses have the form "host:port". A host is created on first use.
 package memconn
 
 import (
@@ -28,7 +28,7 @@ type Network struct {
 	listeners map[string]*listener
 	paths     map[[2]string]*path
 	conns     map[*Conn]struct{}
-	gone      map[string]bool // vanished hosts: silent until Return
+	gone      map[string]bool // hosts disconnected by Vanish, until Return is called
 	paused    map[string]bool
 	nextPort  int
 }
@@ -37,8 +37,8 @@ type Network struct {
 type path struct {
 	latency time.Duration
 	cut     bool
-	refused int           // calls of Refuse that are in effect
-	healed  chan struct{} // closed when the cut ends
+	refused int           // number of Refuse calls in effect
+	healed  chan struct{} // closed when the cut path heals
 }
 
 // New makes a network without latency and without partitions.
@@ -103,8 +103,7 @@ func (n *Network) Heal(from, to string) {
 	n.wakeAll()
 }
 
-// Partition cuts both directions between every host of one side and every host
-// of the other.
+// Partition blocks all traffic between the two sets of hosts, in both directions.
 func (n *Network) Partition(one, other []string) {
 	for _, a := range one {
 		for _, b := range other {
@@ -131,8 +130,8 @@ func (n *Network) Latency(from, to string, d time.Duration) {
 	n.path(from, to).latency = d
 }
 
-// Kill simulates the exit of a host's process. Its connections are reset, and dials are refused until it listens again.
-// The resets do not cross a cut path.
+// Kill simulates the exit of a host's process. The host resets its connections and refuses dials until it listens again. A cut path blocks
+// the resets too.
 func (n *Network) Kill(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -150,8 +149,7 @@ func (n *Network) Kill(host string) {
 	n.wakeAll()
 }
 
-// Vanish silently disconnects a host, like a power failure or a pulled cable. It sends no resets, refusals or
-// responses.
+// Vanish silently disconnects a host, simulating a power failure or a pulled cable. The host sends no resets, refusals or responses.
 func (n *Network) Vanish(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"runtime"
 )
 
-// Replace writes content to temp, closes it and renames it to path, which must be in the same directory.
-// If that fails, it removes temp.
+// Replace writes content to temp, closes temp and renames it to path. Both files must be in the same directory. On failure, Replace removes
+// temp.
 func Replace(temp *os.File, path string, content []byte) error {
 	_, err := temp.Write(content)
 	err = errors.Join(err, temp.Sync(), temp.Close())

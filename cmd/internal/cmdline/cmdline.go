@@ -1,5 +1,5 @@
-// Package cmdline detects flags that a command would misinterpret. Without it, pflag silently keeps
-// only the last value of a repeated flag, and an empty value looks like an omitted flag.
+// Package cmdline detects flags that a command would misinterpret. By default, pflag silently keeps only the last value of a repeated flag,
+// and an empty value looks like an omitted flag.
 package cmdline
 
 import (
@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// watched is a single-valued flag that remembers whether it was given different values.
+// watched wraps a single-valued flag and records whether the flag was repeated with different values.
 type watched struct {
 	pflag.Value
 	given, overridden bool
@@ -25,8 +25,8 @@ func (w *watched) Set(text string) error {
 	return nil
 }
 
-// Watch prepares flags for Overridden and Check. Call it before parsing. List flags are left
-// as they are, because they combine their values.
+// Watch prepares flags for Overridden and Check. Call it before parsing. It skips list-valued flags, because they accumulate repeated
+// values.
 func Watch(flags *pflag.FlagSet) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		switch f.Value.(type) {
@@ -47,8 +47,8 @@ func Overridden(flags *pflag.FlagSet) (names []string) {
 	return names
 }
 
-// Check rejects flags repeated with different values. It also rejects empty values and empty list items, except for
-// the flags in mayBeEmpty. The error never includes a value, because it may be a password.
+// Check rejects a flag if it was repeated with different values. It also rejects empty values and empty list items, except for the flags in
+// mayBeEmpty. The error never includes a value, because the value may be a password.
 func Check(flags *pflag.FlagSet, mayBeEmpty ...string) (err error) {
 	if names := Overridden(flags); len(names) > 0 {
 		return fmt.Errorf("%s was given more than once with different values; it takes only one", spelling(flags.Lookup(names[0])))

@@ -17,7 +17,7 @@ type Mount struct {
 	New          func() (*listener.WebSocket, error) // called each time the plugin starts
 }
 
-// mount starts the endpoints of a plugin that has started.
+// mount starts the WebSocket endpoints of a running plugin.
 func (r *Runner) mount(plugin string, s *scope) {
 	for _, m := range r.cfg.Mounts {
 		if m.Plugin != plugin {
@@ -36,7 +36,7 @@ func (r *Runner) mount(plugin string, s *scope) {
 	}
 }
 
-// Handler serves the paths of the mounts, and passes all other requests to next.
+// Handler serves the WebSocket paths in Config.Mounts and passes all other requests to next.
 func (r *Runner) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		if i := slices.IndexFunc(r.cfg.Mounts, func(m Mount) bool { return m.Path == req.URL.Path }); i >= 0 {
@@ -47,7 +47,7 @@ func (r *Runner) Handler(next http.Handler) http.Handler {
 	})
 }
 
-// endpoint returns the WebSocket endpoint of a mount, or a handler that says why it is not available.
+// endpoint returns the WebSocket endpoint for m. If the endpoint is unavailable, the returned handler responds with the reason.
 func (r *Runner) endpoint(m Mount) http.Handler {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -71,7 +71,7 @@ func refusal(status int, text string) http.Handler {
 // changeBodyMax limits the body of a command.
 const changeBodyMax = 64 << 10
 
-// ServeHTTP serves the control socket: GET returns the status, and POST applies a plugins.Change first.
+// ServeHTTP serves the control socket. GET returns the status. POST applies a plugins.Change and returns the new status.
 func (r *Runner) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	status := r.Status()
 	if req.Method == http.MethodPost {

@@ -15,30 +15,30 @@ import (
 // Port is a listener of a plugin.
 type Port struct {
 	Plugin    string
-	Protocol  string // RabbitMQ's name of the listener, such as mqtt/ssl
-	Title     string // for the log, such as "MQTT TLS"
+	Protocol  string // RabbitMQ's name for the listener, such as mqtt/ssl
+	Title     string // name used in log messages, such as "MQTT TLS"
 	Addresses string // comma separated
 	When      When
-	Invalid   error           // why the addresses can never be used
+	Invalid   error           // non-nil if the addresses are permanently unusable
 	TLS       *tlsfiles.Files // nil: plain TCP
 	Sockets   listener.SocketOptions
 	Proxy     listener.ProxyProtocol
-	// Serve serves the endpoint until ctx ends, and returns after its connections have ended.
+	// Serve serves the endpoint until ctx ends. It returns once all of the endpoint's connections are closed.
 	Serve func(ctx context.Context, e listener.Endpoint) error
 }
 
-// When is a condition for opening a port of a running plugin. A plugin that runs only because one of its listeners is configured does not
-// open its default ports.
+// When is the condition under which a running plugin opens a port. If a plugin is enabled only through a listener setting, it does not open
+// its default ports.
 type When int
 
 // The conditions.
 const (
 	// Always opens the port unconditionally. It is used for explicitly configured addresses.
 	Always When = iota
-	// IfNamed opens a default port if the plugin, or one that depends on it, is listed in enabled_plugins or an enable command.
+	// IfNamed opens a default port if enabled_plugins or an enable command names the plugin or one of its dependents.
 	IfNamed
-	// IfNamedInConfiguration is like IfNamed, but ignores commands. It is used if the plugin has a TLS listener,
-	// so that disabling and re-enabling the plugin by command does not open a port without TLS.
+	// IfNamedInConfiguration is like IfNamed, but ignores commands. It is used for plugins with a TLS listener. Otherwise, disabling and
+	// re-enabling such a plugin by command would open a plaintext port.
 	IfNamedInConfiguration
 )
 
@@ -91,7 +91,7 @@ func (p *openPort) stop() {
 func (r *Runner) serve(p *Port, open *openPort) {
 	r.watch(open.scope, p.Title, func() error { return p.Serve(open.ctx, open.endpoint) })
 	for _, addr := range open.sockets.Addrs() {
-		r.cfg.Logger.Info("started " + p.Title + " listener on " + addr.String()) // same text as RabbitMQ; scripts wait for it
+		r.cfg.Logger.Info("started " + p.Title + " listener on " + addr.String()) // scripts wait for this RabbitMQ log line
 	}
 }
 
@@ -101,7 +101,7 @@ type Listening struct {
 	Addr net.Addr
 }
 
-// Listeners returns the addresses of all open ports, also while they are suspended.
+// Listeners returns the addresses of all open ports, including suspended ports.
 func (r *Runner) Listeners() (list []Listening) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -1,7 +1,7 @@
-// Package runner opens, serves and closes the listeners of a node's optional protocols, and applies
-// rabbitmq-plugins commands while the node runs.
+// Package runner opens, serves and closes the listeners of a node's optional protocols. It also applies rabbitmq-plugins commands at
+// runtime.
 //
-// It is protocol-agnostic. A command either takes effect and is recorded in the data directory, or changes nothing.
+// The package is protocol-agnostic. A successful command is recorded in the data directory. A failed command changes nothing.
 package runner
 
 import (
@@ -25,9 +25,9 @@ type Config struct {
 	Named []string
 	// Configured maps each plugin enabled in the configuration to the setting that enables it.
 	Configured map[string]string
-	// Required are the plugins without which the node must not start. The failure of any other plugin is logged.
+	// Required lists the plugins that the node needs in order to start. The failure of any other plugin is only logged.
 	Required []string
-	// Invalid holds, by plugin, the errors in its settings. Such a plugin never starts.
+	// Invalid holds the configuration errors, by plugin. A plugin with errors never starts.
 	Invalid map[string]error
 	Ports   []Port
 	Mounts  []Mount
@@ -43,7 +43,7 @@ type Runner struct {
 	cfg    Config
 	failed chan error // receives the error of a listener that stopped unexpectedly
 
-	// changing serializes the operations that open or close sockets. It is taken before mu.
+	// changing serializes the operations that open or close sockets. Lock changing before mu.
 	changing sync.Mutex
 	choices  plugins.Choices
 	closed   bool
@@ -91,8 +91,8 @@ func Open(cfg Config) (*Runner, error) {
 	return r, nil
 }
 
-// Start serves clients until Close. It first reloads the choices from the data directory, because a command that ran
-// before the control socket existed would have written its change there.
+// Start begins serving clients, which continues until Close. Start first reloads the choices from the data directory, because commands
+// write to that directory until the control socket exists.
 func (r *Runner) Start() error {
 	r.changing.Lock()
 	defer r.changing.Unlock()
@@ -177,8 +177,8 @@ func (r *Runner) Status() plugins.Status {
 
 func (r *Runner) configured() []string { return slices.Collect(maps.Keys(r.cfg.Configured)) }
 
-// prepare opens the ports needed for the given choices and returns the new state, leaving the current state unchanged.
-// It fails if a required plugin or one of its dependencies cannot start.
+// prepare opens the ports for the given choices and returns the new state. It does not modify the current state. It fails if a required
+// plugin or one of its dependencies cannot start.
 func (r *Runner) prepare(choices plugins.Choices, required []string) (state, error) {
 	next := state{choices.Explicit(r.configured()), make(map[string]*scope), make(map[*Port]*openPort), make(map[string]error)}
 	enabled := plugins.WithDependencies(next.explicit)
@@ -283,7 +283,7 @@ func (r *Runner) commit(next state, serving bool) {
 	}
 }
 
-// watch runs serve within a scope. The node stops if serve returns before the scope ends.
+// watch runs serve for the lifetime of s. If serve returns early, the node stops.
 func (r *Runner) watch(s *scope, name string, serve func() error) {
 	s.active.Go(func() {
 		if err := serve(); s.ctx.Err() == nil {

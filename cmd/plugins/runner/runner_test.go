@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/cmd/plugins"
 )
 
-// fixture is a node with three ports, whose handlers keep a connection open until they are stopped.
+// fixture is a node with three ports. Each port's handler keeps connections open until the handler is stopped.
 type fixture struct {
 	*testing.T
 	*Runner
@@ -88,7 +88,7 @@ func (f *fixture) dial(addr string) (net.Conn, error) {
 	return f.network.Dialer("client")(f.Context(), addr)
 }
 
-// want checks which ports accept clients, and the response to a plain request for the WebSocket path.
+// want checks which ports accept clients. It also checks the status of a plain HTTP request to the WebSocket path.
 func (f *fixture) want(status int, ports ...string) {
 	f.Helper()
 	var open []string

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// secret makes Warren's nodes use TLS between each other, as they do in production.
+// secret enables TLS between Warren's nodes, as in production.
 const secret = "the secret of the benchmark cluster"
 
 // prepare installs or builds a broker if necessary, and determines its version.
@@ -74,7 +74,7 @@ func prepareNATS(ctx context.Context, id, title string, syncAlways bool) (bench.
 	return natsBroker(id, title, strings.TrimPrefix(version, "v"), cluster.NATSOptions{Binary: binary, Size: bench.Nodes, SyncAlways: syncAlways}), nil
 }
 
-// prepareWarren accepts the path of an executable or a git revision.
+// prepareWarren returns a Warren broker. build is either the path of an executable or a git revision.
 func prepareWarren(ctx context.Context, id, title, build string, protocols bool) (bench.Broker, error) {
 	binary, err := filepath.Abs(build)
 	if err != nil {
@@ -92,7 +92,7 @@ func prepareWarren(ctx context.Context, id, title, build string, protocols bool)
 	return bench.Warren(id, title, version, cluster.Options{Binary: binary, Secret: secret, Protocols: protocols}), nil
 }
 
-// buildRevision builds Warren at a git revision, with the flags of make build, and caches the executable in bin/bench.
+// buildRevision builds Warren at a git revision and caches the executable in bin/bench. It uses the same flags as `make build`.
 func buildRevision(ctx context.Context, revision string) (string, error) {
 	out, err := exec.CommandContext(ctx, "git", "rev-parse", "--short", "--verify", "--end-of-options", revision+"^{commit}").Output()
 	if err != nil {
@@ -115,7 +115,7 @@ func buildRevision(ctx context.Context, revision string) (string, error) {
 	return binary, nil
 }
 
-// versionOf returns the last word that a program prints when it is asked for its version.
+// versionOf returns the last word of a program's version output.
 func versionOf(ctx context.Context, binary, argument string) (string, error) {
 	out, err := exec.CommandContext(ctx, binary, argument).Output()
 	if err != nil {

@@ -1,5 +1,5 @@
-// Command cmd is make bench. It compares Warren with RabbitMQ and NATS JetStream, saves the samples, and publishes
-// saved results in docs/start/benchmarks.md. It runs in the root of the repository; test/bench/run builds and starts it.
+// Command cmd implements `make bench`. It compares Warren with RabbitMQ and NATS JetStream, saves the samples, and writes saved results to
+// docs/start/benchmarks.md. The script test/bench/run builds the command and starts it in the repository root.
 package main
 
 import (
@@ -205,7 +205,7 @@ func selectBrokers(o options) ([]string, error) {
 	return ids, nil
 }
 
-// selection returns the known names that a comma-separated list contains, or all of them if the list is empty.
+// selection returns the names selected by a comma-separated list. An empty list selects all known names.
 func selection(flagName, list string, known []string) ([]string, error) {
 	if list == "" {
 		return slices.Clone(known), nil

@@ -20,9 +20,9 @@ const (
 	retryDelay   = 20 * time.Millisecond
 )
 
-// natsCluster maps the workloads to JetStream. A queue is a work-queue stream with one durable pull consumer.
-// An exchange with its queues is one stream with a consumer per queue, which stores a fanout message only once.
-// A transient queue is a core NATS subscription.
+// natsCluster maps the workloads to JetStream. A queue becomes a work-queue stream with one durable pull consumer. An exchange and its
+// queues become one stream with a consumer per queue, so a fanout message is stored only once. A transient queue becomes a core NATS
+// subscription.
 type natsCluster struct{ set *cluster.Set }
 
 func natsBroker(id, title, version string, o cluster.NATSOptions) bench.Broker {
@@ -99,7 +99,7 @@ func (c natsCluster) connect(node int) (*natsClient, error) {
 	return &natsClient{node: n.Name, conn: conn, js: js, closed: make(chan struct{})}, nil
 }
 
-// Leaders returns the leader of each queue's consumer, or -1 if the queue's stream is not led by the expected node.
+// Leaders returns the leader of each queue's JetStream consumer. The value is -1 if the queue's stream is not led by the expected node.
 func (c natsCluster) Leaders(ctx context.Context, t bench.Topology) ([]int, error) {
 	client, err := c.connect(0)
 	if err != nil {
@@ -132,7 +132,7 @@ func (c natsCluster) leader(group *jetstream.ClusterInfo) int {
 	return slices.IndexFunc(c.set.Nodes, func(n *cluster.Node) bool { return n.Name == group.Leader })
 }
 
-// streamOf returns the stream that holds a queue's messages, and the index of the queue whose Declare call creates the stream.
+// streamOf returns the JetStream stream that holds a queue's messages. Declaring the queue with index owner creates the stream.
 func streamOf(t bench.Topology, queue int) (name string, owner int) {
 	if t.Routing == bench.Direct {
 		return t.Queue(queue), queue
@@ -156,13 +156,13 @@ func (c *natsClient) Declare(ctx context.Context, t bench.Topology, queue int) e
 		if t.Routing != bench.Direct {
 			config.Subjects = []string{t.Name + ".>"}
 		}
-		if t.Routing == bench.Fanout { // fanout needs several consumers per subject, which WorkQueuePolicy forbids
+		if t.Routing == bench.Fanout { // fanout needs several consumers per subject, but WorkQueuePolicy allows only one
 			config.Retention = jetstream.InterestPolicy
 		}
 		if _, err := c.js.CreateStream(ctx, config); err != nil {
 			return fmt.Errorf("create stream %s: %w", stream, err)
 		}
-		if t.NoConsumer { // this is the declare workload; a leader transfer would distort its timing
+		if t.NoConsumer { // a leadership transfer would distort the timing of the declare workload
 			return nil
 		}
 		if err := c.takeLeadership(ctx, "STREAM.LEADER.STEPDOWN."+stream, func(ctx context.Context) (*jetstream.ClusterInfo, error) {

@@ -35,7 +35,7 @@ func publishSection(dir string, files []string, mode string, write func(docs str
 	return nil
 }
 
-// loadReports reads one report per mode from the given files. A missing mode falls back to its newest report in dir.
+// loadReports reads one report per mode from the given files. If no file covers a mode, it uses that mode's newest report in dir.
 func loadReports(dir string, files []string, modes ...string) (map[string]*bench.Report, error) {
 	reports := map[string]*bench.Report{}
 	load := func(path string) error {
@@ -61,7 +61,7 @@ func loadReports(dir string, files []string, modes ...string) (map[string]*bench
 		if reports[mode] != nil {
 			continue
 		}
-		saved, err := filepath.Glob(filepath.Join(dir, mode+"-*.json")) // Glob sorts by name, and so by date
+		saved, err := filepath.Glob(filepath.Join(dir, mode+"-*.json")) // Glob sorts by name, and the names contain the date
 		if err != nil {
 			return nil, fmt.Errorf("list the results in %s: %w", dir, err)
 		}

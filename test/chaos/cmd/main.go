@@ -1,5 +1,5 @@
-// Command chaos runs a fault campaign against real Warren processes, or judges a recorded one.
-// It exits with 1 if a guarantee was broken, and with 2 if it could not run. See docs/internals/chaos.md.
+// Command chaos runs a fault campaign against real Warren processes, or checks a recorded history. The exit code is 1 if a guarantee was
+// violated, and 2 if the campaign could not run. See docs/internals/chaos.md.
 package main
 
 import (

@@ -2,9 +2,8 @@ package history
 
 import "slices"
 
-// checkStoredOnce finds queues that delivered two different publish attempts of the same message.
-// Unlike a redelivery, this proves that two copies were stored: either a resend was not deduplicated,
-// or two transactions consumed the same input.
+// checkStoredOnce finds queues that delivered two different publish attempts of the same message. Such deliveries prove that the queue
+// stored two copies. Either a resent message was not deduplicated, or two transactions consumed the same input.
 func checkStoredOnce(events []Event) (found []Violation) {
 	attempts := map[copyID][]int64{}
 	for _, e := range events {
@@ -19,10 +18,10 @@ func checkStoredOnce(events []Event) (found []Violation) {
 	return found
 }
 
-// checkTransactions checks that a transaction's messages arrive in all their queues or in none, consistent with the commit result that the
-// client received.
+// checkTransactions checks that transactions are atomic: the messages arrive in all of their queues or in none. The result must match the
+// commit response.
 //
-// If a transaction's input message was never confirmed, its outputs may be missing, because the final drain does not wait for them.
+// Output messages may be missing if the input message was never confirmed. The final drain does not wait for such outputs.
 func checkTransactions(events []Event, l *Ledger) (found []Violation) {
 	type output struct {
 		copyID

@@ -2,11 +2,11 @@ package history
 
 import "slices"
 
-// checkBrowsers requires that each browser (a non-destructive consumer) sees all confirmed messages of its queue in order, starting with
-// the first. A missing message means that an earlier browser wrongly removed it.
+// checkBrowsers checks the non-destructive consumers (browsers). Each browser must see all confirmed messages of its queue in order, from
+// the beginning. If a message is missing, an earlier browser wrongly removed it.
 func checkBrowsers(events []Event, l *Ledger) (found []Violation) {
 	confirmed := map[string][]messageID{} // by queue, in the order of publishing
-	position := map[int]int{}             // each subscription's position in its queue's confirmed messages
+	position := map[int]int{}             // index of the next expected message, by subscription
 	for _, e := range events {
 		switch m := l.messages[e.message()]; {
 		case e.Type == Publish && m.confirmed:

@@ -74,8 +74,8 @@ func Check(events []Event) []Violation {
 	return found
 }
 
-// checkDeadlines finds operations that missed a checkpoint. A message that never arrived is reported as
-// lost if its queue was empty at the end. All other cases are reported as stuck.
+// checkDeadlines finds operations that were overdue at a checkpoint. An undelivered message is reported as lost if its queue was empty at
+// the end. All other cases are reported as stuck.
 func checkDeadlines(events []Event, final *Ledger) (found []Violation) {
 	nonEmpty := map[string]bool{}
 	for _, e := range events {
@@ -103,7 +103,7 @@ func checkDeadlines(events []Event, final *Ledger) (found []Violation) {
 	return found
 }
 
-// dropGrace is how long after a recovery a client may still learn that its queue is gone.
+// dropGrace is the time after a recovery in which a client may still report the loss of its queue.
 const dropGrace = 5 * time.Second
 
 // checkTransientQueues finds transient queues that were dropped although no fault hit their node.
@@ -128,8 +128,8 @@ func checkTransientQueues(events []Event) (found []Violation) {
 	return found
 }
 
-// checkDigests finds replicas with different states at the same log index, and replicas that
-// do not reach the same index after the load has stopped.
+// checkDigests checks that replicas at the same log index have the same state. After the load stops, all replicas of a group must also
+// reach the same index.
 func checkDigests(events []Event) (found []Violation) {
 	for _, e := range events {
 		for i, a := range e.Replicas {
@@ -147,7 +147,7 @@ func checkDigests(events []Event) (found []Violation) {
 	return found
 }
 
-// checkCampaign finds unexplained exits, and campaigns that did not run to their end.
+// checkCampaign reports unexplained node exits and unfinished campaigns.
 func checkCampaign(events []Event) (found []Violation) {
 	var last Event
 	for _, last = range events {

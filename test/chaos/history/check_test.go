@@ -19,7 +19,7 @@ func publish(t float64, seq int, queues ...string) Event {
 
 func confirm(t float64, seq int) Event { return Event{At: at(t), Type: Confirm, Client: "p", Seq: seq} }
 
-// deliver is a delivery from q to a subscription on the node with the same number.
+// deliver returns a Deliver event for queue q. The subscription number also serves as the node number.
 func deliver(t float64, seq, subscription int) Event {
 	return Event{At: at(t), Type: Deliver, Client: "p", Seq: seq, Queue: "q", Subscription: subscription, Node: subscription}
 }

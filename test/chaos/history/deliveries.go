@@ -7,14 +7,14 @@ import (
 )
 
 const (
-	// readDelay is how long a delivery may wait in a socket buffer before its client records
-	// it. Two consumers can record their deliveries in the wrong order by this much.
+	// readDelay is the maximum time that a delivery waits in a socket buffer before the client records it. Within this time, two consumers
+	// can record their deliveries in the wrong order.
 	readDelay = 2 * time.Second
 	// clockResolution covers the broker's rounding of timestamps.
 	clockResolution = 10 * time.Millisecond
 )
 
-// checkOrigins finds deliveries that no publish accounts for, and TTLs that expired early.
+// checkOrigins finds deliveries without a matching publish, and messages that expired before their TTL.
 func checkOrigins(events []Event, l *Ledger) (found []Violation) {
 	for _, e := range events {
 		m := l.messages[e.message()]
@@ -33,11 +33,11 @@ func checkOrigins(events []Event, l *Ledger) (found []Violation) {
 
 // checkDuplicates finds repeated deliveries that lack the redelivered flag.
 //
-// Two unflagged deliveries of a message are always a violation. An unflagged delivery that follows a flagged one is allowed within
-// readDelay, because a redelivery to another consumer can overtake the original delivery.
+// Two unflagged deliveries of a message are always a violation. However, a redelivery to another consumer can overtake the original
+// delivery. The unflagged original may therefore arrive up to readDelay after the redelivery.
 //
-// A node can also be paused just before it writes the original to the socket. So if that node was paused during the redelivery, there is no
-// time limit. Instead, the message must have been published before the pause.
+// A node may be paused just before it writes the original to the socket. If the redelivery happened during the pause, readDelay does not
+// apply. Instead, the message must have been published before the pause.
 func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 	type seen struct {
 		first     Event
@@ -76,9 +76,9 @@ func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 	return found
 }
 
-// checkOrder finds confirmed messages that a subscription received out of publish order. A message flagged as redelivered is exempt,
-// because it may have been requeued behind later messages. A message's first delivery from a Deferred queue is checked even if flagged,
-// because no earlier consumer could have requeued it.
+// checkOrder finds confirmed messages that a subscription received out of publish order. Redelivered messages are exempt, because they may
+// have been requeued behind later messages. The exemption does not cover a message's first delivery from a Deferred queue, because no
+// earlier consumer could have requeued the message.
 func checkOrder(events []Event, l *Ledger) (found []Violation) {
 	type flow struct {
 		subscription int
@@ -105,8 +105,8 @@ func checkOrder(events []Event, l *Ledger) (found []Violation) {
 	return found
 }
 
-// checkStreams requires that each reader gets consecutive offsets from 0, across reconnects,
-// and that all readers get the same message at an offset. A filtered reader may skip offsets.
+// checkStreams checks the readers of stream queues. Each reader must get consecutive offsets from 0, even across reconnects. Only a
+// filtered reader may skip offsets. All readers must get the same message at a given offset.
 func checkStreams(events []Event, l *Ledger) (found []Violation) {
 	type position struct {
 		stream string
@@ -132,8 +132,8 @@ func checkStreams(events []Event, l *Ledger) (found []Violation) {
 	return found
 }
 
-// checkSingleActive finds single-active-consumer queues whose deliveries alternate between consumers. It checks
-// only fault-free periods, because during a fault, repeated failovers look like two active consumers.
+// checkSingleActive finds single-active-consumer queues whose deliveries alternate between consumers. It checks only fault-free periods,
+// because repeated failovers look like two active consumers.
 func checkSingleActive(events []Event, l *Ledger) (found []Violation) {
 	var healthy bool
 	var since time.Duration

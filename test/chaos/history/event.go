@@ -1,51 +1,49 @@
-// Package history records what the clients of a chaos campaign observed, and judges it.
+// Package history records and checks the observations of a chaos campaign's clients.
 //
-// Every check is a pure function of the recorded events, so a history file can be judged
-// again later. An operation whose outcome the client did not learn may or may not have taken
-// effect, and the checks accept both.
+// Every check is a pure function of the recorded events, so a history file can be checked again later. An operation with an unknown outcome
+// may or may not have taken effect. The checks accept both cases.
 package history
 
 import "time"
 
-// Type says what an Event records, and therefore which of its fields are set.
+// Type is the kind of an Event. It determines which fields of the Event are set.
 type Type string
 
 // Events of the clients.
 const (
-	// Declare sets the Rules for Queue. A queue without this event has the zero Rules.
+	// Declare sets the Rules for Queue. Without this event, a queue uses the zero value of Rules.
 	Declare Type = "declare"
 	// Publisher registers a Client that publishes through Node until the campaign ends. Node is 0 if the node varies.
 	Publisher Type = "publisher"
 	// Publish is recorded before Client sends message Seq through Node. If the message is confirmed, it must arrive in every queue listed
 	// in Queues.
 	Publish Type = "publish"
-	// Confirm is the basic.ack, accepted outcome, RECEIPT, PUBACK or PUBREC for message Seq of Client.
+	// Confirm records the confirm for message Seq of Client: a basic.ack, an "accepted" outcome, RECEIPT, PUBACK or PUBREC.
 	Confirm Type = "confirm"
 	// Unconfirmed means that a publish was rejected or its channel closed. The message may still arrive.
 	Unconfirmed Type = "unconfirmed"
-	// Deliver records that Subscription, on Node, received message Seq of Client from Queue. An MQTT subscriber is identified by Name
-	// instead of Subscription.
+	// Deliver records that Queue delivered message Seq of Client to Subscription on Node. For MQTT subscribers, Name replaces Subscription.
 	Deliver Type = "deliver"
-	// Corrupt is a delivery from Queue with a body that no client published.
+	// Corrupt means that Queue delivered a body that matches no published message.
 	Corrupt Type = "corrupt"
 	// QueueLost means that the broker ended the subscription to a transient Queue on Node.
 	QueueLost Type = "queue-lost"
-	// Metadata records an Operation that was sent through Node. Since is its start time.
+	// Metadata records an Operation sent through Node. Event.Since is the operation's start time.
 	Metadata Type = "metadata"
 	// Depth is the Count of messages left in Queue after the final drain.
 	Depth Type = "depth"
-	// Complete ends an MQTT QoS 2 exchange (see Event.Open): PUBCOMP after a Confirm, or PUBREL after a Deliver.
+	// Complete ends an MQTT QoS 2 handshake (see Event.Open). It records the PUBCOMP after a Confirm, or the PUBREL after a Deliver.
 	Complete Type = "complete"
-	// Resume is the CONNACK for Client on Node. Client has a persistent MQTT session.
+	// Resume records the CONNACK from Node to a Client with a persistent MQTT session.
 	Resume Type = "resume"
-	// BadPacket is a packet from Node to Client that the protocol forbids.
+	// BadPacket means that a packet from Node to Client violated the protocol.
 	BadPacket Type = "bad-packet"
 	// RetainedReader announces a reader on Node for the retained messages of Client.
 	RetainedReader Type = "retained-reader"
-	// Retained records that a subscriber on Node received retained message Seq of Client. Since is when it subscribed.
+	// Retained records that a subscriber on Node received retained message Seq of Client. Event.Since is the subscription time.
 	Retained Type = "retained"
-	// Commit is the Outcome of transaction Attempt, which acknowledges message Seq of Client and
-	// publishes it to all Queues. A rollback has the outcome Refused.
+	// Commit records the Outcome of the transaction identified by Attempt. The transaction acknowledges message Seq of Client and
+	// republishes the message to all Queues. A rollback has the outcome Refused.
 	Commit Type = "commit"
 	// Ack is recorded before Subscription acknowledges message Seq of Client from a Grouped Queue.
 	Ack Type = "ack"
@@ -53,7 +51,7 @@ const (
 	Cancel Type = "cancel"
 	// Reschedule records the Outcome of a request to move scheduled message Seq of Client to the new time in Due.
 	Reschedule Type = "reschedule"
-	// Browse records that Subscription saw message Seq of Client without consuming it. Queue has no consumer at that time.
+	// Browse records that Subscription read message Seq of Client without consuming the message. Queue has no consumer during browsing.
 	Browse Type = "browse"
 	// QueuePaused is recorded after a request to pause Queue has succeeded.
 	QueuePaused Type = "queue-paused"
@@ -65,9 +63,9 @@ const (
 
 // Events of the fault injector.
 const (
-	// Start opens a history. Detail is the replay command and Name is the wall-clock time.
+	// Start is the first event of a history. Detail is the replay command, and Name is the wall-clock time.
 	Start Type = "start"
-	// Fault begins a fault of kind Name. It may destroy the transient queues of Nodes.
+	// Fault marks the start of a fault. Name is the kind of fault. Nodes lists the nodes that may lose their transient queues.
 	Fault Type = "fault"
 	// Outage is recorded just before a fault takes Nodes out of service or cuts them off from the
 	// majority. It supersedes any earlier Outage event of the same fault.
@@ -76,17 +74,17 @@ const (
 	Paused Type = "paused"
 	// Resuming is recorded before Node's process is continued.
 	Resuming Type = "resuming"
-	// Note is a Detail for the reader of a history. No check uses it.
+	// Note carries a human-readable remark in Detail. The checks ignore it.
 	Note Type = "note"
 	// Heal is recorded when the cause of a fault is removed.
 	Heal Type = "heal"
-	// Checkpoint marks a deadline: operations that began before Event.Since must be complete by now. See Ledger.Overdue.
+	// Checkpoint marks the deadline for all operations started before Event.Since. See Ledger.Overdue.
 	Checkpoint Type = "checkpoint"
 	// Recovered means that the cluster is fully replicated again after a fault.
 	Recovered Type = "recovered"
 	// Exit means that Node's process exited without being killed by the injector.
 	Exit Type = "exit"
-	// Digests records, in Replicas, the state checksum of every replica on every node.
+	// Digests records the state checksum of every replica on every node. The checksums are in Event.Replicas.
 	Digests Type = "digests"
 	// Aborted means that the campaign could not continue, for the reason in Detail.
 	Aborted Type = "aborted"
@@ -111,7 +109,7 @@ type Event struct {
 	Offset       int64    `json:"offset,omitempty"`
 	Count        int      `json:"count,omitempty"`
 
-	// Attempt tells apart the publishes of a message that is sent more than once.
+	// Attempt distinguishes repeated publishes of the same message.
 	Attempt int64         `json:"attempt,omitempty"`
 	Key     string        `json:"key,omitempty"`    // Publish: the message group
 	Due     time.Duration `json:"due,omitempty"`    // Publish, Reschedule: the scheduled time
@@ -120,12 +118,12 @@ type Event struct {
 
 	Name      string `json:"name,omitempty"`
 	Detail    string `json:"detail,omitempty"`
-	Explained bool   `json:"explained,omitempty"` // Exit: a fault allows the exit, and it was not a panic
+	Explained bool   `json:"explained,omitempty"` // Exit: the current fault allows the exit, and the node did not panic
 	Final     bool   `json:"final,omitempty"`     // Checkpoint, Digests: publishing has stopped
 	Open      bool   `json:"open,omitempty"`      // Confirm, Deliver: a QoS 2 handshake is open until a Complete event
 	Present   bool   `json:"present,omitempty"`   // Resume: the CONNACK's Session Present flag
 
-	// The fields of the seam workload, which looks for message loss where features interact.
+	// Fields for the seam workload. That workload looks for message loss caused by interactions between features.
 	Round    int           `json:"round,omitempty"`
 	Target   string        `json:"target,omitempty"`
 	Action   Action        `json:"action,omitempty"`
@@ -138,10 +136,10 @@ type Event struct {
 	Replicas  []Replica  `json:"replicas,omitempty"`
 }
 
-// Rules are the guarantees of one queue, or of one reader's view of a stream. The zero value
-// requires that every confirmed message arrives, and that duplicates are flagged.
+// Rules are the guarantees of one queue, or of one reader's view of a stream queue. With the zero value, every confirmed message must
+// arrive, and duplicates must have the redelivered flag.
 type Rules struct {
-	// Ordered queues have one consumer at a time, which gets each publisher's messages in order.
+	// Ordered queues have one consumer at a time. That consumer gets each publisher's messages in order.
 	Ordered bool `json:"ordered,omitempty"`
 	// Deferred queues are not consumed until the final drain.
 	Deferred bool `json:"deferred,omitempty"`
@@ -151,35 +149,36 @@ type Rules struct {
 	AtLeastOnce bool `json:"at_least_once,omitempty"`
 	// ExactlyOnce queues never deliver a message twice, not even with the redelivered flag.
 	ExactlyOnce bool `json:"exactly_once,omitempty"`
-	// SessionOrdered queues deliver each publisher's messages in order across connections, ignoring redeliveries.
+	// SessionOrdered queues deliver each publisher's messages in order, even across connections. Only first deliveries are checked.
 	SessionOrdered bool `json:"session_ordered,omitempty"`
 	// SingleActive queues have several consumers, of which one is active.
 	SingleActive bool `json:"single_active,omitempty"`
-	// Delay is the TTL that must pass between a publish and the delivery from this queue.
+	// Delay is a TTL. This queue must not deliver a message until Delay has passed since the publish.
 	Delay time.Duration `json:"delay,omitempty"`
-	// Stream names the stream that this reader reads from its first offset.
+	// Stream is the name of the reader's stream queue. The reader starts at the first offset.
 	Stream string `json:"stream,omitempty"`
 	// Filtered means that the stream reader uses a filter, and so may skip offsets.
 	Filtered bool `json:"filtered,omitempty"`
-	// Grouped queues deliver the messages of a key in order, to one consumer at a time.
+	// Grouped queues deliver messages with the same key in order, and to one consumer at a time.
 	Grouped bool `json:"grouped,omitempty"`
-	// Lateness is how long after its due time a healthy cluster may deliver a scheduled message.
+	// Lateness is the maximum delay from a scheduled message's due time to its delivery in a healthy cluster.
 	Lateness time.Duration `json:"lateness,omitempty"`
-	// RelativeTimes means that a message's delay is measured from when the broker stores the message.
+	// RelativeTimes means that a message's delay starts when the broker stores the message.
 	RelativeTimes bool `json:"relative_times,omitempty"`
-	// Rate is a quota in messages per second. RateNodes is how many nodes share it, and Burst is the allowed excess in messages.
+	// Rate is a quota in messages per second. RateNodes is the number of nodes sharing the quota. Burst is the number of extra messages
+	// allowed.
 	Rate      int `json:"rate,omitempty"`
 	RateNodes int `json:"rate_nodes,omitempty"`
 	Burst     int `json:"burst,omitempty"`
 	// Capacity is the number of messages that a storage quota allows. The publisher may be blocked until the final drain.
 	Capacity int `json:"capacity,omitempty"`
-	// Measured queues are included in the confirm and delivery gap statistics. Their clients use the two nodes below.
+	// Measured queues are included in the gap statistics (see Gaps). Their clients connect to PublisherNode and ConsumerNode.
 	Measured      bool `json:"measured,omitempty"`
 	PublisherNode int  `json:"publisher_node,omitempty"`
 	ConsumerNode  int  `json:"consumer_node,omitempty"`
 }
 
-// Replica is the digest of one node's replica of a queue group after applying entry Index.
+// Replica holds the digest of one queue group replica, taken after it applied the entry at Index.
 type Replica struct {
 	Node  int    `json:"node"`
 	Group uint64 `json:"group"`

@@ -162,7 +162,7 @@ func TestPauses(t *testing.T) {
 	})
 }
 
-// confirmedEvery returns the events of evenly spaced, immediately confirmed messages for q, starting at second 10.
+// confirmedEvery returns events that publish to q at a fixed interval, starting at second 10. Each message is confirmed immediately.
 func confirmedEvery(interval float64, count int) (events []Event) {
 	for i := range count {
 		events = append(events, publish(10+interval*float64(i), i+1, "q"), confirm(10+interval*float64(i), i+1))

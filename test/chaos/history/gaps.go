@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Gaps are the longest times, in seconds, that a measured queue went without a confirm and
-// without a delivery. Zero means that no client qualified for the measurement.
+// Gaps holds a measured queue's longest interval without a confirm and its longest interval without a delivery, in seconds. Zero means that
+// no client qualified for the measurement.
 type Gaps struct {
 	Confirm  float64 `json:"confirm_seconds"`
 	Delivery float64 `json:"delivery_seconds"`
@@ -17,13 +17,13 @@ type Gaps struct {
 type FaultStats struct {
 	Name  string `json:"name"`
 	Count int    `json:"count"`
-	// Exits counts the processes that stopped by themselves because of the fault.
+	// Exits counts the node processes that exited on their own because of the fault.
 	Exits int `json:"exits"`
-	// During holds the gaps measured from the start of the fault, for clients connected to nodes in the majority.
+	// During holds the gaps measured from the start of the fault. It covers only clients on the majority side.
 	During Gaps `json:"during"`
-	// AfterHealing is measured from the Heal event until the next fault, for all clients.
+	// AfterHealing holds the gaps between the Heal event and the next fault. It covers all clients.
 	AfterHealing Gaps `json:"after_healing"`
-	// Target holds the desired limits for the gaps in During. Exceeding them never fails a campaign.
+	// Target holds the desired limits for FaultStats.During. Exceeding a limit never fails a campaign.
 	Target Gaps `json:"target"`
 }
 
@@ -93,7 +93,7 @@ func measureFaults(events []Event) []FaultStats {
 	return stats
 }
 
-// timelines returns each measured queue's timeline. It assumes one publisher per queue, named after the queue.
+// timelines returns each measured queue's timeline. It assumes that each queue has one publisher with the same name as the queue.
 func timelines(events []Event) map[string]*timeline {
 	all := map[string]*timeline{}
 	for _, e := range events {

@@ -2,16 +2,15 @@ package history
 
 import "slices"
 
-// group identifies the messages with one key in a Grouped queue. They all come from one publisher.
+// group identifies the messages that share a key in a Grouped queue. These messages all come from one publisher.
 type group struct{ queue, key string }
 
-// checkKeyOrder finds messages that overtook an earlier message with the same key. A subscription may
-// receive a message only if every earlier message was acknowledged or delivered to that subscription.
-// With a prefetch count of 1, every earlier message must have been acknowledged. This verifies that a
-// requeued message is redelivered before later messages.
+// checkKeyOrder finds messages that overtook an earlier message with the same key. Before a subscription receives a message, each earlier
+// message must be either acknowledged or delivered to the same subscription. With a prefetch count of 1, each earlier message must be
+// acknowledged. This stricter rule verifies that a requeued message is redelivered before later messages.
 //
-// If an acknowledgement is lost, the message is redelivered, and must still precede the later messages
-// with its key. Both rules also apply to a consumer that was evicted.
+// If an acknowledgement is lost, the message is redelivered. The redelivery must still precede later messages with the same key. These
+// rules also apply to evicted consumers.
 func checkKeyOrder(events []Event, l *Ledger) (found []Violation) {
 	type owner struct {
 		group
@@ -56,9 +55,8 @@ func checkKeyOrder(events []Event, l *Ledger) (found []Violation) {
 
 // checkKeyOwners finds two subscriptions that held messages with the same key at the same time.
 //
-// A consumer may keep acknowledging for a while after it was evicted or lost its connection. The broker
-// ignores these acknowledgements, so the messages are redelivered and acknowledged again. The check
-// therefore counts a subscription as a message's holder only if it sent the only acknowledgement.
+// An evicted or disconnected consumer may keep acknowledging for a while. The broker ignores these acknowledgements, so the messages are
+// redelivered and acknowledged again. The check therefore considers only messages that were acknowledged exactly once.
 func checkKeyOwners(events []Event, l *Ledger) (found []Violation) {
 	acks := map[copyID]int{}
 	lastDelivery := map[copyID]map[int]int{} // index in events of the latest delivery to each subscription

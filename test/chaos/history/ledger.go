@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// messageID identifies a message. It has one Publish event, even if it is sent again.
+// messageID identifies a message. A message has only one Publish event, even if the client resends it.
 type messageID struct {
 	client string
 	seq    int
@@ -16,7 +16,7 @@ func (id messageID) String() string { return fmt.Sprintf("%s#%d", id.client, id.
 
 func (e Event) message() messageID { return messageID{e.Client, e.Seq} }
 
-// copyID identifies a message in one of the queues that it was routed to.
+// copyID identifies one queue's copy of a message.
 type copyID struct {
 	messageID
 	queue string
@@ -30,10 +30,10 @@ type message struct {
 	queues    []string
 	confirmed bool
 	key       string
-	due       time.Duration // the latest time that it was scheduled for
+	due       time.Duration // latest due time requested for the message
 }
 
-// progress holds the send times of a publisher's newest confirmed and delivered messages.
+// progress tracks one publisher. It holds the send times of the newest confirmed message and the newest delivered message.
 type progress struct {
 	node                 int
 	confirmed, delivered time.Duration
@@ -46,8 +46,8 @@ type retainedReader struct {
 	node   int
 }
 
-// Ledger tracks the confirms and deliveries that are still outstanding. A running campaign uses it
-// to decide when to stop waiting, and Check replays the history through it.
+// Ledger tracks outstanding confirms and deliveries. A running campaign uses a Ledger to decide when to stop waiting. Check uses one to
+// replay the history.
 type Ledger struct {
 	rules      map[string]Rules
 	publishers map[string]*progress
@@ -56,8 +56,8 @@ type Ledger struct {
 	delivered  map[copyID]bool
 	owed       map[copyID]bool // confirmed and not delivered
 	lostQueues map[string]bool
-	open       map[copyID]time.Duration         // start times of unfinished QoS 2 handshakes; a publisher's key has no queue
-	lastRead   map[retainedReader]time.Duration // when the newest successful subscription began
+	open       map[copyID]time.Duration         // start times of open QoS 2 handshakes; copyID.queue is "" on the publisher's side
+	lastRead   map[retainedReader]time.Duration // start time of each reader's newest successful subscription
 }
 
 // NewLedger returns an empty ledger.
@@ -129,19 +129,19 @@ func (l *Ledger) Apply(e Event) {
 	}
 }
 
-// Overdue lists the work that is not done at a checkpoint:
+// Overdue lists the work that is overdue at a checkpoint. Below, a message is "old" if it was sent before checkpoint.Since, and "new"
+// otherwise.
 //
-//   - Every publisher needs a confirm for a message that it sent after Since, and a delivery
-//     of such a message. This does not apply to the Final checkpoint.
-//   - Every message sent before Since needs an answer, and a delivery if it was confirmed.
-//     Only the Final checkpoint requires the messages of deferred queues, and those scheduled for after Since.
-//     The same applies to the answer for a message that a storage quota may block.
-//   - Every QoS 2 exchange that was open at Since must be complete. At the Final checkpoint, this applies
-//     to all messages that were sent before Since.
-//   - Every reader of retained messages needs one from a subscription that began after Since, except
-//     at the Final checkpoint.
+// Every old message must be confirmed or rejected, and every confirmed old message must be delivered. Three cases may wait until the final
+// checkpoint: deliveries from Deferred queues, messages scheduled for after checkpoint.Since, and publishes that a storage quota may block.
 //
-// While the checkpoint's Nodes are down, only the confirms on the other nodes are required.
+// Every QoS 2 handshake opened before checkpoint.Since must be complete. At the final checkpoint, the handshakes of all old messages must
+// be complete.
+//
+// All checkpoints except the final one also require progress. Each publisher must have a new message confirmed and a new message delivered.
+// Each reader of retained messages must have received a message on a subscription made after checkpoint.Since.
+//
+// If checkpoint.Nodes lists down nodes, only one rule applies: each publisher on the other nodes must have a new message confirmed.
 func (l *Ledger) Overdue(checkpoint Event) []Violation {
 	var found []Violation
 	add := func(c copyID, format string, args ...any) {

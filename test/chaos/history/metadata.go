@@ -24,7 +24,7 @@ type Outcome string
 const (
 	OK       Outcome = "ok"
 	NotFound Outcome = "not-found"
-	Conflict Outcome = "conflict" // the object exists with other arguments
+	Conflict Outcome = "conflict" // the object exists with different arguments
 	Refused  Outcome = "refused"  // the transaction or request had no effect
 	Unknown  Outcome = "unknown"
 )
@@ -33,15 +33,14 @@ const (
 type Operation struct {
 	Object  string  `json:"object"`
 	Verb    Verb    `json:"verb"`
-	Variant int     `json:"variant,omitempty"` // Create: which set of arguments is declared, numbered from 1
+	Variant int     `json:"variant,omitempty"` // Create: number of the declared argument set, starting at 1
 	Outcome Outcome `json:"outcome"`
 }
 
-// searchLimit bounds the search for one object's linearization, which can be exponential.
+// searchLimit is the timeout for one object's linearizability check. The check can take exponential time.
 const searchLimit = time.Minute
 
-// objectModel is the sequential specification of an object. The state is the variant that
-// it was declared with, or 0 while it does not exist.
+// objectModel is the sequential specification of an object. The state is the object's declared variant, or 0 if the object does not exist.
 var objectModel = porcupine.Model{
 	Init: func() any { return 0 },
 	Step: func(state, input, _ any) (bool, any) {
@@ -87,7 +86,7 @@ func checkMetadata(events []Event) (found []Violation) {
 	return found
 }
 
-// linearizable checks the history of one object as it stood at a point in time.
+// linearizable checks one object's history up to the given time.
 func linearizable(events []Event, until time.Duration) porcupine.CheckResult {
 	var ops []porcupine.Operation
 	for _, e := range events {

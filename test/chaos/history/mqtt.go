@@ -2,7 +2,7 @@ package history
 
 import "time"
 
-// checkExactlyOnce finds messages that an ExactlyOnce queue delivered again, with or without a flag.
+// checkExactlyOnce finds repeated deliveries from ExactlyOnce queues, with or without the redelivered flag.
 func checkExactlyOnce(events []Event, l *Ledger) (found []Violation) {
 	first := map[copyID]Event{}
 	for _, e := range events {
@@ -19,8 +19,8 @@ func checkExactlyOnce(events []Event, l *Ledger) (found []Violation) {
 	return found
 }
 
-// checkSessionOrder finds confirmed messages that first arrived after a later message of the same
-// publisher. Unlike checkOrder, it spans connections and ignores the redelivered flag.
+// checkSessionOrder checks that the first deliveries of each publisher's confirmed messages are in order. Unlike checkOrder, it spans
+// connections and ignores the redelivered flag.
 func checkSessionOrder(events []Event, l *Ledger) (found []Violation) {
 	type flow struct{ queue, client string }
 	highest := map[flow]int{}
@@ -39,7 +39,7 @@ func checkSessionOrder(events []Event, l *Ledger) (found []Violation) {
 	return found
 }
 
-// checkSessions finds sessions that were not resumed, and packets that the protocol forbids.
+// checkSessions reports lost MQTT sessions and protocol violations.
 func checkSessions(events []Event) (found []Violation) {
 	for _, e := range events {
 		switch {
@@ -52,8 +52,7 @@ func checkSessions(events []Event) (found []Violation) {
 	return found
 }
 
-// checkRetained requires that a new subscriber gets the newest retained message that was confirmed
-// before it subscribed, or a later one.
+// checkRetained finds stale retained messages. A message is stale if a newer one was confirmed before the subscription began.
 func checkRetained(events []Event, l *Ledger) (found []Violation) {
 	type confirmation struct {
 		at  time.Duration

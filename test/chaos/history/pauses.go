@@ -2,11 +2,11 @@ package history
 
 import "time"
 
-// checkPauses finds messages that were both published and delivered while their queue was paused.
-// Messages published before the pause are exempt, because they may already have been in flight.
+// checkPauses finds messages that were both published and delivered while their queue was paused. Messages published before the pause are
+// exempt, because they may already have been in flight.
 //
-// A resume request with an unknown outcome may take effect at any time until the cluster recovers,
-// so pauses that begin in that period are not checked.
+// A resume request with an unknown outcome may take effect at any time until the cluster recovers. The check therefore skips pauses that
+// begin between such a request and the recovery.
 func checkPauses(events []Event, l *Ledger) (found []Violation) {
 	pausedAt := map[string]time.Duration{}
 	inDoubt := map[string]bool{}

@@ -20,7 +20,7 @@ type Recorder struct {
 	err    error
 }
 
-// NewRecorder starts the clock of a history that is written to w.
+// NewRecorder returns a Recorder that writes to w. Event times are relative to this call.
 func NewRecorder(w io.Writer) *Recorder {
 	return &Recorder{began: time.Now(), out: bufio.NewWriter(w), ledger: NewLedger()}
 }
@@ -39,7 +39,7 @@ func (r *Recorder) Record(e Event) {
 	}
 }
 
-// Overdue returns the violations that a checkpoint would cause if it were recorded now.
+// Overdue returns the work that is currently overdue for the given checkpoint. It does not record the checkpoint.
 func (r *Recorder) Overdue(checkpoint Event) []Violation {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -53,7 +53,7 @@ func (r *Recorder) Delivered(client string, seq int, queue string) bool {
 	return r.ledger.delivered[copyID{messageID{client, seq}, queue}]
 }
 
-// Flush writes buffered events and returns the first error of any write.
+// Flush writes the buffered events. It returns the first write error so far.
 func (r *Recorder) Flush() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -63,7 +63,7 @@ func (r *Recorder) Flush() error {
 	return r.err
 }
 
-// Read parses a history. It ignores a truncated last line, which can occur if the campaign was killed.
+// Read parses a history. It ignores a truncated last line, because a campaign may be killed during a write.
 func Read(r io.Reader) ([]Event, error) {
 	var events []Event
 	for d := json.NewDecoder(r); ; {

@@ -6,7 +6,7 @@ import (
 	"text/tabwriter"
 )
 
-// shownPerKind limits the violations of one kind in the text report.
+// shownPerKind is the maximum number of violations of each kind shown in the text report.
 const shownPerKind = 5
 
 // Report is the verdict on a history.

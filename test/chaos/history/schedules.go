@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// schedule is what a client knows about a scheduled message.
+// schedule is the client's view of a scheduled message.
 type schedule struct {
-	// The message is due between these times. They differ if a request had an unknown outcome, or if its response
-	// arrived after the requested due time.
+	// Bounds of the message's due time. The bounds differ if a request had an unknown outcome or its response arrived after the requested
+	// due time.
 	earliest, latest time.Duration
 	canceled         bool
 }
 
-// checkSchedules finds scheduled messages that arrived early, late, or after being canceled. A message counts as late
-// only if the cluster was healthy for the whole Rules.Lateness period after the message's due time.
+// checkSchedules finds scheduled messages that arrived early, late, or after cancellation. A message counts as late only if the cluster
+// stayed healthy from the due time until Rules.Lateness had passed.
 func checkSchedules(events []Event, l *Ledger) (found []Violation) {
 	schedules := map[messageID]*schedule{}
 	for _, e := range events {

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// checkAudit compares the broker's counters for a queue with the history. `allowed` is the union of all messages' possible paths.
+// checkAudit checks a queue's ledger (the broker's message counters) against the history. `allowed` is the union of all messages' possible
+// paths.
 func (q *seamQueue) checkAudit(audit Event, allowed *paths) (found []Violation) {
 	c := audit.Counts
 	if c == nil {
@@ -41,8 +42,8 @@ func sum(counts map[string]int) (total int) {
 	return total
 }
 
-// forbiddenReasons lists the removal reasons in a ledger that the history cannot explain. Cycles and corruption are
-// never valid reasons: the workload has no dead-letter cycles, and faults always leave an intact copy of each record.
+// forbiddenReasons lists a ledger's removal reasons that contradict the history. Dead-letter cycles and corruption are always forbidden.
+// The workload has no cycles, and faults always leave an intact copy of each record.
 func (q *seamQueue) forbiddenReasons(audit Event, allowed *paths) (problems []string) {
 	check := func(what string, counts map[string]int, allows func(reason string) bool) {
 		for reason, n := range counts {
@@ -62,7 +63,7 @@ func (q *seamQueue) forbiddenReasons(audit Event, allowed *paths) (problems []st
 	return problems
 }
 
-// bound is the range that the history allows for one count of a ledger.
+// bound is the allowed range of one ledger counter, derived from the history.
 type bound struct {
 	name             string
 	got, least, most int
@@ -95,11 +96,11 @@ func (q *seamQueue) bounds(c *Counts, forwarded bool, healthy periods) []bound {
 	}
 }
 
-// attemptTime is how long a node waits for a queue's leader before it repeats a request.
+// attemptTime is a node's timeout for a request to a queue's leader. After the timeout, the node retries.
 const attemptTime = 1500 * time.Millisecond
 
-// reported derives the bounds of a ledger count from the message counts in the responses to one type of request. If the node may have
-// retried a purge, there is no upper bound, because the response counts only the last attempt.
+// reported returns the bounds of a ledger counter. It derives them from the message counts that the broker returned for one type of
+// request. A possibly retried purge removes the upper bound, because its response counts only the last attempt.
 func (q *seamQueue) reported(request Type, name string, got int, healthy periods) bound {
 	b := bound{name: name, got: got}
 	for _, e := range q.events[request] {

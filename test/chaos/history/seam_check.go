@@ -65,13 +65,13 @@ func (r *round) check() (found []Violation) {
 	return found
 }
 
-// forbids reports whether an event shows the message in a queue that it could not have reached by then.
+// forbids reports whether e is impossible, because the message could not have reached e.Queue by the time of e.
 func (p *paths) forbids(e Event) bool {
 	earliest, ok := p.arrivals[e.Queue]
 	return !ok || e.At < earliest
 }
 
-// lastHolder returns the last queue known to have held a message, and whether the broker must still account for the message.
+// lastHolder returns the last queue known to have held a message. owed is true if the broker must still account for the message.
 func lastHolder(events []Event) (queue string, owed bool) {
 	for _, e := range events {
 		switch {
@@ -97,8 +97,8 @@ func describe(events []Event) string {
 	return b.String()
 }
 
-// discardMatching pairs each missing message with one discard counted in the broker's ledgers, whose reason must be possible for that
-// message. Each discard is used once, so a purge of 3 messages explains at most 3 missing messages.
+// discardMatching pairs each missing message with a discard from the broker's ledgers. The discard's reason must be possible for the
+// message. Each discard is used only once, so a purge of 3 messages explains at most 3 missing messages.
 type discardMatching struct {
 	round    *round
 	assigned map[exit][]*paths

@@ -2,8 +2,8 @@ package history
 
 import "slices"
 
-// checkSeamCoverage rejects a history that would pass checkSeams vacuously, because a queue's ledger was never read
-// or no message ever got from a publisher to a consumer.
+// checkSeamCoverage rejects a history that would pass checkSeams vacuously. Every queue's ledger must have been read, and at least one
+// published message must have reached a consumer.
 func checkSeamCoverage(events []Event) (found []Violation) {
 	type roundQueue struct {
 		round int

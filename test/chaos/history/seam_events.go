@@ -2,16 +2,16 @@ package history
 
 import "time"
 
-// Events of the seam workload, which tests how features interact. Each Round has its own queues and numbers its messages with Seq. A
-// request is recorded when its Outcome is known or the client gives up, and Since holds its start time.
+// Events of the seam workload, which tests how features interact. Each Round has its own queues and its own Seq numbers. A request is
+// recorded when its Outcome is known or the client gives up. Event.Since is the request's start time.
 const (
-	// SeamConfigure gives Queue new Settings, by a declaration or by setting or removing its policy.
+	// SeamConfigure records new Settings for Queue. They result from a declaration, or from setting or removing the queue's policy.
 	SeamConfigure Type = "seam-configure"
 	// SeamPublish is one attempt to publish message Seq to Queue. TTL is the per-message TTL.
 	SeamPublish Type = "seam-publish"
 	// SeamDeliver is the delivery of message Seq from Queue. It is recorded before the consumer performs the Action.
 	SeamDeliver Type = "seam-deliver"
-	// SeamDisconnect closes the connection of a consumer of Queue, possibly with unrecorded deliveries in flight.
+	// SeamDisconnect records that a consumer of Queue closed its connection. Unrecorded deliveries may have been in flight.
 	SeamDisconnect Type = "seam-disconnect"
 	// SeamPurge removes Count messages from Queue.
 	SeamPurge Type = "seam-purge"
@@ -23,7 +23,7 @@ const (
 	SeamShovel Type = "seam-shovel"
 	// SeamRecreate deletes Queue, and declares and binds it again.
 	SeamRecreate Type = "seam-recreate"
-	// SeamAudit holds the broker's Counts for Queue, after the round was drained on a healthy cluster.
+	// SeamAudit records the broker's Counts for Queue. They are read from a healthy cluster after the round's queues are drained.
 	SeamAudit Type = "seam-audit"
 )
 
@@ -35,10 +35,10 @@ const (
 	Accept  Action = "accept"
 	Reject  Action = "reject"
 	Requeue Action = "requeue"
-	Forward Action = "forward" // acknowledge it and publish it to Target, in one transaction
+	Forward Action = "forward" // acknowledge the message and publish it to Target, in one transaction
 )
 
-// Settings are the effective settings of a queue. A zero field is not set.
+// Settings are the effective settings of a queue. A zero value means unset.
 type Settings struct {
 	TTL           time.Duration `json:"ttl,omitempty"`
 	MaxLength     int           `json:"max_length,omitempty"`
@@ -48,7 +48,7 @@ type Settings struct {
 	Deduplicate   bool          `json:"deduplicate,omitempty"`
 	Grouped       bool          `json:"grouped,omitempty"`
 	Stream        bool          `json:"stream,omitempty"`
-	AtMostOnce    bool          `json:"at_most_once,omitempty"` // an MQTT session that subscribes with QoS 0
+	AtMostOnce    bool          `json:"at_most_once,omitempty"` // the queue belongs to an MQTT session with a QoS 0 subscription
 }
 
 // Counts is the ledger of a queue in the HTTP API.

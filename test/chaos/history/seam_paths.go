@@ -2,7 +2,7 @@ package history
 
 import "time"
 
-// The reasons for which a message can leave a queue. All but the last two are named as in the broker's ledger.
+// Reasons for removing a message from a queue. Except for the last two, the names match the broker's ledger.
 const (
 	expired       = "expired"
 	overLength    = "maxlen"
@@ -15,20 +15,20 @@ const (
 	sentWithQoS0  = "qos0"
 )
 
-// exit identifies a queue and a reason for which a message leaves it.
+// exit is a queue name and a removal reason.
 type exit struct{ queue, reason string }
 
-// paths holds every way in which one message could have moved or been removed, given the settings and client requests.
+// paths holds all possible moves and removals of one message, given the queue settings and client requests.
 type paths struct {
 	round       *round
 	events      []Event                  // the message's events
-	arrivals    map[string]time.Duration // the earliest time at which the message can be in each queue
+	arrivals    map[string]time.Duration // earliest possible arrival time, by queue
 	forwarded   map[string]bool          // the queues that the message can reach from another queue
 	discards    map[exit]bool
 	deadLetters map[exit]bool
 }
 
-// follow returns the paths of a message that enters a queue no earlier than the given time.
+// follow returns the possible paths of a message, starting from queue. `at` is the earliest time that the message can enter the queue.
 func (r *round) follow(seq int, queue string, at time.Duration) *paths {
 	p := &paths{round: r, events: r.messages[seq], arrivals: map[string]time.Duration{}, forwarded: map[string]bool{},
 		discards: map[exit]bool{}, deadLetters: map[exit]bool{}}
@@ -103,8 +103,8 @@ func (p *paths) followSettings(queue string, at time.Duration, v version) {
 	}
 }
 
-// leave records the possible outcomes of a removal under one version of the settings. If the next version takes effect
-// before the removal commits, that version decides whether the message is dead-lettered.
+// leave records the possible outcomes of a removal that began under the settings allowedBy. Newer settings may take effect before the
+// removal commits. The newer settings then decide whether the message is dead-lettered.
 func (p *paths) leave(x exit, earliest time.Duration, allowedBy version) {
 	for _, v := range p.round.queues[x.queue].versions {
 		switch {
@@ -119,8 +119,8 @@ func (p *paths) leave(x exit, earliest time.Duration, allowedBy version) {
 	}
 }
 
-// followDeadLetter follows a dead letter to its possible targets. It also considers later settings, because a dead
-// letter is routed when it is sent, which can be long after its removal.
+// followDeadLetter follows a dead letter to its possible targets. It also considers later settings, because a dead letter may be routed
+// long after its removal from the queue.
 func (p *paths) followDeadLetter(queue string, died time.Duration) {
 	for _, v := range p.round.queues[queue].versions {
 		switch {
@@ -133,7 +133,7 @@ func (p *paths) followDeadLetter(queue string, died time.Duration) {
 	}
 }
 
-// clockTolerance is how early a message may expire, because the nodes' clocks differ.
+// clockTolerance allows for clock skew between nodes. A message may expire early by this amount.
 const clockTolerance = time.Second
 
 func (p *paths) ownTTL() (ttl time.Duration) {

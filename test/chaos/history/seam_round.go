@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	// applyTime is how long a healthy cluster may take to apply a policy or to notice a closed connection.
+	// applyTime is the time allowed for a healthy cluster to apply a policy or to notice a closed connection.
 	applyTime = 2 * time.Second
 	// retryTime replaces applyTime after a fault, because a leader retries a failed change only every 5 s.
 	retryTime = 8 * time.Second
 )
 
-// round is the history of one topology of the seam workload.
+// round is the history of one round of the seam workload. Each round has its own topology.
 type round struct {
 	healthy  periods
 	end      time.Duration
@@ -58,7 +58,7 @@ func newRound(events []Event, healthy periods) *round {
 	return r
 }
 
-// finished returns the last time at which a request can take effect.
+// finished returns the latest time at which a request can take effect.
 func (r *round) finished(request Event) time.Duration {
 	if request.Outcome == OK || isPendingPolicy(request) {
 		return request.At
@@ -66,10 +66,10 @@ func (r *round) finished(request Event) time.Duration {
 	return r.end
 }
 
-// isPendingPolicy reports whether a policy request stored its change, but returned an error because a queue had not yet confirmed it.
+// isPendingPolicy reports whether a policy request returned policy.ErrPending: the change was stored, but a queue had not confirmed it yet.
 func isPendingPolicy(e Event) bool { return strings.Contains(e.Detail, policy.ErrPending.Error()) }
 
-// applied returns the time by which a queue's leader has acted on a change.
+// applied returns the deadline for a queue's leader to apply a change made at the given time.
 func (r *round) applied(change time.Duration) time.Duration {
 	if r.healthy.cover(change, change+applyTime) {
 		return min(change+applyTime, r.end)
@@ -86,10 +86,10 @@ func (r *round) nextHealthy(t time.Duration) time.Duration {
 	return r.end
 }
 
-// replaced returns the time by which a queue must have stopped using the settings from the given event.
+// replaced returns the latest time at which q may still use the settings of the event `old`.
 func (r *round) replaced(q *seamQueue, old Event) time.Duration {
 	end := r.end
-	var seen []Settings // a request that repeats one of these may return before the queue has applied it
+	var seen []Settings // a request that repeats earlier settings may return before the queue applies them
 	for _, e := range q.events[SeamConfigure] {
 		if e.Since < r.finished(old) || e.At == old.At {
 			continue
@@ -110,7 +110,7 @@ func (r *round) replaced(q *seamQueue, old Event) time.Duration {
 
 func (s Settings) dropsHead() bool { return s.MaxLength > 0 && s.Overflow == "" }
 
-// counts returns the queue's ledger if it covers the whole round. Deleting a queue resets its ledger.
+// counts returns the queue's ledger, or nil if the ledger does not cover the whole round. Deleting a queue resets its ledger.
 func (q *seamQueue) counts() *Counts {
 	if len(q.events[SeamRecreate]) > 0 || len(q.events[SeamAudit]) == 0 {
 		return nil

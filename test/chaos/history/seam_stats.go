@@ -10,8 +10,8 @@ import (
 type SeamStats struct {
 	Rounds    int            `json:"rounds"`
 	Confirmed int            `json:"confirmed"`
-	Changes   int            `json:"changes"` // successful requests of the operator
-	Ledgers   map[string]int `json:"ledgers"` // the sums over all queues
+	Changes   int            `json:"changes"` // number of successful operator requests
+	Ledgers   map[string]int `json:"ledgers"` // ledger counters, summed over all queues
 }
 
 // MeasureSeams summarizes the events of the seam workload.

@@ -33,7 +33,7 @@ func (s *seamScript) configure(settings Settings) *Event {
 	return s.add(Event{Type: SeamConfigure, Queue: "a", Settings: &settings})
 }
 
-// liftSlowly removes all settings, with a request that times out before the queue applies the change.
+// liftSlowly adds a request that removes all settings. The request times out before the queue applies the change.
 func (s *seamScript) liftSlowly() {
 	e := s.configure(Settings{})
 	e.Outcome, e.Detail = Unknown, policy.ErrPending.Error()

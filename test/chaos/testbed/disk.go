@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// diskBytes leaves room for several log segments above Warren's minimum of 192 MiB free.
+// diskBytes is the disk size. It covers several log segments plus the 192 MiB of free space that Warren requires.
 const diskBytes = 640 << 20
 
 // Requests and flags from linux/fs.h and linux/ext4.h.
@@ -22,10 +22,11 @@ const (
 	shutdownNoLogFlush = 2          // EXT4_GOING_FLAGS_NOLOGFLUSH
 )
 
-// Disk is an ext4 file system on a loop device over a sparse image.
+// Disk is an ext4 file system in a loop-mounted sparse image.
 type Disk struct {
 	image, dir string
-	// root is the open mount point while the disk is mounted. All ioctls use it, so they cannot hit another file system by mistake.
+	// root is a handle to the mount point, open while the disk is mounted. All ioctls use this handle, so they cannot affect another file
+	// system by mistake.
 	root   *os.File
 	frozen bool
 }
@@ -75,7 +76,7 @@ func (d *Disk) unmount() error {
 	return errors.Join(err, run("umount", d.dir))
 }
 
-// Remount replays the journal, as a reboot does. The node must not be running.
+// Remount remounts the disk and replays the ext4 journal, as a reboot does. The node must not be running.
 func (d *Disk) Remount() error {
 	if err := d.unmount(); err != nil {
 		return err
@@ -100,7 +101,7 @@ func (d *Disk) ioctl(name string, request uint, value int) error {
 	return nil
 }
 
-// Fail discards everything that is not synced and makes all I/O fail until Remount.
+// Fail discards all unsynced writes. All I/O then fails until Remount is called.
 func (d *Disk) Fail() error { return d.ioctl("shut down", ioctlShutdown, shutdownNoLogFlush) }
 
 // Freeze blocks all writes until Thaw.
@@ -143,7 +144,7 @@ func (d *Disk) Fill() error {
 	return f.Close()
 }
 
-// Free releases the space that Fill took. It syncs the removal, which a power loss would otherwise undo.
+// Free deletes the file created by Fill. It syncs the deletion, so that a power loss cannot bring the file back.
 func (d *Disk) Free() error {
 	if err := os.Remove(d.filler()); err != nil {
 		return err
@@ -164,8 +165,8 @@ func (d *Disk) OldestSegment() (string, error) {
 	return names[0], nil
 }
 
-// FlipBit inverts one bit in a random non-zero byte of the files that match a pattern in the
-// data directory, and returns the location. Zeros are skipped because most are preallocated space.
+// FlipBit flips one random bit in the files matching pattern, and returns the bit's location. The pattern is relative to the data
+// directory. FlipBit skips zero bytes, because most of them are preallocated space.
 func (d *Disk) FlipBit(rng *rand.Rand, pattern string) (string, error) {
 	if err := d.requireMounted(); err != nil {
 		return "", err

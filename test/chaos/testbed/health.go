@@ -54,8 +54,8 @@ func (n *Node) get(ctx context.Context, port, path string) error {
 	return err
 }
 
-// Healthy returns nil if the cluster can take another fault: all nodes are ready and see each
-// other, every group has a leader and all its replicas, and no node is critical for a quorum.
+// Healthy returns nil if the cluster can tolerate another fault. All nodes must be ready and able to reach each other. Every group must
+// have a leader and all its replicas, and no node may be quorum-critical.
 func (t *Testbed) Healthy(ctx context.Context) error {
 	var views []cluster.Status
 	var ids []string

@@ -19,7 +19,7 @@ func nodeName(id int) string { return fmt.Sprintf("n%d", id) }
 
 func nodeIP(id int) string { return fmt.Sprintf("10.77.0.%d", id) }
 
-// Host returns the address at which clients reach a node. Firewall blocks never affect client traffic.
+// Host returns a node's address for clients. The firewall rules never affect client traffic.
 func Host(id int) string { return nodeIP(id) }
 
 func createBridge() error {
@@ -42,17 +42,16 @@ func (n *Node) connect() error {
 	return runWithInput(inside, "nsenter", "--net="+n.netns, "ip", "-batch", "-")
 }
 
-// Block is a firewall rule against the packets from one node to another.
+// Block is a firewall rule that blocks packets from one node to another.
 type Block struct {
 	From, To int
 	// Reject answers with a TCP reset or an ICMP error. Otherwise packets are dropped silently.
 	Reject bool
-	// RequestsOnly blocks only packets to the listening ports, so connections that To opens to
-	// From keep working.
+	// RequestsOnly blocks only packets addressed to listening ports. Connections opened in the opposite direction keep working.
 	RequestsOnly bool
 }
 
-// SetFirewall replaces the firewall rules of all nodes. Without blocks it heals the network.
+// SetFirewall replaces the firewall rules of all nodes. With no arguments, it heals the network.
 func (t *Testbed) SetFirewall(blocks ...Block) error {
 	results := make(chan error)
 	for _, n := range t.Nodes {

@@ -32,7 +32,7 @@ type Node struct {
 	process            *process
 }
 
-// Exit describes a process that exited on its own, or that failed or panicked during a requested shutdown.
+// Exit describes an abnormal process exit: either an unrequested exit, or a failure or panic during a requested shutdown.
 type Exit struct {
 	Node     int
 	Panicked bool
@@ -88,7 +88,7 @@ func (n *Node) Start() error {
 
 var panicLine = regexp.MustCompile(`(?m)^(panic: |fatal error: ).*`)
 
-// causeOfExit returns the panic message in a process's log, or else the last line.
+// causeOfExit returns the panic message from a process's log. If there was no panic, it returns the last line.
 func causeOfExit(log io.Reader) (line string, panicked bool) {
 	text, err := io.ReadAll(log)
 	if err != nil {
@@ -121,7 +121,7 @@ func (n *Node) signal(s syscall.Signal) error {
 	return nil
 }
 
-// SetClock steps the node's wall clock to the real time plus offset. It needs a build with the tag clockfault.
+// SetClock sets the node's wall clock to the real time plus offset. The binary must be built with the clockfault tag.
 func (n *Node) SetClock(offset time.Duration) error { return n.clocks.Set(nodeName(n.ID), offset) }
 
 // Pause suspends the process.

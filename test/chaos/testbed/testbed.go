@@ -1,9 +1,8 @@
-// Package testbed runs a cluster of Warren processes, each with its own network namespace and its
-// own loop-mounted ext4 file system, and provides the primitives that faults are made of.
+// Package testbed runs a cluster of Warren processes and provides primitives for fault injection. Each process has its own network
+// namespace and its own loop-mounted ext4 file system.
 //
-// It must be used from a process that was started with Isolate. The bridge, the firewall
-// rules, the mounts and the disk images then exist only in that process's namespaces, and the
-// kernel releases them when the last process in there exits.
+// The calling process must be started with Isolate. The bridge, the firewall rules, the mounts and the disk images then exist only in that
+// process's namespaces. The kernel releases these resources when the last process in the namespaces exits.
 package testbed
 
 import (
@@ -29,13 +28,13 @@ const replicas = 3
 // ErrUnsupported means that this machine cannot run a testbed.
 var ErrUnsupported = errors.New("the chaos testbed cannot run here")
 
-// Isolate makes cmd start in new network and mount namespaces. The command gets its own
-// session, so that it can clean up when its parent's process group is killed.
+// Isolate makes cmd start in new network and mount namespaces. The command also gets its own Unix session. It can therefore still clean up
+// if the parent's process group is killed.
 func Isolate(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS, Setsid: true, Pdeathsig: unix.SIGTERM}
 }
 
-// Supported tries each kernel feature and program that a testbed needs, in throwaway namespaces.
+// Supported checks for the kernel features and programs that a testbed needs. It runs the checks in temporary namespaces.
 func Supported() error {
 	if os.Geteuid() != 0 {
 		return fmt.Errorf("%w: network namespaces and loop mounts require root", ErrUnsupported)
@@ -62,14 +61,14 @@ func Supported() error {
 type Config struct {
 	Nodes   int      // 0 means 3
 	Binary  string   // the warren program
-	Scratch string   // an empty directory, on which a tmpfs is mounted
+	Scratch string   // empty directory to use as a tmpfs mount point
 	Logs    string   // the directory for the nodes' logs
 	Flags   []string // additional flags of every node
 	// OnExit is called when a process exits without having been killed.
 	OnExit func(Exit)
 }
 
-// Testbed is a cluster whose nodes are not started yet.
+// Testbed is a cluster under test. Its nodes are initially stopped.
 type Testbed struct {
 	Nodes []*Node
 
@@ -113,7 +112,7 @@ func New(cfg Config) (*Testbed, error) {
 	return t, nil
 }
 
-// requireIsolation refuses to change namespaces that are shared with the parent process.
+// requireIsolation returns an error if this process shares its namespaces with its parent. The testbed must not modify shared namespaces.
 func requireIsolation() error {
 	for _, kind := range []string{"net", "mnt"} {
 		own, err1 := os.Readlink("/proc/self/ns/" + kind)
@@ -128,8 +127,8 @@ func requireIsolation() error {
 	return nil
 }
 
-// startThawer starts a helper process that thaws the disks when this process exits. A node that is
-// blocked on a frozen disk cannot be killed, even with SIGKILL.
+// startThawer starts a helper process that thaws the disks when this process exits. Even SIGKILL cannot stop a node that is blocked on a
+// frozen disk.
 func (t *Testbed) startThawer() error {
 	cmd := exec.Command("sh", "-c", `read -r _; for d; do mountpoint -q "$d" && fsfreeze -u "$d"; done; exit 0`, "thawer")
 	for _, n := range t.Nodes {

@@ -24,7 +24,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// isolated reruns the calling test in its own namespaces, where it calls the given function.
+// isolated re-executes the calling test in new namespaces and calls the given function there.
 func isolated(t *testing.T, test func(*Testbed)) {
 	if scratch := os.Getenv(scratchVariable); scratch != "" {
 		bed, err := New(Config{Binary: "/dev/null", Scratch: scratch, Logs: scratch})
@@ -71,7 +71,7 @@ func TestInjectedDiskFaultsTakeEffect(t *testing.T) {
 		must(t, d.Thaw())
 		must(t, errors.Join(<-written, f.Sync()))
 
-		// The unsynced write should be lost. Background writeback sometimes saves it first, so try up to three times.
+		// The unsynced write should be lost, but background writeback sometimes persists it first. Try up to three times.
 		lost := false
 		for attempt := 0; attempt < 3 && !lost; attempt++ {
 			must(t, errors.Join(write("synced"), f.Sync(), write("cached"), d.Fail()))
@@ -98,7 +98,7 @@ func TestInjectedDiskFaultsTakeEffect(t *testing.T) {
 	})
 }
 
-// inside calls f on a thread in the node's network namespace. The thread ends with f.
+// inside calls f on a thread in the node's network namespace. The thread exits when f returns.
 func inside(n *Node, f func() error) error {
 	result := make(chan error)
 	go func() {
@@ -125,7 +125,7 @@ func TestFirewallDropsAndRejects(t *testing.T) {
 		tests := []struct {
 			name   string
 			blocks []Block
-			want   string // the result of a connect from n1 to n2
+			want   string // result of connecting from n1 to n2
 		}{
 			{"drop", []Block{{From: 1, To: 2}}, "timeout"},
 			{"drop of the responses", []Block{{From: 2, To: 1}}, "timeout"},

@@ -15,16 +15,16 @@ import (
 const (
 	// amqp10Window limits the messages that wait for an outcome.
 	amqp10Window = 64
-	// amqp10MaxMessages limits the messages that a consumer reads before it drops its connection.
+	// amqp10MaxMessages is the maximum number of messages that a consumer reads per connection.
 	amqp10MaxMessages = 100
-	// amqp10RequeueEvery makes a consumer requeue one in this many first deliveries.
+	// amqp10RequeueEvery is the requeue ratio: a consumer requeues 1 in N deliveries, not counting redeliveries.
 	amqp10RequeueEvery = 10
 )
 
 // amqp10Flow is a durable queue with one AMQP 1.0 publisher and one AMQP 1.0 consumer.
 type amqp10Flow struct {
-	name                string // names both the queue and the publisher
-	relay               bool   // each message carries its own target address, which names an exchange
+	name                string // name of both the queue and the publisher
+	relay               bool   // each message carries the address of its target exchange
 	requeue             bool   // the consumer settles some messages as released or modified
 	drain               bool   // the consumer drains the link after each grant of credit
 	publisher, consumer int    // node numbers; the queue is declared through the consumer's node
@@ -55,7 +55,7 @@ func (c *Clients) declareAMQP10(ctx context.Context) error {
 	return nil
 }
 
-// withAMQP10 calls the callback with a session on a new connection, and then drops the connection.
+// withAMQP10 opens a connection and a session, and passes the session to the callback. It then drops the connection.
 func (c *Clients) withAMQP10(ctx context.Context, node int, use func(*amqp10.Session) error) error {
 	socket, err := c.dialSocket(ctx, node, amqpPort)
 	if err != nil {
@@ -68,7 +68,7 @@ func (c *Clients) withAMQP10(ctx context.Context, node int, use func(*amqp10.Ses
 	if err != nil {
 		return err
 	}
-	defer conn.Close() // the socket is already closed by then, so this only stops the client's goroutines
+	defer conn.Close() // stops the client's goroutines; the socket is closed earlier
 	defer socket.Close()
 	if err := socket.SetDeadline(time.Time{}); err != nil {
 		return err
@@ -77,8 +77,8 @@ func (c *Clients) withAMQP10(ctx context.Context, node int, use func(*amqp10.Ses
 	if err != nil {
 		return err
 	}
-	// A node that restarts after a power loss resets an old connection only when a frame arrives on it. The library's heartbeats are too
-	// rare, so send extra ones. Each frame is a single write, so they cannot interleave with the library's frames.
+	// Send extra heartbeats, because the library sends too few. After a power loss, a restarted node resets an old connection only when a
+	// frame arrives. Each heartbeat is a single write, so it cannot interleave with the library's frames.
 	var probing sync.WaitGroup
 	defer probing.Wait()
 	ctx, stop := context.WithCancel(ctx)
@@ -193,7 +193,7 @@ func (c *Clients) receiveAMQP10(ctx context.Context, s *amqp10.Session, f amqp10
 	}
 }
 
-// next waits for a message. A draining consumer grants credit, and takes it back as soon as the first message arrives.
+// next waits for a message. If f.drain is set, next grants link credit and drains the rest of the credit as soon as a message arrives.
 func (f amqp10Flow) next(ctx context.Context, r *amqp10.Receiver) (*amqp10.Message, error) {
 	if !f.drain {
 		return r.Receive(ctx, nil)

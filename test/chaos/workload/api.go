@@ -30,7 +30,7 @@ func (c *Clients) callAPI(ctx context.Context, node int, method, path, body stri
 	return history.Unknown, err
 }
 
-// callJSON sends a request with an optional body, and decodes the response into result unless that is nil.
+// callJSON sends a request with an optional body. If result is not nil, it receives the decoded response.
 func (c *Clients) callJSON(ctx context.Context, node int, method, path string, body, result any) (err error) {
 	var encoded []byte
 	if body != nil {
@@ -45,7 +45,7 @@ func (c *Clients) callJSON(ctx context.Context, node int, method, path string, b
 	return json.Unmarshal(response, result)
 }
 
-// deleteResource deletes a resource of the HTTP API if it exists.
+// deleteResource deletes a resource through the HTTP API. A missing resource is not an error.
 func (c *Clients) deleteResource(ctx context.Context, node int, path string) error {
 	_, err := c.roundTrip(ctx, node, http.MethodDelete, path, "")
 	if errors.Is(err, errNotFound) {
@@ -84,7 +84,7 @@ func (c *Clients) roundTrip(ctx context.Context, node int, method, path, body st
 	return nil, fmt.Errorf("%s %s on n%d: %w: %s", method, path, node, status, reason)
 }
 
-// recordCall sends a request through the event's node, and records the event with the outcome.
+// recordCall sends a request to e.Node, stores the outcome in e, and records e.
 func (c *Clients) recordCall(ctx context.Context, e history.Event, method, path, body string) history.Outcome {
 	var err error
 	if e.Outcome, err = c.callAPI(ctx, e.Node, method, path, body); err != nil {

@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// heartbeat is long enough for a connection to outlive the longest pause of its node.
+	// heartbeat is long enough that connections survive the longest node pause.
 	heartbeat = time.Minute
-	// handshakeLimit limits connection setup, because the kernel still accepts TCP connections for a paused node.
+	// handshakeLimit is the timeout for connection setup. A paused node does not respond, but its kernel still accepts TCP connections.
 	handshakeLimit = 3 * time.Second
-	// requestLimit is longer than the 5 s after which Warren fails a metadata write.
+	// requestLimit is longer than Warren's 5 s timeout for metadata writes.
 	requestLimit = 8 * time.Second
 	retryDelay   = 100 * time.Millisecond
 )
@@ -30,7 +30,7 @@ type session struct {
 	socket net.Conn
 }
 
-// socket is a connection that is also closed when a context ends.
+// socket is a connection that closes automatically when its context ends.
 type socket struct {
 	net.Conn
 	detach func() bool
@@ -41,7 +41,7 @@ func (s socket) Close() error {
 	return s.Conn.Close()
 }
 
-// dialSocket opens a socket that is closed when ctx ends. It has a deadline of requestLimit.
+// dialSocket opens a socket and sets its deadline to requestLimit from now. The socket closes when ctx ends.
 func (c *Clients) dialSocket(ctx context.Context, node int, port string) (net.Conn, error) {
 	dialing, cancel := context.WithTimeout(ctx, handshakeLimit)
 	defer cancel()
@@ -61,8 +61,8 @@ func (c *Clients) dial(ctx context.Context, node int) (*session, error) {
 	return c.dialVHost(ctx, node, "")
 }
 
-// dialVHost is like dial, but connects to the given virtual host as the user of the same name. An empty
-// name means virtual host "/" and user guest.
+// dialVHost is like dial, but uses vhost as both the virtual host and the user name. An empty vhost selects virtual host "/" and user
+// guest.
 func (c *Clients) dialVHost(ctx context.Context, node int, vhost string) (*session, error) {
 	socket, err := c.dialSocket(ctx, node, amqpPort)
 	if err != nil {
@@ -87,16 +87,16 @@ func (c *Clients) dialVHost(ctx context.Context, node int, vhost string) (*sessi
 	return s, nil
 }
 
-// drop closes the socket without the AMQP handshake, which a faulty node would not answer.
+// drop closes the socket. It skips the AMQP close handshake, because a faulty node would not respond.
 func (s *session) drop() { s.socket.Close() }
 
-// do runs synchronous methods, and drops the session if they take longer than requestLimit.
+// do calls synchronous AMQP methods. It drops the session if the calls take longer than requestLimit.
 func (s *session) do(methods func(*amqp.Channel) error) error {
 	defer time.AfterFunc(requestLimit, s.drop).Stop()
 	return methods(s.Channel)
 }
 
-// close ends the session with the AMQP handshake if the node answers in time.
+// close attempts the AMQP close handshake with a timeout, and then drops the socket.
 func (s *session) close() {
 	defer s.drop()
 	s.conn.CloseDeadline(time.Now().Add(time.Second)) // the socket is dropped either way

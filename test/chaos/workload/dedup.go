@@ -13,17 +13,17 @@ import (
 
 const (
 	dedupExchange = "dedup"
-	// resendAfter is how long a publisher waits for a confirm before it tries another node.
+	// resendAfter is the confirm timeout. When it expires, the publisher tries another node.
 	resendAfter = time.Second
-	// resendHistory is how many of its newest messages a publisher may send again.
+	// resendHistory is the number of recent messages that a publisher may resend.
 	resendHistory = 30
 	// The deduplication window is longer than any fault, but short enough that IDs expire in a long campaign.
 	dedupTTL  = 10 * time.Minute
 	dedupSize = 10_000
 )
 
-// deduplication resends messages to a deduplicating queue, and to a deduplicating exchange that
-// routes to two plain queues.
+// deduplication returns a workload that resends messages to a deduplicating queue and a deduplicating exchange. The exchange routes to two
+// plain queues.
 func (c *Clients) deduplication() feature {
 	window := func() amqp.Table {
 		return amqp.Table{"x-cache-ttl": dedupTTL.Milliseconds(), "x-cache-size": dedupSize}
@@ -66,8 +66,8 @@ func (c *Clients) declareExchange(ctx context.Context, name, kind string, args a
 	})
 }
 
-// resender sends each message through one node after another until it is confirmed. It keeps its
-// connections open, so an attempt that it gave up on can still arrive.
+// resender retries each message on successive nodes until it gets a confirm. All connections stay open, so an abandoned attempt can still
+// reach the broker.
 type resender struct {
 	*Clients
 	name, exchange, key string

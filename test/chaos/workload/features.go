@@ -7,7 +7,7 @@ type feature struct {
 	queues []queue
 	// setUp, if set, runs after the queues have been declared.
 	setUp func(context.Context) error
-	// clients run beside the publishers and consumers of the queues.
+	// clients are extra clients that run concurrently with the queues' publishers and consumers.
 	clients []func(context.Context)
 }
 

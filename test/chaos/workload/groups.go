@@ -16,8 +16,7 @@ const (
 	groupedQueue = "grouped"
 	groupKeys    = 3
 	groupPeriod  = 150 * time.Millisecond
-	// A consumer works on a message for up to groupWork. That is long enough for the next message
-	// of the key to arrive in the meantime.
+	// groupWork is a consumer's maximum processing time per message. The next message with the same key can arrive within this time.
 	groupWork     = 400 * time.Millisecond
 	groupLifetime = 6 * time.Second // maximum lifetime of a subscription
 )
@@ -50,8 +49,8 @@ func (c *Clients) groups() feature {
 	return f
 }
 
-// consumeGroups runs one subscription. At the end, it either cancels the subscription and finishes its
-// unacknowledged messages, or abandons them so that they are requeued.
+// consumeGroups runs one subscription, which ends in one of two ways. Either the consumer cancels and then finishes its unacknowledged
+// messages, or it abandons the messages and the broker requeues them.
 func (c *Clients) consumeGroups(ctx context.Context, s *session, node int, rng *rand.Rand) {
 	sub, err := c.subscribe(s, node, groupedQueue, groupedQueue, 1+3*rng.IntN(2), nil)
 	if err != nil {

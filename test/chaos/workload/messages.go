@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/test/chaos/history"
 )
 
-// Prefetch counts. A small one makes the consumers of a shared queue take turns.
+// Prefetch counts. With a small count, the consumers of a shared queue take turns.
 const (
 	prefetch      = 20
 	drainPrefetch = 500
@@ -30,7 +30,7 @@ const (
 	workPeriod = 4 * time.Second
 )
 
-// body returns a message body that holds the client name, the sequence number and their checksum.
+// body builds a message body from the client name, the sequence number and a checksum of both.
 func body(client string, seq int) []byte {
 	name := fmt.Appendf(nil, "%s %d ", client, seq)
 	return fmt.Appendf(name, "%x", sha256.Sum256(name))
@@ -45,7 +45,7 @@ type publisher struct {
 	// customize, if set, changes each message before it is sent.
 	customize func(seq int, m *message)
 
-	mu      sync.Mutex // keeps sequence numbers in the order of sending
+	mu      sync.Mutex // ensures that messages are sent in sequence number order
 	session *session
 	seq     int
 	waiters sync.WaitGroup
@@ -54,7 +54,7 @@ type publisher struct {
 // message is a message that is about to be published.
 type message struct {
 	amqp.Publishing
-	destinations []string // the queues that it must arrive in, by their names in the history
+	destinations []string // expected destination queues, as named in the history
 	key          string   // its message group
 	due          time.Duration
 }
@@ -66,15 +66,14 @@ type receipt struct {
 	confirmed atomic.Bool
 }
 
-// wait reports whether the message was confirmed. The answer comes at the latest when the
-// publisher's connection closes.
+// wait blocks until the broker responds or the publisher's connection closes. It reports whether the message was confirmed.
 func (r *receipt) wait() bool {
 	<-r.done
 	return r.confirmed.Load()
 }
 
-// connect opens the publisher's connection unless it is open. Only one goroutine calls it. It
-// dials without the lock, because the simulator's clock stops while a goroutine waits for a mutex.
+// connect opens the publisher's connection if necessary. Only one goroutine calls connect. It does not hold p.mu while dialing, because the
+// simulator's clock stops while any goroutine waits for a mutex.
 func (p *publisher) connect(ctx context.Context) error {
 	if p.isOpen() {
 		return nil
@@ -93,7 +92,7 @@ func (p *publisher) connect(ctx context.Context) error {
 	return nil
 }
 
-// isOpen reports whether the connection is open, and drops it if it has closed.
+// isOpen reports whether the connection is open. It discards a closed connection.
 func (p *publisher) isOpen() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -173,14 +172,14 @@ func (s *subscription) record(d amqp.Delivery) history.Event {
 	return s.recordMessage(e, d.Body)
 }
 
-// recorded is a delivery with its event in the history.
+// recorded pairs a delivery with its history event.
 type recorded struct {
 	amqp.Delivery
 	event history.Event
 }
 
-// recordOnArrival records each delivery on arrival, even while the consumer is busy, so that the history shows arrival
-// times and all unacknowledged messages. The returned drop function closes the session and waits for recording to end.
+// recordOnArrival records each delivery immediately, even while the consumer is busy. The history then shows the true arrival times and all
+// unacknowledged messages. The returned drop function closes the session and waits for the recording to finish.
 func (s *subscription) recordOnArrival(on *session) (inbox <-chan recorded, drop func()) {
 	arrived := make(chan recorded, prefetch)
 	go func() {
@@ -196,7 +195,7 @@ func (s *subscription) recordOnArrival(on *session) (inbox <-chan recorded, drop
 	}
 }
 
-// recordMessage records and returns an event about the message with this body.
+// recordMessage identifies a message by its payload, records e for that message, and returns the event.
 func (c *Clients) recordMessage(e history.Event, payload []byte) history.Event {
 	if _, err := fmt.Sscan(string(payload), &e.Client, &e.Seq); err != nil || !bytes.Equal(payload, body(e.Client, e.Seq)) {
 		e.Type, e.Detail = history.Corrupt, fmt.Sprintf("%.200q", payload)

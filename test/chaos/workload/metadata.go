@@ -15,12 +15,12 @@ import (
 
 const (
 	metadataPeriod = 400 * time.Millisecond
-	// objectLifetime is how long all clients use the same queue and exchange. Switching to new names limits
-	// the number of unknown outcomes per object, which keeps the linearizability check fast.
+	// objectLifetime is the interval at which all clients switch to a new queue and exchange. Switching limits the number of unknown
+	// outcomes per object and keeps the linearizability check fast.
 	objectLifetime = 30 * time.Second
 )
 
-// changeMetadata declares, inspects and deletes the same objects as the clients on the other nodes.
+// changeMetadata declares, inspects and deletes objects through one node. Clients on the other nodes use the same objects.
 func (c *Clients) changeMetadata(ctx context.Context, node int) {
 	rng := rand.New(rand.NewPCG(c.seed, uint64(node)))
 	verbs := []history.Verb{history.Create, history.Create, history.Inspect, history.Inspect, history.Delete}
@@ -51,7 +51,7 @@ func (c *Clients) changeMetadata(ctx context.Context, node int) {
 	})
 }
 
-// InspectEverywhere records a passive declare of an object through each node, and fails unless the nodes agree.
+// InspectEverywhere passively declares an object through each node and records the results. It fails if the nodes disagree.
 func (c *Clients) InspectEverywhere(ctx context.Context, object string) error {
 	send := queueOperation
 	if strings.HasPrefix(object, "exchange") {

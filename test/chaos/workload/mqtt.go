@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	// sharedQueue is the name of the shared subscription, also in the history.
+	// sharedQueue is the name of the shared subscription. The history uses the same name.
 	sharedQueue = "mqtt-shared"
 	qos2Filter  = "data/2/#"
 )
 
-// mqttRole describes an MQTT client with a persistent session. It has either a topic or a filter.
+// mqttRole describes an MQTT client with a persistent session. A publisher has a topic, and a subscriber has a filter.
 type mqttRole struct {
 	name    string
 	version packet.Version
 	qos     uint8
-	home    int // the node that creates the session, and so the preferred leader of the session's queue
+	home    int // node that creates the session; it becomes the preferred leader of the session's queue
 	// steady means that the client never reconnects voluntarily. This exposes stalls that a reconnect would hide.
 	steady bool
 
@@ -94,7 +94,7 @@ func (c *Clients) random(client string) *rand.Rand {
 // declareMQTT creates the sessions and their subscriptions.
 func (c *Clients) declareMQTT(ctx context.Context) error {
 	for _, r := range mqttRoles {
-		// A new cluster refuses MQTT clients until it has raised its level.
+		// A new cluster refuses MQTT clients until the cluster level has been raised.
 		err := c.createSession(ctx, r)
 		for deadline := time.Now().Add(time.Minute); err != nil && time.Now().Before(deadline) && sleep(ctx, retryDelay); {
 			err = c.createSession(ctx, r)
@@ -135,7 +135,7 @@ func (c *Clients) createSession(ctx context.Context, r mqttRole) error {
 	return err
 }
 
-// dialMQTT connects, and reports Session Present. The connection has a deadline of requestLimit.
+// dialMQTT connects and returns the CONNACK's Session Present flag. The connection's deadline is requestLimit from now.
 func (c *Clients) dialMQTT(ctx context.Context, node int, v packet.Version, connect packet.Connect) (conn *mqttclient.Client, present bool, err error) {
 	socket, err := c.dialSocket(ctx, node, MQTTPort)
 	if err != nil {

@@ -19,13 +19,13 @@ const (
 	// A publisher sends up to maxBurst messages at once, after a pause of up to maxBurstPause.
 	maxBurst      = 6
 	maxBurstPause = 1400 * time.Millisecond
-	// A non-steady client keeps a connection for up to maxLifetime, and then drops it within maxLastSteps sent or
-	// received packets. Counting packets makes the client disconnect in the middle of QoS handshakes.
+	// Unless mqttRole.steady is set, a client drops its connection after up to maxLifetime plus up to maxLastSteps packets, sent or
+	// received. The packet count makes the client disconnect in the middle of QoS handshakes.
 	maxLifetime  = 6 * time.Second
 	maxLastSteps = 12
 	pingPeriod   = time.Second
-	// silenceLimit is how long a client waits for a silent node before it reconnects. Some node pauses last longer, so a resumed node reads
-	// stale packets from a replaced connection.
+	// silenceLimit is the time after which a client gives up on an unresponsive node and reconnects. Some faults pause a node for longer.
+	// When that node resumes, it reads stale packets from the old connection.
 	silenceLimit = 4 * time.Second
 )
 
@@ -64,7 +64,7 @@ func (c *Clients) runMQTT(ctx context.Context, r mqttRole) {
 	}
 }
 
-// serve uses a connection until it fails or the client drops it. It never sends DISCONNECT.
+// serve runs the client on conn until the connection fails or is dropped. It never sends DISCONNECT.
 func (m *mqttClient) serve(ctx context.Context, conn *mqttclient.Client) error {
 	m.conn, m.dropAfter, m.lastSteps = conn, time.Now().Add(m.upTo(maxLifetime)), m.rng.IntN(maxLastSteps)
 	reading, stop := context.WithCancel(ctx)

@@ -10,15 +10,14 @@ import (
 )
 
 const (
-	// measuredPeriod is the publish interval on queues whose gaps are measured, and so the resolution of those gaps.
+	// measuredPeriod is the publish interval for measured queues. It determines the resolution of history.Gaps.
 	measuredPeriod = 100 * time.Millisecond
 	slowPeriod     = 300 * time.Millisecond
 	messageTTL     = 300 * time.Millisecond
 
 	queueType     = "x-queue-type"
 	topicExchange = "amq.topic"
-	// olderQueue is bound for the whole campaign, with a pattern that also matches messages
-	// for newer bindings.
+	// olderQueue stays bound for the whole campaign. Its binding pattern also matches the messages meant for newer bindings.
 	olderQueue = "older-binding"
 )
 
@@ -27,33 +26,33 @@ type queue struct {
 	name  string
 	vhost string // empty for "/"
 	args  amqp.Table
-	home  int // node that the queue is declared through; Warren prefers it as the leader
+	home  int // declaring node, which becomes the queue's preferred leader
 
 	publisher int           // the publisher's node
 	period    time.Duration // time between publishes; 0 means no publisher
 	backlog   int           // messages that Declare publishes
-	alsoIn    string        // another queue that its messages must reach
+	alsoIn    string        // another queue that must receive this queue's messages
 	readers   []reader
 	customize func(seq int, m *message) // if set, changes each message before it is sent
-	// oneAtATime makes the publisher wait for each message to reach alsoIn. A publish makes the broker check for expired
-	// messages, so only an otherwise idle queue can reveal that the expiry timers have stopped.
+	// oneAtATime makes the publisher wait for each message to reach alsoIn, so the queue stays idle in between. Only an idle queue reveals
+	// stuck expiry timers, because every publish also triggers an expiry check.
 	oneAtATime bool
 }
 
-// reader is a set of consumers that must together receive every message of a queue.
+// reader is a set of consumers on one queue. Every message must reach at least one of the consumers.
 type reader struct {
 	name   string // name in the history; defaults to the queue name
 	nodes  []int  // the reader has one consumer on each of these nodes
 	rules  history.Rules
 	reject bool
 	args   amqp.Table // basic.consume arguments
-	// breaks is the length of the consumers' periodic pauses, which let the queue fill up.
+	// breaks is the length of the consumers' periodic pauses. The queue fills up during a pause.
 	breaks time.Duration
 	// If early is set, the consumers subscribe immediately, even if the queue's rules defer consumption until the final drain.
 	early bool
 }
 
-// on returns a list with a single reader, which has one consumer on each of the given nodes.
+// on returns a list containing one reader. The reader has a consumer on each of the given nodes.
 func on(rules history.Rules, nodes ...int) []reader { return []reader{{nodes: nodes, rules: rules}} }
 
 func (c *Clients) permanentQueues() (all []queue) {
@@ -67,7 +66,8 @@ func (c *Clients) permanentQueues() (all []queue) {
 	everywhere := []int{1, 2, 3}
 
 	for _, home := range everywhere {
-		// Place the clients so that any node failure costs some surviving clients their queue's leader, and others a follower.
+		// Spread the clients over the nodes. Whichever node fails, some surviving clients lose a queue leader and other clients lose a
+		// follower.
 		for i, kind := range []string{"quorum", "classic"} {
 			publisher, consumer := c.after(home, 1+i), c.after(home, 2)
 			rules := history.Rules{Ordered: true, Measured: true, PublisherNode: publisher, ConsumerNode: consumer}
@@ -91,7 +91,7 @@ func (c *Clients) permanentQueues() (all []queue) {
 	add(queue{name: "expired", home: 3, readers: on(history.Rules{DeadLetters: true, Delay: messageTTL}, 2)}, nil)
 	expiring := amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "expired", "x-message-ttl": messageTTL.Milliseconds()}
 	add(queue{name: "to-expire", home: 2, publisher: 3, period: slowPeriod, alsoIn: "expired"}, expiring)
-	// This publisher waits for the reader of "expired", so both must be on one node and go down together.
+	// This publisher waits for the reader of "expired". Put both on the same node, so that a fault stops them together.
 	add(queue{name: "to-expire-idle", home: 1, publisher: 2, period: retryDelay, alsoIn: "expired", oneAtATime: true}, expiring)
 
 	stream := queue{name: "stream", home: 3, publisher: 2, period: slowPeriod}
@@ -103,7 +103,7 @@ func (c *Clients) permanentQueues() (all []queue) {
 	return all
 }
 
-// destinations lists where a message that is published to q must arrive.
+// destinations lists the expected destinations of a message published to q.
 func (q queue) destinations() (names []string) {
 	for _, r := range q.readers {
 		names = append(names, r.name)

@@ -13,12 +13,12 @@ const (
 	quotaMessages = 15 // number of messages that fit in a storage quota
 )
 
-// quotas returns a workload in which three tenants try to exceed a quota. One publishes too fast through two nodes. The
-// others fill the storage quotas of a virtual host and of a user, and stay blocked until the final drain.
+// quotas returns a workload in which three tenants try to exceed their quotas. The first publishes too fast through two nodes. The second
+// fills a virtual host's storage quota, and the third fills a user's. These two stay blocked until the final drain.
 func (c *Clients) quotas() feature {
 	rateNodes := []int{1, 2}
-	// Each node may exceed the rate by its documented burst, which is 0.5 s worth of messages, plus 2 messages: one that is admitted before
-	// the quota covers it, and one that is waiting for its confirm.
+	// Each node may exceed the rate by the documented burst (0.5 s worth of messages) plus 2 messages. One extra message is admitted ahead
+	// of the quota, and the other is waiting for its confirm.
 	throttled := history.Rules{Rate: quotaRate, RateNodes: len(rateNodes), Burst: len(rateNodes) * (quotaRate/2 + 2)}
 	capped := history.Rules{Ordered: true, Deferred: true, Capacity: quotaMessages + len(c.hosts)}
 	tenant := func(name string, home int, rules history.Rules) queue {

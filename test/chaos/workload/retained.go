@@ -12,7 +12,7 @@ import (
 
 const retainedPeriod = 700 * time.Millisecond
 
-// readRetained subscribes to a publisher's topic through one node again and again, each time as a new client.
+// readRetained repeatedly subscribes to a publisher's topic through one node. Each subscription uses a new client.
 func (c *Clients) readRetained(ctx context.Context, r mqttRole, node int) {
 	c.rec.Record(history.Event{Type: history.RetainedReader, Client: r.name, Node: node})
 	for round := 0; c.pace(ctx, retainedPeriod); round++ {

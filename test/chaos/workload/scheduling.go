@@ -13,21 +13,21 @@ import (
 )
 
 const (
-	// defaultLateness is how late a scheduled message may arrive: the 1 s that Warren promises, plus a margin for a busy machine.
+	// defaultLateness is the maximum lateness of a scheduled message: Warren's guarantee of 1 s, plus a margin for a busy machine.
 	defaultLateness = 5 * time.Second
-	// maxDelay is the longest time between a publish or a reschedule and the message's due time.
+	// maxDelay is the longest delay requested when publishing or rescheduling a message.
 	maxDelay        = 4 * time.Second
 	schedulePeriod  = 400 * time.Millisecond
 	delayedExchange = "delayed"
 )
 
-// scheduling publishes scheduled messages to a queue, a stream and a delayed exchange. It cancels
-// and reschedules some of them.
+// scheduling returns a workload that publishes scheduled messages to a queue, a stream queue and a delayed exchange. It cancels or
+// reschedules some of the messages.
 func (c *Clients) scheduling() feature {
 	f := feature{queues: []queue{
 		{name: "scheduled", home: 3, args: amqp.Table{queueType: "quorum"}, readers: on(history.Rules{Lateness: c.Lateness}, 1)},
 		{name: "scheduled-stream", home: 1, args: amqp.Table{queueType: "stream"}, readers: on(history.Rules{Lateness: c.Lateness, Stream: "scheduled-stream"}, 2)},
-		// A delayed exchange forwards its messages at least once, so the rules for dead letters apply.
+		// Like dead-lettering, forwarding from a delayed exchange is at-least-once, so the same rules apply.
 		{name: "delayed", home: 2, readers: on(history.Rules{Lateness: c.Lateness, DeadLetters: true, RelativeTimes: true}, 3)},
 	}}
 	schedulers := []*scheduler{
@@ -54,12 +54,12 @@ type scheduler struct {
 	queue         string
 	node          int
 	exchange, key string
-	resource      string // the path in the HTTP API of the queue or exchange that holds the messages
+	resource      string // HTTP API path of the queue or exchange that holds the messages
 }
 
 func (s *scheduler) run(ctx context.Context) {
 	rng := rand.New(rand.NewPCG(s.seed, uint64(s.node)))
-	// Delays near zero are the most frequent, so requests often race with the message's due time.
+	// Favor delays near zero, so that requests often arrive just as the message becomes due.
 	delay := func() time.Duration { return time.Duration(rng.Float64() * rng.Float64() * float64(maxDelay)) }
 	p := &publisher{Clients: s.Clients, name: s.queue, node: s.node, customize: func(seq int, m *message) {
 		d := delay()
@@ -93,7 +93,7 @@ func (s *scheduler) run(ctx context.Context) {
 	}
 }
 
-// timeAfter returns the time d from now, both on the history's clock and in milliseconds since the Unix epoch.
+// timeAfter returns now+d in two forms: as a history timestamp and as Unix milliseconds.
 func (c *Clients) timeAfter(d time.Duration) (time.Duration, int64) {
 	return c.rec.Now() + d, time.Now().Add(d).UnixMilli()
 }

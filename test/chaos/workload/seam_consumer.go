@@ -19,7 +19,7 @@ import (
 
 const seamPrefetch = 4
 
-// seamConsumer reads one queue. Each connection has a random protocol and node.
+// seamConsumer consumes from one queue. It picks a random protocol and node for each connection.
 type seamConsumer struct {
 	*SeamRound
 	q        *seamQueue
@@ -29,15 +29,14 @@ type seamConsumer struct {
 	// The current connection.
 	protocol  string
 	node      int
-	forwardTo string // if set, an AMQP 0-9-1 consumer uses transactions and may forward to this queue
+	forwardTo string // if set, an AMQP 0-9-1 consumer uses transactions and may republish to the named queue
 }
 
 func (r *SeamRound) newConsumer(q *seamQueue) *seamConsumer {
 	return &seamConsumer{SeamRound: r, q: q, rng: r.random("consumer " + q.name)}
 }
 
-// run alternates between consuming and being offline. If the queue is not meant to be consumed, it connects only
-// once, at the start.
+// run alternates between consuming and staying offline. If c.q.consumed is false, run returns after the first connection.
 func (c *seamConsumer) run(ctx context.Context) {
 	for online := time.Second / 2; ; online = between(c.rng, time.Second, 8*time.Second) {
 		c.protocol, c.forwardTo = pick(c.rng, AMQP, AMQP, AMQP10, STOMP), ""
@@ -61,8 +60,8 @@ func (c *seamConsumer) drain(ctx context.Context) {
 	}
 }
 
-// recordEnd records the end of a connection. If the broker aborted a transaction, it records only a note, because the requeues that follow
-// are not the application's failure and must not count toward the delivery limit.
+// recordEnd records the end of a connection. If the broker aborted a transaction, recordEnd records only a Note event. The resulting
+// requeues are not the application's fault and must not count toward the delivery limit.
 func (c *seamConsumer) recordEnd(cause error) {
 	e := history.Event{Type: history.SeamDisconnect, Queue: c.q.name, Node: c.node, Name: c.protocol, Detail: cause.Error()}
 	if errors.Is(cause, errNotSent) || CommitOutcome(cause) == history.Refused {
@@ -71,7 +70,7 @@ func (c *seamConsumer) recordEnd(cause error) {
 	c.record(e)
 }
 
-// connect opens a connection, consumes from it, and returns the error that ended it.
+// connect opens a connection and consumes until an error occurs. It returns that error.
 func (c *seamConsumer) connect(ctx context.Context) error {
 	c.node = c.anyNode(c.rng)
 	switch {
@@ -151,7 +150,7 @@ func (c *seamConsumer) settleAMQP(s *session, d amqp.Delivery) (err error) {
 	switch action := c.decide(d.Body); action {
 	case history.Accept:
 		err = d.Ack(false)
-	case history.Forward: // omit the message ID, or the target could drop the message as a duplicate
+	case history.Forward: // omit the message ID, so that the target does not drop the message as a duplicate
 		err = errors.Join(s.Publish("", c.forwardTo, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: d.Body}), d.Ack(false))
 	default:
 		err = d.Reject(action == history.Requeue)

@@ -8,14 +8,14 @@ import (
 	"github.com/warrenmq/warren/test/chaos/history"
 )
 
-// SeamQueue describes a queue of a seam topology to tests that bring their own clients.
+// SeamQueue describes one queue of the seam workload. It is exported for tests that use their own clients.
 type SeamQueue struct {
 	history.Settings
-	Name       string // also its routing key on amq.topic; the client ID and topic of an MQTT session
+	Name       string // also used as the routing key on amq.topic, and as an MQTT session's client ID and topic
 	Kind       string // classic, quorum, stream or MQTT
 	Priorities bool
-	ByPolicy   bool   // its settings come from a policy instead of arguments
-	MirrorOf   string // the stream that a shovel copies into this queue, if any
+	ByPolicy   bool   // the settings come from a policy instead of queue arguments
+	MirrorOf   string // if set, a shovel copies the named stream into this queue
 }
 
 // DrawSeamQueues generates a random seam topology. A queue dead-letters only to a queue earlier in the list.
@@ -31,5 +31,5 @@ func DrawSeamQueues(rng *rand.Rand) (queues []SeamQueue) {
 	return queues
 }
 
-// Definition returns the settings as the keys of a policy, or as arguments if the prefix is "x-".
+// Definition returns the settings as a policy definition. With the prefix "x-", it returns them as queue arguments.
 func (q SeamQueue) Definition(prefix string) amqp.Table { return definition(q.Settings, prefix) }

@@ -21,7 +21,7 @@ const (
 	// The names of a round's shovels. Only one shovel connects the work queues, so shovels cannot form a loop.
 	workShovel   = "shovel"
 	mirrorShovel = "stream-shovel"
-	// shovelRate limits the load when a shovel's target dead-letters back to its source.
+	// shovelRate limits the load from message loops. A loop forms when a shovel's target dead-letters to the shovel's source.
 	shovelRate = 5
 )
 
@@ -124,7 +124,7 @@ func (o *seamOperator) putShovel(ctx context.Context, name, source, target strin
 	})
 }
 
-// startMirror starts the stream's shovel. The shovel begins at the stream's end, so it must start before any publish.
+// startMirror starts the shovel that copies the stream queue. Call it before publishing, because the shovel reads only new messages.
 func (o *seamOperator) startMirror(ctx context.Context) error {
 	if o.mirror == nil {
 		return nil
@@ -177,8 +177,8 @@ func (o *seamOperator) recreate(ctx context.Context, q *seamQueue) {
 	})
 }
 
-// liftLimit removes the length limit of a backlog when its home node stops responding, so that the queue's preferred
-// leader misses the change.
+// liftLimit waits until q's home node stops responding, and then removes q's length limit. The queue's preferred leader therefore misses
+// the change.
 func (o *seamOperator) liftLimit(ctx context.Context, q *seamQueue) {
 	o.awaitFailure(ctx, q)
 	for sleep(ctx, time.Second) {
@@ -190,7 +190,7 @@ func (o *seamOperator) liftLimit(ctx context.Context, q *seamQueue) {
 	}
 }
 
-// awaitFailure returns when a queue's home node takes more than a second to inspect the queue.
+// awaitFailure polls q through its home node until a request takes more than a second.
 func (o *seamOperator) awaitFailure(ctx context.Context, q *seamQueue) {
 	s, err := o.c.dial(ctx, q.home)
 	if err != nil {

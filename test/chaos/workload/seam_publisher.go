@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/test/mqttclient"
 )
 
-// confirmLimit is short, so that publishers leave a failed node and keep publishing during the fault.
+// confirmLimit is the confirm timeout. It is short, so that publishers switch away from a failed node and keep publishing during the fault.
 const confirmLimit = 2 * time.Second
 
 // seamMessage is a message in any protocol. MQTT carries only the body.
@@ -26,7 +26,7 @@ type seamMessage struct {
 	deliverAt int64 // in milliseconds since the Unix epoch, or 0
 }
 
-// seamPublisher publishes to one queue, one message at a time. Each connection has a random protocol and node.
+// seamPublisher publishes to one queue, one message at a time. It picks a random protocol and node for each connection.
 type seamPublisher struct {
 	*SeamRound
 	q   *seamQueue
@@ -56,7 +56,7 @@ func (p *seamPublisher) run(ctx context.Context) {
 	}
 }
 
-// publish sends messages until one is not confirmed. It sends some of them twice, with the same ID.
+// publish sends a series of messages and stops at the first unconfirmed message. It resends some messages with the same ID.
 func (p *seamPublisher) publish(ctx context.Context, send func(seamMessage) error) error {
 	for range 30 {
 		seq := int(p.seq.Add(1))

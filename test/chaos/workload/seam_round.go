@@ -16,31 +16,31 @@ import (
 )
 
 const (
-	// seamLimit is how long a healthy cluster may take for a step of setting up or draining a round.
+	// seamLimit is the timeout for each step of a round's setup or drain on a healthy cluster.
 	seamLimit = 90 * time.Second
 	// auditPeriod is the interval between ledger readings during a drain.
 	auditPeriod = time.Second
 )
 
-// SeamRound is one random topology of the seam workload with its clients. A campaign starts a round on a healthy
-// cluster, injects faults, and audits the round when the cluster is healthy again. A long campaign has many rounds,
-// so that a setting or a request with an unknown outcome cannot excuse later losses.
+// SeamRound is one round of the seam workload: a random topology and its clients. A campaign starts the round on a healthy cluster, injects
+// faults, and audits the round after recovery. A setting or a request with an unknown outcome can mask message loss for the rest of its
+// round, so a long campaign uses many rounds.
 type SeamRound struct {
 	seamTopology
 	c      *Clients
 	number int
 	prefix string       // prefix of all object names in the round
-	seq    atomic.Int64 // the number of the last message
+	seq    atomic.Int64 // sequence number of the last message
 
-	// These sets hold the sequence numbers of the stream's confirmed messages (streamed) and of all deliveries (delivered). They show
-	// whether the stream has been read to the end. Its ledger cannot show that, because a stream keeps consumed messages.
+	// Sets of sequence numbers: streamed holds the stream queue's confirmed messages, and delivered holds all delivered messages. Comparing
+	// the sets shows whether the stream has been read to the end. The ledger cannot show this, because a stream keeps consumed messages.
 	streamed, delivered sync.Map
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
 }
 
-// StartSeamRound creates the topology of a round, numbered from 1, and starts its clients. The caller must call Audit.
+// StartSeamRound creates a round's topology and starts its clients. Round numbers start at 1. The caller must call Audit.
 func (c *Clients) StartSeamRound(ctx context.Context, number int) (*SeamRound, error) {
 	r := &SeamRound{c: c, number: number, prefix: fmt.Sprintf("seam%d-", number)}
 	r.seamTopology = drawTopology(r.random("topology"), r.prefix, len(c.hosts))
@@ -57,7 +57,7 @@ func (c *Clients) StartSeamRound(ctx context.Context, number int) (*SeamRound, e
 	r.stop = stop
 	r.running.Go(func() {
 		for sleep(active, between(operator.rng, retryDelay, 1200*time.Millisecond)) {
-			operator.change(ctx) // uses ctx, so that Audit does not cancel a request and leave its outcome unknown
+			operator.change(ctx) // not `active`: Audit would cancel the request and leave its outcome unknown
 		}
 	})
 	for _, q := range r.backlogs {
@@ -83,7 +83,7 @@ func (r *SeamRound) record(e history.Event) {
 	r.c.rec.Record(e)
 }
 
-// request runs a request and records its event with the outcome.
+// request calls send(), stores the outcome in e, and records e.
 func (r *SeamRound) request(e *history.Event, send func() error) error {
 	e.Since, e.Outcome = r.c.rec.Now(), history.OK
 	err := send()
@@ -97,7 +97,7 @@ func (r *SeamRound) request(e *history.Event, send func() error) error {
 	return err
 }
 
-// retry calls try until it succeeds, for up to seamLimit.
+// retry calls try() until it succeeds or seamLimit expires.
 func retry(ctx context.Context, try func() error) error {
 	err := try()
 	for deadline := time.Now().Add(seamLimit); err != nil && time.Now().Before(deadline) && sleep(ctx, 2*retryDelay); {
@@ -136,8 +136,8 @@ func (r *SeamRound) Audit(ctx context.Context) error {
 	return nil
 }
 
-// drain consumes until two readings of the ledgers are equal and show no messages. A single reading could miss a
-// message that moves between queues. After seamLimit it returns the last reading, which then shows the violation.
+// drain consumes until two consecutive readings of the ledgers are equal and show no messages. A single reading could miss a message in
+// transit between queues. If seamLimit expires, drain returns the last reading, and the checks report the violation.
 func (r *SeamRound) drain(ctx context.Context) (audits []history.Event) {
 	defer r.running.Wait()
 	ctx, stop := context.WithCancel(ctx)

@@ -15,21 +15,21 @@ const (
 	// quorumDeliveryLimit is the default delivery limit of a quorum queue.
 	quorumDeliveryLimit = 20
 	groupHeader         = "group"
-	// longTTL outlasts every round, so only a wrong clock can make it expire.
+	// longTTL is longer than any round. A message with this TTL expires only if a clock is wrong.
 	longTTL = time.Hour
 )
 
 // seamQueue is a randomly generated queue of one round. It is immutable once generated.
 type seamQueue struct {
 	name       string
-	key        string // its routing key on the topic exchange; also the topic and client ID of an MQTT session
+	key        string // routing key on the topic exchange; for an MQTT session, also the topic and client ID
 	kind       string // classic, quorum, stream or MQTT
 	home       int
 	priorities bool
-	byPolicy   bool // its settings come from a policy, so they can change
-	consumed   bool // it has a consumer before the drain
+	byPolicy   bool // the settings come from a policy, so they can change
+	consumed   bool // the queue has a consumer even before the final drain
 	initial    history.Settings
-	// downstream lists the queues that this queue may dead-letter or forward to. There are no cycles.
+	// downstream lists the allowed targets for dead-lettering and forwarding. The resulting graph has no cycles.
 	downstream []*seamQueue
 }
 
@@ -39,10 +39,10 @@ type seamTopology struct {
 	// work lists the queues with random features. The operator reconfigures them and moves messages between them.
 	work      []*seamQueue
 	deletable *seamQueue // the one work queue that the operator may delete, if any
-	// backlogs lists the queues that have a length limit until their home node fails.
+	// backlogs lists queues with a temporary length limit. A queue's limit is removed when its home node fails.
 	backlogs []*seamQueue
 	stream   *seamQueue
-	mirror   *seamQueue // if set, the stream is read only by a shovel to this queue
+	mirror   *seamQueue // if set, the stream's only reader is a shovel that copies it into this queue
 }
 
 func pick[T any](rng *rand.Rand, from ...T) T { return from[rng.IntN(len(from))] }
@@ -113,7 +113,7 @@ func (q *seamQueue) drawSettings(rng *rand.Rand) history.Settings {
 	return s
 }
 
-// definition returns settings as the keys of a policy, or as arguments if the prefix is "x-".
+// definition returns s as a policy definition. With the prefix "x-", it returns s as queue arguments.
 func definition(s history.Settings, prefix string) amqp.Table {
 	keys := amqp.Table{}
 	set := func(wanted bool, key string, value any) {

@@ -16,8 +16,8 @@ const (
 	browseTime   = 3 * time.Second
 )
 
-// selectors divides a queue and a stream among consumers with filters, and browses a backlog. The history models each filter
-// as a separate queue, so a delivery that does not match the filter is reported as unexpected.
+// selectors returns a workload in which filtered consumers share a queue and a stream. Another client browses a backlog. The history models
+// each filter as a separate queue, so a non-matching delivery is reported as unexpected.
 func (c *Clients) selectors() feature {
 	colors := []string{"red", "green", "blue"}
 	paint := func(name string) func(int, *message) {
@@ -32,7 +32,7 @@ func (c *Clients) selectors() feature {
 		{name: "selected", home: 1, publisher: 3, period: slowPeriod, customize: paint("selected"), readers: []reader{
 			{name: "selected/red", nodes: []int{2}, args: filter("red"), rules: history.Rules{Ordered: true}},
 			{name: "selected/green", nodes: []int{1, 3}, args: filter("green")},
-			// These messages stay at the head of the queue, and must not block the others.
+			// The blue messages stay at the head of the queue. They must not block other messages.
 			{name: "selected/blue", nodes: []int{2}, args: filter("blue"), rules: history.Rules{Ordered: true, Deferred: true}},
 		}},
 		{name: "selected-stream", home: 2, args: amqp.Table{queueType: "stream"}, publisher: 1, period: slowPeriod, customize: paint("selected-stream"), readers: []reader{
@@ -52,7 +52,7 @@ func (c *Clients) selectors() feature {
 	return f
 }
 
-// browse reads the first messages of the queue. It acknowledges, rejects and requeues them in turn.
+// browse reads the first messages of the queue. Its responses alternate among acknowledge, reject and requeue.
 func (c *Clients) browse(ctx context.Context, node int) {
 	ctx, cancel := context.WithTimeout(ctx, browseTime)
 	defer cancel()

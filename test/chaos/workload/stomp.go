@@ -15,13 +15,13 @@ import (
 const (
 	// stompWindow limits the messages that wait for a receipt.
 	stompWindow = 64
-	// stompMaxMessages limits the messages that a consumer reads before it drops its connection.
+	// stompMaxMessages is the maximum number of messages that a consumer reads per connection.
 	stompMaxMessages = 100
 )
 
 // stompFlow is a durable queue with one STOMP publisher and one STOMP consumer.
 type stompFlow struct {
-	name                string // names both the queue and the publisher
+	name                string // name of both the queue and the publisher
 	topic               bool   // the queue is a durable topic subscription
 	ack                 string
 	publisher, consumer int // node numbers; the queue is declared through the consumer's node
@@ -100,7 +100,7 @@ func (c *Clients) publishSTOMP(ctx context.Context, f stompFlow) {
 		err = conn.Conn.SetDeadline(time.Time{})
 		for err == nil && c.pace(ctx, measuredPeriod) && !isClosed(ended) {
 			if len(waiting) == cap(waiting) {
-				_, err = conn.Conn.Write([]byte("\n")) // a heartbeat makes a node that restarted after a power loss reset the connection
+				_, err = conn.Conn.Write([]byte("\n")) // heartbeat; a node restarted after a power loss responds with a TCP reset
 				continue
 			}
 			seq++
@@ -114,7 +114,7 @@ func (c *Clients) publishSTOMP(ctx context.Context, f stompFlow) {
 	}
 }
 
-// awaitReceipts records the outcome of each waiting message. It closes ended when the connection fails.
+// awaitReceipts records the outcome of each waiting message. If the connection fails, it closes the `ended` channel.
 func (c *Clients) awaitReceipts(conn *stompclient.Client, f stompFlow, waiting <-chan int, ended chan<- struct{}) {
 	var err error
 	for seq := range waiting {

@@ -11,17 +11,17 @@ import (
 
 const (
 	topologyPeriod = 2 * time.Second
-	// topologySlots bounds the short-lived queues per node. More than one is needed so that
-	// new queues are still created while earlier publishes wait for a faulty node.
+	// topologySlots limits the number of short-lived queues per node. With several slots, the workload keeps creating queues while earlier
+	// publishes wait for a faulty node.
 	topologySlots = 8
 )
 
-// slot identifies a queue name that is reused after a clean deletion. After a request with an unknown outcome, the slot gets
-// a new name, because the request may still take effect later.
+// slot identifies a queue name. The name is reused after a successful deletion. If a request has an unknown outcome, the slot gets a new
+// name, because the request may still take effect later.
 type slot struct{ number, generation int }
 
-// changeTopology creates queues and bindings through the other nodes, and then publishes to them through this node, on a
-// connection that predates them.
+// changeTopology creates queues and bindings through the other nodes. It then publishes to the new queues on an existing connection to the
+// given node.
 func (c *Clients) changeTopology(ctx context.Context, node int) {
 	p := &publisher{Clients: c, name: fmt.Sprintf("topology-%d", node), node: node}
 	defer p.waiters.Wait()
@@ -45,7 +45,7 @@ func (c *Clients) changeTopology(ctx context.Context, node int) {
 	}
 }
 
-// topologyRound uses one queue and deletes it. It reports whether every request was answered.
+// topologyRound creates, uses and deletes one queue. It reports whether every request got a response.
 func (c *Clients) topologyRound(ctx context.Context, p *publisher, name string, round int) bool {
 	admin := c.after(p.node, 1+round%2)
 	exchange, key, destinations := topicExchange, "newer."+name, []string{name}
@@ -53,7 +53,7 @@ func (c *Clients) topologyRound(ctx context.Context, p *publisher, name string, 
 	case 0:
 		exchange, key = "", name
 	case 1:
-		// This key also matches an older binding, so the message is routable even on a node that has not seen the new one.
+		// This key also matches an older binding. The message is therefore routable even if the node has not seen the new binding.
 		key, destinations = "older."+name, []string{name, olderQueue}
 	}
 	err := c.request(ctx, admin, func(ch *amqp.Channel) error {
@@ -77,7 +77,7 @@ func (c *Clients) topologyRound(ctx context.Context, p *publisher, name string, 
 	}) && clean
 }
 
-// receive consumes from a queue until a message arrives, trying all nodes in turn.
+// receive consumes from a queue until message seq arrives. After each failure, it tries the next node.
 func (c *Clients) receive(ctx context.Context, node int, queue string, seq int) {
 	for ok := true; ok; ok, node = sleep(ctx, retryDelay), c.after(node, 1) {
 		if c.receiveThrough(ctx, node, queue, seq) {
@@ -96,7 +96,7 @@ func (c *Clients) receiveThrough(ctx context.Context, node int, queue string, se
 	if err != nil {
 		return false
 	}
-	// Waiting on one subscription avoids requeues, which count toward the delivery limit.
+	// Stay on one subscription. Resubscribing would cause requeues, and requeues count toward the delivery limit.
 	for d := range sub.deliveries {
 		found := sub.record(d).Seq == seq
 		if err := d.Ack(false); err != nil || found {
@@ -106,8 +106,8 @@ func (c *Clients) receiveThrough(ctx context.Context, node int, queue string, se
 	return false
 }
 
-// deleteQueue tries all nodes in turn until the queue is deleted, and reports whether the initial attempt succeeded. The optional callback
-// runs at the start of that attempt.
+// deleteQueue tries each node in turn until the queue is deleted. It reports whether the first attempt succeeded. The optional callback
+// runs at the start of the first attempt.
 func (c *Clients) deleteQueue(ctx context.Context, node int, name string, first func(*amqp.Channel) error) bool {
 	for attempt := 0; ; attempt++ {
 		err := c.request(ctx, c.after(node, attempt), func(ch *amqp.Channel) error {

@@ -21,8 +21,8 @@ const (
 	txPrefetch = 3
 )
 
-// transactions moves each message from an input queue to two output queues. The three queues have different leaders. One
-// output queue has a low length limit, and rejects messages while its consumer is paused.
+// transactions returns a workload that moves each message from an input queue to two output queues. The three queues have different
+// leaders. One output queue has a low length limit, so it rejects messages while its consumer pauses.
 func (c *Clients) transactions() feature {
 	outputs := []string{txOutput, txLimited}
 	f := feature{queues: []queue{
@@ -34,7 +34,7 @@ func (c *Clients) transactions() feature {
 	}}
 	if c.Volume.Messages > 0 {
 		f.queues[0].period, f.queues[0].backlog = 0, c.Volume.Messages
-		for i, name := range outputs { // the outputs are read only after the last fault, so any second delivery is an error
+		for i, name := range outputs { // the outputs are consumed after the last fault, so nothing may be redelivered
 			f.queues[1+i] = queue{name: name, home: 2 + i, readers: on(history.Rules{Deferred: true, ExactlyOnce: true}, 1)}
 		}
 	}
@@ -82,7 +82,7 @@ func (w *txWorker) run(ctx context.Context) {
 	})
 }
 
-// transact acknowledges a delivery and publishes it to the output queues in one transaction.
+// transact runs one transaction. It acknowledges a delivery and republishes the message to the output queues.
 func (w *txWorker) transact(s *session, d amqp.Delivery, input history.Event, rollBack bool) error {
 	e := history.Event{Type: history.Commit, Client: input.Client, Seq: input.Seq, Node: w.node, Queues: w.outputs, Attempt: w.attempts.Add(1),
 		Outcome: history.Refused, Detail: "rolled back"}
@@ -110,7 +110,7 @@ func (w *txWorker) transact(s *session, d amqp.Delivery, input history.Event, ro
 	return err
 }
 
-// CommitOutcome interprets the result of tx.commit. All failures have the code 406, so only their texts differ.
+// CommitOutcome classifies the result of tx.commit. It checks the reply text, because all failures have reply code 406.
 func CommitOutcome(err error) history.Outcome {
 	switch reason := brokerError(err).Reason; {
 	case err == nil, strings.Contains(reason, "transaction committed"):

@@ -15,8 +15,8 @@ const (
 	transientPeriod   = 300 * time.Millisecond
 )
 
-// useTransientQueues alternates between exclusive and non-durable queues on one node, and publishes to them through the other
-// nodes. Such a queue may be lost when its node fails, but the queue's consumer must then be notified.
+// useTransientQueues creates exclusive and non-durable queues alternately on one node. It publishes to them through the other nodes. A
+// queue may be lost when its node fails, but the broker must then notify the consumer.
 func (c *Clients) useTransientQueues(ctx context.Context, node int) {
 	var publishers [2]*publisher
 	for i := range publishers {
@@ -62,7 +62,7 @@ func (c *Clients) transientRound(ctx context.Context, s *session, node int, p *p
 			case received <- sub.record(d).Seq:
 			case <-using.Done():
 			}
-			d.Ack(false) // fails only on a closed channel, which also ends the deliveries
+			d.Ack(false) // fails only if the channel is closed, and then the deliveries stop too
 		}
 		if using.Err() == nil {
 			reason := "the consumer was canceled"

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Volume makes the groups and transactions workloads process a large backlog with many clients.
-// With the zero value, a few clients process a steady trickle of messages.
+// Volume gives the "groups" and "transactions" workloads a large backlog and many clients. With the zero value, a few clients process
+// messages at a low, steady rate.
 type Volume struct {
 	Messages, Clients int
 	Duration          time.Duration // period over which the clients spread their work

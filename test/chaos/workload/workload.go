@@ -1,6 +1,6 @@
-// Package workload runs the AMQP 0-9-1, AMQP 1.0, STOMP and MQTT clients of a chaos campaign and records what they observe.
-// It does not check the results. Each long-lived AMQP client stays with one node even during faults, so that connections
-// opened before a fault are still in use after it. MQTT clients, and STOMP and AMQP 1.0 consumers, move between the nodes.
+// Package workload runs the AMQP 0-9-1, AMQP 1.0, STOMP and MQTT clients of a chaos campaign. It records their observations but does not
+// check them. Each long-lived AMQP client stays on one node, so that its connection is used before, during and after a fault. MQTT clients,
+// STOMP consumers and AMQP 1.0 consumers move between nodes.
 package workload
 
 import (
@@ -29,7 +29,7 @@ const (
 // Seams is the workload that combines features and protocols. See SeamRound.
 const Seams = "seams"
 
-// Metadata selects only the part of the AMQP workload that declares and deletes queues and exchanges.
+// Metadata is a subset of the AMQP workload. It only declares and deletes queues and exchanges.
 const Metadata = "metadata"
 
 // Names lists all workloads.
@@ -45,10 +45,10 @@ const (
 
 // Clients is the set of all workloads.
 type Clients struct {
-	// Dial opens a socket to a node. The simulator replaces it before it calls Declare.
+	// Dial opens a socket to a node. The simulator overrides this field before calling Declare.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Lateness is how long after its due time a healthy cluster may deliver a scheduled message. The simulator lowers
-	// it before it calls Declare.
+	// Lateness is the maximum delay from a scheduled message's due time to its delivery in a healthy cluster. The simulator lowers the
+	// value before calling Declare.
 	Lateness time.Duration
 	// Volume is set by test/proof before it calls Declare.
 	Volume Volume
@@ -61,10 +61,10 @@ type Clients struct {
 	queues        []queue
 	features      []feature
 	subscriptions atomic.Int64
-	stopping      chan struct{} // closed when no new work may begin and the final drain starts
+	stopping      chan struct{} // closed when the final drain starts; clients then begin no new work
 }
 
-// New returns the clients of the named workloads for the nodes on these hosts. Node 1 is on the first host.
+// New returns the clients for the named workloads. hosts lists the nodes' addresses, starting with node 1.
 func New(rec *history.Recorder, hosts, workloads []string, seed uint64) *Clients {
 	return &Clients{Dial: new(net.Dialer).DialContext, Lateness: defaultLateness, rec: rec, hosts: hosts, workloads: workloads, seed: seed, stopping: make(chan struct{})}
 }
@@ -213,7 +213,7 @@ func (c *Clients) protocolQueues() (queues []queue) {
 	return queues
 }
 
-// Depths returns the number of ready messages in each permanent queue that is not a stream.
+// Depths returns the number of ready messages in each permanent queue. It skips stream queues.
 func (c *Clients) Depths(ctx context.Context) (map[string]int, error) {
 	byVHost := map[string][]queue{}
 	for _, q := range slices.Concat(c.queues, c.protocolQueues()) {

@@ -64,9 +64,8 @@ func (l *recoveryState) complete() bool {
 	return l.enough()
 }
 
-// recovers follows the reconnection recipe in the library's documentation. The library does not reconnect, so on
-// NotifyClose the application dials the next address, declares and consumes again, and republishes unconfirmed
-// messages.
+// recovers follows the reconnection recipe in the library's documentation, because the library does not reconnect by itself. On
+// NotifyClose, the application dials the next address, redeclares, resubscribes and republishes its unconfirmed messages.
 func recovers(c *client) {
 	l := &recoveryState{queue: c.unique("recovery"), confirmed: make(map[string]bool), got: make(map[string]bool)}
 	end := time.Now().Add(time.Minute)
@@ -88,7 +87,7 @@ func recovers(c *client) {
 	c.drop(ch, l.queue)
 }
 
-// live publishes one message at a time and consumes, until the test is complete or the connection is lost.
+// live publishes and consumes until the test is complete or the connection is lost. It publishes one message at a time.
 func (l *recoveryState) live(conn *amqp.Connection) error {
 	ch, err := conn.Channel()
 	if err != nil {

@@ -33,7 +33,7 @@ type options struct {
 	inbox      chan message
 }
 
-// client is a connection of either library. Its methods wait for the server's response, and panic on failure.
+// client is a connection made with either paho library. Its methods wait for the server's response and panic on failure.
 type client interface {
 	subscribe(filter string, qos byte)
 	publish(message)

@@ -1,5 +1,5 @@
-// Package admin replays the requests that rabbitmqadmin (the Python script of RabbitMQ 4.2.5) sent to RabbitMQ for each
-// of its commands, and compares the responses.
+// Package admin replays recorded rabbitmqadmin requests against Warren and compares the responses with RabbitMQ's. The recordings cover
+// every command of the Python rabbitmqadmin from RabbitMQ 4.2.5.
 package admin
 
 import (
@@ -21,10 +21,10 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// own lists node-specific fields, whose values are ignored anywhere in a response.
+// own lists the node-specific fields. The comparison ignores their values at any depth of a response.
 var own = []string{"password_hash", "mem_used", "rabbitmq_version", "cluster_name", "peer_port"}
 
-// differs explains, by command, why Warren's response differs from RabbitMQ's.
+// differs maps a command to the reason why Warren's response differs from RabbitMQ's.
 var differs = map[string]string{
 	"-V / list bindings source destination routing_key properties_key": "the key of arguments is a hash, of which each has its own",
 	"list queues name arguments":                                       "RabbitMQ 4 adds a queue's type to its arguments",
@@ -34,8 +34,8 @@ var differs = map[string]string{
 	"-V v1 export defs-v1.json":                                        "broker/management compares such files",
 }
 
-// exchange is a recorded rabbitmqadmin request and RabbitMQ's response. NODE stands for the node name, and CLIENT for
-// the connection name of an idle consumer.
+// exchange is a recorded rabbitmqadmin request and RabbitMQ's response. It can contain two placeholders: NODE is the node name, and CLIENT
+// is the connection name of an idle consumer.
 type exchange struct {
 	command                    string
 	code, method, target, body string
@@ -146,7 +146,7 @@ func ask(t *testing.T, addr string, x *exchange, client string) (code, answer st
 	return fmt.Sprint(got.StatusCode), strings.ReplaceAll(string(b), client, "CLIENT")
 }
 
-// columns returns the columns that a request selects. RabbitMQ returns extra ones in a few lists.
+// columns returns the columns selected by a request. For a few lists, RabbitMQ also returns unselected columns.
 func columns(t *testing.T, target string) []string {
 	t.Helper()
 	u, err := url.Parse(target)
@@ -159,7 +159,7 @@ func columns(t *testing.T, target string) []string {
 	return nil
 }
 
-// wanted reports whether columns selects the field name, and returns its selected subfields (nil for all).
+// wanted reports whether the named field is among the selected columns. inner lists the selected subfields, or is nil if all are selected.
 func wanted(columns []string, name string) (inner []string, is bool) {
 	for _, c := range columns {
 		if c == name {
@@ -172,8 +172,8 @@ func wanted(columns []string, name string) (inner []string, is bool) {
 	return inner, columns == nil || inner != nil
 }
 
-// lacks describes the part of RabbitMQ's response that is missing from Warren's, or returns "". Extra fields and list
-// order are ignored.
+// lacks compares Warren's response with RabbitMQ's and describes any missing data. It returns "" if nothing is missing. It ignores extra
+// fields and list order.
 func lacks(ours, theirs any, columns []string) string {
 	switch theirs := theirs.(type) {
 	case map[string]any:

@@ -78,7 +78,7 @@ func run(t *testing.T, dir, line string) Step {
 	return s
 }
 
-// same compares two steps, ignoring line order, which is arbitrary in RabbitMQ's lists.
+// same compares the output of two steps. It ignores line order, because RabbitMQ's lists are unsorted.
 func same(a, b *Step) bool {
 	return a.Code == b.Code && slices.Equal(sorted(a.Out), sorted(b.Out)) && slices.Equal(sorted(a.Err), sorted(b.Err))
 }

@@ -7,8 +7,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// Prepare creates objects for the commands to list: queues, bindings, messages and a consumer. The caller closes the
-// returned connection.
+// Prepare creates test data for the list commands: queues, bindings, messages and a consumer. The caller closes the returned connection.
 func Prepare(ctx context.Context, address string) (*amqp.Connection, error) {
 	properties := amqp.NewConnectionProperties()
 	properties.SetClientConnectionName("recorded")

@@ -20,7 +20,7 @@ import (
 
 // Step is a command line and its result.
 type Step struct {
-	Line     string // space-separated command; _ is an empty argument; the prefix `keys` compares field names only
+	Line     string // command line; _ is an empty argument; with the prefix `keys`, only field names are compared
 	Out, Err string
 	Code     int
 	Why      string // why the output differs from RabbitMQ's
@@ -72,7 +72,7 @@ func (s *Step) Settle(node string) {
 	}
 }
 
-// keys reduces output to its field names, in the original order for text and sorted for JSON.
+// keys extracts the field names from a command's output. JSON field names are sorted. Text output keeps its original order.
 func keys(out string) string {
 	var document any
 	if json.Unmarshal([]byte(out), &document) == nil {

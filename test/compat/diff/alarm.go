@@ -23,8 +23,8 @@ const (
 // their view of remote alarms.
 const told = 1200 * time.Millisecond
 
-// bounds returns the rabbitmqctl command and the arguments that raise and clear the alarm. Warren accepts the same
-// arguments.
+// bounds returns the rabbitmqctl command that controls the alarm. The argument `on` raises the alarm, and `off` clears it. Warren accepts
+// the same arguments.
 func (w Short) bounds() (command, on, off string) {
 	if w == Memory {
 		return "set_vm_memory_high_watermark", "0.0000001", "0.6"
@@ -32,8 +32,8 @@ func (w Short) bounds() (command, on, off string) {
 	return "set_disk_free_limit", "1000000000000000", "50000000"
 }
 
-// Alarm raises a resource alarm on the given nodes, or on all nodes if none is given. RabbitMQ has one node. The alarm is
-// cleared when the returned function is called or the run ends. The scenario must set Alone.
+// Alarm raises a resource alarm on the given nodes, or on all nodes by default. On RabbitMQ, it uses the only node. The alarm lasts until
+// end() is called or the scenario finishes. Scenario.Alone must be set.
 func (s *S) Alarm(what Short, nodes ...int) (end func()) {
 	_, on, off := what.bounds()
 	s.limit(what, on, nodes)

@@ -14,10 +14,10 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// Broker is a running RabbitMQ node or Warren cluster that scenarios run against.
+// Broker is the target of a scenario: a running RabbitMQ node or Warren cluster.
 type Broker struct {
 	Addrs []string // AMQP addresses
-	TLS   []string // AMQPS addresses; not loopback if the machine has another address
+	TLS   []string // AMQPS addresses, on a non-loopback interface if there is one
 
 	Certificates Certificates // for TLS
 	HTTP         string       // the management API's host:port; "" on Warren
@@ -35,8 +35,8 @@ func Plugins() []string {
 	}
 }
 
-// StartRabbitMQ starts one node with default settings. If WARREN_COMPAT_RABBITMQ names a file written by the command
-// test/compat/rabbitmq, it uses that running node instead.
+// StartRabbitMQ starts one node with default settings. If WARREN_COMPAT_RABBITMQ is set, StartRabbitMQ reuses a running node instead. The
+// variable must name a file written by the command test/compat/rabbitmq.
 func StartRabbitMQ(ctx context.Context) (*Broker, func() error, error) {
 	if file := os.Getenv("WARREN_COMPAT_RABBITMQ"); file != "" {
 		b, err := os.ReadFile(file)
@@ -53,7 +53,7 @@ func StartRabbitMQ(ctx context.Context) (*Broker, func() error, error) {
 	return startRabbitMQ(ctx, "", reference)
 }
 
-// StartLatest starts one node of a newer release, which conda-forge has installed under prefix.
+// StartLatest starts one node of a newer RabbitMQ release. prefix is the root of its conda-forge installation.
 func StartLatest(ctx context.Context, prefix string) (*Broker, func() error, error) {
 	return startRabbitMQ(ctx, prefix, latest)
 }
@@ -97,8 +97,8 @@ func runRabbitMQ(ctx context.Context, certs Certificates, prefix, release string
 }
 
 const (
-	reference = "3.10." // the RabbitMQ release that Scenario.Delta is relative to
-	latest    = "4.2."  // the release that test/compat/latest uses
+	reference = "3.10." // baseline RabbitMQ release for Scenario.Delta
+	latest    = "4.2."  // RabbitMQ release used by test/compat/latest
 )
 
 // checkVersion rejects an unexpected RabbitMQ release, because each Scenario.Delta is valid for one release only.

@@ -46,7 +46,7 @@ func newCertificates() (c Certificates, err error) {
 	return c, nil
 }
 
-// issue writes a certificate and its key. If the authority is the zero value, it creates a self-signed CA.
+// issue writes a certificate and its key. With a zero authority, the certificate is a self-signed CA.
 func (c Certificates) issue(name string, by authority) (authority, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

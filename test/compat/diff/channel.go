@@ -14,7 +14,7 @@ import (
 type Channel struct {
 	conn      *Conn
 	number    uint16
-	closed    bool // the channel's close is already in the transcript
+	closed    bool // the transcript already shows that the channel closed
 	confirmed map[uint64]string
 }
 
@@ -35,7 +35,7 @@ func (ch *Channel) record(it Item) {
 	}
 }
 
-// Open opens or reopens the channel. Only a refusal is recorded.
+// Open opens or reopens the channel. It writes to the transcript only if the broker refuses.
 func (ch *Channel) Open() {
 	ch.closed = false
 	mark := len(ch.s().lines)
@@ -44,8 +44,8 @@ func (ch *Channel) Open() {
 	}
 }
 
-// Send sends a method without waiting. Use it for asynchronous and no-wait methods, or read the response later with
-// Answer.
+// Send sends a method without waiting for a response. Use it for asynchronous and no-wait methods. For other methods, call Answer later to
+// read the response.
 func (ch *Channel) Send(m wire.Method) {
 	ch.s().Record("%s > %s", ch.name(), methodText(m))
 	ch.write(wire.AppendMethodFrame(nil, ch.number, m))
@@ -104,8 +104,8 @@ func (ch *Channel) await(what string, wanted func(Item) bool) Item {
 	}
 }
 
-// Quiet checks for unexpected frames. It makes one round trip on the channel and one to each of the given queues. It then records any
-// unread items, or that there were none.
+// Quiet checks for unexpected frames. It makes one round trip on the channel and one to each of the given queues. It then records all
+// unread items. If there are none, it records that fact.
 func (ch *Channel) Quiet(queues ...string) {
 	s := ch.s()
 	mark := len(s.lines)
@@ -147,7 +147,7 @@ func (ch *Channel) PublishWith(m *wire.BasicPublish, p P, body string) {
 	ch.PublishRaw(m, raw, body)
 }
 
-// PublishRaw sends a message whose property flags and list are already encoded.
+// PublishRaw sends a message with pre-encoded properties. raw holds the property flags and the property list.
 func (ch *Channel) PublishRaw(m *wire.BasicPublish, raw []byte, body string) {
 	ch.s().Record("%s > %s%s %s", ch.name(), methodText(m), rawProperties(raw), bodyText([]byte(body)))
 	b := wire.AppendMethodFrame(nil, ch.number, m)
@@ -203,7 +203,7 @@ func (ch *Channel) Confirms(n int) []string {
 		case *wire.BasicNack:
 			ch.confirm(fresh, m.DeliveryTag, m.Multiple, "nack")
 		default:
-			return nil // the channel was closed, which the transcript already shows
+			return nil // the transcript already shows that the channel closed
 		}
 		ch.s().lines = ch.s().lines[:mark]
 	}
@@ -232,14 +232,14 @@ func (ch *Channel) confirm(fresh map[uint64]string, tag uint64, multiple bool, a
 	}
 }
 
-// Queue declares a queue of the Kind that this run tests, and returns its name.
+// Queue declares a queue of the Kind under test and returns the queue's name.
 func (ch *Channel) Queue(what string, args T) string {
 	name := ch.s().Name(what)
 	ch.Declare(wire.QueueDeclare{Queue: name, Arguments: args})
 	return name
 }
 
-// Declare sends m, adjusted to the run's queue kind. On Warren, the node that first declares a queue leads it.
+// Declare adjusts m to the queue kind under test and sends it. On Warren, the first node to declare a queue becomes the queue's leader.
 func (ch *Channel) Declare(m wire.QueueDeclare) Item {
 	ch.s().Record("%s > %s", ch.name(), strings.Replace(methodText(&m), "queue.declare queue=", "queue ", 1))
 	args := m.Arguments
@@ -255,7 +255,7 @@ func (ch *Channel) Declare(m wire.QueueDeclare) Item {
 		m.Exclusive = true
 	}
 	if s := ch.s(); s.away && !m.Exclusive && ch.conn.opts.vhost == "/" {
-		s.Silently(func() { s.sideChannel().Do(&m) }) // ignore errors here; the recorded declare below gets the same ones
+		s.Silently(func() { s.sideChannel().Do(&m) }) // ignore errors: the declare below repeats and records them
 	}
 	ch.write(wire.AppendMethodFrame(nil, ch.number, &m))
 	return ch.Answer()

@@ -2,8 +2,8 @@ package diff
 
 import "strings"
 
-// edit is one line of a transcript diff. It is marked ' ' if both transcripts have it, '-' if only the reference has it, and
-// '+' if only Warren's has it.
+// edit is one line of a transcript diff. Its mark is ' ' for a common line, '-' for a line only in the reference, and '+' for a line only
+// in Warren's transcript.
 type edit struct {
 	op   byte
 	line string

@@ -14,15 +14,15 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Conn is a client connection that sends only the frames that the scenario requests. The exception is close-ok, which
-// is automatic unless ManualClose is set.
+// Conn is a client connection under the scenario's full control. The only frame that it sends automatically is close-ok, and ManualClose
+// disables that too.
 type Conn struct {
 	s    *S
 	name string
 	net  net.Conn
 	opts login
 	next uint16 // the last channel opened
-	over bool   // the connection's close is already in the transcript
+	over bool   // the transcript already shows that the connection closed
 	read chan struct{}
 
 	mu      sync.Mutex
@@ -88,7 +88,7 @@ func (c *Conn) follow() {
 	}
 }
 
-// add buffers a received item and replies to a close with close-ok.
+// add buffers a received item. If the item is a close method, add replies with close-ok.
 func (c *Conn) add(channel uint16, it Item) {
 	if !c.opts.manualClose {
 		switch it.Method.(type) {
@@ -108,7 +108,8 @@ func (c *Conn) add(channel uint16, it Item) {
 	c.changed = make(chan struct{})
 }
 
-// take waits for the first item on the channel that satisfies the predicate. If none arrives, it reports whether the connection has closed.
+// take waits for the first matching item on the channel. If no such item arrives, ok is false, and ended reports whether the connection has
+// closed.
 func (c *Conn) take(channel uint16, limit time.Duration, wanted func(Item) bool) (it Item, ok, ended bool) {
 	late := time.NewTimer(limit)
 	defer late.Stop()
@@ -136,7 +137,7 @@ func (c *Conn) take(channel uint16, limit time.Duration, wanted func(Item) bool)
 	}
 }
 
-// without returns items with element i removed. Removing the first element, the usual case, avoids copying.
+// without returns items with element i removed. The common case, i == 0, needs no copying.
 func without(items []Item, i int) []Item {
 	if i == 0 {
 		return items[1:]
@@ -149,7 +150,7 @@ func (c *Conn) finish() Item {
 	var told Item
 	for {
 		it, ok, _ := c.take(0, answerLimit, func(Item) bool { return true })
-		if !ok { // the connection is closed, but the socket is still open
+		if !ok { // the AMQP connection is closed, but the socket is still open
 			it, ok = c.more()
 			if !ok {
 				c.s.stop("%s: the socket stays open", c.name)
@@ -196,7 +197,7 @@ func (c *Conn) more() (Item, bool) {
 
 func (c *Conn) record(it Item) { c.s.Record("%s < %s", c.name, it.line(c.opts.frames, c.s.counters)) }
 
-// write sends raw bytes. If the broker has closed the socket, it records the broker's last frames and stops the run.
+// write sends raw bytes. If the broker has closed the socket, write records the broker's last frames and stops the scenario.
 func (c *Conn) write(b []byte) {
 	if c.over {
 		c.s.stop("%s is closed", c.name)
@@ -240,7 +241,7 @@ func (c *Conn) Expect() Item {
 	return c.answer("anything", func(it Item) bool { return it.Method != nil || it.header != nil })
 }
 
-// Next records the next item on channel 0, including a close, without replying. Use it with ManualClose.
+// Next records the next item on channel 0. It never replies, even to connection.close. Use it with ManualClose.
 func (c *Conn) Next() Item {
 	it, ok, _ := c.take(0, answerLimit, func(it Item) bool { return !it.heartbeat })
 	if !ok {
@@ -313,8 +314,8 @@ func (c *Conn) Unasked() {
 	}
 }
 
-// Close closes the connection gracefully and records the result. Like real clients, it closes the socket after
-// close-ok, which RabbitMQ waits for.
+// Close closes the connection gracefully and records the result. After close-ok, RabbitMQ waits for the client to close the socket. Close
+// does so, as real clients do.
 func (c *Conn) Close() {
 	c.Do(&wire.ConnectionClose{ReplyCode: wire.ReplySuccess, ReplyText: "bye"})
 	c.over = true

@@ -64,7 +64,7 @@ func Tune(channelMax uint16, frameMax uint32, heartbeat uint16) Option {
 	}
 }
 
-// Node selects the node to connect to, counting from 1. RabbitMQ has only one.
+// Node selects the node for the connection, counting from 1. The RabbitMQ broker has only one node.
 func Node(n int) Option { return func(l *login) { l.node = n } }
 
 // ManualClose disables automatic close-ok replies. The scenario must then respond to connection.close and channel.close
@@ -119,8 +119,8 @@ func (l login) complete() login {
 	return l
 }
 
-// Connect opens a connection and logs in, rotating through Warren's nodes. The handshake is recorded only if it fails.
-// Use Dial to test the handshake itself.
+// Connect opens a connection and logs in. Successive calls use Warren's nodes in round-robin order. The handshake is recorded only if it
+// fails. Use Dial to test the handshake itself.
 func (s *S) Connect(options ...Option) *Conn {
 	l := newLogin(options)
 	c := s.open(l)

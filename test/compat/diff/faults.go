@@ -8,7 +8,7 @@ import (
 // backLimit is the time allowed for killed nodes to rejoin after a run.
 const backLimit = time.Minute
 
-// Kill kills the given Warren nodes, counting from 1. They restart after the run. The scenario must set Faults.
+// Kill kills the given Warren nodes. Node numbers start at 1. The nodes restart after the scenario. Scenario.Faults must be set.
 func (s *S) Kill(nodes ...int) {
 	w := s.broker.warren
 	s.Cleanup(s.startAll)

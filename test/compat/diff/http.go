@@ -22,8 +22,8 @@ func (r Reply) Field(name string) any {
 	return m[name]
 }
 
-// HTTP sends a management API request to a path such as "/api/policies/%2F/p". A non-nil body is sent as JSON. It
-// records the status and any error message. The scenario records other parts of the response itself.
+// HTTP sends a management API request to a path such as "/api/policies/%2F/p". A non-nil body is sent as JSON. Only the status and any
+// error message go into the transcript. The scenario must record other parts of the response explicitly.
 func (s *S) HTTP(method, path string, body any) Reply {
 	status, answer := s.request(method, path, body)
 	r := Reply{Status: status}
@@ -74,7 +74,7 @@ func (s *S) requestOf(node int, method, path string, body any) (int, []byte) {
 	return status, answer
 }
 
-// prepare sends a setup request that must succeed, and deletes the created object after the run.
+// prepare creates an object through the HTTP API. The request must succeed. The object is deleted after the scenario.
 func (s *S) prepare(path string, body any) {
 	status, answer := s.request(http.MethodPut, path, body)
 	if status >= 300 {
@@ -83,8 +83,8 @@ func (s *S) prepare(path string, body any) {
 	s.Cleanup(func() { s.request(http.MethodDelete, path, nil) })
 }
 
-// User creates a user with the password "secret" and the given tags and permissions in "/". The user is deleted after
-// the run.
+// User creates a user with the given tags and the password "secret". The permissions apply to virtual host "/". The user is deleted after
+// the scenario.
 func (s *S) User(what, tags, configure, write, read string) string {
 	name := what + s.suffix
 	s.prepare("/api/users/"+name, T{"password": "secret", "tags": tags})
@@ -101,7 +101,7 @@ func (s *S) Permit(user, vhost, configure, write, read string) {
 	}
 }
 
-// VHost creates a virtual host with full permissions for guest. It is deleted after the run.
+// VHost creates a virtual host and grants guest full permissions on it. The virtual host is deleted after the scenario.
 func (s *S) VHost(what string) string {
 	name := what + s.suffix
 	s.prepare("/api/vhosts/"+name, nil)
@@ -110,7 +110,7 @@ func (s *S) VHost(what string) string {
 	return name
 }
 
-// Policy sets a policy that matches exactly name, and removes it after the run. applyTo is "queues", "exchanges" or
+// Policy sets a policy that matches only the given name. The policy is removed after the scenario. applyTo is "queues", "exchanges" or
 // "all".
 func (s *S) Policy(name, applyTo string, priority int, definition T) {
 	s.policy("policies", name, applyTo, priority, definition)

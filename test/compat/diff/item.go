@@ -10,7 +10,7 @@ import (
 // Item is a method received from the broker, with its content if it has any.
 type Item struct {
 	Method wire.Method
-	Raw    []byte // property flags and list, as on the wire
+	Raw    []byte // encoded property flags and property list
 	Body   []byte
 
 	frames    int    // number of body frames
@@ -30,7 +30,7 @@ func (it Item) answer() bool {
 	return true
 }
 
-// Tag returns the delivery tag of a delivery or get-ok, and 0 otherwise.
+// Tag returns the delivery tag of basic.deliver or basic.get-ok. It returns 0 for other items.
 func (it Item) Tag() uint64 {
 	switch m := it.Method.(type) {
 	case *wire.BasicDeliver:
@@ -69,7 +69,7 @@ func (it Item) Properties() P {
 	return p
 }
 
-// Code returns the reply code of a close, and 0 otherwise.
+// Code returns the reply code of channel.close or connection.close. It returns 0 for other items.
 func (it Item) Code() uint16 {
 	switch m := it.Method.(type) {
 	case *wire.ChannelClose:
@@ -106,7 +106,7 @@ type parts struct {
 	size map[uint16]uint64
 }
 
-// add consumes a frame and returns the item that it completes, if any.
+// add consumes a frame. If the frame completes an item, add returns that item.
 func (p *parts) add(f wire.Frame) (Item, bool) {
 	if p.open == nil {
 		p.open, p.size = make(map[uint16]*Item), make(map[uint16]uint64)

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// octets formats properties and tables directly from their encoding, to show the field order and the exact value types.
-// After a short read, bad is set and all reads return zeros.
+// octets formats properties and tables directly from their encoding, which preserves the field order and the exact value types. A short
+// read sets the `bad` field, and all later reads return zeros.
 type octets struct {
 	b   []byte
 	bad bool

@@ -47,7 +47,8 @@ func closeText(name string, code uint16, reply string, class, method uint16) str
 	return fmt.Sprintf("%s %d %s (%d,%d)", name, code, strconv.Quote(reply), class, method)
 }
 
-// fieldText formats a field as " name=value", or " name" for a set flag. Counts and names are shown even when zero.
+// fieldText formats a field as " name=value". A true flag is formatted as " name". Counts and names are shown even if they are zero or
+// empty.
 func fieldText(name string, v reflect.Value) string {
 	switch f := v.Interface().(type) {
 	case bool:
@@ -99,7 +100,7 @@ func bodyText(b []byte) string {
 	return fmt.Sprintf("%d bytes %08x", len(b), crc32.ChecksumIEEE(b))
 }
 
-// valueText formats a table value with its type letter. Keys are sorted, as the test client sends them.
+// valueText formats a table value with its type letter. It sorts table keys, because the test client sends them in sorted order.
 func valueText(v any) string {
 	switch v := v.(type) {
 	case bool:
@@ -148,7 +149,7 @@ func valueText(v any) string {
 	return fmt.Sprintf("%T?", v)
 }
 
-// timeText formats a timestamp, as "now" if it is within minutes of the current time.
+// timeText formats a timestamp. A timestamp within a few minutes of the current time becomes "now".
 func timeText(seconds uint64) string {
 	if math.Abs(float64(time.Now().Unix())-float64(seconds)) < 600 {
 		return "now"

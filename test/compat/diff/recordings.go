@@ -75,18 +75,18 @@ func (r *Recordings) Text() string {
 	return b.String()
 }
 
-// needsQuotes reports whether the parser or an editor could change the line if it were written as is.
+// needsQuotes reports whether line must be quoted to keep the parser or a text editor from altering it.
 func needsQuotes(line string) bool {
 	return line == "" || line[0] == '"' || line[0] == '#' || line != strings.TrimSpace(line) ||
 		!utf8.ValidString(line) || strings.ContainsFunc(line, func(c rune) bool { return !strconv.IsPrint(c) })
 }
 
-// Missing lists the transcripts that the scenarios need and that are not recorded.
+// Missing lists the transcripts that still have to be recorded for the given scenarios.
 func (r *Recordings) Missing(scenarios []Scenario) []string {
 	return slices.DeleteFunc(recordingKeys(scenarios), func(key string) bool { return r.get(key) != nil })
 }
 
-// Prune removes the transcripts that none of the scenarios needs, and returns their names.
+// Prune removes the transcripts not used by any of the scenarios. It returns the names of the removed transcripts.
 func (r *Recordings) Prune(scenarios []Scenario) (removed []string) {
 	needed := recordingKeys(scenarios)
 	r.mu.Lock()

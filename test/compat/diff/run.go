@@ -14,19 +14,19 @@ import (
 // Runner runs scenarios on both brokers.
 type Runner struct {
 	RabbitMQ, Warren *Broker
-	// Recordings, if set, stores RabbitMQ's transcripts, or replays them when RabbitMQ is nil.
+	// Recordings is an optional store for RabbitMQ's transcripts. If the RabbitMQ field is nil, the Runner replays the stored transcripts.
 	Recordings *Recordings
 
 	run  string // makes names unique to this process
 	runs atomic.Uint32
 }
 
-// NewRunner returns a Runner whose object names do not collide with those of other Runners.
+// NewRunner returns a new Runner. Different Runners never generate the same object name.
 func NewRunner(rabbit, warren *Broker) *Runner {
 	return &Runner{RabbitMQ: rabbit, Warren: warren, run: fmt.Sprintf("%04x", rand.IntN(1<<16))}
 }
 
-// Try runs a scenario with each of its queue kinds and returns one message per failing kind.
+// Try runs a scenario once for each of its queue kinds. It returns one error message per failed kind.
 func (r *Runner) Try(ctx context.Context, sc *Scenario) []string {
 	var all sync.WaitGroup
 	references := make(map[Kind]*[]string)
@@ -40,7 +40,7 @@ func (r *Runner) Try(ctx context.Context, sc *Scenario) []string {
 		}
 	}
 	got := make([][]string, len(sc.kinds()))
-	all.Go(func() { // kinds run sequentially to limit the load
+	all.Go(func() { // test one queue kind at a time, to limit the load
 		for i, k := range sc.kinds() {
 			got[i] = r.transcript(ctx, r.Warren, sc, k)
 		}
@@ -150,7 +150,7 @@ func (r *Runner) transcript(ctx context.Context, b *Broker, sc *Scenario, k Kind
 	return lines
 }
 
-// play runs the program until it ends or is stopped.
+// play runs a scenario's function until it returns or is stopped.
 func (s *S) play(program func(*S)) {
 	defer func() {
 		switch r := recover(); r.(type) {
@@ -165,8 +165,7 @@ func (s *S) play(program func(*S)) {
 	}
 }
 
-// Differences runs a scenario, ignoring its expectations, and returns the lines that differ between the brokers, by
-// queue kind.
+// Differences runs a scenario and returns the diff between the brokers' transcripts, by queue kind. It ignores the scenario's expectations.
 func (r *Runner) Differences(ctx context.Context, sc *Scenario) map[Kind]string {
 	found := make(map[Kind]string)
 	references := make(map[Kind][]string)

@@ -17,7 +17,7 @@ type (
 	T = wire.Table
 )
 
-// answerLimit is how long a broker may take to answer.
+// answerLimit is the timeout for a broker's response.
 const answerLimit = 15 * time.Second
 
 // S is one run of a scenario against one broker. It opens connections and records the transcript. It is not safe for
@@ -27,10 +27,10 @@ type S struct {
 	broker *Broker
 	kind   Kind
 	suffix string // makes names unique; stripped from the transcript
-	first  int    // the node of the first connection
+	first  int    // node used for the first connection
 
 	counters bool // record the delivery count headers
-	away     bool // place queue leaders on a different node from the declaring client
+	away     bool // place queue leaders on a node other than the declaring client's node
 
 	lines    []string
 	seen     map[string]string // maps generated names to their placeholders in the transcript
@@ -42,10 +42,10 @@ type S struct {
 	sideCh   *Channel
 }
 
-// stoppedMark begins the last line of a run that ended early.
+// stoppedMark is the prefix of the last transcript line if the scenario stopped early.
 const stoppedMark = "stopped: "
 
-// stopped is the panic value that ends a run early.
+// stopped is the panic value used to stop a scenario early.
 type stopped struct{}
 
 // stop ends the run; the transcript says why.
@@ -80,7 +80,8 @@ func (s *S) OnWarren() bool { return s.broker.warren != nil }
 // Context returns a context that is canceled when the run times out.
 func (s *S) Context() context.Context { return s.ctx }
 
-// Cleanup registers f to be called after the run, in last-in, first-out order. Its operations are not recorded.
+// Cleanup registers f to be called after the scenario. Cleanup functions run in last-in, first-out order, and their operations are not
+// recorded.
 func (s *S) Cleanup(f func()) { s.cleanups = append(s.cleanups, f) }
 
 // Pause sleeps for d. Use it only for timed behavior, such as a TTL or a heartbeat.
@@ -96,7 +97,7 @@ func (s *S) Pause(d time.Duration) {
 func (s *S) Eventually(what string, so func() bool) {
 	mark := len(s.lines)
 	defer func() {
-		if r := recover(); r != nil { // if an attempt stops the run, keep only the reason
+		if r := recover(); r != nil { // if an attempt stops the scenario, record only the reason
 			why := s.lines[len(s.lines)-1]
 			if s.ctx.Err() != nil {
 				why = s.symbolic(stoppedMark + "never so: " + what)
@@ -121,7 +122,7 @@ func (s *S) Eventually(what string, so func() bool) {
 	}
 }
 
-// Silently calls do and returns its transcript lines instead of recording them.
+// Silently calls do() without recording. It returns the lines that do() would have added to the transcript.
 func (s *S) Silently(do func()) []string {
 	mark := len(s.lines)
 	do()
@@ -153,7 +154,7 @@ func (s *S) PutWith(exchange, key string, p P, body string) {
 	s.Record("%s", line)
 }
 
-// aside returns a channel in confirm mode that is hidden from the scenario.
+// aside returns a helper channel in confirm mode. The channel is hidden from the scenario.
 func (s *S) aside() *Channel {
 	if s.sideCh == nil {
 		s.side = s.dial("side", s.first+len(s.broker.Addrs)-1, newLogin(nil))
@@ -177,8 +178,8 @@ func (s *S) Gone(queue string) {
 	})
 }
 
-// Queue waits until a queue has the given numbers of ready messages and consumers. -1 matches any number. It polls on a
-// separate connection, so use Channel.Await for exclusive queues.
+// Queue waits until a queue has the given numbers of ready messages and consumers. A count of -1 matches any number. Queue polls on a
+// separate connection, which cannot access exclusive queues. For an exclusive queue, use Channel.Await.
 func (s *S) Queue(queue string, messages, consumers int) {
 	s.Eventually(fmt.Sprintf("queue %s has %s ready, %s consumers", queue, count(messages), count(consumers)), func() bool {
 		ch := s.sideChannel()
@@ -223,8 +224,8 @@ func (s *S) hangUp() {
 	}
 }
 
-// deleteNames deletes the queues and exchanges whose names came from S.Name. This may fail for exclusive queues, which the
-// broker is already deleting.
+// deleteNames deletes the queues and exchanges named by S.Name. Deleting an exclusive queue may fail, because the broker is already
+// deleting it.
 func (s *S) deleteNames() {
 	ch := s.aside()
 	for _, n := range s.names {
@@ -237,7 +238,7 @@ func (s *S) deleteNames() {
 	}
 }
 
-// guard calls do outside a scenario and converts a stop panic into an error.
+// guard calls do() outside a scenario. It recovers from a `stopped` panic and returns it as an error.
 func (s *S) guard(do func() error) (err error) {
 	defer func() {
 		switch r := recover().(type) {
@@ -274,7 +275,7 @@ func (s *S) symbolic(line string) string {
 				n++
 			}
 			before, after := line[:i], rest[n:]
-			if strings.HasSuffix(before, `"`) && strings.HasPrefix(after, `"`) { // drop the quotes, because only one of the brokers generates names that need them
+			if strings.HasSuffix(before, `"`) && strings.HasPrefix(after, `"`) { // drop the quotes: only one broker's generated names need quoting
 				before, after = before[:i-1], after[1:]
 			}
 			out.WriteString(before)

@@ -10,12 +10,11 @@ import (
 // Kind is the kind of queue that Channel.Queue declares.
 type Kind string
 
-// Queue kinds. Each must behave like a durable classic queue on RabbitMQ, except RealQuorum, which is compared with
-// RabbitMQ's quorum queue.
+// Queue kinds. RealQuorum must behave like a RabbitMQ quorum queue. Every other kind must behave like a durable classic queue on RabbitMQ.
 const (
 	Classic    Kind = "classic"     // durable: replicated on Warren
 	Quorum     Kind = "quorum"      // durable with x-queue-type=quorum
-	Transient  Kind = "transient"   // neither durable nor exclusive: in the memory of one node
+	Transient  Kind = "transient"   // neither durable nor exclusive; kept in memory on one node
 	Exclusive  Kind = "exclusive"   // owned by one connection
 	RealQuorum Kind = "real quorum" // like Quorum, but compared with a RabbitMQ quorum queue
 )
@@ -23,7 +22,7 @@ const (
 // Everywhere returns the non-exclusive queue kinds.
 func Everywhere() []Kind { return []Kind{Classic, Quorum, Transient} }
 
-// away reports whether the test places the queue's leader on a different node from the declaring client.
+// away reports whether the test puts the queue's leader and the declaring client on different nodes.
 func (k Kind) away() bool { return k == Quorum || k == RealQuorum || k == Transient }
 
 // reference returns the queue kind to use on RabbitMQ for comparison with k.
@@ -34,15 +33,14 @@ func (k Kind) reference() Kind {
 	return Classic
 }
 
-// Scenario is a short program of AMQP operations whose transcript must be the
-// same on RabbitMQ and on Warren.
+// Scenario is a short sequence of AMQP operations. It must produce the same transcript on RabbitMQ and on Warren.
 type Scenario struct {
-	// Name consists of the compatibility rows covered, a slash and a description: "E2/durable differs", "D9,G2/an
-	// alternate exchange satisfies mandatory".
+	// Name has the form "<compatibility row IDs>/<description>", as in "E2/durable differs" or "D9,G2/an alternate exchange satisfies
+	// mandatory".
 	Name string
 	Run  func(*S)
 
-	// Kinds lists the queue kinds to run with on Warren. The default is Classic.
+	// Kinds lists the queue kinds to test on Warren. The default is Classic.
 	Kinds []Kind
 
 	// Delta lists the expected differences in the format of the test's failure output: "- " marks RabbitMQ 3.10's lines and
@@ -54,19 +52,18 @@ type Scenario struct {
 	// Upgrade rewrites a RabbitMQ 3.10 line to its 4.x form, or returns "" to drop it. Use it when many scenarios would
 	// need the same Delta.
 	Upgrade func(line string) string
-	// Source says where Delta, Want or Upgrade comes from: RabbitMQ 4.x's file
-	// and line, or a document.
+	// Source cites the evidence for Delta, Want or Upgrade: a file and line in the RabbitMQ 4.x source, or a document.
 	Source string
-	// Differs names the compatibility row that documents Delta or Want as a deliberate difference from both 3.10 and
-	// 4.x.
+	// Differs is set if Warren deliberately differs from both RabbitMQ 3.10 and 4.x. It names the compatibility row that justifies Delta or
+	// Want.
 	Differs string
 
-	// Counters records the delivery count headers. They are hidden by default because they depend on the queue kind.
+	// Counters adds the delivery count headers to the transcript. They are hidden by default, because they depend on the queue kind.
 	Counters bool
 
 	Limit time.Duration // timeout per run; the default of 30 s allows for a loaded machine
 	Alone bool          // do not run concurrently with other scenarios (alarms, node limits)
-	// Faults marks a scenario that kills nodes. It runs on a separate cluster and must set Want.
+	// Faults must be set if the scenario kills nodes. The scenario then runs on a separate cluster and must also set Want.
 	Faults bool
 }
 
@@ -104,7 +101,7 @@ func (sc *Scenario) kinds() []Kind {
 	return sc.Kinds
 }
 
-// referenceKinds lists the kinds of queue that the scenario runs with on RabbitMQ.
+// referenceKinds lists the queue kinds to test on RabbitMQ.
 func (sc *Scenario) referenceKinds() (kinds []Kind) {
 	if sc.Want != "" {
 		return nil

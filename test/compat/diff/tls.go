@@ -13,8 +13,7 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// Secure connects with TLS. It uses the machine's non-loopback address if there is one, so the broker treats the client
-// as remote.
+// Secure connects with TLS. It prefers a non-loopback address, so that the broker treats the client as remote.
 func Secure() Option {
 	return func(l *login) { l.tls = &tls.Config{}; l.tell("with TLS") }
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/warrenmq/warren/test/compat/scenarios"
 )
 
-// Every difference from the latest RabbitMQ must be documented, or cite source code of an even newer release that Warren follows.
+// Every difference from the latest RabbitMQ must be documented. Alternatively, Warren may follow an even newer release, and the scenario
+// must then cite that release's source code.
 func TestKnownDifferencesHaveAReason(t *testing.T) {
 	b, err := os.ReadFile("known.txt")
 	if err != nil {

@@ -1,10 +1,9 @@
-// Command latest compares Warren with a newer RabbitMQ than Debian's on all scenarios.
-// The differences must match known.txt exactly.
+// Command latest runs all scenarios on Warren and on a RabbitMQ release newer than Debian's. The differences must match known.txt exactly.
 //
 //	make compat-latest
 //
-// Each known difference is either documented, or follows an even newer release that the scenario's Source cites.
-// The -update flag regenerates the file. Review the changes before committing them.
+// Each known difference must be documented, unless Warren follows an even newer release. In that case, Scenario.Source cites the release.
+// The -update flag regenerates known.txt. Review the changes before committing them.
 package main
 
 import (
@@ -26,7 +25,7 @@ import (
 
 const (
 	known   = "test/compat/latest/known.txt"
-	workers = 8 // concurrent scenarios; they are mostly idle
+	workers = 8 // number of concurrent scenarios; each is mostly idle
 )
 
 func main() {
@@ -72,7 +71,7 @@ func differences(ctx context.Context, r *diff.Runner) map[string]string {
 	found := make(map[string]string)
 	var mu sync.Mutex
 	try := func(sc *diff.Scenario) {
-		kinds := make(map[string][]string) // groups queue kinds with identical differences
+		kinds := make(map[string][]string) // queue kinds, grouped by their diff
 		for kind, lines := range r.Differences(ctx, sc) {
 			kinds[lines] = append(kinds[lines], string(kind))
 		}

@@ -1,5 +1,5 @@
-// Command matrix generates docs/internals/compatibility.md, which lists RabbitMQ's features with their
-// status in Warren and their tests, and docs/protocols/amqp091.md, the AMQP reference for client authors.
+// Command matrix generates two pages. docs/internals/compatibility.md lists each RabbitMQ feature with its status in Warren and its tests.
+// docs/protocols/amqp091.md is the AMQP reference for client authors.
 package main
 
 import (
@@ -70,11 +70,11 @@ const (
 // coverage lists the tests of one compatibility row.
 type coverage struct {
 	scenarios   int
-	directories []string // directories of the tests that are not scenarios
+	directories []string // directories of the non-scenario tests
 	sources     []int    // positions in the list of cited sources
 }
 
-// coverages returns the coverage of each row by its ID, and the sources that scenarios cite.
+// coverages returns the test coverage by compatibility row ID. It also returns the sources cited by the scenarios.
 func coverages() (map[string]coverage, sources) {
 	byRow := make(map[string]coverage)
 	var cited sources

@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/test/compat/scenarios"
 )
 
-// The committed pages equal the output of `make compat-docs`. Generating them also checks that
-// every method has a note and that every cited row exists.
+// The committed pages must equal the output of `make compat-docs`. The generator also checks that every AMQP method has a note and every
+// cited row exists.
 func TestGeneratedCompatibilityDocsAreCurrent(t *testing.T) {
 	t.Chdir("../../..")
 	folder := t.TempDir()

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/test/compat/scenarios"
 )
 
-// specification is the AMQP definition from which both the codec and this page are generated.
+// specification is the path of the AMQP XML definition. Both the codec and the reference page are generated from it.
 const specification = "broker/wire/spec/amqp0-9-1.stripped.extended.xml"
 
 type spec struct {

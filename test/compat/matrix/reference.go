@@ -32,7 +32,7 @@ dead-letter exchange, also needs read permission on the declared object and writ
 Topic permissions can further restrict routing keys (K12).
 `
 
-// methodNotes describes each method's behavior beyond what the specification says.
+// methodNotes documents the behavior of each AMQP method where it goes beyond the specification.
 var methodNotes = map[string]string{
 	"connection.start-ok":      "A failed login ends with 403, and the server holds the connection for 3 s (B5)",
 	"connection.secure-ok":     "Never requested, because no mechanism has a second step (B6)",

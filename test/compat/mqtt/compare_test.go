@@ -23,7 +23,7 @@ var record = flag.String("record", "", "record the transcripts of Mosquitto and 
 
 const startTimeout = 3 * time.Minute
 
-// startContext returns a context with the timeout for starting a broker. The timeout excludes building Warren.
+// startContext returns a context with a timeout for starting a broker. Time spent building Warren does not count toward the timeout.
 func startContext(t *testing.T) (context.Context, context.CancelFunc) {
 	if *record == "" {
 		if _, err := cluster.Binary(); err != nil {
@@ -35,7 +35,7 @@ func startContext(t *testing.T) (context.Context, context.CancelFunc) {
 
 type scenario struct {
 	name      string
-	versions  []string      // MQTT versions to run with; the default is 5.0
+	versions  []string      // MQTT versions to test; the default is 5.0
 	steps     string        // see script.play
 	run       func(*script) // runs after the steps
 	exclusive bool
@@ -144,7 +144,7 @@ func runRabbitMQ(ctx context.Context, config string) (*cluster.Set, error) {
 	return cluster.RunRabbitMQWith(ctx, cluster.RabbitMQOptions{Size: 1, Prefix: *record, Plugins: plugins, Config: config})
 }
 
-// replay runs each scenario once per MQTT version that the scenario lists.
+// replay runs each scenario once for each of its MQTT versions.
 func replay(t *testing.T, reference string, nodes []*cluster.Node, secure *secureListener, scenarios []scenario) {
 	var all []transcript.Scenario
 	for _, sc := range scenarios {

@@ -60,7 +60,7 @@ func connectionScenarios() []scenario {
 	}
 }
 
-// connection records how the HTTP API lists a client, and returns the connection's name.
+// connection records a client's entry in the HTTP API's connection list. It returns the connection's name.
 func (s *script) connection(clientID string) string {
 	var listed []struct {
 		Name, Protocol, User, VHost string

@@ -101,7 +101,7 @@ func conversionScenarios() []scenario {
 	}
 }
 
-// consume binds an AMQP consumer, and returns a function that records its next message.
+// consume starts an AMQP consumer for the given exchange and binding key. The returned function records the consumer's next message.
 func (s *script) consume(exchange, key string) func() {
 	ch := s.AMQP()
 	q, err := ch.QueueDeclare("", false, true, true, false, nil)

@@ -6,22 +6,23 @@ import (
 	"testing"
 )
 
-// difference is a deliberate deviation: a text in the reference broker's transcript, and the text expected from Warren. It applies to MQTT
-// versions that start with its version field ("" for all). Section numbers in reasons refer to MQTT 5.0.
+// difference is a deliberate deviation from the reference broker. It pairs text from the reference transcript with the text expected from
+// Warren. The version field is a prefix of the affected MQTT versions, so "" matches all. Section numbers in the reason field refer to MQTT
+// 5.0.
 type difference struct{ version, reason, reference, warren string }
 
-// explained returns a difference in which Warren sends an MQTT 5.0 client a reason code before disconnecting it.
+// explained returns a difference for MQTT 5.0: Warren sends a reason code before it disconnects the client.
 func explained(peer, code string) difference {
 	closed := peer + " is closed\n"
 	return difference{"5.0", "DISCONNECT gives the reason (4.13)", closed, fmt.Sprintf("%s < DISCONNECT %s\n%s", peer, code, closed)}
 }
 
-// refused is like the function explained, but for a rejected CONNECT.
+// refused is like explained(), but for a rejected CONNECT.
 func refused(code string) difference {
 	return difference{"5.0", "CONNACK gives the reason (4.13)", "a is closed\n", "a < CONNACK " + code + "\na is closed\n"}
 }
 
-// invalid returns a difference in which Warren closes the connection after a packet that Mosquitto 2.0.11 accepts.
+// invalid returns a difference for an invalid packet: Mosquitto 2.0.11 accepts the packet, but Warren closes the connection.
 func invalid(clause, response, code string) difference {
 	return difference{"5.0", "the packet violates " + clause, "a < " + response + "\na < PINGRESP\n", "a < DISCONNECT " + code + "\na is closed\n"}
 }

@@ -190,7 +190,7 @@ func messageScenarios() []scenario {
 	}
 }
 
-// window checks that client "a", which subscribes to ~/t, gets only n messages until it acknowledges one.
+// window checks that client "a" gets at most n unacknowledged messages. The client must be subscribed to ~/t.
 func (s *script) window(n int) {
 	s.play("p CONNECT")
 	for i := range n + 2 {

@@ -54,7 +54,7 @@ func (o options) qos() uint8 {
 	return uint8(max(0, slices.IndexFunc([]string{"q0", "q1", "q2", "q3"}, o.has)))
 }
 
-// properties encodes the options that name a property, in their order. A user property is written as u:name=value.
+// properties encodes the MQTT properties among the options, in the order given. A user property is written as u:name=value.
 func (o options) properties() (p packet.Properties) {
 	for _, word := range o.words {
 		name, value, _ := strings.Cut(word, "=")
@@ -70,7 +70,7 @@ func (o options) properties() (p packet.Properties) {
 }
 
 // connect builds a CONNECT from "[id=ID] [keep] [keepalive=N] [user=U] [pass=P] PROPERTIES [will TOPIC PAYLOAD [qN] [retain] PROPERTIES]".
-// With keep, the client resumes its session, which in 5.0 lasts for 60 s unless expiry is given.
+// With "keep", the client resumes its session. In MQTT 5.0, the session's expiry then defaults to 60 s.
 func (s *script) connect(name string, v packet.Version, words []string) packet.Connect {
 	c := packet.Connect{Version: v, ClientID: s.Prefix + name}
 	if i := slices.Index(words, "will"); i >= 0 {
@@ -108,7 +108,8 @@ func (s *script) subscribe(t packet.Type, words []string) *packet.Subscribe {
 	return p
 }
 
-// describeProperties lists properties by ID. User properties keep their order. Reason strings are free text and left out.
+// describeProperties lists the properties, sorted by ID. User properties keep their order. Reason strings are omitted, because they are
+// free text.
 func describeProperties(all packet.Properties) (words []string) {
 	sorted := slices.SortedStableFunc(all.All(), func(a, b packet.Property) int {
 		return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Number, b.Number))
@@ -139,8 +140,8 @@ func nameOf(names map[string]packet.PropertyID, id packet.PropertyID) string {
 	return ""
 }
 
-// packetIDs renumbers the packet IDs that the server chooses for one session as 1, 2, 3 and so on.
-// A message that is resent with its original ID keeps its number.
+// packetIDs maps a session's server-chosen packet IDs to 1, 2, 3 and so on. If the server resends a message with the same ID, the number
+// stays the same.
 type packetIDs struct {
 	ids      []uint16
 	inFlight map[uint16]int

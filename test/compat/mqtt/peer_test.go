@@ -23,12 +23,12 @@ type peer struct {
 	s      *script
 	name   string
 	ids    *packetIDs
-	early  []mqttclient.Packet // deliveries that arrived before a response
+	early  []mqttclient.Packet // deliveries received while waiting for a response
 	closed bool
 }
 
-// peerStep runs a step of the form "NAME VERB ...". CONNECT and dial open a connection to the next node.
-// They take v=VERSION, and cert=NAME for TLS with a client certificate. CONNECT with "all" records CONNACK's properties.
+// peerStep runs a step of the form "NAME VERB ...". The verbs "CONNECT" and "dial" open a connection to the next node. Both accept
+// v=VERSION and cert=NAME (TLS with a client certificate). With the option "all", CONNECT also records the CONNACK properties.
 func (s *script) peerStep(words []string) {
 	name, verb, args := words[0], words[1], words[2:]
 	if verb != "CONNECT" && verb != "dial" {
@@ -74,20 +74,20 @@ func (s *script) dial(o options) net.Conn {
 	return conn
 }
 
-// step runs one of these on the connection:
+// step runs one of these commands on the connection:
 //
-//	PUBLISH TOPIC PAYLOAD [qN] [id=N] [dup] [retain] PROPERTIES   completes the QoS flow; "hold" stops at PUBREC, "nowait" before it
+//	PUBLISH TOPIC PAYLOAD [qN] [id=N] [dup] [retain] PROPERTIES   completes the QoS flow; "hold" stops at PUBREC, "nowait" only sends
 //	SUBSCRIBE, UNSUBSCRIBE, PUBREL ID, PINGREQ, AUTH              record the response
 //	PUBACK N, PUBREC N, PUBCOMP N [reason=R]                      acknowledge the delivery with the number N
 //	DISCONNECT [reason=R] PROPERTIES                              waits until the server closes the connection
 //	raw HEX...        sends bytes and records the response
-//	read N [hold]     records N deliveries, and acknowledges them unless they are held
-//	drain             reads up to the message "end", which shows that nothing else was delivered
+//	read N [hold]     records N deliveries, and acknowledges them unless "hold" is given
+//	drain             reads up to the message "end", to prove that nothing else was delivered
 //	response, closed  record the next response, or everything up to the end of the connection
 //	silent            expects nothing for a moment
 //	drop              closes the socket
 //
-// Any packet can be followed by "probe", which sends PINGREQ and records responses up to PINGRESP or the end of the connection.
+// Any packet can be followed by "probe". A probe sends PINGREQ and records responses until PINGRESP arrives or the connection closes.
 func (p *peer) step(verb string, args []string) {
 	s, o := p.s, options{p.s, args}
 	if p.closed {
@@ -200,7 +200,7 @@ func (p *peer) next() (mqttclient.Packet, bool) {
 	return r, !p.closed
 }
 
-// response returns the next packet that is not a PUBLISH.
+// response returns the next non-PUBLISH packet.
 func (p *peer) response() (mqttclient.Packet, bool) {
 	for {
 		r, ok := p.next()

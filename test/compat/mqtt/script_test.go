@@ -24,8 +24,7 @@ type script struct {
 	sessions map[string]*packetIDs // by client ID
 }
 
-// play runs steps, one on each line. A step that starts with the name of a connection is described at peer.step.
-// The other steps use the HTTP API:
+// play runs a script with one step per line. For steps that start with a connection name, see peer.step. The other steps use the HTTP API:
 //
 //	PUT PATH [JSON], DELETE PATH
 //	user NAME CONFIGURE WRITE READ   creates a user with the password "secret"
@@ -92,7 +91,8 @@ var (
 	longRun    = regexp.MustCompile(`x{20,}`)
 )
 
-// decode expands a word: "~" is the run's prefix, "%XX" a hex byte, "{N}" N copies of "x", and a lone "-" is empty.
+// decode expands the escapes in a word. "~" is the unique prefix, "%XX" is a hex byte, and "{N}" is N copies of "x". A lone "-" is the
+// empty string.
 func (s *script) decode(word string) string {
 	if word == "-" {
 		return ""
@@ -104,7 +104,7 @@ func (s *script) decode(word string) string {
 	return text
 }
 
-// abbreviate replaces each long run of x with {N}, the notation that decode reads.
+// abbreviate replaces each long sequence of "x" characters with "{N}". See decode.
 func abbreviate(text string) string {
 	return longRun.ReplaceAllStringFunc(text, func(run string) string { return fmt.Sprintf("{%d}", len(run)) })
 }

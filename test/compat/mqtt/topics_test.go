@@ -95,7 +95,7 @@ func topicScenarios() []scenario {
 			p PUBLISH ~/end end q1
 			a drain`},
 	}
-	// Warren matches topics in a different component for each of these three kinds of subscription.
+	// Test all three kinds of subscription, because Warren uses a different topic matcher for each.
 	for _, kind := range [][3]string{{"QoS 0", "", ""}, {"QoS 1", "", "q1"}, {"a persistent session", "keep", "q1"}} {
 		subscribe := func(filters string) string {
 			return "p CONNECT \n a CONNECT " + kind[1] + "\n a SUBSCRIBE " + filters + ",~end " + kind[2] + "\n"

@@ -1,6 +1,6 @@
 package mqtt
 
-// Each scenario sends one invalid packet, which must end the connection.
+// Each scenario sends one invalid packet. The broker must then close the connection.
 func validationScenarios() (all []scenario) {
 	const connect, dial = "a CONNECT \n a ", "a dial \n a raw "
 	for _, c := range []struct {

@@ -1,5 +1,4 @@
-// Command rabbitmq runs the RabbitMQ that scenarios are compared with until it
-// is interrupted, so that many runs of the tests can share it:
+// Command rabbitmq starts the reference RabbitMQ node for the scenarios and runs until interrupted. Many test runs can then share the node:
 //
 //	go run ./test/compat/rabbitmq /tmp/rabbitmq.json &
 //	WARREN_COMPAT_RABBITMQ=/tmp/rabbitmq.json go test ./test/compat/scenarios

@@ -57,7 +57,7 @@ func alarms() []Scenario {
 			end := s.Alarm(Memory)
 			ch.Do(&wire.QueueDeclare{Queue: s.Name("q"), Exclusive: true})
 			end()
-			ch.Do(&wire.QueueDeclare{Queue: s.Name("q"), Passive: true}) // a round trip: any connection.blocked or unblocked would arrive before the response
+			ch.Do(&wire.QueueDeclare{Queue: s.Name("q"), Passive: true}) // any connection.blocked or unblocked would arrive before this response
 			c.Unasked()
 			c.Close()
 		}},

@@ -1,6 +1,6 @@
-// Package scenarios defines the behavior that Warren's clients can rely on, as short sequences of AMQP operations named
-// after the compatibility rows that they cover. Package test/compat/diff runs them on RabbitMQ and on Warren. Each file
-// holds the scenarios of one section.
+// Package scenarios defines the behavior that Warren's clients can rely on. Each scenario is a short sequence of AMQP operations, named
+// after its rows in docs/internals/compatibility.md. Each file covers one section of that page. Package test/compat/diff runs the scenarios
+// on RabbitMQ and on Warren.
 package scenarios
 
 import (

@@ -13,21 +13,21 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// right is one permission on a resource: a queue (q), an exchange (x, y), a topic exchange (t), its routing key (k), or
-// a resource with a fixed name.
+// right is one permission on a resource. The resource is a fixed name or a placeholder: q for a queue, x and y for exchanges, t for a topic
+// exchange, and k for a routing key on t.
 type right struct{ access, on string }
 
 func (r right) String() string { return r.access + " " + r.on }
 
-// operation is a client action and its required permissions. The permissions are listed in the order that RabbitMQ checks
-// them, because the error names the first missing one.
+// operation is a client action and its required permissions. The permissions are in RabbitMQ's checking order, because the error names the
+// first missing permission.
 type operation struct {
 	rows, what string
 	needs      []right                     // the topic permission comes last
 	any        bool                        // any one permission on the resource is enough
 	makes      string                      // the resource that the operation creates
 	free       string                      // why no permission is needed
-	do         func(*Channel, things) Item // runs the operation; its response must be the last item that it records
+	do         func(*Channel, things) Item // runs the operation and must record the broker's response last
 }
 
 // things maps resource placeholders to their names in this run.
@@ -114,8 +114,8 @@ func operations() []operation {
 	}
 }
 
-// rights returns all permissions on the operation's resources. With more than two resources it returns only the
-// required ones, since simpler operations cover the rest.
+// rights returns all permissions on the operation's resources. If there are more than two resources, it returns only the required
+// permissions. Simpler operations cover the other permissions.
 func (op *operation) rights() (all []right) {
 	var on []string
 	for _, r := range op.needs {
@@ -185,7 +185,7 @@ func (op *operation) try(s *S, c *Conn, n things) (answer string, done bool) {
 	return answer, done
 }
 
-// prepare declares the resources that the operation needs, and deletes the one that it creates.
+// prepare declares the operation's prerequisites. If the operation creates a resource, prepare deletes that resource first.
 func (op *operation) prepare(guest *Channel, n things) {
 	for _, r := range op.needs {
 		switch {
@@ -241,8 +241,8 @@ func (op *operation) upgrade(line string) string {
 	})
 }
 
-// upgraded rewrites a RabbitMQ 3.10 response to its 4.x form. RabbitMQ 4.x names the missing permission, and rejects a
-// passive declare from a user who has no permission on the resource.
+// upgraded rewrites a RabbitMQ 3.10 response to its 4.x form. RabbitMQ 4.x names the missing permission. It also rejects a passive declare
+// if the user has no permission on the resource.
 func (op *operation) upgraded(answer string, has func(right) bool) string {
 	i := slices.IndexFunc(op.needs, func(r right) bool { return !has(r) })
 	if i < 0 {

@@ -225,8 +225,8 @@ func deletedQueues() []Scenario {
 	}
 }
 
-// count records the current ready message and consumer counts of the queues. Use it only after publishes are confirmed
-// or known to be unroutable.
+// count records each queue's current numbers of ready messages and consumers. Earlier publishes must already be confirmed or known to be
+// unroutable.
 func count(ch *Channel, queues ...string) {
 	for _, q := range queues {
 		ch.Do(&wire.QueueDeclare{Queue: q, Passive: true})

@@ -334,7 +334,7 @@ eventually queue q has 0 ready, 0 consumers`},
 				s.Put(q, "1")
 				ch.Await(q, 1, 0)
 				ch.Reject(ch.Get(q).Tag(), false)
-				s.Pause(300 * time.Millisecond) // the dead-lettered message is unroutable during this pause
+				s.Pause(300 * time.Millisecond) // the dead letter has no route during this pause
 				ch.Bind(dead, x, "", nil)
 			})
 			ch.Await(dead, 1, 0)

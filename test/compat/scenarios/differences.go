@@ -8,7 +8,7 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// differences covers compatibility section Q: deliberate differences, and the dependent rows E5, E6, E13 and E15.
+// differences covers compatibility section Q (deliberate differences) and the related rows E5, E6, E13 and E15.
 func differences() []Scenario {
 	all := append(refusedOfQuorum(), flagsOfQuorum()...)
 	all = append(append(all, ownTypes()...), transientQueues("", asUntyped)...)
@@ -50,8 +50,7 @@ func asUntyped(s *S, ch *Channel, m wire.QueueDeclare) (queue string) {
 	return ch.Do(&m).Queue()
 }
 
-// transientQueues covers compatibility row Q2: transient queues declared without a type or, on Warren, as quorum
-// queues.
+// transientQueues covers compatibility row Q2: transient queues. The queues are declared without a type, or with the quorum type on Warren.
 func transientQueues(typed string, declare func(*S, *Channel, wire.QueueDeclare) string) []Scenario {
 	return []Scenario{
 		{Name: "Q2,E6/a queue that is neither durable nor exclusive" + typed, Run: func(s *S) {

@@ -1,7 +1,7 @@
 package scenarios
 
-// Elsewhere maps rows to tests outside this package, written as "<directory> <test>" or "test/proof <name>". These tests
-// stop, partition or inspect a broker. A required row also needs a scenario if Section.Compared is set.
+// Elsewhere maps compatibility row IDs to tests outside this package. A test is written as "<directory> <test>" or "test/proof <name>".
+// These tests stop, partition or inspect a broker. If Section.Compared is set, a required row must also have a scenario.
 func Elsewhere() map[string][]string {
 	return map[string][]string{
 		"A4":  {"broker/protocol/amqp091 TestA4PanicClosesOnlyOneConnection"},

@@ -443,7 +443,7 @@ func delayed(s *S) (ch *Channel, x, q string) {
 	return ch, x, q
 }
 
-// spread publishes 20 messages and records that each reached exactly one queue, and that several queues were used.
+// spread publishes 20 messages. It records whether each message reached exactly one queue, and whether several queues received messages.
 func spread(s *S, ch *Channel, x string, queues ...string) {
 	for i := range 20 {
 		s.PutWith(x, fmt.Sprint("key ", i), P{}, "hello")

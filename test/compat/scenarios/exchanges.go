@@ -466,10 +466,10 @@ func identicalBindings() []Scenario {
 	}
 }
 
-// softTypeSource cites the RabbitMQ source that makes an invalid exchange type a channel error.
+// softTypeSource cites the RabbitMQ 4.x source code that raises a channel error for an invalid exchange type.
 const softTypeSource = "rabbit_exchange.erl check_type/1 (v4.x): precondition_failed"
 
-// softType rewrites 3.10's connection error for an invalid exchange type as a channel error.
+// softType rewrites the error for an invalid exchange type. It turns RabbitMQ 3.10's connection error into a channel error.
 func softType(line string) string {
 	if strings.HasSuffix(line, "< socket closed") {
 		return ""

@@ -81,7 +81,7 @@ c1.1 < basic.get-ok delivery-tag=1 exchange="" routing-key=q message-count=0 "st
 	}
 }
 
-// expiredAtOnce covers compatibility rows J2 and J3: a TTL of zero, and TTLs that keep running.
+// expiredAtOnce covers compatibility rows J2 and J3: a TTL of zero, and the TTL of requeued messages.
 func expiredAtOnce() []Scenario {
 	return []Scenario{
 		{Name: "J2/a message of no time reaches a consumer that waits", Kinds: Everywhere(), Run: func(s *S) {

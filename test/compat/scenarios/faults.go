@@ -8,8 +8,8 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// faultyArgs configures the nodes for fault scenarios. The publish timeout is shorter than the client's timeout, but
-// long enough for an election on a busy machine. The limit on unconfirmed bytes is low enough to reach.
+// faultyArgs configures the nodes for fault scenarios. The publish timeout is shorter than the client's timeout, but long enough for an
+// election on a busy machine. The limit on unconfirmed bytes is low, so that scenarios can reach it.
 var faultyArgs = []string{"--publish-timeout", "8s", "--unconfirmed-bytes", "256KiB"}
 
 // faults covers compatibility rows D8, E11, E37, H23, L4, L6 and Q7: node failures.
@@ -148,7 +148,7 @@ func faults() []Scenario {
 			again.Publish(stays, "", P{}, "a")
 			again.Confirms(1)
 			again.GetNoAck(q)
-			again.Do(&wire.ExchangeDeclare{Exchange: goes, Type: "direct"}) // succeeds only if the old exchange, which had another type, is gone
+			again.Do(&wire.ExchangeDeclare{Exchange: goes, Type: "direct"}) // the type differs, so this succeeds only if the old exchange is gone
 			again.Publish(goes, "", P{}, "b")
 			again.Confirms(1)
 			again.GetNoAck(q)

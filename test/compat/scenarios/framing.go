@@ -171,7 +171,7 @@ func afterChannelClose() []Scenario {
 			c := s.Connect(ManualClose())
 			ch := c.Channel()
 			ch.Do(&wire.QueueDeclare{Queue: s.Name("none"), Passive: true})
-			ch.Do(&wire.ChannelOpen{}) // wait for the response, or RabbitMQ may process the close-ok below first
+			ch.Do(&wire.ChannelOpen{}) // wait for the response, so that RabbitMQ cannot process the close-ok below first
 			c.Send(&wire.ConnectionCloseOk{})
 			c.Next()
 		}},
@@ -188,8 +188,8 @@ func afterChannelClose() []Scenario {
 			ch.Do(&wire.TxSelect{})
 		}},
 		{Name: "A5/a close-ok that nobody asked for", Run: func(s *S) {
-			// Send nothing after the close-ok. RabbitMQ would reject further frames with 504, and that error would race with its response
-			// to the close-ok.
+			// Send nothing after the close-ok. Further frames would cause a 504 error, which would race with RabbitMQ's response to the
+			// close-ok.
 			s.Connect().Channel().Do(&wire.ChannelCloseOk{})
 		}},
 	}

@@ -116,7 +116,7 @@ func starts() []Scenario {
 	}
 }
 
-// connectionOf returns the broker's name for a client's connection, or "" if it is not listed yet.
+// connectionOf returns the broker's name for a client's connection. It returns "" if the HTTP API does not list the connection yet.
 func connectionOf(s *S, clientName string) string {
 	var found string
 	s.Silently(func() {
@@ -477,7 +477,7 @@ func ends() []Scenario {
 			ch := c.Channel()
 			q := ch.Queue("q", nil)
 			ch.Publish("", q, P{}, "whole")
-			s.Queue(q, 1, 0) // wait for this message first, because Cut could discard data that is still unread
+			s.Queue(q, 1, 0) // wait for the message first, because Cut could discard unread data
 			ch.Send(&wire.BasicPublish{RoutingKey: q})
 			ch.Header(10, P{})
 			ch.Body("half")

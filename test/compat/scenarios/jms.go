@@ -11,8 +11,8 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// jmsTopic covers compatibility row D23: the exchange type that rabbitmq-jms-client uses for topic selectors. The selectors
-// are in that client's compiled form, except that $name abbreviates {'ident',<<"name">>}.
+// jmsTopic covers compatibility row D23: the exchange type for the topic selectors of rabbitmq-jms-client. The scenarios write selectors in
+// the compiled form produced by that client. $name is short for {'ident',<<"name">>}.
 func jmsTopic() []Scenario {
 	return []Scenario{
 		{Name: "D23/comparisons and arithmetic", Run: func(s *S) {
@@ -67,8 +67,7 @@ func jmsSelector(selector string) T {
 	return T{"rjms_erlang_selector": text + ".", "rjms_version": "3.4.0"}
 }
 
-// selects publishes one message for each value of a header, and records which of them each selector matches.
-// A nil value omits the header.
+// selects publishes one message per header value and records the matching messages for each selector. A nil value omits the header.
 func selects(s *S, header string, values []any, selectors ...string) {
 	ch := s.Connect().Channel()
 	x := ch.Exchange("x", "x-jms-topic", nil)

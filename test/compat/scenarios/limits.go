@@ -90,8 +90,8 @@ func limitsOfVHosts() []Scenario {
 	}
 }
 
-// oneAtATime tests a connection limit of 1. RabbitMQ starts counting a connection slightly after open-ok, so it may admit extra
-// connections. The scenario closes those along with the first one.
+// oneAtATime tests a connection limit of 1. RabbitMQ updates its connection count shortly after open-ok, so it may admit extra connections.
+// The scenario closes any extra connections together with the first connection.
 func oneAtATime(s *S, connect func() *Conn) {
 	first := connect()
 	var early []*Conn

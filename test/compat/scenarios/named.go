@@ -7,8 +7,8 @@ type Difference struct {
 	RabbitMQ, Warren string
 }
 
-// Differences lists where Warren differs from both RabbitMQ 3.10 and 4.x: the rows
-// of section Q, and the differences that belong to other rows.
+// Differences lists Warren's deliberate differences from both RabbitMQ 3.10 and 4.x. It includes all of compatibility section Q, plus the
+// differences documented in other sections.
 func Differences() []Difference {
 	return []Difference{
 		{"Q1", "4.x refuses quorum queues that are exclusive, auto-delete, non-durable or server-named, or that have x-max-priority. It also refuses if-unused, if-empty, exclusive consumers and global prefetch on quorum queues",
@@ -54,7 +54,7 @@ func Differences() []Difference {
 	}
 }
 
-// Kept lists the RabbitMQ 3.10 behaviors that Warren keeps although 4.x changed them.
+// Kept lists the cases in which Warren follows RabbitMQ 3.10 instead of 4.x.
 func Kept() []Difference {
 	return []Difference{
 		{"D15", "In 4.x, timestamps never match in a headers exchange",

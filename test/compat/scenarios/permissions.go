@@ -238,7 +238,7 @@ func changedUsers() []Scenario {
 		{Name: "B20,K10/a user that is deleted", Run: func(s *S) {
 			u, name := s.User("u", "", ".*", ".*", ".*"), s.Name("client")
 			c := s.Connect(As(u, "secret"), Property("connection_name", name))
-			s.Eventually("it is listed", func() bool { return connectionOf(s, name) != "" }) // RabbitMQ closes only connections that it already tracks
+			s.Eventually("it is listed", func() bool { return connectionOf(s, name) != "" }) // RabbitMQ can close the connection only after it is listed
 			s.HTTP("DELETE", "/api/users/"+u, nil)
 			c.Within(8 * time.Second)
 			s.Connect(As(u, "secret"))
@@ -246,11 +246,11 @@ func changedUsers() []Scenario {
 	}
 }
 
-// accessSource cites the RabbitMQ source for the error texts that the accesses function produces.
+// accessSource cites the RabbitMQ source code behind the error texts in accesses().
 const accessSource = "rabbit_access_control.erl, check_resource_access/4 and check_topic_access/4 (main 5b09e55)"
 
-// accesses inserts the name of the missing permission before "access to", as 4.x does. The permission depends on the
-// method and, for a binding, on whether the queue or the exchange was denied.
+// accesses inserts the name of the missing permission before "access to", as RabbitMQ 4.x does. The permission depends on the AMQP method.
+// For a binding, it also depends on the denied resource: the queue or the exchange.
 func accesses(line string) string {
 	before, after, ok := strings.Cut(line, "ACCESS_REFUSED - access to ")
 	if !ok {

@@ -186,7 +186,7 @@ func told(s *S, queue string) {
 	if m, ok := effective.(map[string]any); effective == nil || (ok && len(m) == 0) {
 		effective = "none"
 	} else if list, ok := effective.([]any); ok && len(list) == 0 {
-		effective = "none" // normalize RabbitMQ's encoding of an empty object
+		effective = "none" // RabbitMQ encodes an empty object as []
 	}
 	s.Record("policy %v, operator policy %v, effective %v", r.Field("policy"), r.Field("operator_policy"), effective)
 }
@@ -414,8 +414,8 @@ func changedPolicies() []Scenario {
 	}
 }
 
-// hasPolicy waits until every node reports the queue's "policy" or "operator_policy" field as set or unset. RabbitMQ's
-// report lags by seconds, so wait for a policy to appear before waiting for its removal.
+// hasPolicy waits until every node reports a queue's policy as set (if has is true) or unset. field is "policy" or "operator_policy".
+// RabbitMQ's report lags by seconds, so callers must wait for a policy to appear before they wait for its removal.
 func hasPolicy(s *S, queue, field string, has bool) {
 	s.Agreed("/api/queues/%2F/"+queue, fmt.Sprintf("%s of %s: %v", field, queue, has),
 		func(r Reply) bool { return (r.Field(field) != nil) == has })
@@ -433,7 +433,7 @@ func policiesAndArguments() (list []Scenario) {
 		arg        any
 		policy     any
 		what       string
-		afterwards int // how many of five 4-byte messages remain
+		afterwards int // messages left after publishing five 4-byte messages
 	}{
 		{"max-length", int32(2), 4, "the argument's is less", 2},
 		{"max-length", int32(4), 2, "the policy's is less", 2},
@@ -507,7 +507,7 @@ func policiesAndArguments() (list []Scenario) {
 			applied(s, q)
 			ch.Confirm()
 			var first string
-			for _, b := range []string{"1", "2", "3", "4"} { // a quorum queue starts rejecting slightly past its limit
+			for _, b := range []string{"1", "2", "3", "4"} { // a quorum queue can exceed its limit slightly before it rejects publishes
 				ch.Publish("", q, P{}, b)
 				s.Silently(func() { ch.Confirms(1) })
 			}
@@ -603,7 +603,7 @@ func operatorPolicies() (list []Scenario) {
 	}...)
 }
 
-// reasonsSource cites the RabbitMQ source for the error texts that the reasons function produces.
+// reasonsSource cites the RabbitMQ source code behind the error texts in reasons().
 const reasonsSource = "rabbit_mgmt_wm_policy.erl, accept_content/2, and rabbit_policy.erl, apply_to_validation/2 (main 5b09e55)"
 
 // reasons rewrites 3.10's HTML-escaped policy errors to their 4.x form.

@@ -65,7 +65,7 @@ func priorities() []Scenario {
 			drained(s, 5, 31, 9, 200, 0)
 		}, Want: "of priority 31, 200, 9, 5, 0"},
 		{Name: "J11/no priority counts as 4 in quorum queues", Kinds: []Kind{Quorum}, Source: "rabbit_fifo.erl, msg_priority/1 (4.3)", Run: func(s *S) {
-			drained(s, 3, 0, 5, 4) // the client omits priority 0, so that message has no priority
+			drained(s, 3, 0, 5, 4) // the client does not encode priority 0, so the second message has no priority
 		}, Want: "of priority 5, 0, 4, 3"},
 		{Name: "J11,H19/a message that comes back keeps its priority and place", Kinds: Everywhere(), Run: func(s *S) {
 			ch := s.Connect().Channel()

@@ -12,7 +12,7 @@ import (
 // replyTo is the pseudo-queue for direct reply-to.
 const replyTo = "amq.rabbitmq.reply-to"
 
-// repliesTagged cites the RabbitMQ source that assigns delivery tags to replies. In 3.10, replies use up no tag.
+// repliesTagged cites the RabbitMQ source code that assigns delivery tags to direct replies. In 3.10, a reply does not consume a tag.
 const repliesTagged = "rabbit_channel.erl, handle_deliver0/4 and record_sent/8 (main 5b09e55)"
 
 // replies covers compatibility section M: direct reply-to.
@@ -119,7 +119,7 @@ func answers() []Scenario {
 	}
 }
 
-// namesOfReplies covers compatibility row M2: the names allowed for reply consumers and in requests.
+// namesOfReplies covers compatibility row M2: valid reply queue names, both for consumers and in requests.
 func namesOfReplies() []Scenario {
 	return []Scenario{
 		{Name: "M2/a reply-to of the client's own stays", Kinds: Everywhere(), Run: func(s *S) {
@@ -395,7 +395,7 @@ func replyErrors() []Scenario {
 	}
 }
 
-// requester returns a channel that consumes direct replies, and a queue for its requests.
+// requester returns a channel with a direct reply-to consumer, and the name of a request queue.
 func requester(s *S) (ch *Channel, requests string) {
 	ch = s.Connect().Channel()
 	requests = ch.Queue("q", nil)

@@ -20,11 +20,11 @@ type Row struct {
 // Section groups the compatibility rows on one subject.
 type Section struct {
 	Letter, Title string
-	Compared      bool // every Must row needs a scenario; if false, a test in another suite is enough
+	Compared      bool // if true, every Must row needs a scenario; otherwise a test in another suite is enough
 	Rows          []Row
 }
 
-// Sections returns all rows, in the order of the page.
+// Sections returns all sections and their rows, in the order of compatibility.md.
 func Sections() []Section {
 	return []Section{
 		{"A", "Errors, frames, heartbeats", true, []Row{

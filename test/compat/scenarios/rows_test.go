@@ -51,7 +51,7 @@ func TestScenariosAreWellFormed(t *testing.T) {
 	}
 }
 
-// Every required row needs a scenario or, if its section allows it, a test elsewhere.
+// Every required row needs a scenario. If Section.Compared is false, a test in another suite is enough.
 func TestEveryRequiredRowIsTested(t *testing.T) {
 	shown, elsewhere := make(map[string]bool), Elsewhere()
 	for _, sc := range All() {
@@ -91,7 +91,7 @@ func TestDeliberateDifferencesAreListedAndTested(t *testing.T) {
 	}
 }
 
-// Wherever Warren keeps RabbitMQ 3.10's behavior, a scenario must compare the two.
+// Each behavior kept from RabbitMQ 3.10 needs a scenario that compares Warren with 3.10.
 func TestBehaviorKeptFromRabbitMQ3HasScenarios(t *testing.T) {
 	same := make(map[string]bool)
 	for _, sc := range All() {
@@ -106,13 +106,13 @@ func TestBehaviorKeptFromRabbitMQ3HasScenarios(t *testing.T) {
 	}
 }
 
-// The tests and proofs that compatibility rows cite must exist.
+// Every test or proof cited by a compatibility row must exist.
 func TestTestsCitedByRowsExist(t *testing.T) {
 	root, err := cluster.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows, found := known(), make(map[string][]string) // found caches the test names of each directory
+	rows, found := known(), make(map[string][]string) // `found` is a cache of test names by directory
 	for id, names := range Elsewhere() {
 		if _, ok := rows[id]; !ok {
 			t.Errorf("there is no row %s", id)
@@ -129,7 +129,7 @@ func TestTestsCitedByRowsExist(t *testing.T) {
 	}
 }
 
-// testsIn returns the names of the tests in a directory, or of the proofs in test/proof.
+// testsIn returns the names of the tests in a directory. For test/proof, it returns the names of the proofs.
 func testsIn(t *testing.T, folder string) (names []string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(folder, "*.go"))
@@ -154,7 +154,7 @@ func testsIn(t *testing.T, folder string) (names []string) {
 	return names
 }
 
-// entries returns the first field of each entry in the table that a function returns.
+// entries takes the AST of a function that returns a table. It extracts the first field of each table entry.
 func entries(table *ast.FuncDecl) (names []string) {
 	ast.Inspect(table, func(n ast.Node) bool {
 		entry, ok := n.(*ast.CompositeLit)

@@ -26,12 +26,12 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// only returns "rabbitmq" or "warren" if that broker's transcripts should be printed instead of compared. This helps
-// when writing a scenario.
+// only returns "rabbitmq", "warren" or "". If a broker is named, the tests print its transcripts instead of comparing them. This helps when
+// writing a scenario.
 func only() string { return os.Getenv("WARREN_COMPAT_ONLY") }
 
-// brokers starts three Warren nodes and, unless its transcripts are replayed, one RabbitMQ node.
-// They stop when the test ends.
+// brokers starts three Warren nodes. It also starts one RabbitMQ node, unless the test uses recorded transcripts. All nodes stop when the
+// test ends.
 func brokers(t *testing.T) *diff.Runner {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -171,5 +171,5 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// testName removes the slash from a scenario name, so that go test -run treats it as one level.
+// testName replaces the slash in a scenario name, because `go test -run` treats a slash as a subtest separator.
 func testName(name string) string { return strings.Replace(name, "/", ": ", 1) }

@@ -212,7 +212,7 @@ func streamReaders() (list []Scenario) {
 	for _, c := range []struct {
 		name string
 		from any
-		n    int // expected deliveries; five messages are published before subscribing, and two after
+		n    int // expected deliveries, out of 5 messages published before subscribing and 2 after
 	}{
 		{"first", "first", 7},
 		{"next", "next", 2},

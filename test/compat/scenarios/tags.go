@@ -12,11 +12,11 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// access is the subset of configure, write and read that a user has on all resources.
+// access lists a user's permissions: any of "configure", "write" and "read". They apply to all resources.
 type access []string
 
-// everyTag covers compatibility rows K10 and K13: every operation with every combination of tag and permissions. Tags
-// govern the HTTP API, and only impersonator affects AMQP.
+// everyTag covers compatibility rows K10 and K13: every operation with every combination of user tag and permissions. Only the
+// "impersonator" tag affects AMQP. The other tags control access to the HTTP API.
 func everyTag() (list []Scenario) {
 	for mask := range 1 << 3 {
 		var granted access
@@ -46,10 +46,10 @@ func (a access) to(one string) string {
 	return ""
 }
 
-// numbered matches the placeholders of generated names, which differ for each user.
+// numbered matches the placeholders for generated names. Each user gets different placeholders.
 var numbered = regexp.MustCompile(`<\d+>`)
 
-// tryAll records one line per operation, or several if the response depends on the user.
+// tryAll tries every operation as every user. It records one line per operation and distinct response.
 func (a access) tryAll(s *S) {
 	guest, n := s.Connect().Channel(), newThings(s)
 	var users []*Conn
@@ -64,7 +64,7 @@ func (a access) tryAll(s *S) {
 			continue
 		}
 		var answers []string
-		answered := make(map[string][]string) // maps each response to the user tags that got it
+		answered := make(map[string][]string) // user tags, grouped by the response received
 		changed := true
 		for i, tag := range tags() {
 			if changed {
@@ -105,8 +105,8 @@ func (a access) upgrade(line string) string {
 	return line
 }
 
-// free returns the methods that need no permission, with the reason. Entries without a do function are methods that
-// every connection already uses.
+// free lists the AMQP methods that need no permission, and gives the reason for each. An entry has no `do` function if every connection
+// already exercises the method.
 func free() []operation {
 	const (
 		itself = "it is about the connection or the channel itself"
@@ -149,7 +149,7 @@ func free() []operation {
 	}
 }
 
-// Permissions describes the permissions that a method requires. It covers every method that a client can send.
+// Permissions describes the permissions required for an AMQP method. It covers all client-to-server methods.
 func Permissions(method string) (needs string, known bool) {
 	for _, op := range slices.Concat(operations(), free()) {
 		if op.what != method {

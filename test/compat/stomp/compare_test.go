@@ -25,7 +25,8 @@ type difference transcript.Difference
 
 var variable = regexp.MustCompile(`(session-|amq\.gen-|subscription-)[\w-]{22}|(RabbitMQ/)[\d.]+|("time"\\c)\d+`)
 
-// accepted matches a successful SUBSCRIBE in the recording. Adjust leaves it unchanged, because no ERROR closes the connection.
+// accepted is the recorded text of a successful SUBSCRIBE. Adjust must not change this text: there is no ERROR frame, so Warren also keeps
+// the connection open.
 const accepted = "x-stream-match-unfiltered:true\na < RECEIPT|receipt-id:r||\na stays open\n"
 
 func TestScenarios(t *testing.T) {
@@ -40,7 +41,7 @@ func TestScenarios(t *testing.T) {
 	transcript.Suite{
 		Name: "scenario", File: "testdata/rabbitmq-4.2.txt", Command: "make stomp-record", Record: *record != "", Placeholder: "$",
 		Normalize: func(text string) string { return variable.ReplaceAllString(text, "$1$2$3*") },
-		// RabbitMQ keeps the connection open after some ERROR frames. Warren always closes it, as STOMP requires.
+		// RabbitMQ keeps the connection open after some ERROR frames. Warren closes the connection after every ERROR, as STOMP requires.
 		Adjust: strings.NewReplacer(accepted, accepted, " stays open\n", " is closed\n").Replace,
 	}.Run(t, startBroker(t), all)
 }

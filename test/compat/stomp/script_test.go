@@ -24,7 +24,7 @@ type peer struct {
 	s        *script
 	name     string
 	client   *stompclient.Client
-	early    []stompclient.Frame // messages that arrived before a receipt
+	early    []stompclient.Frame // messages received while waiting for a RECEIPT
 	received []stompclient.Frame // messages that are in the transcript
 }
 
@@ -80,7 +80,7 @@ func withReceipt(frame string) string {
 	return command + "|receipt:r|" + rest
 }
 
-// do sends frames, and waits for the receipt of each.
+// do sends each frame and waits for its RECEIPT.
 func (p *peer) do(frames ...string) {
 	p.s.T.Helper()
 	for _, frame := range frames {
@@ -107,7 +107,7 @@ func (p *peer) response() (stompclient.Frame, error) {
 	}
 }
 
-// fail sends a frame with a receipt header, and records the response and whether the connection stays open.
+// fail sends a frame with a receipt header. It records the response, and then records whether the connection stays open.
 func (p *peer) fail(frame string) {
 	p.send(withReceipt(frame))
 	p.end("r")

@@ -2,7 +2,7 @@ package stomp
 
 import "github.com/warrenmq/warren/test/compat/transcript"
 
-// remaining records the n messages that are left in the queue $q, and checks that there are no others.
+// remaining checks that exactly n messages are left in the queue $q, and records them.
 func (s *script) remaining(n int) {
 	c := s.connect("c")
 	c.do("SUBSCRIBE|id:1|destination:/queue/$q")

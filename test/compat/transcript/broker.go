@@ -33,14 +33,14 @@ func (s *Script) API(method, path, body string) (status int, response []byte) {
 	return status, response
 }
 
-// Change sends an HTTP API request and fails the scenario unless it succeeds.
+// Change sends an HTTP API request. If the request fails, the scenario fails.
 func (s *Script) Change(method, path, body string) {
 	if status, response := s.API(method, path, body); status >= 300 {
 		s.T.Fatalf("%s %s: %d %s", method, path, status, response)
 	}
 }
 
-// User creates a user with the password "secret" and permissions in the vhost /.
+// User creates a user with the password "secret" and grants the given permissions in virtual host "/".
 func (s *Script) User(name, configure, write, read string) {
 	s.Change("PUT", "users/"+name, `{"password":"secret","tags":""}`)
 	s.Change("PUT", "permissions/%2F/"+name, fmt.Sprintf(`{"configure":%q,"write":%q,"read":%q}`, configure, write, read))
@@ -70,7 +70,7 @@ func (s *Script) Queue(name string) {
 	s.Notef("queue %s: durable=%t exclusive=%t auto-delete=%t %s", name, q.Durable, q.Exclusive, q.AutoDelete, arguments)
 }
 
-// Await polls until done returns true, and records what it waited for.
+// Await polls until done() returns true. It adds the description `what` to the transcript.
 func (s *Script) Await(what string, done func() bool) {
 	for deadline := time.Now().Add(Timeout); !done(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {

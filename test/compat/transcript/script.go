@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// Timeout limits every wait. Only a failing scenario reaches it.
+// Timeout is the time limit for every wait. It expires only in failing scenarios.
 const Timeout = time.Minute
 
 // Script is one run of a scenario.
@@ -37,7 +37,7 @@ func (s *Script) Check(err error) {
 // Expand replaces the placeholder with the prefix.
 func (s *Script) Expand(text string) string { return strings.ReplaceAll(text, s.placeholder, s.Prefix) }
 
-// Node returns the nodes in turn, so that consecutive connections use different ones.
+// Node returns the next node in round-robin order, so that consecutive connections use different nodes.
 func (s *Script) Node() *cluster.Node {
 	s.dialed++
 	return s.nodes[s.dialed%len(s.nodes)]

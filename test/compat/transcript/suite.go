@@ -1,8 +1,7 @@
 // Package transcript compares Warren with a reference broker by replaying scenarios.
 //
-// A scenario writes a transcript of what it sends and receives. The reference's
-// transcripts are recorded in a file. Warren must produce the same ones, except
-// for the differences that each scenario lists with their reasons.
+// A scenario writes a transcript of its traffic. The reference broker's transcripts are stored in a file, and Warren must produce the same
+// transcripts. A scenario lists and explains any expected differences.
 package transcript
 
 import (
@@ -18,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// concurrency is the number of scenarios that run at once. They mostly wait.
+// concurrency is the number of concurrent scenarios. Scenarios spend most of their time waiting.
 const concurrency = 12
 
 // Scenario is a named sequence of interactions with a broker.
@@ -30,18 +29,19 @@ type Scenario struct {
 	Exclusive bool
 }
 
-// Difference is a deliberate deviation: a text in the reference broker's transcript, and the text expected from Warren.
+// Difference is a deliberate deviation from the reference broker. It pairs text from the reference transcript with the text expected from
+// Warren.
 type Difference struct{ Reason, Reference, Warren string }
 
 // Suite holds the settings shared by a set of scenarios.
 type Suite struct {
 	Name        string // first part of each Script.Prefix; must be unique among suites that share a broker
 	File        string // the recorded transcripts
-	Command     string // the command that records them
+	Command     string // command that regenerates File
 	Record      bool   // write File instead of comparing with it
 	Placeholder string // stands for Script.Prefix
 
-	Normalize func(transcript string) string // optional: masks what varies between runs
+	Normalize func(transcript string) string // optional: masks text that varies between test runs
 	Adjust    func(recording string) string  // optional: applies the differences common to all scenarios
 }
 
@@ -93,7 +93,7 @@ func (su Suite) run(s *Script, sc Scenario) string {
 	return got
 }
 
-// expected turns the reference's transcript into the one that Warren must produce.
+// expected derives Warren's expected transcript from the reference transcript.
 func (su Suite) expected(t *testing.T, sc Scenario) string {
 	want := su.recording(t, sc.Name)
 	if want == "" {
@@ -124,7 +124,7 @@ func (su Suite) recording(t *testing.T, name string) string {
 	return transcript + "\n"
 }
 
-// save writes the file. A scenario that failed or was not selected by -run keeps its recording.
+// save writes the transcripts to su.File. A scenario keeps its old recording if it failed or was excluded by -run.
 func (su Suite) save(t *testing.T, all []Scenario, transcripts []string) {
 	var text strings.Builder
 	for i, sc := range all {
@@ -140,7 +140,7 @@ func (su Suite) save(t *testing.T, all []Scenario, transcripts []string) {
 	}
 }
 
-// compare reports the lines that only one of the transcripts has.
+// compare reports the lines that differ between two transcripts.
 func compare(t *testing.T, got, want string) {
 	g, w := strings.Split(got, "\n"), strings.Split(want, "\n")
 	common := make([][]int, len(g)+1) // the length of the longest common subsequence of g[i:] and w[j:]

@@ -1,4 +1,4 @@
-// Package httpcall sends the HTTP requests of tests. Credentials are part of the URL.
+// Package httpcall sends HTTP requests for tests. Callers pass credentials in the URL.
 package httpcall
 
 import (
@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Do sends a request with a JSON body, which may be empty. The status is 0 if no response arrived.
+// Do sends a request with an optional JSON body. The status is 0 if no response arrived.
 func Do(ctx context.Context, client *http.Client, method, url, body string) (status int, response []byte, err error) {
 	req, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {
@@ -26,8 +26,8 @@ func Do(ctx context.Context, client *http.Client, method, url, body string) (sta
 	return resp.StatusCode, response, err
 }
 
-// JSON is like Do, but requires status 200 for GET, and any 2xx status for other methods.
-// It decodes the response into result unless result is nil.
+// JSON is like Do, but requires status 200 for GET and any 2xx status for other methods. If result is not nil, it receives the decoded
+// response.
 func JSON(ctx context.Context, client *http.Client, method, url, body string, result any) error {
 	status, response, err := Do(ctx, client, method, url, body)
 	switch {

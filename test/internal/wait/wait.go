@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Sleep waits for d, or until ctx ends. If ctx has ended, it returns the cause.
+// Sleep waits until d has passed or ctx ends. If ctx has ended, Sleep returns context.Cause(ctx).
 func Sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
@@ -18,7 +18,8 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	return context.Cause(ctx)
 }
 
-// Poll calls try once per period until it succeeds. If ctx ends first, Poll returns the last error and the cause.
+// Poll calls try() once per period until it succeeds. If ctx ends first, the returned error includes the last failure and the context's
+// cause.
 func Poll(ctx context.Context, period time.Duration, try func() error) error {
 	for {
 		err := try()

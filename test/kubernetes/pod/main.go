@@ -1,5 +1,5 @@
-// Command pod runs in the test pods. Without arguments it is the pause container, which holds a pod's namespaces until
-// it is terminated. Given addresses, it prints whether each is reachable.
+// Command pod runs in the test pods. Without arguments, it acts as the pause container and keeps the pod's namespaces alive until
+// terminated. With addresses as arguments, it prints whether each address is reachable.
 package main
 
 import (

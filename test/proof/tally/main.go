@@ -32,7 +32,7 @@ type event struct {
 	FailedBuild string
 }
 
-// counts holds test results. A package that fails to build, or exits outside a test, counts as one failed test.
+// counts holds test results. A build failure or a process exit outside a test counts as one failed test.
 type counts struct {
 	Passed, Failed, Skipped int
 	Why                     []string `json:",omitempty"` // each skipped test and its reason
@@ -147,7 +147,7 @@ func table(out io.Writer, suites []suite) bool {
 // key identifies a test. An empty test name stands for the package.
 type key struct{ pkg, test string }
 
-// tally reads the events and prints each package's result when it finishes.
+// tally reads `go test -json` events. As each package finishes, tally prints the package's result.
 func tally(in io.Reader, out io.Writer) (counts, error) {
 	var total counts
 	output := make(map[key][]string)
@@ -197,7 +197,7 @@ func tally(in io.Reader, out io.Writer) (counts, error) {
 	}
 }
 
-// reason returns a skipped test's output without the lines that go test adds.
+// reason extracts the skip reason from a test's output. It drops the lines added by `go test`.
 func reason(output []string) string {
 	var said []string
 	for _, l := range output {
@@ -211,9 +211,9 @@ func reason(output []string) string {
 	return strings.Join(said, " ")
 }
 
-// endPackage prints a package's result. If the package failed although no test did, it also prints the output.
+// endPackage prints a package's result. If the package failed without a failing test, endPackage also prints the package's output.
 func (c *counts) endPackage(out io.Writer, e event, failed, passed map[string]int, output map[key][]string) {
-	unfinished := false // a crash after a failed test must not go unreported
+	unfinished := false // report a crash even if an earlier test has failed
 	for k := range output {
 		unfinished = unfinished || (k.pkg == e.Package && k.test != "")
 	}
@@ -221,7 +221,7 @@ func (c *counts) endPackage(out io.Writer, e event, failed, passed map[string]in
 		c.Failed++
 		fmt.Fprint(out, strings.Join(output[key{e.FailedBuild, ""}], ""))
 		keys := slices.SortedFunc(maps.Keys(output), func(a, b key) int { return strings.Compare(a.test, b.test) })
-		for _, k := range keys { // includes the tests that were running at the exit
+		for _, k := range keys { // includes tests still running when the process exited
 			if k.pkg == e.Package {
 				fmt.Fprint(out, strings.Join(output[k], ""))
 			}

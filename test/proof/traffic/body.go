@@ -5,16 +5,16 @@ import (
 	"hash/crc32"
 )
 
-// ID identifies a message by its publishing channel and its sequence number on that channel, starting at 1.
+// ID identifies a message by its publishing channel and its sequence number on that channel. Sequence numbers start at 1.
 type ID struct {
 	Session uint32
 	Number  uint64
 }
 
-// headSize covers the session, the number and the body's checksum.
+// headSize is the size of a body's header: the session, the sequence number and a checksum.
 const headSize = 4 + 8 + 4
 
-// encode builds a message body in buf. The body is size bytes long, but at least headSize.
+// encode builds a message body of max(size, headSize) bytes in buf.
 func (id ID) encode(buf []byte, size int) []byte {
 	b := append(buf[:0], make([]byte, max(size, headSize))...)
 	binary.BigEndian.PutUint32(b, id.Session)

@@ -86,7 +86,8 @@ func (c *Consumer) open(conn *Conn) (*consuming, error) {
 	return s, nil
 }
 
-// run returns a move request, or nil if the connection or the subscription is lost or ctx ends.
+// run consumes until Move is called, and returns the move request. It returns nil if the connection is lost, the subscription is canceled,
+// or ctx ends.
 func (s *consuming) run(ctx context.Context) *move {
 	for {
 		select {

@@ -27,7 +27,7 @@ type Conn struct {
 // Dial connects as guest with the shortest heartbeat.
 func Dial(ctx context.Context, addr string) (*Conn, error) { return DialPatient(ctx, addr, heartbeat) }
 
-// DialPatient connects as guest with the given heartbeat. Under heavy load, one second is too short.
+// DialPatient connects as guest with the given heartbeat interval. Use it under heavy load, when the default of 1 second is too short.
 func DialPatient(ctx context.Context, addr string, heartbeat time.Duration) (*Conn, error) {
 	c := &Conn{}
 	conn, err := amqp.DialConfig("amqp://guest:guest@"+addr+"/", amqp.Config{

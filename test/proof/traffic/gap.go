@@ -23,8 +23,7 @@ func (l *Ledger) Watch() {
 	l.gap = gap{on: true, last: time.Now()}
 }
 
-// LongestGap ends the measurement. It returns the longest time without a confirm since Watch, including the current
-// gap.
+// LongestGap ends the measurement started by Watch. It returns the longest gap between confirms, including the time since the last confirm.
 func (l *Ledger) LongestGap() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

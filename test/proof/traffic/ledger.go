@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// maxNamed limits how many violations are described. All are counted.
+	// maxNamed is the maximum number of violations described in detail. Further violations are only counted.
 	maxNamed = 5
-	// deadGrace is how long the broker may keep delivering to a consumer whose node has failed.
+	// deadGrace is the time after a node failure in which the broker may still send deliveries to that node's consumers.
 	deadGrace = 10 * time.Second
 )
 
@@ -38,7 +38,7 @@ type Count struct {
 	Unknown     int // unconfirmed when the connection was lost
 	Delivered   int // distinct messages
 	Redelivered int // repeated deliveries
-	Late        int // delivered out of order, because the first delivery was lost with a connection
+	Late        int // delivered out of order, because a connection failure lost the first delivery
 	Missing     int // confirmed and not delivered yet
 	Beyond      int // sent after DrawLine and confirmed
 	Connected   int // connections that consumers made
@@ -48,13 +48,13 @@ type Count struct {
 type session struct {
 	records []record
 	last    uint64 // highest number received
-	lastNew uint64 // highest number delivered without the redelivered flag
+	lastNew uint64 // highest sequence number delivered without the redelivered flag
 }
 
 type record struct {
 	confirmed, refused bool
 	seen               uint32 // number of deliveries
-	ackEpoch           uint32 // the connection that acknowledged it, or 0
+	ackEpoch           uint32 // number of the connection that acknowledged the message, or 0
 	sent               time.Time
 }
 
@@ -109,8 +109,8 @@ func (l *Ledger) confirmed(id ID, ack bool, at time.Time) {
 	l.gap.confirm(at)
 }
 
-// DrawLine makes Count.Beyond count only messages sent from now on. Confirms of earlier messages may still be in
-// flight.
+// DrawLine starts a new period for Count.Beyond. Only messages sent after this call are counted, even if confirms of earlier messages are
+// still in flight.
 func (l *Ledger) DrawLine() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -176,8 +176,8 @@ func (l *Ledger) delivered(body []byte, flagged bool, epoch uint32) (ID, bool) {
 	return id, true
 }
 
-// order checks that the first deliveries of a session's messages are in publish order. The exception is a message marked
-// redelivered, whose first delivery may have been lost when a connection failed.
+// order checks that a session's messages first arrive in publish order. Messages flagged as redelivered are exempt, because their first
+// delivery may have been lost in a connection failure.
 func (l *Ledger) order(id ID, r *record, flagged bool) {
 	s := l.sessions[id.Session]
 	if !flagged {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// step records one event in a ledger that has one session.
+// step records one event in a single-session ledger.
 type step func(l *Ledger)
 
 func send(n int) step {

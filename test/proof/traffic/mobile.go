@@ -9,7 +9,7 @@ import (
 // mobile lets a client be moved to another node.
 type mobile struct {
 	moves chan move
-	node  atomic.Pointer[string] // nil while it has no connection
+	node  atomic.Pointer[string] // address of the current node; nil while disconnected
 }
 
 type move struct {
@@ -27,7 +27,7 @@ func (m *mobile) Node() string {
 	return ""
 }
 
-// Move reconnects the client to addr and waits until it is connected. A publisher first waits for its confirms, and a
+// Move reconnects the client to addr and waits for the new connection. Before disconnecting, a publisher waits for its confirms, and a
 // consumer acknowledges its deliveries.
 func (m *mobile) Move(ctx context.Context, addr string) error {
 	if m.Node() == addr {

@@ -8,11 +8,11 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// paceEvery is how often a publisher checks for messages that are due.
+// paceEvery is the interval at which a publisher checks for due messages.
 const paceEvery = 2 * time.Millisecond
 
-// Publisher publishes persistent messages to one queue at a fixed rate, with confirms. If its node fails, it connects
-// to the next one and resends the unconfirmed messages with new numbers.
+// Publisher publishes persistent messages to one queue at a fixed rate, with confirms. After a node failure, it connects to the next node
+// and resends the unconfirmed messages with new IDs.
 type Publisher struct {
 	Ledger *Ledger
 	Addrs  []string // tried in order
@@ -23,7 +23,7 @@ type Publisher struct {
 
 	*mobile
 	body  []byte
-	again int // messages without a confirm, to be sent under new numbers
+	again int // number of unconfirmed messages to resend with new IDs
 }
 
 // NewPublisher returns a publisher. Call Run to start it.
@@ -91,7 +91,8 @@ func (p *Publisher) open(c *Conn) (*publishing, error) {
 	}, nil
 }
 
-// run returns a move request once no confirm is outstanding. It also returns if the connection is lost or ctx ends.
+// run publishes until Move is called. It then waits for the outstanding confirms and returns the move request. It returns early if the
+// connection is lost or ctx ends.
 func (s *publishing) run(ctx context.Context) *move {
 	tick := time.NewTicker(paceEvery)
 	defer tick.Stop()

@@ -1,5 +1,5 @@
-// Package control batches the commands that a leader appends to its log, so that many commands share one entry.
-// The engine's components add to the Batch. Only the engine proposes it.
+// Package control batches a leader's commands, so that many commands share one log entry. The engine's components add to the Batch, but
+// only the engine proposes it.
 package control
 
 import (
@@ -63,8 +63,7 @@ func (c *Batch) add(key settleKey, seq uint64, bytes int) {
 	s.Ranges = seqs.Append(s.Ranges, seq)
 }
 
-// Submit adds a command to the batch. done receives the result on the engine's goroutine. It is not called if the
-// leadership ends first.
+// Submit adds a command to the batch. The callback gets the result on the engine's goroutine, unless leadership is lost first.
 func (c *Batch) Submit(command queue.Command, done func(queue.Answer)) {
 	c.next.Requests = append(c.next.Requests, Request{command, done})
 }
@@ -82,7 +81,7 @@ func (c *Batch) Modify(m queue.Modify) bool {
 	return fits
 }
 
-// Capture runs f and returns the settlements that f adds, instead of keeping them in the batch.
+// Capture runs f and returns the settlements added by f. These settlements are not kept in the batch.
 func (c *Batch) Capture(f func()) []Settlement {
 	unproposed, index := c.next.Settlements, c.index
 	c.next.Settlements, c.index = nil, nil
@@ -95,7 +94,7 @@ func (c *Batch) Capture(f func()) []Settlement {
 // Empty reports whether there is nothing to propose.
 func (c *Batch) Empty() bool { return len(c.next.Settlements) == 0 && len(c.next.Requests) == 0 }
 
-// Take empties the batch and returns its entry, which is in flight until Finish is called.
+// Take returns the collected entry and empties the batch. The entry counts as in flight until Finish is called.
 func (c *Batch) Take() Entry {
 	entry := c.next
 	*c = Batch{flights: append(c.flights, entry.Settlements)}
@@ -111,7 +110,7 @@ func (c *Batch) InFlight() int { return len(c.flights) }
 // Proposed lists the settlements in flight.
 func (c *Batch) Proposed() []Settlement { return slices.Concat(c.flights...) }
 
-// Uncommitted lists the settlements in flight and those that are not proposed yet.
+// Uncommitted lists all uncommitted settlements, whether or not they have been proposed.
 func (c *Batch) Uncommitted() []Settlement { return append(c.Proposed(), c.next.Settlements...) }
 
 // Commands returns the modifications, then the settlements, then the requests, so that requests see the settlements'

@@ -8,7 +8,7 @@ import (
 // Fate is the outcome of a message.
 type Fate uint8
 
-// The fates. Except for Unseen, each is a command in the log.
+// Each Fate except Unseen corresponds to a command in the log.
 const (
 	Acked Fate = iota + 1
 	Rejected
@@ -27,7 +27,7 @@ const (
 // Returns reports whether the log command for f requeues the message.
 func (f Fate) Returns() bool { return f == Requeued || f == Failed || f == Interrupted }
 
-// UnknownBytes is the body size of a message that this leader has not read.
+// UnknownBytes stands in for the body size when this leader has not read the message.
 const UnknownBytes = -1
 
 // Settlement is a set of messages with the same queue and fate.

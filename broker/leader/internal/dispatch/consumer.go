@@ -16,28 +16,28 @@ type Delivery struct {
 	Message          queue.Message
 }
 
-// Cost returns the byte credit that a delivery of m uses.
+// Cost returns the byte credit needed to deliver m.
 func Cost(m *queue.Message) int64 {
 	const overhead = 64
 	return int64(m.PayloadSize()) + overhead
 }
 
-// Sink is the engine's side of one Consumer. It turns decisions into events for the edge.
+// Sink is the engine's side of one Consumer. It turns the dispatcher's decisions into events for the edge.
 type Sink interface {
-	// Append adds d to the next event. For the event's first delivery, "more" estimates how many will follow.
+	// Append adds d to the next event. For the event's first delivery, "more" estimates the number of further deliveries.
 	Append(d Delivery, more int)
 	// Send sends the event that Append has built. If the lease was lost, it takes the deliveries back and returns
 	// false.
 	Send() bool
-	// SendRead is like Send for stream consumers and browsers, which need no lease. It also sends a nonzero position.
+	// SendRead is like Send, but for stream consumers and browsers. It needs no lease. It also sends the position, if nonzero.
 	SendRead(position uint64)
 	// SendGot responds to basic.get with a message. If the lease was lost, it takes d back and returns false.
 	SendGot(d Delivery, noAck bool) bool
 	// SendEmpty responds to basic.get without a message.
 	SendEmpty()
-	// SendActive tells the consumer whether it is the single active one.
+	// SendActive tells the consumer whether it is the single active consumer.
 	SendActive(active bool)
-	// CancelFiltered cancels and removes a consumer whose filter the queue no longer supports.
+	// CancelFiltered cancels and removes a filtered consumer when the queue no longer supports filters.
 	CancelFiltered()
 }
 
@@ -53,15 +53,15 @@ type Consumer struct {
 	Since                    time.Time
 	Filter                   string
 	StreamFilter             *filter.Stream
-	Start                    func(*queue.Queue) uint64 // finds a reader's first position; nil if none was requested
+	Start                    func(*queue.Queue) uint64 // finds a reader's start position; nil if the client requested no position
 
 	Counted  bool  // deliveries are limited by message credit
 	Messages int   // message credit
 	Bytes    int64 // byte credit
-	Active   bool  // false if the consumer only holds unacknowledged messages
-	Withheld bool  // a delivery awaiting a commit was taken back, so later ones must be too (StrictOrder)
+	Active   bool  // false if the consumer gets no new deliveries and only holds unacknowledged messages
+	Withheld bool  // a deferred delivery was taken back; StrictOrder requires taking back later deliveries too
 
-	standby bool  // another consumer is the single active one
+	standby bool  // the queue's single active consumer is a different consumer
 	inRound bool  // the consumer is in Env.round
 	unsent  int   // byte credit used by deliveries that the sink has not sent yet
 	view    *view // set for a queue consumer that has a filter
@@ -71,10 +71,10 @@ type Consumer struct {
 // Attached reports whether the consumer's edge is connected.
 func (c *Consumer) Attached() bool { return *c.Connected }
 
-// Standby reports whether another consumer is the single active one.
+// Standby reports whether c is waiting to become the single active consumer.
 func (c *Consumer) Standby() bool { return c.standby }
 
-// HasCredit reports whether c can take a message now. It is false while c is detached, since no-ack messages would be lost.
+// HasCredit reports whether c can take a message now. A detached consumer has no credit, because no-ack deliveries would be lost.
 func (c *Consumer) HasCredit() bool {
 	return c.Active && !c.standby && c.Attached() && c.Bytes > 0 && (c.Messages > 0 || !c.Counted)
 }
@@ -89,7 +89,7 @@ func (c *Consumer) charge(m *queue.Message) int {
 	return int(cost)
 }
 
-// Refund returns the credit for a delivery that was not sent.
+// Refund gives back the credit for an unsent delivery.
 func (c *Consumer) Refund(m *queue.Message) {
 	if c.Counted {
 		c.Messages++

@@ -10,18 +10,18 @@ type dispatcher interface {
 	tracker.Observer
 	traits() Traits
 
-	// open prepares c before it is added. If c resumes an earlier consumer, old is that consumer; otherwise nil.
+	// open prepares c before it is added. The old argument is the consumer being resumed, or nil.
 	open(c, old *Consumer) error
-	// remove removes c. If c is being resumed, successor is its replacement; otherwise nil.
+	// remove removes c. If c is being resumed, successor is its replacement. Otherwise successor is nil.
 	remove(c, successor *Consumer)
 
-	// serve makes one pass: it responds to the waiting gets, then delivers to the consumers that have credit.
+	// serve makes one pass. It responds to pending basic.get requests, then delivers to consumers with credit.
 	serve()
 	// get takes one message for basic.get.
 	get(c *Consumer) (Delivery, outcome)
 	// backlog estimates how many more messages are available to c.
 	backlog(c *Consumer) uint64
-	// caughtUp reports whether the last pass delivered every message available to c. c must have message credit left.
+	// caughtUp reports whether the last pass delivered every message available to c. Call it only if c has message credit left.
 	caughtUp(c *Consumer) bool
 	// awaitsCommit reports whether deliveries must wait for the commit of the control batch.
 	awaitsCommit() bool
@@ -38,12 +38,12 @@ const (
 	tryAgain         // a later pass continues the search
 )
 
-// Traits are the properties of a dispatcher that the rest of the engine must respect.
+// Traits describes a dispatcher's behavior to the rest of the engine.
 type Traits struct {
 	// KeepsMessages means that only retention removes messages. There are no gets, purges, TTLs or redeliveries.
 	KeepsMessages bool
-	// StrictOrder means that a delivery may depend on earlier ones. A settlement makes further messages available
-	// only when it is committed, and withholding one delivery withholds those behind it.
+	// StrictOrder means that a delivery may depend on earlier deliveries. A settlement unblocks further messages only after it commits. If
+	// one delivery is withheld, all later deliveries are withheld too.
 	StrictOrder bool
 	// RefusesFilters means that consumers must not have a filter.
 	RefusesFilters bool

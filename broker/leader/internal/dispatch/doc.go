@@ -1,19 +1,19 @@
 // Package dispatch decides which message of a queue goes to which consumer.
 //
-// A Queue holds the consumers and one dispatcher. Queue.choose is the only place that selects it:
+// A Queue holds the consumers and one dispatcher. Only Queue.choose selects the dispatcher:
 //
 //   - plain delivers messages in queue order, round robin among the consumers of the highest priority.
-//   - filtered does the same, but gives each consumer with a filter its own position in the queue.
-//   - grouped delivers the messages of one key in order, to one consumer at a time.
+//   - filtered is like plain, but each filtered consumer has its own position in the queue.
+//   - grouped delivers messages with the same key in order, to one consumer at a time.
 //   - stream lets each consumer read from its own position, and removes nothing.
 //
-// Message priorities are not a dispatcher, because they combine with filters, groups and length limits. They are part
-// of the queue order, which package tracker defines. Browsers read like stream consumers, beside any other dispatcher.
+// Message priorities have no dispatcher of their own, because they combine with filters, groups and length limits. Package tracker
+// builds them into the queue order. Queue browsers read like stream consumers, and work with any dispatcher.
 //
-// To add a way of delivering, embed plain in a new type, override the methods that differ, and add a case to
-// Queue.choose. Code outside a dispatcher never asks for its type, only for its Traits.
+// To add a dispatcher, embed plain in a new type, override methods as needed, and add a case to
+// Queue.choose. Other code never checks a dispatcher's type, only its Traits.
 //
-// A dispatcher that removes messages must call Queue.beginDelivery, which checks the lease, and may deliver only
-// messages that the mark covers. Consumer.HasCredit admits every delivery to a consumer, and Consumer.charge pays for it.
+// A dispatcher that removes messages must check the lease by calling Queue.beginDelivery. It must not deliver beyond the mark
+// (see tracker.Mark). For every delivery, Consumer.HasCredit checks the credit and Consumer.charge deducts it.
 // Nothing here is safe for concurrent use.
 package dispatch

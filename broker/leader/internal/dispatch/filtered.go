@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// filtered is the dispatcher for a queue with filtered consumers. Its only state is each such consumer's view.
+// filtered is the dispatcher for a queue with filtered consumers. Its only state is one view per filtered consumer.
 type filtered struct{ plain }
 
 func (filtered) traits() Traits { return Traits{outOfOrder: true} }
@@ -26,9 +26,8 @@ func (f filtered) caughtUp(c *Consumer) bool {
 	return f.plain.caughtUp(c) && (c.view == nil || !c.view.scanning)
 }
 
-// view is a filtered consumer's own position in a queue. Each message up to the cursor is in one of three states: it is in the pending set,
-// it did not match the filter, or it was not ready when the cursor reached it. A message that was not ready joins the pending set when it
-// becomes ready again.
+// view is a filtered consumer's own position in a queue. Each message up to the cursor is in the pending set, was rejected by the filter,
+// or was not ready during the scan. In the last case, the message joins the pending set when it becomes ready again.
 type view struct {
 	filter *filter.Filter
 
@@ -36,7 +35,7 @@ type view struct {
 	pending seqs.Set // the tracker.Key of each message that is not evaluated yet
 	count   uint64   // size of the pending set
 	ranked  bool     // every message goes through the pending set, which is ordered by priority
-	horizon uint64   // if ranked: scan up to this sequence number before choosing a message
+	horizon uint64   // sequence number that the scan must reach before a message is chosen; used only if ranked
 
 	// The remaining allowance for the current pass.
 	budget scanBudget
@@ -78,8 +77,8 @@ func (v *view) add(k tracker.Key) {
 	}
 }
 
-// checkViews resets a view if the queue's ordering has changed, or if most of the view's pending messages have left the queue. The latter
-// happens when the consumer has no credit for a long time.
+// checkViews resets outdated views. A view is outdated if the queue's ordering has changed, or if most of its pending messages have left
+// the queue. Such stale entries accumulate while a consumer has no credit.
 func (f filtered) checkViews() {
 	q := f.q
 	for _, c := range q.consumers {
@@ -124,8 +123,8 @@ func (f filtered) serve() {
 	}
 }
 
-// turns returns the indexes of the consumers that have credit, by priority and then in round-robin order. It splits
-// the pass's scan budget equally among filtered consumers, so that an expensive filter does not starve the others.
+// turns returns the indexes of the consumers with credit, ordered by priority and then round robin. It also splits the pass's scan budget
+// equally among filtered consumers, so that an expensive filter does not starve other consumers.
 func (f filtered) turns() []int {
 	q := f.q
 	turns := make([]int, 0, len(q.consumers))
@@ -245,7 +244,7 @@ func (v *view) pass(seq uint64) {
 	v.count--
 }
 
-// deliverable reports whether a message is ready. As a side effect, it postpones a delayed message and expires an overdue one.
+// deliverable reports whether a message is ready. As a side effect, it applies the message's retry delay and TTL.
 func (f filtered) deliverable(it *queue.Item, live bool) bool {
 	if !live || f.q.msgs.Taken(it.Seq) {
 		return false

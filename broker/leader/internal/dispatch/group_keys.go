@@ -8,11 +8,11 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 )
 
-// keyID identifies a message group. It is a hash of the key, so a long key costs no extra memory. If two keys collide, they are treated as
-// one group, which still keeps each in order. A message without a key is a group of its own.
+// keyID identifies a message group. It is a hash of the key, so a long key costs no extra memory. Colliding keys are treated as one group,
+// so their messages still stay in order. A message without a key is a group of its own.
 type keyID = uint64
 
-// keyless is set in the ID of a message without a key. The other bits are its sequence number.
+// keyless is the bit that marks the keyID of a message without a key. The other bits hold the message's sequence number.
 const keyless keyID = 1 << 63
 
 // keyState is one message group. It exists only while one of its messages is held by a consumer or parked (waiting for delivery).
@@ -20,8 +20,8 @@ type keyState struct {
 	id     keyID
 	parked seqs.Set // scanned messages that no consumer holds; only the first may be delivered
 
-	// held counts the delivered messages whose outcome is not yet committed. owner is nil if the count is 0. It is also nil if several
-	// consumers received these messages before groups were enabled; the key is then blocked until all are settled.
+	// held counts the delivered messages whose outcome is not yet committed. The key has no owner if this count is 0. It also has no owner
+	// if its messages went to several consumers before groups were enabled. Such a key stays blocked until all these messages are settled.
 	held     int
 	owner    *keyOwner
 	since    time.Time // when the owner got the key
@@ -36,20 +36,20 @@ type keyState struct {
 type keyOwner struct {
 	consumer *Consumer // set by grouped.taker
 	keys     int
-	yielding int     // how many of its keys are paused for handover to another consumer
-	ready    keyHeap // its keys that have parked messages
+	yielding int     // number of owned keys paused for handover to another consumer
+	ready    keyHeap // owned keys with parked messages
 	served   uint64  // value of keyTable.deliveries at the owner's last delivery
 }
 
-// keyTable records which consumer owns each key, and which messages wait. It knows nothing of the log.
+// keyTable records the owner and the parked messages of each key. It does not access the log.
 type keyTable struct {
 	keys    map[keyID]*keyState
 	held    map[uint64]*keyState // by sequence number
-	awaited map[uint64]keyID     // keys whose first parked message is not ready (e.g. a delayed retry), by its sequence number
+	awaited map[uint64]keyID     // blocked keys, by sequence number of the blocking message (such as a delayed retry)
 	free    keyHeap              // keys with parked messages and no owner
 	spare   []*keyState          // for reuse
 
-	busy, busyKeyless  int // number of keys with held messages, and how many of those stand for keyless messages
+	busy, busyKeyless  int // number of keys with held messages; busyKeyless counts only the keyless IDs
 	parked             int // the number of parked messages
 	deliveries         uint64
 	keysPeak, heldPeak int
@@ -115,7 +115,7 @@ func (t *keyTable) hold(k *keyState, seq uint64, o *keyOwner, now time.Time) {
 	t.unpark(k, seq)
 }
 
-// release records that seq is no longer held or being requeued: it has left the queue, or is ready again.
+// release records that message seq has left the queue or is ready again. The message then no longer blocks its key.
 func (t *keyTable) release(seq uint64) {
 	if k := t.held[seq]; k != nil {
 		delete(t.held, seq)
@@ -135,7 +135,7 @@ func (t *keyTable) release(seq uint64) {
 	}
 }
 
-// await blocks k until its first parked message is released.
+// await blocks k until its first parked message, seq, becomes ready or leaves the queue.
 func (t *keyTable) await(k *keyState, seq uint64) {
 	t.awaited[seq] = k.id
 	k.unlist()

@@ -11,13 +11,13 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// grouped serves a queue with message groups. Its state is not replicated: a new leader rebuilds key ownership
-// from the messages that the edges resume, and rescans the remaining messages.
+// grouped serves a queue with message groups. Its state is not replicated. A new leader rebuilds key ownership from the unacknowledged
+// deliveries reported by the edges, and rescans the remaining messages.
 //
-// Every message up to the cursor is held, parked under its key, or leaving the queue. A key's next delivery is always
-// its oldest parked message, and goes to the key's owner if there is one. A consumer owns a key until all its
-// settlements for that key are committed. If the key were released sooner, a failover could lose an acknowledgement
-// and redeliver that message after another consumer had processed a later one.
+// Every message up to the cursor is held, parked under its key, or leaving the queue. A key's oldest parked message is always delivered
+// next. If the key has an owner, the message goes to that owner. A consumer owns a key until all its settlements for that key are
+// committed. A failover can lose an uncommitted ack, so releasing the key sooner could redeliver a message after its successor was
+// processed.
 type grouped struct {
 	plain
 	keyTable
@@ -27,7 +27,7 @@ type grouped struct {
 	scratch []byte
 
 	cursor   uint64
-	horizon  uint64 // with priorities: scan up to this sequence number before choosing a message
+	horizon  uint64 // sequence number that the scan must reach before a message is chosen; used only with priorities
 	dropping int    // number of uncommitted expirations and drops; see awaitsCommit
 	starving bool   // in the last pass, a consumer had credit but no message was available to it
 
@@ -109,7 +109,7 @@ func (g *grouped) keyOf(seq uint64, m *queue.Message) keyID {
 // readKey reads a message to find its key.
 func (g *grouped) readKey(it *queue.Item) (keyID, bool) {
 	m, fromDisk, err := g.q.env.Store.Message(it)
-	if err != nil { // fatal: order cannot be kept without the key, and callers cannot wait for a repair
+	if err != nil { // stop the engine, because ordering needs the key and the callers cannot wait for a repair
 		g.q.env.Store.Fail(err, "queue", g.q.id, "seq", it.Seq)
 		return 0, false
 	}
@@ -146,13 +146,13 @@ func (g *grouped) Released(seq uint64) { g.release(seq) }
 func (g *grouped) Ready(seq uint64, priority uint8) {
 	g.Returning(seq)
 	g.release(seq)
-	if g.q.filters > 0 { // keep filtered consumers current, in case groups are disabled before they are canceled
+	if g.q.filters > 0 { // update the views too, because groups may be disabled before the filtered consumers are canceled
 		filtered{g.plain}.Ready(seq, priority)
 	}
 }
 
-// Discarding unparks a ready message that expires or is dropped. It does so at once rather than at the commit. In a queue at its length
-// limit, a key's first message may always be one that is being dropped, so waiting could block the key forever.
+// Discarding unparks a ready message as soon as it expires or is dropped. It does not wait for the commit. In a queue at its length limit,
+// a key's first message may always have a drop pending, so waiting could block the key forever.
 func (g *grouped) Discarding(f control.Fate, it queue.Item) {
 	if f == control.Expired || f == control.Dropped {
 		g.dropping++
@@ -168,7 +168,7 @@ func (g *grouped) Discarding(f control.Fate, it queue.Item) {
 // Committed releases the messages of a committed settlement.
 func (g *grouped) Committed(s *control.Settlement) {
 	if s.Fate == control.Expired || s.Fate == control.Dropped {
-		g.dropping = max(g.dropping-s.Count, 0) // drops that began before groups were enabled were not counted
+		g.dropping = max(g.dropping-s.Count, 0) // clamp at 0, because g.dropping omits drops from before groups were enabled
 	}
 	for seq := range seqs.All(s.Ranges) {
 		g.release(seq)

@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// rankedKeys limits how many unowned keys are compared by priority, because each one costs memory.
+	// rankedKeys limits how many unowned keys are compared by priority, because each tracked key costs memory.
 	rankedKeys = 1 << 16
-	// minKeyTenure is the minimum time that a consumer owns a key before the key can be reassigned. Reassignment must
-	// be rare, because it pauses the key until the owner's acknowledgements are batched at the edge and committed.
+	// minKeyTenure is the minimum time that a consumer keeps a key before a reassignment. Reassignments must be rare. Each one pauses the
+	// key until the edge has sent the owner's acknowledgements and the group has committed them.
 	minKeyTenure = 200 * time.Millisecond
 )
 
@@ -21,7 +21,7 @@ func (g *grouped) serve() {
 	if q.filters > 0 {
 		g.cancelFiltered()
 	}
-	if !q.beginDelivery(false) { // false: an uncommitted requeue blocks only its own key, not the whole queue
+	if !q.beginDelivery(false) { // pass false, because an uncommitted requeue blocks only its own key
 		return
 	}
 	g.budget, g.now = scanBudget{scanMessages, scanBytes}, time.Now()
@@ -69,7 +69,7 @@ func (g *grouped) findTakers() {
 }
 
 // cancelFiltered cancels filtered consumers that subscribed before message groups were enabled. A detached consumer cannot be canceled
-// until it resumes, so checkViews keeps its view from growing meanwhile.
+// until it resumes. In the meantime, checkViews limits the size of that consumer's view.
 func (g *grouped) cancelFiltered() {
 	filtered{g.plain}.checkViews()
 	for _, c := range slices.Clone(g.q.consumers) {
@@ -90,8 +90,8 @@ func (g *grouped) get(c *Consumer) (d Delivery, _ outcome) {
 	return d, empty
 }
 
-// next stores in d the first message that any of the takers (consumers with credit) may receive, and returns the recipient. It returns nil
-// if there is no such message, or if the pass must end before one is found.
+// next finds the first message deliverable to a taker (a consumer with credit). It stores the message in d and returns the recipient. It
+// returns nil if there is no such message or the pass must end first.
 func (g *grouped) next(takers []*keyOwner, d *Delivery) *keyOwner {
 	q := g.q
 	g.unreadable = false
@@ -137,8 +137,8 @@ func (g *grouped) next(takers []*keyOwner, d *Delivery) *keyOwner {
 	return nil
 }
 
-// firstKey returns the key with the earliest parked message that any of the takers may receive, and its recipient. An
-// unowned key goes to the idlest consumer: highest priority, then fewest keys, then round robin.
+// firstKey finds the earliest parked message deliverable to a taker, and returns the message's key and recipient. An unowned key goes to
+// the idlest consumer, chosen by highest priority, then fewest keys, then round robin.
 func (g *grouped) firstKey(takers []*keyOwner) (k *keyState, to, idlest *keyOwner) {
 	idlest = takers[0]
 	for _, o := range takers {
@@ -155,7 +155,7 @@ func (g *grouped) firstKey(takers []*keyOwner) (k *keyState, to, idlest *keyOwne
 	return k, to, idlest
 }
 
-// firstParked returns k's first parked message if it can be delivered now. Otherwise it unparks the message, or blocks or re-sorts k.
+// firstParked returns k's first parked message if it can be delivered now. Otherwise it updates the key table and returns false.
 func (g *grouped) firstParked(k *keyState) (queue.Item, bool) {
 	q, seq := g.q, k.parked.First()
 	it, live := q.env.Store.Lookup(q.id, seq)
@@ -175,8 +175,8 @@ func (g *grouped) firstParked(k *keyState) (queue.Item, bool) {
 	return it, false
 }
 
-// scanNext reads the message after the cursor. If one of the takers may receive it now, scanNext stores it in d and
-// returns that consumer, so that the message is read only once. Otherwise it parks the message.
+// scanNext reads the message after the cursor. If a taker may receive the message now, scanNext stores it in d and returns that taker. This
+// avoids a second read. Otherwise scanNext parks the message.
 func (g *grouped) scanNext(takers []*keyOwner, idlest *keyOwner, d *Delivery) *keyOwner {
 	q := g.q
 	it, ok := q.env.Store.After(q.id, g.cursor)
@@ -193,7 +193,7 @@ func (g *grouped) scanNext(takers []*keyOwner, idlest *keyOwner, d *Delivery) *k
 	}
 	if !skip {
 		g.unreadable = !q.load(&it, &d.Message)
-		if g.unreadable { // stop: the unreadable message could have any key, so no later one may overtake it
+		if g.unreadable { // stop: the unreadable message could have any key, so no later message may overtake it
 			return nil
 		}
 	}
@@ -232,8 +232,8 @@ func takerOf(k *keyState, takers []*keyOwner, idlest *keyOwner) *keyOwner {
 	return nil
 }
 
-// mustYield reports whether owner o must give up key k because the idlest consumer has too little work. Otherwise a
-// consumer would keep its keys for as long as they have a backlog, and new consumers would get none.
+// mustYield reports whether owner o must give up key k because the idlest consumer has too little work. Without this rule, a key with a
+// backlog would never change owners, and new consumers would get no keys.
 func (g *grouped) mustYield(k *keyState, o, idlest *keyOwner) bool {
 	if !g.starving || k.held == 0 || idlest.consumer.Priority < o.consumer.Priority {
 		return false

@@ -27,15 +27,15 @@ func (q *Queue) Serve() {
 // The queue does not count as stalled, so its messages expire and its length limits apply as if it had no consumers.
 func (q *Queue) servePaused() {
 	for _, g := range q.gets {
-		if g.c.Attached() { // a detached edge repeats its request when it is back
+		if g.c.Attached() { // a detached edge repeats its request after reattaching
 			g.c.Sink.SendEmpty()
 		}
 	}
 	q.gets = nil
 }
 
-// beginDelivery reports whether a consumer or get wants a message and delivery is allowed. A dispatcher passes blocked if it has its own
-// reason to wait. If a message is wanted, the queue is marked as stalled until serveGets succeeds.
+// beginDelivery reports whether a pass may deliver. That requires a waiting consumer or basic.get, and the Host's permission. A dispatcher
+// sets blocked if it has its own reason to wait. If a client is waiting, the queue counts as stalled until serveGets succeeds.
 func (q *Queue) beginDelivery(blocked bool) bool {
 	if len(q.gets) == 0 && !slices.ContainsFunc(q.consumers, (*Consumer).HasCredit) {
 		return false
@@ -44,7 +44,7 @@ func (q *Queue) beginDelivery(blocked bool) bool {
 	return !blocked && q.host.MayDeliver()
 }
 
-// reserved reports whether the committed mark (see tracker.Mark) allows delivering seq. If not, another pass runs once it is raised.
+// reserved reports whether the committed mark (see tracker.Mark) covers seq. If not, another pass runs once the mark is raised.
 func (q *Queue) reserved(seq uint64) bool {
 	q.host.Reserve(seq)
 	if !q.msgs.Mark.Covers(seq) {
@@ -93,10 +93,10 @@ type pendingGet struct {
 // Get queues a basic.get for the next pass.
 func (q *Queue) Get(c *Consumer, noAck bool) { q.gets = append(q.gets, pendingGet{c, noAck}) }
 
-// RetryGet puts a basic.get back at the front of the waiting gets after its response was withheld.
+// RetryGet retries a basic.get whose response was withheld. The request goes ahead of all other pending requests.
 func (q *Queue) RetryGet(c *Consumer) { q.gets = slices.Insert(q.gets, 0, pendingGet{c: c}) }
 
-// serveGets responds to the waiting gets. It returns false if they must keep waiting.
+// serveGets responds to the pending basic.get requests. It returns false if they must keep waiting.
 func (q *Queue) serveGets() bool {
 	for ; len(q.gets) > 0; q.gets = q.gets[1:] {
 		g := q.gets[0]
@@ -112,7 +112,7 @@ func (q *Queue) serveGets() bool {
 				return false
 			}
 		case q.msgs.Mark.Raising() && q.msgs.ReadyCount() > 0:
-			return false // not empty: a ready message is only waiting for the mark to commit
+			return false // do not report an empty queue: a ready message is waiting for the mark to commit
 		default:
 			g.c.Sink.SendEmpty()
 		}

@@ -27,7 +27,7 @@ func (p plain) serve() {
 	}
 }
 
-// begin starts a pass and serves the gets. It reports whether the consumers may be served.
+// begin starts a pass and serves the pending basic.get requests. It reports whether the consumers may be served.
 func (p plain) begin() bool {
 	if !p.q.beginDelivery(p.q.msgs.Returning()) { // later messages must not overtake a requeued one
 		return false
@@ -36,7 +36,7 @@ func (p plain) begin() bool {
 	return p.q.serveGets()
 }
 
-// pick returns the index of the next consumer, round robin within the highest priority that has credit, or -1.
+// pick returns the index of the next consumer with credit, or -1. The highest priority wins, and equal priorities take turns.
 func (p plain) pick() int {
 	all, best := p.q.consumers, -1
 	for n := range all {

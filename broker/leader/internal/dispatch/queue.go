@@ -23,11 +23,12 @@ type Env struct {
 
 // Host is the engine's side of one Queue.
 type Host interface {
-	// Serving reports whether the takeover has ended, so that all consumers are known.
+	// Serving reports whether the takeover has ended. All consumers are known after the takeover.
 	Serving() bool
-	// MayDeliver reports whether the lease and the mark allow deliveries. If not, another pass runs once they do.
+	// MayDeliver reports whether the lease and the mark allow deliveries. If not, another pass runs when deliveries can resume.
 	MayDeliver() bool
-	// Reserve raises the mark, the highest deliverable sequence number, if seq is near or above it. Another pass follows the commit.
+	// Reserve raises the mark (the highest deliverable sequence number) if seq is near or above it. Another pass runs after the new mark
+	// commits.
 	Reserve(seq uint64)
 	// Schedule requests another pass.
 	Schedule()
@@ -55,7 +56,7 @@ type Queue struct {
 	sole      *Consumer   // the single active consumer
 	gets      []pendingGet
 
-	// Browsers have their own list, because they do not count as consumers, become the single active one, or stall the queue.
+	// Browsers have their own list. They do not count as consumers, never become the single active consumer, and never stall the queue.
 	browsers    []*Consumer
 	browserTurn int
 }
@@ -120,7 +121,7 @@ func (q *Queue) Cancel(c *Consumer) {
 	}
 }
 
-// Remove removes c and its waiting gets. If c is being resumed, successor is its replacement; otherwise nil.
+// Remove removes c and its pending basic.get requests. The successor replaces a resumed consumer, and is otherwise nil.
 func (q *Queue) Remove(c, successor *Consumer) {
 	q.dispatcher.remove(c, successor)
 	if q.sole == c && successor != nil && !successor.Active {
@@ -173,7 +174,7 @@ func (q *Queue) Find(match func(*Consumer) bool) *Consumer {
 	return nil
 }
 
-// Rivals lists the consumers that conflict with c because either side is exclusive. It omits the consumer c is resuming.
+// Rivals lists the consumers that conflict with c. Two consumers conflict if either is exclusive. The list omits old, c's predecessor.
 func (q *Queue) Rivals(c, old *Consumer) (list []*Consumer) {
 	for _, o := range q.consumers {
 		if c.Active && o.Active && o != old && (o.Exclusive || c.Exclusive) {

@@ -7,17 +7,17 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// A reader is a stream consumer or a queue browser. Its only state is a position. It holds no messages, so it needs
-// no marks, settlements or requeues, and its edge tells the next leader where to continue. Reading needs no
-// lease, because every applied entry is committed.
+// A reader is a stream consumer or a queue browser. Its only state is a position. It holds no messages, so it needs no marks, settlements
+// or requeues. After a failover, the edge reports the position to the new leader. Reading needs no lease, because every applied entry is
+// committed.
 
 const (
-	// feedWork limits the work done for one queue's readers in a pass, so that a reader far behind does not delay the
-	// group's other queues. A delivery costs its size, and a skipped message costs the work of examining it.
+	// feedWork limits the work for one queue's readers in a pass, so that a lagging reader does not delay the group's other queues. A
+	// delivery is charged its size in bytes. A skipped message is charged the work of examining it.
 	feedWork = 256 << 10
-	// feedAtOnce bounds the messages that are looked up while the state is locked.
+	// feedAtOnce is the maximum number of messages looked up at once under the state's lock.
 	feedAtOnce = 64
-	// skippedBytesPerStep is how many body bytes of a skipped message count as one step of work. The body may have been read from disk.
+	// skippedBytesPerStep converts a skipped message's body size to steps of work. The size matters because the body may come from disk.
 	skippedBytesPerStep = 4
 )
 
@@ -25,7 +25,7 @@ const (
 type reader struct {
 	next       uint64         // the sequence number to read next
 	filter     *filter.Filter // nil: all messages
-	unreported int            // work spent on skipped messages since the edge was last sent the position
+	unreported int            // work spent on skipped messages since the last position report to the edge
 }
 
 // Position returns the sequence number that a reader gets next, or 0 for other consumers.
@@ -91,7 +91,7 @@ func (q *Queue) read(c *Consumer) (work int) {
 		it := &next[0]
 		next = next[1:]
 		if c.Browse && q.msgs.IsReturning(it.Seq) {
-			break // wait for this message's requeue to commit, which schedules another pass
+			break // wait for this message's requeue to commit; the commit schedules another pass
 		}
 		if c.Browse && !ready.Has(it) {
 			work += c.skip(it, filter.MessageWork)
@@ -132,8 +132,8 @@ func (c *Consumer) skip(it *queue.Item, work int) int {
 	return work
 }
 
-// sendRead sends a reader its deliveries. After many skipped messages it also sends the position, so that the next
-// leader does not have to examine them again.
+// sendRead sends a reader its deliveries. After many skipped messages, it also sends the position. The next leader then does not need to
+// reexamine the skipped messages.
 func (c *Consumer) sendRead() {
 	var position uint64
 	if c.unreported >= filter.PassWork {
@@ -142,7 +142,7 @@ func (c *Consumer) sendRead() {
 	c.Sink.SendRead(position)
 }
 
-// countFiltered records how many messages consumer filters evaluated, and how many of those did not match.
+// countFiltered records the numbers of messages evaluated and skipped by consumer filters.
 func (q *Queue) countFiltered(evaluated, skipped int) {
 	if evaluated == 0 || q.env.Filters == nil {
 		return
@@ -171,7 +171,7 @@ func (q *Queue) itemsAt(c *Consumer, items []queue.Item) []queue.Item {
 	return items
 }
 
-// readItem reads one message. ok is false if it was removed after it was looked up.
+// readItem reads one message. ok is false if the message was removed after the lookup.
 func (q *Queue) readItem(it *queue.Item) (d Delivery, ok bool, err error) {
 	m, fromDisk, err := q.env.Store.Message(it)
 	if fromDisk {

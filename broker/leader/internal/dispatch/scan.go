@@ -7,11 +7,11 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Message groups and consumer filters both deliver out of order by skipping ready messages. Each uses its own cursor and leaves the
-// tracker's index unchanged. Unfiltered consumers, length limits and statistics keep using that index, and skip any message in it that was
-// already delivered out of order.
+// Message groups and consumer filters skip ready messages, so they deliver out of order. Both features use their own cursors and leave the
+// tracker's index unchanged. Unfiltered consumers, length limits and statistics keep using that index. They ignore the index entries of
+// already delivered messages.
 
-// Limits on the messages that one pass may read without delivering them. At a limit, the pass ends so that other queues are served.
+// These constants limit how much one pass may read without delivering. At a limit, the pass ends so that other queues are served.
 const (
 	scanMessages = 4096
 	scanBytes    = 8 << 20
@@ -28,9 +28,9 @@ func (b *scanBudget) skip(size int) {
 	b.bytes -= size
 }
 
-// scanLag tracks how long a queue's scan has been incomplete, leaving some messages unexamined for waiting consumers.
+// scanLag tracks how long a queue's scan has been incomplete. An incomplete scan may have missed messages for waiting consumers.
 type scanLag struct {
-	since     int64 // Unix nanoseconds; 0 if the previous pass was complete
+	since     int64 // start of the lag in Unix nanoseconds; 0 if the previous pass was complete
 	continues bool  // the latest pass was not complete
 }
 
@@ -41,9 +41,9 @@ func (l *scanLag) beginPass() {
 	l.continues = false
 }
 
-// continueScan schedules another pass. A waiting consumer may want the unexamined messages, so the queue is marked as
-// stalled, which keeps the length limit and short TTLs from removing them. The stall lasts at most
-// tracker.ExpiryGrace, so that a scan that never catches up cannot disable the length limit.
+// continueScan schedules another pass and marks the queue as stalled. A waiting consumer may want the unexamined messages, and the stall
+// protects them from the length limit and short TTLs. The stall lasts at most tracker.ExpiryGrace. Otherwise an endless scan would disable
+// the length limit.
 func (q *Queue) continueScan() {
 	l, now := &q.scanLag, time.Now().UnixNano()
 	l.continues = true
@@ -54,7 +54,7 @@ func (q *Queue) continueScan() {
 	q.host.Schedule()
 }
 
-// load reads a message into m. If it cannot, the caller must not skip the message; see Host.Unreadable.
+// load reads a message into m. If the read fails, the caller must not skip the message (see Host.Unreadable).
 func (q *Queue) load(it *queue.Item, m *queue.Message) bool {
 	var fromDisk bool
 	var err error

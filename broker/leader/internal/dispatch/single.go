@@ -1,6 +1,6 @@
 package dispatch
 
-// Subscribe adds a new consumer. It becomes a standby if the queue has, or may have, another single active consumer.
+// Subscribe adds a new consumer. With single active consumer, c is a standby if another consumer is active or a takeover is in progress.
 func (q *Queue) Subscribe(c *Consumer) {
 	q.Elect() // existing standby consumers take precedence over c
 	q.Add(c)
@@ -20,9 +20,9 @@ func (q *Queue) Demote(c *Consumer) {
 	}
 }
 
-// Elect chooses the single active consumer, if the queue uses one. The current one stays active. If there is none, the
-// oldest consumer with the highest priority wins. In a quorum queue, a consumer with a higher priority takes over once
-// the current one has no unacknowledged messages, as in RabbitMQ since 4.0.
+// Elect chooses the single active consumer if the queue uses that feature. An active consumer normally keeps its role. If no consumer is
+// active, the oldest consumer with the highest priority wins. In a quorum queue, a higher-priority consumer takes over once the active
+// consumer has no unacknowledged messages, as in RabbitMQ 4.0 and later.
 func (q *Queue) Elect() {
 	if !q.settings.SingleActive || !q.host.Serving() {
 		return
@@ -46,7 +46,7 @@ func (q *Queue) Elect() {
 	}
 }
 
-// first returns the best candidate. It skips detached consumers, because they cannot be notified.
+// first returns the best candidate for single active consumer. It skips detached consumers, because they cannot be notified.
 func (q *Queue) first() (best *Consumer) {
 	for _, c := range q.consumers {
 		if c.Active && c.Attached() && (best == nil || c.Priority > best.Priority) {
@@ -70,9 +70,9 @@ func (q *Queue) activate(c *Consumer) {
 	c.Sink.SendActive(true)
 }
 
-// ResumeSingle decides whether the resumed consumer c is the single active one. old is c's previous subscription on
-// this leader, or nil. claims is true if c's edge considers c active. An earlier leader's choice is kept, and if two
-// consumers claim to be active, the first wins.
+// ResumeSingle decides whether the resumed consumer c is the single active consumer. The old argument is c's previous subscription on this
+// leader, or nil. The claims argument is true if c's edge considers c active. ResumeSingle keeps an earlier leader's choice. If two
+// consumers claim to be active, the first claim wins.
 func (q *Queue) ResumeSingle(c, old *Consumer, claims bool) {
 	if !q.settings.SingleActive || !c.Active {
 		return

@@ -12,8 +12,8 @@ import (
 // partBytes is the approximate fixed memory overhead of a part.
 const partBytes = 256
 
-// backlog is an ordered set of dead-lettered messages that records which targets already have each one. Messages
-// with the same set of targets are grouped into a part, so only a number is stored per message.
+// backlog is an ordered set of dead-lettered messages. It also records the targets that each message has reached. Messages with the same
+// reached targets share a part, so the backlog stores only one number per message.
 type backlog struct {
 	parts parts
 	by    map[string]*part // by part.key
@@ -22,7 +22,7 @@ type backlog struct {
 
 // part holds the messages of a backlog that have reached the same set of targets.
 type part struct {
-	safe    []queue.ID // targets that have the messages; sorted and immutable
+	safe    []queue.ID // sorted, immutable list of the targets that already have the messages
 	key     string     // part.safe, encoded as a map key
 	numbers seqs.Set
 	first   uint64

@@ -8,13 +8,13 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Messages that are added in any order come out sorted, each with the targets that already have it.
+// The backlog returns messages in sorted order, whatever the insertion order. Each message keeps its list of reached targets.
 func TestBacklogKeepsItsOrder(t *testing.T) {
 	holders := [][]queue.ID{nil, {1}, {2}, {1, 2, 3}}
 	for seed := range uint64(5) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		var l backlog
-		var in [200_000]uint8 // by message number: 1 + its index in holders, or 0 if it is not in the backlog
+		var in [200_000]uint8 // maps a message number to 1 + an index into holders, or to 0 if not in the backlog
 		least := 0
 		add := func(n int) {
 			if in[n] > 0 {
@@ -58,7 +58,7 @@ func TestBacklogKeepsItsOrder(t *testing.T) {
 	}
 }
 
-// A long backlog takes little memory, even if its numbers are interleaved with those for other targets.
+// A long backlog takes little memory, even if messages for other targets leave gaps between its message numbers.
 func TestBacklogUsesLittleMemory(t *testing.T) {
 	const n = 1 << 18
 	for step, most := range map[uint64]float64{1: 0.01, 2: 0.26, 15: 2, 100: 3} {

@@ -7,7 +7,7 @@ import "sync"
 // later messages would otherwise overtake them.
 type blockedTargets struct {
 	mu    sync.Mutex
-	count map[retryTarget]int // for each blocked target, the messages that skipped it and have no result yet
+	count map[retryTarget]int // per blocked target, the number of messages that skipped it and await a result
 }
 
 // block makes messages skip a target from now on.
@@ -20,8 +20,7 @@ func (d *blockedTargets) block(to retryTarget) {
 	d.count[to] = 0
 }
 
-// unblock ends the block. It returns false, and does nothing, while a message that skipped the target has no
-// result yet.
+// unblock unblocks a target. It does nothing and returns false if any message has skipped the target and still awaits a result.
 func (d *blockedTargets) unblock(to retryTarget) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -43,7 +42,7 @@ func (d *blockedTargets) skip(to retryTarget) bool {
 	return blocked
 }
 
-// release decrements the counts of the targets that a message skipped, once the message's result is known.
+// release decrements the count of each target skipped by a message. Call it when the message's result is known.
 func (d *blockedTargets) release(left []retryTarget) {
 	if len(left) == 0 {
 		return

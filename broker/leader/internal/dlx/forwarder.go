@@ -41,7 +41,7 @@ type Router interface {
 	Saturated() bool
 }
 
-// Message has the fields of leader.Dead that a Forwarder sets.
+// Message is the subset of leader.Dead that is filled in by a Forwarder.
 type Message struct {
 	Reason  queue.Reason
 	Died    time.Time
@@ -51,7 +51,7 @@ type Message struct {
 	Dropped func(queue.Counter)
 }
 
-// Result describes a failure that concerns particular targets. It is zero for any other result.
+// Result describes a failure caused by particular targets. It is the zero value after a success or any other failure.
 type Result struct {
 	Full   bool // Target rejected the message; Safe lists the queues that stored it
 	Target queue.ID
@@ -80,11 +80,11 @@ type Forwarder struct {
 
 	pending     uint64 // number of pending messages in the state machine
 	after       uint64 // number of the latest dead-lettered message that was sent
-	inFlight    int    // sent and waiting for a result
+	inFlight    int    // number of sent messages awaiting a result
 	bytes       int    // size of the messages in flight
 	failing     []*attempt
 	retryQueues map[retryTarget]*retryQueue // one for each full or unresponsive target
-	blocked     blockedTargets              // the targets that have a retry queue, which other messages skip
+	blocked     blockedTargets              // targets with a retry queue; only that queue may send to them
 	moving      map[uint64]struct{}         // messages that an operator is moving or dropping
 	warned      time.Time                   // when a failure was last logged
 	former      *queue.Settings             // the settings before the dead-letter exchange was removed, or nil
@@ -96,7 +96,7 @@ type attempt struct {
 	safe    []queue.ID    // targets that already have the message
 	skipped []retryTarget // blocked targets that the last send skipped
 	silent  []retryTarget // targets whose response is overdue
-	aside   bool          // sent, but no longer counted as in flight because a response is overdue
+	aside   bool          // the message no longer counts as in flight because a response is overdue
 	hops    uint8
 	outcome queue.Counter // the counter to increment if the latest send succeeds
 	tries   int
@@ -108,7 +108,7 @@ func New(env *Env, host Host, id queue.ID, settings *queue.Settings) *Forwarder 
 	return &Forwarder{env: env, host: host, id: id, settings: settings}
 }
 
-// Sync catches up with the applied log entries. The caller holds the state's lock.
+// Sync updates the number of pending messages from the state machine. The caller holds the state's lock.
 func (f *Forwarder) Sync(sq *queue.Queue) { f.pending = sq.PendingDeadLetters() }
 
 // Pending returns the number of messages that had not reached their targets at the last Sync.
@@ -121,7 +121,7 @@ func (f *Forwarder) Reconfigure(before *queue.Settings) {
 	}
 }
 
-// BeginMove stops forwarding a message while an operator moves or drops it. It returns false if a move is in progress.
+// BeginMove pauses forwarding of a message while an operator moves or drops it. It returns false if the message is already paused.
 func (f *Forwarder) BeginMove(number uint64) bool {
 	if _, moving := f.moving[number]; moving {
 		return false
@@ -171,8 +171,7 @@ func (f *Forwarder) hasCapacity() bool {
 	return f.inFlight+len(f.failing) < maxInFlight && f.bytes < MaxBytesInFlight
 }
 
-// nodeLimitReached reports whether the node-wide limit makes a queue wait for a result before it sends its next
-// dead-lettered message.
+// nodeLimitReached reports whether the node's in-flight limit blocks the next message. A queue may always have one message in flight.
 func (f *Forwarder) nodeLimitReached() bool {
 	return f.inFlight > 0 && f.env.Router.Saturated()
 }
@@ -221,9 +220,8 @@ func (f *Forwarder) sendLater(m *attempt) {
 	f.host.ScheduleBy(m.due)
 }
 
-// send sends one message, and returns false if the message cannot be read from the log. The second argument
-// identifies the retry queue that the message came from, or is zero. If an operator is moving the message,
-// send skips it and checks again later.
+// send sends m. It returns false if m cannot be read from the log. The retrying argument identifies m's retry queue, or is zero if m did
+// not come from a retry queue. If an operator is moving m, send postpones the attempt.
 func (f *Forwarder) send(m *attempt, retrying retryTarget) bool {
 	if _, moving := f.moving[m.Number]; moving {
 		if from := f.retryQueues[retrying]; from != nil {
@@ -248,7 +246,7 @@ func (f *Forwarder) send(m *attempt, retrying retryTarget) bool {
 	settings := f.settings
 	firstAttempt := m.tries == 0 && retrying == retryTarget{}
 	if former := f.former; former != nil && !settings.DeadLetters && firstAttempt {
-		settings = former // the dead-letter exchange was removed, but pending messages still get one attempt at it
+		settings = former // the first attempt still uses the dead-letter exchange that was removed from the settings
 	}
 	f.env.Router.Route(settings, dead, func(err error) {
 		f.env.Loop.Post(func() { f.handleResult(m, size, retrying, err) })

@@ -7,21 +7,21 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// retryTarget identifies a retry queue by target queue and hop count. The hop count is part of the key because a
-// full target may still accept messages that were dead-lettered more often.
+// retryTarget identifies a retry queue by target queue and hop count (the number of times a message was dead-lettered). The key includes
+// the hop count because a full target may still accept messages with a higher count.
 type retryTarget struct {
 	target queue.ID
 	hops   uint8
 }
 
-// retryQueue holds, in order, the dead-lettered messages that wait for one retryTarget. The first is retried with backoff. Once the target
-// accepts it, the others follow, with a growing number in flight at once.
+// retryQueue is the ordered list of dead-lettered messages waiting for one retryTarget. The first message is retried with backoff. Once the
+// target accepts that message, the rest are sent with a growing window size.
 type retryQueue struct {
 	backlog
 	inFlight int
 	allowed  int // window size: the limit for inFlight
 	tries    int // failed attempts of the first message
-	silent   int // messages whose response from the target is overdue; nothing is sent while there are any
+	silent   int // number of overdue responses from the target; sending pauses while it is nonzero
 	due      time.Time
 }
 
@@ -51,7 +51,7 @@ func (f *Forwarder) retryQueueBytes() (bytes int) {
 	return bytes
 }
 
-// sendParked sends messages from the retry queues that are due.
+// sendParked sends messages from each retry queue whose backoff has elapsed.
 func (f *Forwarder) sendParked() {
 	now := time.Now()
 	for to, rq := range f.retryQueues {
@@ -111,8 +111,8 @@ func (f *Forwarder) retryQueueFor(to retryTarget) *retryQueue {
 	return rq
 }
 
-// await records the targets, if any, whose response to m is still overdue. It resumes the retry queues of
-// targets that have now responded.
+// await records that the silent targets are late in responding to m. If a previously late target has now responded, await resumes its retry
+// queue.
 func (f *Forwarder) await(m *attempt, silent []queue.ID) {
 	was := m.silent
 	m.silent = nil

@@ -33,12 +33,12 @@ type Loop struct {
 	touched []queue.ID
 }
 
-// New returns a loop that accepts work immediately. Loop.Fail does not log errors that match the expected argument.
+// New returns a loop that accepts work immediately. If an error matches the argument named expected, Loop.Fail does not log it.
 func New(logger *slog.Logger, expected error) *Loop {
 	return &Loop{Logger: logger, expected: expected, ready: make(chan struct{}, 1), closed: make(chan struct{})}
 }
 
-// Start makes the timers usable. It returns a context that Fail and Close cancel.
+// Start makes the timers usable. The returned context is canceled by Fail or Close.
 func (l *Loop) Start(ctx context.Context) context.Context {
 	l.Timers = newTimers()
 	ctx, l.stop = context.WithCancel(ctx)
@@ -56,7 +56,7 @@ func (l *Loop) Close() {
 	l.timer.Stop()
 }
 
-// Fail stops the engine. Call it after an error that may have left the engine's view of the log wrong.
+// Fail stops the engine. Call it when an error may have made the engine's state inconsistent with the log.
 func (l *Loop) Fail(err error) {
 	if !errors.Is(err, l.expected) {
 		l.Logger.Warn("queue group operation failed; restarting message delivery for the group", "error", err)
@@ -106,7 +106,7 @@ func (l *Loop) Touch(ids []queue.ID) {
 		return
 	}
 	for _, id := range ids {
-		// The same few queues are usually touched repeatedly, so checking the latest entries keeps the list short.
+		// The same few queues are usually touched repeatedly, so checking the end of the list catches most duplicates.
 		if n := len(l.touched); n > 0 && slices.Contains(l.touched[max(0, n-8):], id) {
 			continue
 		}

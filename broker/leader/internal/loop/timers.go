@@ -27,8 +27,8 @@ func newTimers() Timers {
 	return Timers{timer: t}
 }
 
-// At sets or resets a timer. Any time is valid: one in the past, including the zero time, means now. The deadline is
-// converted to the monotonic clock, so a step of the wall clock cannot reorder the heap.
+// At sets or resets a timer. A deadline in the past, including the zero time, means now. The deadline is converted to the monotonic clock,
+// so a jump of the wall clock cannot reorder the heap.
 func (c *Timers) At(a *Timer, at time.Time) {
 	now := time.Now()
 	a.at = now.Add(max(at.Sub(now), 0))
@@ -70,8 +70,8 @@ func (c *Timers) Arm() {
 	}
 }
 
-// Fire runs the events that are due. It runs at most as many as were scheduled when it began, so an event that
-// keeps rescheduling itself cannot block the engine.
+// Fire runs the due timers. The number of runs is limited to the initial size of the heap, so a timer cannot block the engine by
+// rescheduling itself forever.
 func (c *Timers) Fire() {
 	c.armed = false
 	now := time.Now()

@@ -65,7 +65,7 @@ func TestTimerThatIsAlwaysDueDoesNotBlockTheEngine(t *testing.T) {
 	})
 }
 
-// Message TTLs are wall clock times. If the heap kept them that way, a step of the wall clock would break its order.
+// Message deadlines are wall clock times. The heap must convert them, or a jump of the wall clock would break its order.
 func TestTimersUseTheMonotonicClock(t *testing.T) {
 	timers := newTimers()
 	a := &Timer{Do: func() {}}

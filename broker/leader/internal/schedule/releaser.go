@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// A release batch is closed when it reaches one of these limits. An engine has one batch in flight.
+	// A release batch is full when it reaches one of these limits. An engine has at most one batch in flight.
 	releaseMessages = 2048
 	releaseBytes    = 2 << 20
 	releaseReadTime = 100 * time.Millisecond
@@ -21,8 +21,8 @@ const (
 	dueRecheck = 30 * time.Second
 )
 
-// Releaser appends scheduled messages to their queues when they are due. It needs no per-queue runtime state. It can
-// run before the takeover ends, because the state machine validates every release.
+// Releaser appends scheduled messages to their queues when they are due. It needs no per-queue runtime state. The state machine validates
+// every release, so a Releaser can run while a new leader is still taking over.
 type Releaser struct {
 	loop     *loop.Loop
 	log      store.Log
@@ -74,8 +74,9 @@ func (r *Releaser) Watch(sq *queue.Queue) {
 	r.loop.At(&t.Timer, time.Now().Add(wait))
 }
 
-// dueBy returns the time up to which messages are released. A delayed message exchange's queue has scheduled messages only if they arrived
-// before the queue was configured. For such a queue, all of them are released at once, and they keep their due times.
+// dueBy returns the latest due time that qualifies a message for release. The queue of a delayed message exchange has no such cutoff: all
+// its scheduled messages are released at once and keep their due times. That queue has scheduled messages only if they arrived before it
+// was configured.
 func dueBy(sq *queue.Queue, now time.Time) int64 {
 	if sq.Settings().Delays != "" {
 		return math.MaxInt64
@@ -152,7 +153,7 @@ func (b *releaseBatch) fill(queues []queue.ID) error {
 	return nil
 }
 
-// add copies the messages of a queue that are due, in order, until the batch is full.
+// add copies a queue's due messages into the batch, in order, until the batch is full.
 func (b *releaseBatch) add(id queue.ID) error {
 	var items []queue.ScheduledItem
 	keepDue := false

@@ -11,8 +11,8 @@ import (
 // RestorePatience is how long the due messages of a partly restored queue wait for the restore to make progress.
 const RestorePatience = 15 * time.Minute
 
-// restoreHolds holds back a queue's due messages during a restore, which may still load messages with earlier due
-// times. A hold expires after RestorePatience, so that an abandoned restore does not block messages forever.
+// restoreHolds delays a queue's due messages during a restore, because the restore may still load messages with earlier due times. A hold
+// expires after RestorePatience, so that an abandoned restore does not block messages forever.
 type restoreHolds struct {
 	loop *loop.Loop
 	wake func(queue.ID)
@@ -29,7 +29,7 @@ type restoreHold struct {
 // stalledRestores maps each queue to its restore progress at the time when its hold expired.
 type stalledRestores map[queue.ID]uint64
 
-// holds reports whether a queue must hold back its due messages, given its restore progress from PartlyLoaded.
+// holds reports whether a restore is delaying a queue's due messages. The loaded argument is the result of PartlyLoaded.
 func (s stalledRestores) holds(id queue.ID, loaded uint64) bool {
 	return loaded != 0 && s[id] != loaded
 }
@@ -42,7 +42,7 @@ func PartlyLoaded(sq *queue.Queue) uint64 {
 	return 0
 }
 
-// watch follows a queue's restore, and reports whether the queue is held. The caller holds the state's lock.
+// watch tracks a queue's restore and reports whether its due messages must wait. The caller holds the state's lock.
 func (r *restoreHolds) watch(sq *queue.Queue) bool {
 	id, loaded := sq.ID(), PartlyLoaded(sq)
 	if h := r.holds[id]; h != nil && h.loaded != loaded {
@@ -82,7 +82,7 @@ func (r *restoreHolds) forget(id queue.ID) {
 	}
 }
 
-// Restoring reports whether a queue must hold back its due messages, given its restore progress from PartlyLoaded.
+// Restoring reports whether a restore is delaying a queue's due messages. The loaded argument is the result of PartlyLoaded.
 func (r *Releaser) Restoring(id queue.ID, loaded uint64) bool {
 	return r.restores.stalled.holds(id, loaded)
 }

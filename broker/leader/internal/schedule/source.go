@@ -15,7 +15,7 @@ import (
 const (
 	scheduledScanStep = 128 << 10 // schedule records per step
 	delayedScanStep   = 4096      // queue messages per step
-	// changeSearchTime is how long one Search runs before it returns its matches so far.
+	// changeSearchTime is the time after which a Search returns partial results.
 	changeSearchTime = 500 * time.Millisecond
 	// redelayBytes limits the delayed messages that one Search copies.
 	redelayBytes = 2 << 20
@@ -25,8 +25,8 @@ const (
 type Source struct {
 	Log   store.Log
 	Queue queue.ID
-	// Delayed is set for a delayed message exchange's queue, which stores ordinary messages with the delay as their TTL.
-	// In such a queue, message numbers are sequence numbers, and a search by ID must read every message.
+	// Delayed is set if the queue belongs to a delayed message exchange. Such a queue stores ordinary messages and uses the delay as their
+	// TTL. Its message numbers are sequence numbers, and a search by ID must read every message.
 	Delayed bool
 	Last    uint64 // the queue's highest message number when the Source was created
 }
@@ -74,7 +74,7 @@ func delayedIn(sq *queue.Queue, r queue.Range) (items []queue.ScheduledItem, res
 	return items, noNumbers
 }
 
-// Detached copies a message, so that it does not keep its whole log entry in memory.
+// Detached returns a copy of m. Unlike m, the copy does not keep the whole log entry in memory.
 func Detached(m queue.Message) queue.Message {
 	m.Properties, m.Body, m.Extensions = bytes.Clone(m.Properties), bytes.Clone(m.Body), bytes.Clone(m.Extensions)
 	return m
@@ -119,7 +119,7 @@ type Search struct {
 	KeepCopies bool
 
 	Numbers []uint64        // the matches, ascending
-	Copies  []queue.Message // their messages, if KeepCopies is set
+	Copies  []queue.Message // the matching messages, if KeepCopies is set
 	bytes   int             // the total size of Copies
 }
 

@@ -1,7 +1,6 @@
 package seqs
 
-// Heap is a binary min-heap. Unlike container/heap, it does not allocate for each element. That matters because it
-// may hold every message of a queue.
+// Heap is a binary min-heap. A Heap may hold every message of a queue, so it avoids container/heap's allocation per element.
 type Heap[T interface{ Before(T) bool }] []T
 
 // Push adds x.

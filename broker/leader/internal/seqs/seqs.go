@@ -49,11 +49,11 @@ func All(ranges []queue.Range) iter.Seq[uint64] {
 // Minus returns n-by, or 0 if that would be negative.
 func Minus(n, by uint64) uint64 { return n - min(n, by) }
 
-// mapKept is the number of entries that a map must have exceeded before Shrink replaces it.
+// mapKept is the threshold for Shrink, which replaces a map only if its peak length was greater.
 const mapKept = 4096
 
-// Shrink returns m, or a smaller copy if m is far below its peak size. Go's maps never release memory, and a queue
-// may live for years after one consumer held many messages.
+// Shrink returns m, or a smaller copy if m is far below its peak size. Go's maps never release memory, so one burst of unacknowledged
+// messages would otherwise cost memory for the lifetime of the queue.
 func Shrink[V any](m map[uint64]V, peak *int) map[uint64]V {
 	if *peak <= mapKept || len(m) > *peak/8 {
 		return m

@@ -14,10 +14,10 @@ const (
 	blockBytes = 64
 )
 
-// Set is an ordered set of numbers that is compact when they are close together. A number costs between one bit and two
-// bytes, and nothing if its block is full. The zero value is empty.
+// Set is an ordered set of numbers. It is compact when the numbers are close together. A number costs between one bit and two bytes, and
+// numbers in a full block cost nothing. The zero value is an empty set.
 type Set struct {
-	blocks []block // ascending, and none is empty
+	blocks []block // nonempty blocks, in ascending order
 	bytes  int     // the memory use of the blocks
 }
 
@@ -25,9 +25,9 @@ type Set struct {
 type block struct {
 	high  uint64 // the shared upper bits
 	count int
-	skip  int                          // all bitmap words before this index are zero
+	skip  int                          // number of leading bitmap words known to be zero
 	list  []uint16                     // ascending; used for up to maxListed numbers
-	bits  *[1 << blockBits / 64]uint64 // used instead of the list above maxListed numbers; nil if the block is full
+	bits  *[1 << blockBits / 64]uint64 // bitmap for more than maxListed numbers; nil if the block is full
 }
 
 // Empty reports whether the set has no numbers.

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Log is the part of leader.Log that the engine's components use. It excludes the lease, which only the engine checks.
+// Log is the subset of leader.Log used by the engine's components. It omits the Raft lease, which is checked only by the engine.
 type Log interface {
 	Propose(batch []byte, done func([]queue.Answer, error))
 	Message(ref queue.Ref) (m queue.Message, fromDisk bool, err error)
@@ -14,8 +14,8 @@ type Log interface {
 	Locked(f func(*queue.State))
 }
 
-// Reader reads from a Log. Except for Message, its methods must be called on the engine's goroutine: it passes
-// arguments to Log.Locked in its own fields, so that a lookup does not allocate a closure.
+// Reader reads from a Log. To avoid allocating a closure per lookup, it keeps the lookup's arguments in its own fields. All methods except
+// Message must therefore be called on the engine's goroutine.
 type Reader struct {
 	log    Log
 	loop   *loop.Loop
@@ -70,7 +70,7 @@ func (r *Reader) After(id queue.ID, seq uint64) (queue.Item, bool) {
 	return r.item, r.found
 }
 
-// Live lists the messages in ranges that are still in the queue.
+// Live lists the queue's remaining messages within the given ranges.
 func (r *Reader) Live(id queue.ID, ranges []queue.Range) (items []queue.Item) {
 	r.With(id, func(sq *queue.Queue) {
 		for _, in := range ranges {
@@ -101,7 +101,7 @@ func (r *Reader) BodySize(ref queue.Ref) int {
 	return len(m.Body)
 }
 
-// Fail logs a read error with the given attributes, and stops the engine so that a replica that can read the message may take over.
+// Fail logs a read error with the given attributes and stops the engine. A replica with a readable copy can then take over.
 func (r *Reader) Fail(err error, attrs ...any) {
 	r.loop.Logger.Error("cannot read a message from the log", append(attrs, "error", err)...)
 	r.loop.Fail(err)

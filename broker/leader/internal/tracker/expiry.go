@@ -13,11 +13,11 @@ const (
 	expireAtOnce = 4096
 	// expireAhead limits the expired messages whose removal is not committed yet.
 	expireAhead = 64 << 10
-	// ExpiryGrace is how long a message may outlive its TTL when a consumer is ready for it but the engine is still
-	// waiting for a lease or a commit.
+	// ExpiryGrace is the maximum time by which a message may outlive its TTL. It applies when a consumer is ready but the delivery is
+	// waiting for the Raft lease or a commit.
 	ExpiryGrace = time.Second
-	// spareTTLEntries is the TTL heap size up to which settled messages are never pruned. A larger heap is pruned
-	// when it has more than twice as many entries as the queue has messages.
+	// spareTTLEntries is the size threshold for pruning settled messages from the TTL heap. A larger heap is pruned when its size exceeds
+	// twice the number of messages in the queue.
 	spareTTLEntries = 1024
 )
 
@@ -26,24 +26,24 @@ const (
 // unacknowledged at its deadline is skipped, and checked again if it is requeued.
 type expiryState struct {
 	timed   bool   // some message may have a TTL of its own
-	fresh   uint64 // messages below this number get no ExpiryGrace; consumers have had their chance
-	scanned uint64 // numbers <= scanned have been checked for a per-message TTL
+	fresh   uint64 // lowest sequence number eligible for ExpiryGrace; consumers already had a chance at earlier messages
+	scanned uint64 // sequence number up to which messages have been checked for a per-message TTL
 	own     seqs.Heap[ttlEntry]
-	aged    uint64 // numbers <= aged have reached the queue's TTL, or were gone
+	aged    uint64 // sequence number up to which messages have reached the queue's TTL or were removed
 	future  futureEntries
 
 	suspended bool // expiry is paused until the settings are verified
-	revising  int  // counts in-flight settings changes that remove the dead-letter exchange; see Engine.Revise
+	revising  int  // number of in-flight settings updates removing the dead-letter exchange; see Engine.Revise
 
 }
 
-// hasTTL reports whether messages of q can expire. A publish can create a queue before its settings arrive. Until they do, nothing expires,
-// because the settings may require expired messages to be dead-lettered.
+// hasTTL reports whether messages of q can expire. A publish can create a queue before its settings arrive. The settings may require
+// dead-lettering, so nothing expires until they are known.
 func (q *Queue) hasTTL() bool {
 	return (q.expiry.timed || q.settings.MessageTTL.Set) && q.settings.Name != ""
 }
 
-// restart rescans all messages, because the queue's TTL has changed or has just become known.
+// restart forces a rescan of all messages. It is called when the queue's TTL changes or first becomes known.
 func (l *expiryState) restart() { l.scanned, l.aged, l.own = 0, 0, nil }
 
 // over reports whether a message expires now.
@@ -51,7 +51,7 @@ func (l *expiryState) over(seq uint64, deadline, now int64, wanted bool) bool {
 	return !l.suspended && l.revising == 0 && l.overdue(seq, deadline, now, wanted)
 }
 
-// overdue reports whether a message has passed its deadline. A new message that a consumer wants gets ExpiryGrace.
+// overdue reports whether a message has passed its deadline. If a consumer wants a new message, ExpiryGrace extends the deadline.
 func (l *expiryState) overdue(seq uint64, deadline, now int64, wanted bool) bool {
 	if seq <= l.aged { // the message has reached the queue's TTL, even if its enqueue time is in the future
 		deadline = min(deadline, now)
@@ -74,9 +74,9 @@ func Milliseconds(l queue.Limit) time.Duration {
 	return time.Duration(min(max(l.N, 0), century.Milliseconds())) * time.Millisecond
 }
 
-// Expire removes the ready messages whose TTL has passed. restoring is true if a restore may still add messages with
-// earlier deadlines. Expiry is then postponed if order matters, that is, if messages have per-message TTLs and are
-// forwarded to other queues.
+// Expire removes the ready messages whose TTL has passed. The restoring flag means that a restore may still add messages with earlier
+// deadlines. In that case, Expire does nothing if the order of expiry matters. The order matters when messages have per-message TTLs and
+// are forwarded to other queues.
 func (q *Queue) Expire(restoring bool) {
 	if !q.hasTTL() {
 		q.expiry.fresh, q.expiry.scanned, q.expiry.own = q.next, q.next-1, nil
@@ -99,7 +99,7 @@ func (q *Queue) Expire(restoring bool) {
 	}
 }
 
-// due takes and returns the expired messages. If none are left, it schedules a pass over the queue at the next deadline.
+// due marks expired messages as taken and returns them. After the last batch, it schedules the queue for the next deadline.
 func (q *Queue) due(now int64) (due []queue.Item, more bool) {
 	var next int64 // the next deadline, or 0
 	q.env.Store.With(q.id, func(sq *queue.Queue) {
@@ -134,8 +134,7 @@ func (q *Queue) wait(seq uint64, deadline int64) int64 {
 	return deadline
 }
 
-// scan checks new messages for a per-message TTL that is shorter than the queue's. It returns true if more are
-// left to check.
+// scan checks new messages for a per-message TTL shorter than the queue's TTL. It returns true if unchecked messages remain.
 func (q *Queue) scan(sq *queue.Queue) (more bool) {
 	l := &q.expiry
 	if !l.timed {
@@ -176,7 +175,7 @@ func (q *Queue) dueByOwn(sq *queue.Queue, now int64, due []queue.Item) ([]queue.
 	return due, false
 }
 
-// dueByAge takes the messages that have reached the queue's TTL, and returns the next deadline.
+// dueByAge marks messages older than the queue's TTL as taken and appends them to due. It also returns the next deadline.
 func (q *Queue) dueByAge(sq *queue.Queue, now int64, due []queue.Item) (_ []queue.Item, next int64, more bool) {
 	ttl, limited := q.ttl()
 	if !limited {
@@ -211,7 +210,7 @@ type ttlEntry struct {
 
 func (m ttlEntry) Before(o ttlEntry) bool { return m.deadline < o.deadline }
 
-// expiresNow reports whether a message that a consumer wants must expire instead.
+// expiresNow reports whether a message must expire even though a consumer is ready for it.
 func (q *Queue) expiresNow(it *queue.Item) bool {
 	return !it.Deadline.IsZero() && q.hasTTL() && q.expiry.over(it.Seq, it.Deadline.UnixNano(), q.env.Now().UnixNano(), true)
 }
@@ -225,15 +224,15 @@ func (q *Queue) ExpireIfDue(it *queue.Item) bool {
 	return true
 }
 
-// futureEntries estimates the age of messages whose enqueue time is in the future, which happens if the cluster time
-// went backward or an older release used a wrong clock. Such a message would block the expiry of all later messages,
-// so its age is measured from when this leader first saw it.
+// futureEntries estimates the age of messages with an enqueue time in the future. Such times occur if the cluster time went backward or an
+// older release used a wrong clock. One such message would block the expiry of all later messages. Its age therefore starts when this
+// leader first sees it.
 type futureEntries struct {
-	below uint64    // messages with lower numbers already existed at time f.seen
+	below uint64    // the queue's next sequence number at time f.seen
 	seen  time.Time // on the monotonic clock
 }
 
-// enqueuedAt returns the start time of the queue's TTL for a message. next is the queue's next sequence number.
+// enqueuedAt returns the time from which a message's age is measured. next is the queue's next sequence number.
 func (f *futureEntries) enqueuedAt(it *queue.Item, next uint64, now time.Time) time.Time {
 	if it.Seq >= f.below {
 		if !it.At.After(now) {

@@ -18,7 +18,7 @@ func (q *Queue) ReadyCount() (n uint64) {
 	return n
 }
 
-// UnackedCount counts the messages that consumers hold or whose settlement is not applied yet.
+// UnackedCount returns the number of messages held by consumers or waiting for their settlement to be applied.
 func (q *Queue) UnackedCount() (n uint64) {
 	q.env.Store.With(q.id, func(sq *queue.Queue) {
 		n = q.away(sq)
@@ -32,7 +32,7 @@ func (q *Queue) ready(sq *queue.Queue) uint64 {
 }
 
 // away counts the stored messages that are unacknowledged or being settled. The state machine may apply a settlement before this goroutine
-// is notified, so away uses the state machine's count of removed messages to exclude such settlements.
+// is notified. The state machine's count of removed messages is used to exclude those settlements.
 func (q *Queue) away(sq *queue.Queue) uint64 {
 	settled := sq.NextSeq() - 1 - sq.Messages()
 	if q.leaving == 0 && q.pins == nil {
@@ -46,7 +46,7 @@ func (q *Queue) readyBytes(sq *queue.Queue) uint64 {
 	return seqs.Minus(sq.Bytes(), q.unackedBytes+q.leavingBytes)
 }
 
-// Usage returns the number and known size of the unacknowledged and leaving messages, and the number of delayed ones.
+// Usage returns the number and known size of the messages that are unacknowledged or being settled. It also counts delayed messages.
 func (q *Queue) Usage(sq *queue.Queue) (unacked, bytes, delayed uint64) {
 	return q.away(sq), q.unackedBytes + q.leavingBytes, uint64(len(q.retries.until))
 }
@@ -72,8 +72,8 @@ func (q *Queue) Oldest(sq *queue.Queue, scanLimit int, stream bool) (ready, unac
 	return ready, unacked
 }
 
-// oldestUnacked finds the oldest unacknowledged message. If there are more than scanLimit of them, it scans only
-// the head of the queue.
+// oldestUnacked finds the oldest unacknowledged message. If more than scanLimit messages are unacknowledged, it scans only the head of the
+// queue.
 func (q *Queue) oldestUnacked(sq *queue.Queue, scanLimit int) (it queue.Item, ok bool) {
 	if len(q.unacked) <= scanLimit {
 		first := uint64(math.MaxUint64)
@@ -92,7 +92,7 @@ func (q *Queue) oldestUnacked(sq *queue.Queue, scanLimit int) (it queue.Item, ok
 // unackedSortLimit bounds the number of messages that UnackedAfter sorts.
 const unackedSortLimit = 8 << 10
 
-// UnackedAfter returns the unacknowledged sequence numbers above the given one, in order, up to several thousand.
+// UnackedAfter lists the unacknowledged sequence numbers greater than its argument, in order. It returns at most a few thousand.
 func (q *Queue) UnackedAfter(after uint64) []uint64 {
 	list, below := make([]uint64, 0, min(len(q.unacked), unackedSortLimit)), uint64(math.MaxUint64)
 	for seq := range q.unacked {
@@ -110,11 +110,11 @@ func (q *Queue) UnackedAfter(after uint64) []uint64 {
 	return list
 }
 
-// ReadySet tells a browser which messages are ready. It is valid during one read.
+// ReadySet identifies the ready messages when a queue is browsed. It is valid for one read.
 type ReadySet struct {
 	q       *Queue
 	now     time.Time
-	leaving []queue.Range // settled, but perhaps still in the state; sorted
+	leaving []queue.Range // sorted ranges of settled messages, which the state machine may still hold
 }
 
 // ReadySet returns the current set of ready messages.

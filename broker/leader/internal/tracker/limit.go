@@ -21,7 +21,7 @@ func (q *Queue) EnforceLimits() {
 	q.admit()
 	atOnce := dropAtOnce
 	if q.settings.MaxLengthBytes.Set {
-		atOnce = 1 // the size of each body decides whether another must be dropped
+		atOnce = 1 // the size of each dropped body determines whether another message must be dropped
 	}
 	for {
 		var drop []queue.Item

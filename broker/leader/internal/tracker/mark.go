@@ -10,13 +10,14 @@ import (
 // markAhead is how many sequence numbers one queue.Mark command reserves.
 const markAhead = 4096
 
-// Mark decides the redelivered flag without a log entry for each delivery. The leader reserves sequence numbers in the
-// log before it delivers them, and its successor flags every reserved message. The invariants are:
+// Mark determines the redelivered flag without a log entry per delivery. Before delivering messages, the leader reserves their
+// sequence numbers by logging an upper bound, the mark. The next leader flags every message up to the mark. The invariants are:
 //
-//   - A message is delivered only while its number is at most reserved, and reserved never exceeds a committed mark.
+//   - A message is delivered only while its number is at most m.reserved, which never exceeds a committed mark.
 //   - At most one command that raises the mark is in flight.
 //   - Nothing is delivered while a command that lowers the mark is in flight.
-//   - overtaken <= delivered. These two, seenBefore and seen never decrease.
+//   - m.overtaken <= m.delivered.
+//   - m.overtaken, m.delivered, m.seenBefore and m.seen never decrease.
 type Mark struct {
 	reserved uint64
 	raising  bool
@@ -24,11 +25,11 @@ type Mark struct {
 
 	delivered  uint64 // the highest number that this or an earlier leader may have delivered
 	overtaken  uint64 // the highest number that was delivered out of order
-	seenBefore uint64 // messages up to this number are flagged as redelivered, usually due to an earlier leader
+	seenBefore uint64 // the number up to which all messages are flagged as redelivered, usually after a leader change
 
-	// These fields let highestSeen find the highest sequence number that a consumer has settled or still holds. That number drops when a
-	// delivery that never reached its client is requeued. To avoid scanning all unacknowledged messages, m.above keeps a sorted list of
-	// those greater than m.seen. Stale entries are removed from the list lazily.
+	// highestSeen uses these fields to find the highest sequence number settled or still held by a consumer. That number can drop when a
+	// delivery is requeued without reaching its client. The sorted list m.above avoids a scan of all unacknowledged messages. Stale entries
+	// are removed from the list lazily.
 	seen   uint64   // the highest number that a consumer has settled
 	above  []uint64 // unacknowledged numbers greater than m.seen, ascending; may have stale entries
 	behind uint64   // highestSeen at the start of this pass, or 0 if it is not needed
@@ -120,11 +121,11 @@ func (m *Mark) clearUnacked() {
 	}
 }
 
-// FinalMark returns the lowest mark that lets the next leader flag every message that a client may have seen.
+// FinalMark returns the lowest safe mark. A safe mark lets the next leader flag every message that a client may have seen.
 //
-// Out-of-order delivery leaves unsent messages below Mark.delivered. The mark only has to cover deliveries whose
-// outcome may be missing from the log, because a settled message is gone and a requeued one is flagged by its requeue
-// count. Settlements that are not proposed yet go into the same entry as the Mark.
+// Out-of-order delivery leaves unsent messages below Mark.delivered, so the result may be lower than that field. The mark need not cover
+// deliveries with a logged outcome: a settled message is gone, and a requeued message is flagged by its requeue count. Settlements that are
+// not proposed yet go into the same log entry as the mark.
 func (q *Queue) FinalMark() uint64 {
 	if q.Mark.overtaken == 0 || q.Mark.overtaken < q.Mark.delivered {
 		return q.Mark.delivered

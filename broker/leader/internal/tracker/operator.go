@@ -42,7 +42,7 @@ func (q *Queue) EndMove(it queue.Item, arrived bool) bool {
 // Moving reports whether any message is being moved.
 func (q *Queue) Moving() bool { return q.aside != nil && q.aside.count > 0 }
 
-// BeginReplace takes a ready message, which the caller will replace with a copy in a separate log entry.
+// BeginReplace hides a ready message from consumers. The caller then replaces the message with a copy in a separate log entry.
 func (q *Queue) BeginReplace(seq uint64) { q.gone[seq] = false }
 
 // EndReplace is called when the replacements are committed, with the number of original messages that were removed.
@@ -62,7 +62,7 @@ func (q *Queue) Purge(done func(count uint64)) {
 		purge.Through, scheduled = sq.NextSeq()-1, sq.Scheduled()
 	})
 	if scheduled > 0 {
-		purge.Through = math.MaxUint64 // also purge scheduled messages that are released before the purge applies
+		purge.Through = math.MaxUint64 // also purge scheduled messages that enter the queue before the purge is applied
 		all := []queue.Range{{First: 1, Last: math.MaxUint64}}
 		q.env.Batch.Submit(queue.DropScheduled{Queue: q.id, As: queue.DiscardedPurged, Ranges: all}, func(a queue.Answer) { scheduled = a.Count })
 	}

@@ -6,12 +6,12 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// pins tracks a queue's deliveries that are being settled by transactions. A pinned message stays unacknowledged
-// until its transaction ends, whatever happens to its consumer, so it is not redelivered, expired, dropped or
-// purged. Most queues have no pinned messages, and their pins field is nil.
+// pins tracks the deliveries that transactions are settling. A pinned message stays unacknowledged until its transaction ends, even if its
+// consumer goes away. It cannot be redelivered, expired, dropped or purged. Most queues have no pinned messages, and their pins field is
+// nil.
 type pins struct {
-	// pending has a key for each pinned message. Its value is the outcome that applies if the transaction aborts,
-	// or 0 while the consumer still holds the message.
+	// pending maps each pinned message to the outcome to apply if its transaction aborts. The outcome is 0 while the consumer still holds
+	// the message.
 	pending map[uint64]control.Fate
 	// orphans holds the pinned messages that no consumer holds.
 	orphans Holder
@@ -53,8 +53,8 @@ func (q *Queue) needPins() *pins {
 	return q.pins
 }
 
-// Pin pins the deliveries of a settlement that has passed CheckHeld. It also fills in two things in t that only the
-// leader knows: the body sizes, and whether a requeue counts toward the delivery limit.
+// Pin pins the deliveries in t, which must have passed CheckHeld. It also completes t with data known only to the leader: the body sizes,
+// and whether a requeue counts toward the delivery limit.
 func (q *Queue) Pin(t *queue.TxSettlement) {
 	if t.Outcome == queue.TxRequeue && q.CountsReturns() {
 		t.Outcome = queue.TxFail
@@ -70,7 +70,7 @@ func (q *Queue) Pin(t *queue.TxSettlement) {
 	}
 }
 
-// PinPrepared pins the deliveries of a settlement prepared by an earlier leader. A transaction abort requeues them.
+// PinPrepared pins the deliveries of a settlement prepared by an earlier leader. If the transaction aborts, they are requeued.
 func (q *Queue) PinPrepared(t *queue.TxSettlement) {
 	for _, r := range t.Ranges {
 		q.Claim(&q.needPins().orphans, Span{First: r.First, Last: r.Last, Returned: t.Returned})
@@ -108,7 +108,7 @@ var txFates = [...]control.Fate{
 	queue.TxAck: control.Acked, queue.TxReject: control.Rejected, queue.TxRequeue: control.Requeued, queue.TxFail: control.Failed,
 }
 
-// settleApplied does the engine's bookkeeping for a settlement that the log has already applied. It runs the same code as an ordinary
+// settleApplied does the engine's bookkeeping for a settlement already applied to the state machine. It runs the same code as an ordinary
 // settlement, but does not propose the resulting commands.
 func (q *Queue) settleApplied(t *queue.TxSettlement) ([]control.Settlement, []queue.Answer) {
 	applied := q.env.Batch.Capture(func() {
@@ -121,7 +121,7 @@ func (q *Queue) settleApplied(t *queue.TxSettlement) ([]control.Settlement, []qu
 	answers := make([]queue.Answer, len(applied))
 	for i, s := range applied {
 		answers[i].Count = uint64(s.Count)
-		if s.Fate.Returns() { // requeued messages that reached the delivery limit are gone, so count the rest
+		if s.Fate.Returns() { // count only the surviving messages, because the delivery limit may have removed some
 			answers[i].Count = uint64(len(q.env.Store.Live(q.id, s.Ranges)))
 		}
 	}

@@ -17,7 +17,7 @@ type Env struct {
 	Now          func() time.Time // the cluster time
 	Since        time.Time        // the cluster time at which this leader started
 	CountReturns bool             // see leader.Config
-	Away         atomic.Int64     // counts the unacknowledged and leaving messages of all queues
+	Away         atomic.Int64     // number of messages, across all queues, that are unacknowledged or being settled
 
 	search search
 }
@@ -36,11 +36,11 @@ type Host interface {
 
 // Observer lets a dispatcher keep its own index of the messages up to date.
 type Observer interface {
-	// Claiming is called before a holder resumes a delivery. If it returns false, the message stays ready.
+	// Claiming is called before Claim assigns a message to a holder. If Claiming returns false, the message stays ready.
 	Claiming(by *Holder, it queue.Item) bool
 	// Returning is called when a holder requeues a message, before the requeue is committed.
 	Returning(seq uint64)
-	// Released is called after Returning if the requeue needs no commit, because no client has seen the message.
+	// Released is called after Returning if no client has seen the message. Such a requeue needs no commit.
 	Released(seq uint64)
 	// Ready is called when a taken message is ready again.
 	Ready(seq uint64, priority uint8)
@@ -122,7 +122,7 @@ func (q *Queue) Close() { q.env.Away.Add(-int64(len(q.unacked) + q.leaving)) }
 // Next returns the queue's next sequence number as of the last Sync.
 func (q *Queue) Next() uint64 { return q.next }
 
-// Taken reports whether seq is being settled, is held by a consumer, or is waiting for a delayed requeue.
+// Taken reports whether message seq is being settled, is held by a consumer, or is in a retry delay.
 func (q *Queue) Taken(seq uint64) bool {
 	if q.IsUnacked(seq) || q.retries.waits(seq) {
 		return true

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// highestSeen agrees with a scan of all unacknowledged messages, and its memory use is proportional to their number.
+// highestSeen gives the same result as a full scan. Its memory use is proportional to the number of unacknowledged messages.
 func TestHighestSeen(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	q := &Queue{env: new(Env), settings: new(queue.Settings), deliveries: deliveries{unacked: make(unackedMap)}}

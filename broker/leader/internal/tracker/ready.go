@@ -16,7 +16,7 @@ type readyIndex struct {
 	cursor        uint64
 	heap          seqs.Heap[Key]
 	hasPriorities bool
-	maxPriority   uint8 // the setting with which the keys in heap were computed
+	maxPriority   uint8 // the maximum priority used to compute the heap's keys
 }
 
 // Key is a position in the order of delivery: the inverted priority, followed by a 56-bit sequence number.
@@ -49,9 +49,9 @@ func (q *Queue) HasPriorities() bool { return q.hasPriorities }
 // rankedAtOnce is the maximum backlog to sort by priority when the first prioritized message arrives.
 const rankedAtOnce = 1 << 20
 
-// needsPriorities reports whether messages must be ordered by priority. Every quorum queue supports priorities, but
-// sorting costs memory and time, so it is enabled only when a prioritized message arrives, and disabled once the
-// sorted messages are gone. A long backlog of messages without priorities is first delivered in FIFO order.
+// needsPriorities reports whether messages must be ordered by priority. Every quorum queue supports priorities, but sorting costs memory
+// and time. Sorting therefore starts only when a prioritized message arrives, and stops once the sorted messages are gone. A long backlog
+// of messages without priorities is delivered in FIFO order before sorting starts.
 func (q *Queue) needsPriorities(sq *queue.Queue) bool {
 	switch {
 	case q.settings.MaxPriority == 0 || !q.settings.Quorum:
@@ -75,7 +75,7 @@ func (q *Queue) reorder(sq *queue.Queue) {
 	}
 }
 
-// admitAtOnce is how many messages of a priority queue are scanned while the state is locked.
+// admitAtOnce is the maximum number of messages that admit scans before it unlocks the state.
 const admitAtOnce = 4096
 
 // admit moves the new messages of a priority queue into the heap.
@@ -114,8 +114,8 @@ func (q *Queue) BeginPass() {
 	}
 }
 
-// peek finds the next ready message: the lowest number that was requeued or never delivered, at the highest
-// priority. It does not remove the message; see take.
+// peek returns the next ready message, ordered by highest priority and then by lowest sequence number. Call take to remove the message from
+// the index.
 func (q *Queue) peek(sq *queue.Queue) (queue.Item, bool) {
 	for len(q.heap) > 0 {
 		seq := q.heap[0].Seq()
@@ -148,7 +148,7 @@ func (q *Queue) take(it queue.Item) {
 	}
 }
 
-// search holds the state of one search for the next message. It is reused, because it runs for every delivery.
+// search holds the state of one search for the next message. Every delivery needs a search, so the struct is reused.
 type search struct {
 	q       *Queue
 	it      queue.Item
@@ -157,8 +157,8 @@ type search struct {
 	run     func(*queue.Queue) // the search.in method, bound once to avoid allocations
 }
 
-// TakeNext finds the next ready message, expiring overdue messages along the way. If the message is covered by the
-// mark, TakeNext removes it from the index, and the caller must pass it to Deliver or PutBack.
+// TakeNext finds the next ready message, expiring overdue messages along the way. If q.Mark has reserved the message's sequence number,
+// TakeNext removes the message from the index. The caller must then pass it to Deliver or PutBack.
 func (q *Queue) TakeNext() (queue.Item, bool) {
 	f := &q.env.search
 	if f.run == nil {
@@ -225,10 +225,10 @@ func (q *Queue) makeOneReady(seq uint64, priority uint8) {
 // Backlog estimates the number of ready messages without locking the state.
 func (q *Queue) Backlog() uint64 { return seqs.Minus(q.next, q.cursor+1) + uint64(len(q.heap)) }
 
-// SpareEntries is how many obsolete entries an index of ready messages may have, in addition to one per message.
+// SpareEntries is a fixed allowance of obsolete entries in an index of ready messages. Each message allows one more obsolete entry.
 const SpareEntries = 1024
 
-// TrimReady removes from q.heap the messages that were taken out of order, which might otherwise stay there forever.
+// TrimReady prunes q.heap. Entries for messages taken out of order might otherwise stay in the heap forever.
 func (q *Queue) TrimReady() {
 	if len(q.heap) == 0 {
 		return

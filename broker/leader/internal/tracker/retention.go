@@ -15,8 +15,8 @@ type head struct {
 	trimming bool // a Purge of the head is in flight
 }
 
-// EnforceRetention removes a stream's oldest segment if the stream would still be at its size limit without it, or
-// if every message in the segment exceeds the maximum age. At least one log entry always remains.
+// EnforceRetention removes a stream's oldest segment in two cases: the remaining segments alone reach the size limit, or every message in
+// the segment exceeds the maximum age. At least one log entry always remains.
 func (q *Queue) EnforceRetention() {
 	s := q.settings
 	if q.head.trimming || (!s.MaxLengthBytes.Set && !s.MaxAge.Set) {

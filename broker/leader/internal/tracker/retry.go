@@ -71,13 +71,13 @@ func (q *Queue) postpone(ranges []queue.Range) {
 	}
 }
 
-// Postponed applies any remaining retry delay to a message that an earlier leader requeued. It reports whether the message must wait,
-// either for that delay or because holdOverdue has held it back.
+// Postponed reports whether a message must wait before delivery. If an earlier leader requeued the message, Postponed applies the remaining
+// retry delay. A message also waits if holdOverdue sets it aside.
 func (q *Queue) Postponed(it *queue.Item) bool {
 	if q.expiry.suspended && q.holdOverdue(it) {
 		return true
 	}
-	if m := it.Modification; m != nil && m.NotBefore > q.env.Since.UnixMilli() { // it cannot have been redelivered since
+	if m := it.Modification; m != nil && m.NotBefore > q.env.Since.UnixMilli() { // no earlier leader can have redelivered it
 		waits := m.NotBefore > q.env.Now().UnixMilli()
 		if waits {
 			q.retries.add(it.Seq, time.UnixMilli(m.NotBefore))
@@ -103,7 +103,7 @@ func (q *Queue) EndDelays() {
 	}
 }
 
-// dropSettledRetries forgets the delays of purged messages. It is needed for delays that began while the purge was in flight.
+// dropSettledRetries removes the retry delays of purged messages. Such delays can begin while the purge is in flight.
 func (q *Queue) dropSettledRetries() {
 	r := &q.retries
 	r.due.Keep(func(next retry) bool {
@@ -122,7 +122,7 @@ func (q *Queue) ScheduleDelays() {
 	}
 }
 
-// DelayUntil sets the time at which a requeued message is ready, replacing the delay of the retry policy.
+// DelayUntil sets the time at which a requeued message becomes ready. This time overrides the retry policy.
 func (q *Queue) DelayUntil(seq uint64, at time.Time) {
 	if _, gone := q.gone[seq]; gone {
 		return
@@ -145,7 +145,7 @@ func (q *Queue) CancelDelay(seq uint64) (undo func()) {
 	}
 }
 
-// Delays returns when the first and the last delayed message become ready, or zero times if there are none.
+// Delays returns the earliest and latest due times of the delayed messages. Both are zero if no message is delayed.
 func (q *Queue) Delays() (first, last time.Time) {
 	if len(q.retries.until) == 0 || len(q.retries.due) == 0 {
 		return first, last

@@ -7,16 +7,16 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// settlements tracks a queue's leaving messages: those whose outcome is decided but not yet known to be applied.
+// settlements tracks a queue's "leaving" messages. Their outcome is decided, but the state machine may not have applied it yet.
 type settlements struct {
-	// gone holds the messages being settled that could otherwise be mistaken for ready. The value is true for a requeue. For speed, plain
-	// acknowledgements below the cursor are left out until IndexLeaving adds them.
+	// gone records messages that are being settled, so that they are not mistaken for ready messages. The value is true for a requeue. For
+	// speed, plain acknowledgements below the cursor are left out until IndexLeaving adds them.
 	gone     map[uint64]bool
 	gonePeak int // peak size of the gone map, for seqs.Shrink
 
 	leaving      int
 	leavingBytes uint64 // the sum of the known body sizes
-	returning    int    // the requeues among the leaving messages
+	returning    int    // number of leaving messages that are being requeued
 	ended        uint64 // removals started by this leader since the last reset; see Queue.away
 	settled      uint64 // the state machine's count of removed messages, excluding q.ended
 }
@@ -30,7 +30,7 @@ func (q *Queue) Returning() bool { return q.returning > 0 }
 // IsReturning reports whether seq has a requeue in flight.
 func (q *Queue) IsReturning(seq uint64) bool { return q.gone[seq] }
 
-// Ending reports whether seq has a settlement in flight that removes it from the queue.
+// Ending reports whether an in-flight settlement will remove message seq from the queue.
 func (q *Queue) Ending(seq uint64) bool {
 	returns, gone := q.gone[seq]
 	return gone && !returns
@@ -113,7 +113,7 @@ func (q *Queue) discard(f control.Fate, it queue.Item) {
 	q.end(f, it.Seq, bytes)
 }
 
-// Committed finishes a settlement that the log has applied to the given number of messages.
+// Committed finishes a settlement after the state machine has applied it. The applied argument is the number of messages affected.
 func (q *Queue) Committed(s *control.Settlement, applied uint64) {
 	q.leaving -= s.Count
 	q.env.Away.Add(-int64(s.Count))
@@ -145,7 +145,7 @@ func (q *Queue) Committed(s *control.Settlement, applied uint64) {
 	}
 }
 
-// IndexLeaving makes Taken return true for every leaving message. Call it before taking messages below the cursor.
+// IndexLeaving makes Taken return true for every message being settled. Call it before taking messages below the cursor.
 func (q *Queue) IndexLeaving() {
 	if q.leaving == 0 {
 		return

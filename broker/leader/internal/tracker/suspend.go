@@ -8,14 +8,14 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// SuspendExpiry keeps messages from expiring until ResumeExpiry, because the settings may be outdated.
+// SuspendExpiry keeps messages from expiring until ResumeExpiry. Call it when the queue's settings may be outdated.
 func (q *Queue) SuspendExpiry() { q.expiry.suspended = true }
 
 // untilVerified is a sentinel due time in retries.until for messages held until the settings are verified.
 const untilVerified = math.MaxInt64
 
-// holdOverdue holds back a message whose TTL has passed according to settings that are not yet verified, and reports
-// whether it did. Such a message must be neither delivered nor expired.
+// holdOverdue sets a message aside if its TTL has passed under unverified settings. Such a message must be neither delivered nor expired.
+// The result reports whether the message was set aside.
 func (q *Queue) holdOverdue(it *queue.Item) bool {
 	if it.Deadline.IsZero() || !q.hasTTL() || !q.expiry.overdue(it.Seq, it.Deadline.UnixNano(), q.env.Now().UnixNano(), true) {
 		return false
@@ -27,7 +27,7 @@ func (q *Queue) holdOverdue(it *queue.Item) bool {
 	return true
 }
 
-// ResumeExpiry ends the suspension. The messages that holdOverdue has set aside expire or become ready, oldest first.
+// ResumeExpiry undoes SuspendExpiry. Each message set aside by holdOverdue then expires or becomes ready, oldest first.
 func (q *Queue) ResumeExpiry() {
 	var held []queue.Range
 	q.expiry.suspended = false

@@ -48,12 +48,12 @@ func (m unackedMap) has(seq uint64) bool { return m[seq].holder != nil }
 type unackedMessage struct {
 	holder   *Holder
 	bytes    int    // the body size, or control.UnknownBytes
-	returned uint32 // identifies the delivery; see leader.Span
+	returned uint32 // the requeue count, which identifies the delivery; see leader.Span
 	priority uint8
-	claimed  bool // it did not come from TakeNext, so it may still be in the ready index
+	claimed  bool // the message did not come from TakeNext, so it may still be in the ready index
 }
 
-// Deliver gives a message from TakeNext to a holder, or settles it if noAck is set. It returns the redelivered flag.
+// Deliver gives a holder the message returned by TakeNext, or settles the message if noAck is set. It returns the redelivered flag.
 func (q *Queue) Deliver(to *Holder, it *queue.Item, bytes int, noAck bool) bool {
 	m := &q.Mark
 	if noAck {
@@ -62,12 +62,12 @@ func (q *Queue) Deliver(to *Holder, it *queue.Item, bytes int, noAck bool) bool 
 	} else {
 		q.addUnacked(it.Seq, unackedMessage{holder: to, bytes: bytes, returned: it.Returned, priority: it.Priority})
 	}
-	// Deliveries without the redelivered flag must be in queue order. So a message that never reached its client is flagged too, if later
-	// messages have been delivered in the meantime.
+	// Deliveries without the redelivered flag must be in queue order. If later messages have already been delivered, set the flag even
+	// though this message never reached a client.
 	return m.Redelivered(it) || (it.Seq < m.behind && it.Seq > m.overtaken)
 }
 
-// DeliverOutOfOrder is Deliver for any ready message that the mark covers.
+// DeliverOutOfOrder is like Deliver, but accepts any ready message reserved by q.Mark.
 func (q *Queue) DeliverOutOfOrder(to *Holder, it *queue.Item, bytes int, noAck bool) bool {
 	m := &q.Mark
 	m.delivered, m.overtaken = max(m.delivered, it.Seq), max(m.overtaken, it.Seq)
@@ -79,8 +79,8 @@ func (q *Queue) DeliverOutOfOrder(to *Holder, it *queue.Item, bytes int, noAck b
 	return m.Redelivered(it)
 }
 
-// Claim records deliveries that an edge reports when it resumes. It skips those that have been settled, requeued or
-// delivered to another holder since.
+// Claim records the deliveries reported by a resuming edge. It skips messages that have since been settled, requeued or delivered to
+// another holder.
 func (q *Queue) Claim(by *Holder, span Span) {
 	for _, it := range q.env.Store.Live(q.id, []queue.Range{{First: span.First, Last: span.Last}}) {
 		if it.Returned > span.Returned || q.Taken(it.Seq) { // it.Returned can be lower if the group lost the tail of its log
@@ -92,7 +92,7 @@ func (q *Queue) Claim(by *Holder, span Span) {
 	}
 }
 
-// Transfer moves a message from one holder to another. It returns false if the first does not hold the message.
+// Transfer moves a message from one holder to another. It returns false if the source holder does not have the message.
 func (q *Queue) Transfer(from, to *Holder, seq uint64) bool {
 	h, ok := q.removeUnacked(from, seq)
 	if ok {
@@ -113,7 +113,7 @@ func (q *Queue) addUnacked(seq uint64, h unackedMessage) {
 	h.holder.count++
 }
 
-// removeUnacked takes seq from a holder. It returns false if the holder does not have it.
+// removeUnacked removes message seq from a holder. It returns false if the holder does not have that message.
 func (q *Queue) removeUnacked(by *Holder, seq uint64) (h unackedMessage, ok bool) {
 	h = q.unacked[seq]
 	if h.holder != by {

@@ -22,11 +22,11 @@ type Request struct {
 
 // Host is the engine's side of a Manager.
 type Host interface {
-	// Queue returns the messages of a queue, or nil if it is deleted.
+	// Queue returns the message tracker of a queue, or nil if the queue is deleted.
 	Queue(id queue.ID) *tracker.Queue
 	// Unpin calls q.Unpin, unless the queue has been removed.
 	Unpin(q *tracker.Queue, t *queue.TxSettlement, committed bool)
-	// Transact applies a step and waits for its result. It is called on other goroutines.
+	// Transact applies a step and waits for its result. It is never called on the engine's goroutine.
 	Transact(ctx context.Context, step queue.Tx) error
 }
 
@@ -36,7 +36,7 @@ type Peers interface {
 	Finish(ctx context.Context, participant queue.TxTarget, id queue.TxID) error
 }
 
-// boundedLog is an in-memory Log of limited size, which may have no room for new messages.
+// boundedLog is an in-memory Log with a size limit. It may be too full to accept new messages.
 type boundedLog interface {
 	// HasRoom reports whether a transaction may add a batch of this size now.
 	HasRoom(bytes int) bool
@@ -55,7 +55,7 @@ type Manager struct {
 
 	// parts holds the transaction parts that are prepared or have a TxCommit or TxPrepare in flight.
 	parts map[queue.TxID]*part
-	// queued has a key for each transaction with a step in flight. Its value lists the steps that follow.
+	// queued has a key for each transaction with a step in flight. The value lists the transaction's waiting steps.
 	queued map[queue.TxID][]func()
 
 	recovery recovery
@@ -75,8 +75,8 @@ func (m *Manager) KeepPrepared(id queue.TxID) {
 	}
 }
 
-// Step proposes a step after the transaction's earlier steps. Even a refusal by the engine goes through the log before it is reported: this
-// leader may have been deposed, and the new leader may have committed the transaction.
+// Step proposes a step after the transaction's earlier steps. Even if the engine refuses the step, the refusal is committed before it is
+// reported. This node may have lost leadership, and a new leader may have committed the transaction.
 func (m *Manager) Step(r Request, done func(queue.TxResult, error)) {
 	id := r.Command.ID
 	if steps, busy := m.queued[id]; busy {
@@ -156,7 +156,7 @@ func (m *Manager) preparedMessages(id queue.TxID) ([]byte, error) {
 	return b.SealCarried(), nil
 }
 
-// stepApplied settles or releases the pinned deliveries of a part that has ended.
+// stepApplied settles or unpins the deliveries of a finished transaction part.
 func (m *Manager) stepApplied(id queue.TxID, status queue.TxStatus) {
 	m.watch()
 	p := m.parts[id]
@@ -172,7 +172,7 @@ func (m *Manager) stepApplied(id queue.TxID, status queue.TxStatus) {
 	}
 }
 
-// checkHeld requires that the requesting edge still holds the deliveries that it settles.
+// checkHeld refuses a request unless its edge still holds all the deliveries being settled.
 func (m *Manager) checkHeld(r Request) queue.TxRefusal {
 	for i := range r.Command.Settlements {
 		t := &r.Command.Settlements[i]

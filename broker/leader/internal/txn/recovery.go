@@ -14,9 +14,9 @@ import (
 
 // These durations affect only how soon a transaction ends. Its outcome is always decided in one log, called the primary.
 const (
-	// resolveAfter is how long a participant waits for a silent coordinator before it asks the primary.
+	// resolveAfter is the timeout for a silent coordinator. When it expires, a participant asks the primary for the outcome.
 	resolveAfter = 2 * time.Second
-	// finishAfter is how long the primary waits for the coordinator to pass a decision to the participants, before doing so itself.
+	// finishAfter is the time allowed for the coordinator to send a decision to the participants. After that, the primary sends it.
 	finishAfter = 5 * time.Second
 	// recordRetention is the minimum time for which the results of a coordinator's last transactions are kept.
 	recordRetention = 2 * time.Minute
@@ -31,7 +31,7 @@ type recovery struct {
 	running map[queue.TxID]struct{}  // transactions whose recovery is in progress
 	decided map[queue.TxID]time.Time // when each decision was first seen
 	swept   time.Time
-	seen    map[queue.Session]queue.Range // the transaction results present at the last forgetOldResults
+	seen    map[queue.Session]queue.Range // the transaction results seen by the previous call of forgetOldResults
 }
 
 // Start takes over the transactions in the log. It runs before the engine handles any request.
@@ -127,8 +127,8 @@ func (m *Manager) finish(ctx context.Context, id queue.TxID, participants []queu
 	return queue.Tx{Step: queue.TxForget, ID: id, Finished: []uint64{id.Number}}, err
 }
 
-// forgetOldResults deletes the transaction results that already existed at the previous call. A running coordinator
-// deletes its own old results with each step, but leaves those of its most recent transactions.
+// forgetOldResults deletes the transaction results that already existed at the previous call. A running coordinator deletes its own old
+// results with each step, but always leaves its most recent results behind.
 func (m *Manager) forgetOldResults(records map[queue.Session]queue.Range) {
 	r := &m.recovery
 	for coordinator, old := range r.seen {

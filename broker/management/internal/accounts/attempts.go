@@ -35,7 +35,7 @@ func (s *Attempts) Routes() []api.Route {
 
 // attemptsJSON counts the login attempts on a node.
 type attemptsJSON struct {
-	RemoteAddress *string `json:"remote_address,omitempty"` // this and Username are set only when listing by source
+	RemoteAddress *string `json:"remote_address,omitempty"` // RemoteAddress and Username are set only when listing by source
 	Username      *string `json:"username,omitempty"`
 	Protocol      string  `json:"protocol"`
 	Attempts      uint64  `json:"auth_attempts"`
@@ -54,7 +54,7 @@ func describeAttempts(counted []auth.SourceTally, sources bool) (list []attempts
 	return list
 }
 
-// Local serves a node query that lists or resets this node's counters.
+// Local lists or resets this node's counters in response to a node query.
 func (s *Attempts) Local(kind nodequery.Kind) [][]byte {
 	switch kind {
 	case nodequery.Attempts:

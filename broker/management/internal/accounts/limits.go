@@ -153,7 +153,7 @@ func (s *Limits) changeUserLimit(w http.ResponseWriter, r *http.Request, p api.P
 	return s.Audit.Finish(w, r, err, false, limitsEvent("user", value), "user", p["user"], "limits", limits)
 }
 
-// limitsEvent returns the audit event for a change of a limit. A nil value clears the limit.
+// limitsEvent returns the audit event for a changed limit. A nil value means that the limit was cleared.
 func limitsEvent(of string, value *int64) string {
 	if value == nil {
 		return of + ".limits.cleared"

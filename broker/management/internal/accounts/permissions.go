@@ -83,7 +83,7 @@ func (x *PermissionJSON) Names() []string { return []string{x.VHost, x.User} }
 // Names returns the fields matched by the "name" query parameter.
 func (x *TopicPermissionJSON) Names() []string { return []string{x.VHost, x.User, x.Exchange} }
 
-// List returns the permissions that match the path's virtual host and user.
+// List returns the permissions that match the virtual host and user in the URL path.
 func (s *Permissions) List(_ context.Context, p api.Params) []PermissionJSON {
 	list := []PermissionJSON{}
 	for _, x := range s.Access.Permissions() {
@@ -97,7 +97,7 @@ func (s *Permissions) List(_ context.Context, p api.Params) []PermissionJSON {
 	return list
 }
 
-// ListTopic is like List for topic permissions, and also matches the path's exchange.
+// ListTopic is like List, but returns topic permissions. It also filters by the exchange in the URL path.
 func (s *Permissions) ListTopic(_ context.Context, p api.Params) []TopicPermissionJSON {
 	list := []TopicPermissionJSON{}
 	for _, x := range s.Access.TopicPermissions() {

@@ -12,7 +12,7 @@ import (
 
 const realm = `Basic realm="RabbitMQ Management"`
 
-// Authenticate returns a request's caller, who must have a user tag that grants API access. It may set response headers.
+// Authenticate returns a request's caller. It fails unless one of the caller's user tags grants API access. It may set response headers.
 func (s *Gate) Authenticate(w http.ResponseWriter, r *http.Request) (*Caller, error) {
 	if _, _, given := credentials(r); !given {
 		w.Header().Set("WWW-Authenticate", realm)
@@ -23,7 +23,7 @@ func (s *Gate) Authenticate(w http.ResponseWriter, r *http.Request) (*Caller, er
 	case errors.Is(err, auth.ErrLoopbackOnly):
 		s.RefuseLogin(w, r, err)
 		return nil, NotAuthorized("User can only log in via localhost")
-	case err != nil && !s.MetadataLoaded(): // the user may exist but not be loaded yet, as in a new cluster
+	case err != nil && !s.MetadataLoaded(): // the users are not loaded yet, for example in a new cluster, so this user may exist
 		return nil, Unavailable(errors.New("this node is starting and has not loaded all users yet; try again shortly"))
 	case err != nil:
 		s.RefuseLogin(w, r, err)
@@ -53,7 +53,7 @@ func (s *Gate) Identify(r *http.Request) (*Caller, error) {
 	return &Caller{From: r.RemoteAddr, Identity: id, Tags: id.Tags()}, nil
 }
 
-// CountAttempt counts a request with credentials as a login attempt. As in RabbitMQ, unauthorized requests count as failed.
+// CountAttempt records a login attempt if the request has credentials. As in RabbitMQ, an unauthorized request counts as a failed login.
 func (s *Gate) CountAttempt(r *http.Request, ok bool) {
 	if user, _, given := credentials(r); given {
 		s.Counters.Count(httpProtocol, peer(r), user, ok)

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/events"
 )
 
-// The user tags of the HTTP API. administrator implies all others, and every tag implies management.
+// The user tags of the HTTP API. The "administrator" tag implies all other tags, and every tag implies "management".
 const (
 	tagManagement    = "management"
 	tagPolicymaker   = "policymaker"
@@ -23,9 +23,9 @@ type Caller struct {
 
 	Identity *auth.Identity // nil for the control socket and for unauthenticated clients
 	Tags     []string
-	// Operator grants full access. It is set for the control socket, which file permissions protect.
+	// Operator grants full access. It is set for the control socket, which is protected by file permissions.
 	Operator bool
-	// configured is set if the caller is the node's own configuration. It implies Operator.
+	// configured is set if the change comes from the node's own configuration. It implies Operator.
 	configured bool
 	// Watching is set on an event stream's polling requests. They do not count as logins, and Refuse does not log them.
 	Watching bool
@@ -38,7 +38,7 @@ func ConfigurationCaller(from string) *Caller {
 
 type callerKey struct{}
 
-// WithCaller returns a context that carries c and attributes broker events to c.
+// WithCaller returns a context that carries c. Broker events emitted under that context name c as the actor.
 func WithCaller(ctx context.Context, c *Caller) context.Context {
 	actor := c.User()
 	if c.Operator && !c.configured {
@@ -113,12 +113,12 @@ func (c *Caller) CanActOn(user, method string) bool {
 	return method != http.MethodDelete && c.CanMonitor()
 }
 
-// CheckAccess checks one permission, for routes that do not go through package core.
+// CheckAccess checks one permission. Routes need it only if they bypass package core.
 func CheckAccess(r *http.Request, a auth.Access, on auth.Resource) error {
 	return CheckInVHost(r, on.VHost, func(id *auth.Identity) error { return id.CheckAccess(a, on) })
 }
 
-// CheckInVHost requires access to a virtual host, and then runs check. The control socket always passes.
+// CheckInVHost verifies that the caller may access vhost, and then runs check. Requests from the control socket always pass.
 func CheckInVHost(r *http.Request, vhost string, check func(*auth.Identity) error) error {
 	c := CallerOf(r.Context())
 	if c.Operator {

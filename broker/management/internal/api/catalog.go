@@ -52,8 +52,8 @@ func InScope(p Params, vhost, user string) bool {
 	return (!oneVHost || v == vhost) && (!oneUser || u == user)
 }
 
-// Visible returns the virtual hosts to include in a listing. If the path has a virtual host, which the Gate has already
-// authorized, it returns only that one. Otherwise it returns all virtual hosts that the caller may access.
+// Visible returns the virtual hosts to include in a listing. By default, these are all virtual hosts accessible to the caller. If the URL
+// path names a virtual host, Visible returns only that virtual host. The Gate has already authorized it.
 func (s Catalog) Visible(ctx context.Context, p Params) (vhosts []string) {
 	if vhost, one := p["vhost"]; one {
 		return []string{vhost}
@@ -78,7 +78,7 @@ func (s Catalog) FindQueue(p Params) (q topology.Queue, err error) {
 	return q, err
 }
 
-// BodyIn is like Body, but first requires that the path's virtual host exists.
+// BodyIn is like Body, but first checks that the virtual host in the URL path exists.
 func (s Catalog) BodyIn(r *http.Request, p Params, keys ...string) (spec.Object, error) {
 	if !s.HasVHost(p["vhost"]) {
 		return nil, NotFound("vhost_not_found")

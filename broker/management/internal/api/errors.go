@@ -27,7 +27,7 @@ type Problem struct {
 	Reason string `json:"reason"`
 }
 
-// DetailedProblem adds a detail that RabbitMQ shows only on its command line.
+// DetailedProblem is a Problem with an extra detail. RabbitMQ shows this detail only in its command-line tools.
 type DetailedProblem struct {
 	Problem
 	Detail string `json:"detail,omitempty"`
@@ -95,7 +95,7 @@ func WriteError(w http.ResponseWriter, err error) {
 	}
 }
 
-// responseTo maps an error of a handler or of the broker to its response.
+// responseTo converts a handler or broker error to an HTTP error response.
 func responseTo(err error) *Error {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e

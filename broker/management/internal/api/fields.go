@@ -10,23 +10,22 @@ import (
 	"sync"
 )
 
-// Fields are looked up by their JSON names through reflection, so that a long list need not be encoded to read a
-// column.
+// This file uses reflection to look up fields by JSON name. That avoids encoding a long list just to read one column.
 
 // Field identifies the struct field that corresponds to a JSON name.
 type Field struct {
 	Index     []int
 	omitEmpty bool
-	Optional  bool   // omitted when it is empty or its embedded struct is nil
-	Renamed   string // the current name, if this name is deprecated
+	Optional  bool   // the JSON omits the field if it is empty or belongs to a nil embedded struct
+	Renamed   string // the replacement name, if the JSON name is deprecated
 }
 
-// Inline is the JSON tag of a map whose entries are encoded as fields of the enclosing struct.
+// Inline is the JSON tag for an inlined map. The map's entries are encoded as fields of the enclosing struct.
 const Inline = "-"
 
 var knownFields sync.Map // caches FieldsOf: maps a reflect.Type to a map[string]Field
 
-// FieldsOf returns the fields of a struct and its embedded structs by JSON name.
+// FieldsOf returns a struct's fields, keyed by JSON name. It includes the fields of embedded structs.
 func FieldsOf(t reflect.Type) map[string]Field {
 	if known, ok := knownFields.Load(t); ok {
 		return known.(map[string]Field)

@@ -28,7 +28,7 @@ type Gate struct {
 	refusals auth.Refusals
 }
 
-// Register adds routes. It fails if a route lacks its tag or its virtual host check.
+// Register adds routes. It fails if a route does not set Tag or a required VHost check.
 func (s *Gate) Register(routes []Route) error {
 	for _, x := range routes {
 		method, patterns, _ := strings.Cut(x.Match, " ")
@@ -138,7 +138,7 @@ func (s *Gate) admit(x *Route, w http.ResponseWriter, r *http.Request, p Params)
 		}
 		r = r.WithContext(WithCaller(r.Context(), c))
 	}
-	invalid := s.checkNames(r, c, p) // runs first, because it may rewrite names used in permission checks
+	invalid := s.checkNames(r, c, p) // check the names first: checkNames may rewrite them, and the permission checks use them
 	refusal := x.refusal(s.Defs, c, r.Method, p)
 	if login {
 		s.CountAttempt(r, refusal == "")

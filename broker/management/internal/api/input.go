@@ -38,8 +38,9 @@ func (x *Endpoint) checkInput(rt *router, r *http.Request) (*http.Request, error
 	return r, nil
 }
 
-// checkLastSegment refuses a trailing slash that could stand for an empty name. Otherwise a script that sends DELETE
-// /api/topic-permissions/v/u/$EXCHANGE with the variable unset would clear the permissions on all exchanges.
+// checkLastSegment refuses a trailing slash that could stand for an empty name. Suppose a script sends DELETE
+// /api/topic-permissions/v/u/$EXCHANGE with the variable unset. Without this check, the request would clear the permissions on all
+// exchanges.
 func checkLastSegment(rt *router, r *http.Request) (reason string) {
 	if r.Method != del || !strings.HasSuffix(sentPath(r), "/") {
 		return ""
@@ -72,8 +73,9 @@ func (x *Endpoint) readQuery(raw string) (query url.Values, reason string) {
 	return query, ""
 }
 
-// readParameter returns a parameter value in canonical form. List routes accept unknown and empty parameters, which RabbitMQ's tools send.
-// The message listing rejects unknown ones, because operators use it to preview what a filter would delete.
+// readParameter returns a parameter value in canonical form. List routes accept unknown and empty parameters, because RabbitMQ's tools send
+// them. The route that lists messages is an exception and rejects unknown parameters. Operators use that route to preview a filtered
+// deletion.
 func (x *Endpoint) readParameter(name, value string) (standard, reason string) {
 	if (x.Method == get && x.Query != Browsing) || x.Tag == LoggingIn || slices.Contains(harmlessParameters, name) {
 		return value, ""
@@ -94,12 +96,12 @@ func (x *Endpoint) readParameter(name, value string) (standard, reason string) {
 	return value, ""
 }
 
-// narrowingFields are body fields that restrict an operation's scope, so a route that does not support them must reject them.
-// RabbitMQ-compatible routes ignore all other unknown fields, because RabbitMQ's management UI sends some.
+// narrowingFields are body fields that restrict an operation's scope. Ignoring them would widen the operation, so a route must either
+// support or reject them. RabbitMQ-compatible routes ignore all other unknown fields, because RabbitMQ's management UI sends extra fields.
 var narrowingFields = []string{"dry_run", "dry-run", "dryRun", "filter", "numbers"}
 
-// checkBody validates the body of a DELETE, or a body that selects the objects to act on. The handler can still read the
-// body, and is responsible for reporting invalid JSON and missing fields.
+// checkBody validates the request body if the method is DELETE or Route.Selects is set. The handler can still read the body, and is
+// responsible for reporting invalid JSON and missing fields.
 func (x *Endpoint) checkBody(r *http.Request) (reason string) {
 	if !x.Selects && x.Method != del {
 		return ""
@@ -118,7 +120,7 @@ func (x *Endpoint) checkBody(r *http.Request) (reason string) {
 	if err := checkUniqueFields(d); err != nil {
 		return err.Error()
 	}
-	if x.Method != del && x.Body == "" { // no fields are declared, because the handler itself rejects unknown ones
+	if x.Method != del && x.Body == "" { // the route declares no fields; its handler rejects unknown fields
 		return ""
 	}
 	return x.checkFields(f)
@@ -144,8 +146,8 @@ func (x *Endpoint) checkFields(f spec.Object) (reason string) {
 	return ""
 }
 
-// checkUniqueFields reads one JSON value and rejects duplicate fields, since decoding would keep only the last. The caller
-// must already have parsed the value, so that its nesting depth is bounded.
+// checkUniqueFields reads one JSON value and rejects duplicate fields, since decoding would keep only the last duplicate. It does not limit
+// the nesting depth, so the caller must already have parsed the value successfully.
 func checkUniqueFields(d *json.Decoder) error {
 	first, err := d.Token()
 	if _, nested := first.(json.Delim); !nested {
@@ -176,7 +178,7 @@ const DefaultMaxBodyBytes = 20_000_000
 
 // Body parses a request body as a JSON object that must have the given keys.
 func Body(r *http.Request, keys ...string) (f spec.Object, err error) {
-	raw, err := io.ReadAll(r.Body) // the server limits its size
+	raw, err := io.ReadAll(r.Body) // ServeHTTP limits the body size
 	if err != nil {
 		return nil, BadRequest("Exceeded HTTP request body size limit")
 	}

@@ -101,9 +101,8 @@ func SortedByKeys[T, K any](list []T, keys []K, compare func(a, b K) int) []T {
 	return in
 }
 
-// NameFilter returns a case-insensitive matcher for a substring or regular expression, or nil if name is empty. Regular
-// expressions can be slow, so they stop matching once ctx is done. Do not call the matcher inside View, where it would block
-// changes to the definitions.
+// NameFilter returns a case-insensitive matcher for a substring or regular expression, or nil if name is empty. A regular expression can be
+// slow, so its matcher gives up once ctx is done. Do not call the matcher inside View, where it would block changes to the definitions.
 func NameFilter(ctx context.Context, name string, expression bool) (func(string) bool, error) {
 	if name == "" {
 		return nil, nil
@@ -122,7 +121,7 @@ func NameFilter(ctx context.Context, name string, expression bool) (func(string)
 	return func(s string) bool { return ctx.Err() == nil && p.Match(s) }, nil
 }
 
-// PageOf parses the paging parameters. n is the number of items after filtering, and total is the number before.
+// PageOf parses the paging parameters. n is the number of items after filtering, and total is the number before filtering.
 func PageOf(q url.Values, n, total int) (PageJSON, error) {
 	page, err := strconv.Atoi(q.Get("page"))
 	size := defaultPageSize
@@ -146,7 +145,7 @@ func (p *PageJSON) bounds(n int) (first, end int) {
 	return (p.Page - 1) * p.PageSize, min(p.Page*p.PageSize, n)
 }
 
-// PageItems returns the items on page p of the list, or of the reversed list.
+// PageItems returns the items on page p. If reverse is true, it pages through the list in reverse order.
 func PageItems[T any](list []T, p PageJSON, reverse bool) []T {
 	first, end := p.bounds(len(list))
 	if !reverse {
@@ -169,7 +168,7 @@ func ReplyOne[T any](w http.ResponseWriter, r *http.Request, one T) error {
 	return Reply(w, Projected([]T{one}, r.URL.Query().Get("columns"))[0])
 }
 
-// Projected reduces each item to the comma-separated columns. If columns is "", it keeps all fields.
+// Projected reduces each item to the fields named in columns, a comma-separated list. If columns is "", it keeps all fields.
 func Projected[T any](list []T, columns string) []any {
 	items := make([]any, len(list))
 	for i := range list {

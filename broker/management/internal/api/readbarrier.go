@@ -8,11 +8,12 @@ import (
 	"time"
 )
 
-// A node that was frozen or partitioned has stale users and definitions until it catches up, and can submit changes before then. A read
-// barrier keeps an administrator whose access was revoked from using that window, for example to create a new administrator.
+// After a process pause or a partition, a node's users and definitions are stale until it catches up. The node can already submit changes
+// in that window. An administrator with revoked access could exploit this, for example to create a new administrator. A read barrier closes
+// the window.
 
-// changesDefinitions reports whether a route needs a majority of the cluster. Every mutating route does, except those
-// for nodes, clients and messages, which operators need most when there is no majority.
+// changesDefinitions reports whether a route needs a majority of the cluster. That is true for most mutating routes. Routes for nodes,
+// clients and messages are exempt, because operators need them most when there is no majority.
 func changesDefinitions(method, pattern string) bool {
 	begins := func(s string) bool { return strings.HasPrefix(pattern, s) }
 	ends := func(s string) bool { return strings.HasSuffix(pattern, s) }
@@ -30,13 +31,14 @@ var exportPaths = []string{"/api/definitions", "/api/definitions/{vhost}", "/api
 // CatchUpTime is the timeout of a read barrier. If it expires, the node assumes that no majority is reachable.
 const CatchUpTime = 4 * time.Second
 
-// readBarrier applies to endpoints that change or export definitions. It waits for this node to catch up, and then authorizes
-// the caller again without counting another login attempt. If no majority is reachable, a change fails and an export uses the
-// node's local copy.
+// readBarrier applies to endpoints that change or export definitions. It waits for this node to catch up, and then authorizes the caller
+// again without counting another login attempt. If no majority is reachable, a change fails, but an export falls back to the local
+// definitions.
 func (s *Gate) readBarrier(e *Endpoint, w http.ResponseWriter, r *http.Request, p Params) (*http.Request, error) {
 	c := CallerOf(r.Context())
 	exports := e.Method == get && slices.Contains(exportPaths, e.Pattern)
-	// Event streams need no barrier, because they poll again. Changes via the control socket need none: its access is never revoked.
+	// Event streams skip the barrier because they keep polling. Changes via the control socket skip it because that access is never
+	// revoked.
 	if c.Watching || (!exports && (c.Operator || !changesDefinitions(e.Method, e.Pattern))) {
 		return r, nil
 	}

@@ -25,10 +25,10 @@ func writeJSON(w http.ResponseWriter, code int, body any) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_, _ = w.Write(bytes.TrimSuffix(b.Bytes(), []byte("\n"))) // it fails only if the client has gone
+	_, _ = w.Write(bytes.TrimSuffix(b.Bytes(), []byte("\n"))) // fails only if the client has disconnected
 }
 
-// ReplyFound responds with body, or with 404 if it was not found.
+// ReplyFound responds with body if found is true, and with 404 otherwise.
 func ReplyFound(w http.ResponseWriter, body any, found bool) error {
 	if !found {
 		return ErrMissing
@@ -36,7 +36,7 @@ func ReplyFound(w http.ResponseWriter, body any, found bool) error {
 	return Reply(w, body)
 }
 
-// Done responds to a change with 201 if it created an object, and otherwise with 204.
+// Done responds to a successful change: with 201 if created is true, and with 204 otherwise.
 func Done(w http.ResponseWriter, created bool) error {
 	if created {
 		w.WriteHeader(http.StatusCreated)
@@ -58,10 +58,10 @@ func AddWarning(w http.ResponseWriter, text string) {
 	w.Header().Add("Warning", "299 - "+strconv.QuoteToASCII(text))
 }
 
-// NextLinkSuffix ends a Link header that points to the continuation of a response (RFC 8288).
+// NextLinkSuffix is the suffix of a Link header pointing to the next part of a response (RFC 8288).
 const NextLinkSuffix = `>; rel="next"`
 
-// Escaped percent-encodes a path segment, including +, which some clients decode as a space.
+// Escaped percent-encodes a path segment. It also encodes "+", because some clients decode that character as a space.
 func Escaped(segment string) string {
 	return strings.ReplaceAll(url.PathEscape(segment), "+", "%2B")
 }

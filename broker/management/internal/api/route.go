@@ -1,5 +1,5 @@
-// Package api is the machinery that all resources of the HTTP API share: route declarations, authentication and
-// authorization, request parsing, lists and errors. It serves no route itself.
+// Package api provides the code shared by all HTTP API resources: route declarations, authentication and authorization, request parsing,
+// lists and errors. It serves no route itself.
 package api
 
 import (
@@ -10,21 +10,21 @@ import (
 
 const get, put, post, del = http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete
 
-// Route is an entry of a resource's route table. It declares who may call a handler, and what the handler takes and
-// returns. The Gate enforces the declaration, and the OpenAPI document is generated from it.
+// Route is an entry in a resource's route table. It declares a handler's access rules, input and output. The Gate enforces these
+// declarations, and the OpenAPI document is generated from them.
 type Route struct {
 	Match     string     // a method and one or more path patterns, separated by spaces
 	Tag       Tag        // required
 	VHost     vhostCheck // required if a pattern has {vhost}
 	MustExist bool       // respond with 404 unless the virtual host and the user in the path exist
-	Closed    string     // if set, the reason why only the control socket may use the route
+	Closed    string     // the reason for restricting the route to the control socket, or ""
 	Handler   Handler
 
 	Query    string // names of the query parameters
 	Body     string // fields of the JSON body as name:type; required fields end in !
-	Selects  bool   // the body selects the objects to act on, so it is checked strictly
+	Selects  bool   // the body selects the operation's targets and must be validated strictly
 	Form     string // media type of the request body, if it is not JSON
-	Response any    // a value of the type of a 200 response; nil if there is none
+	Response any    // any value with the Go type of the 200 response body, or nil for no body
 	Media    string // media type of the response, if it is not JSON
 	Async    bool   // the operation continues after the response
 }
@@ -51,13 +51,13 @@ const (
 	LoggingIn                 // the credentials are in the body, and the handler checks them
 	Management                // any user tag that grants API access
 	Policymaker
-	Owner // the user named in the path; others need the monitoring tag to read, administrator to delete
+	Owner // the user named in the path; other users need "monitoring" to read and "administrator" to delete
 	Monitoring
 	Administrator
 )
 
-// vhostCheck specifies the access that a caller needs to the virtual host in the path. Routes with {vhost} in their pattern
-// must set a nonzero value.
+// vhostCheck specifies how to check the caller's access to the virtual host in the URL path. Routes with {vhost} in their pattern must set
+// a nonzero value.
 type vhostCheck int
 
 // The values of Route.VHost.
@@ -65,7 +65,7 @@ const (
 	VHostAccess    vhostCheck = iota + 1 // the caller needs access to the virtual host
 	VHostOrMonitor                       // the caller needs access or the monitoring tag
 	VHostOrEmpty                         // a caller without access gets an empty list, as in RabbitMQ's shovel listing
-	AnyVHost                             // no check: the caller can get the same data from the route for all virtual hosts
+	AnyVHost                             // no check, because the route without {vhost} gives the caller the same data
 )
 
 func (e *Endpoint) validate() error {

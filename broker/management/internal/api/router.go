@@ -14,8 +14,8 @@ type Params map[string]string
 // Handler serves a request that has passed the checks of its route. It either responds or returns an error, never both.
 type Handler func(w http.ResponseWriter, r *http.Request, p Params) error
 
-// router matches handlers against the segments of the raw, escaped path. The vhost "/" is sent as %2F, which the net/http mux
-// cannot distinguish from a slash. The segments "." and ".." are treated as ordinary names.
+// router selects a handler by the segments of the raw, escaped path. The net/http mux is unsuitable: the vhost "/" is sent as %2F, and the
+// mux cannot distinguish that from a slash. The router treats the segments "." and ".." as ordinary names.
 type router struct{ resources []*resource }
 
 // resource holds the handlers of one path pattern.
@@ -38,7 +38,7 @@ func (rt *router) handle(method, pattern string, h Handler) {
 	}
 }
 
-// find returns the resource for a path, or nil. The match with the most fixed segments wins, then the first registered.
+// find returns the resource for a path, or nil. The pattern with the most literal segments wins. Registration order breaks ties.
 func (rt *router) find(escapedPath string) (*resource, Params) {
 	path, ok := strings.CutPrefix(escapedPath, "/")
 	if !ok {

@@ -12,12 +12,12 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Names must be valid UTF-8, or AMQP clients cannot address them and JSON cannot represent them. The first release stored
-// invalid names, so they are still accepted when reading or deleting an existing object. A request may give either the exact
-// bytes or the form shown in listings, with U+FFFD for each invalid byte.
+// Names must be valid UTF-8. Otherwise AMQP clients cannot address them and JSON cannot represent them. Warren's first release could store
+// invalid names, so requests may still use such a name to read or delete an existing object. A request may give either the exact bytes or
+// the form shown in listings, which has U+FFFD for each invalid byte.
 
-// checkNames returns a rejection reason if the path or query is not valid UTF-8, or "". If p has a name in the form shown in
-// listings, with U+FFFD, checkNames replaces it with the stored name.
+// checkNames returns "" if the path and query are valid UTF-8, and a rejection reason otherwise. If a name in p uses U+FFFD in place of
+// invalid bytes, checkNames replaces it with the stored name.
 func (s *Gate) checkNames(r *http.Request, c *Caller, p Params) (reason string) {
 	if !validValues(r.URL.Query()) {
 		return "the query string is not valid UTF-8; percent-encode its values as UTF-8"
@@ -72,7 +72,7 @@ func validValues(values url.Values) bool {
 	return true
 }
 
-// storedNames lists the existing names that a path parameter can refer to, limited to those visible to the caller.
+// storedNames lists the names of existing objects of the kind given by a path parameter. It omits objects hidden from the caller.
 func (s *Gate) storedNames(r *http.Request, c *Caller, p Params, key string) (names []string) {
 	if key == "vhost" {
 		return s.Defs.VHosts(c.CanSeeVHost)

@@ -1,4 +1,4 @@
-// Package auditlog records who changed what, and serves the recent audit events.
+// Package auditlog records each change with its author, and serves the recent audit events.
 package auditlog
 
 import (
@@ -24,13 +24,13 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Log records changes in the node's log, and keeps the most recent ones for the API.
+// Log writes audit events to the node's log, and keeps the most recent events in memory for the API.
 type Log struct {
 	Defs         api.Catalog
 	Peers        nodequery.Client
 	Nodes        api.NodeSet
 	Logger       *slog.Logger
-	ClientLogger *slog.Logger // for changes by messaging clients
+	ClientLogger *slog.Logger // logger for changes made by messaging clients
 
 	changes   recentEvents // changes by operators
 	byClients recentEvents
@@ -43,11 +43,11 @@ func (s *Log) Routes() []api.Route {
 	}
 }
 
-// MaxEvents is the number of audit events that a node keeps in memory. It applies separately to operator events and client
-// events, because clients can make thousands of changes per second. The node's log has all events.
+// MaxEvents limits the audit events kept in a node's memory. The limit applies separately to operator events and client events, so that
+// thousands of client changes per second cannot evict operator events. The node's log has all events.
 const MaxEvents = 1000
 
-// maxValueBytes is the length to which audited values are truncated, because clients can send long values.
+// maxValueBytes limits the length of a value in an audit event. Longer values from clients are truncated.
 const maxValueBytes = 1 << 10
 
 // AuditLine is an audit event.
@@ -57,7 +57,7 @@ type AuditLine struct {
 	From    string              `json:"from"`
 	What    string              `json:"what"`
 	Details map[string]string   `json:"details"`
-	Changes []map[string]string `json:"changes,omitempty"` // the details of each change, if several share the line
+	Changes []map[string]string `json:"changes,omitempty"` // the details of each change, if this line covers several changes
 	Node    string              `json:"node"`
 	Client  bool                `json:"client"` // a messaging client made the change
 
@@ -90,12 +90,12 @@ func (l *recentEvents) all() [][]byte {
 	return all
 }
 
-// Record audits a change by the caller of r. attrs must not contain secrets.
+// Record writes an audit event for a change made by request r. The attributes must not contain secrets.
 func (s *Log) Record(r *http.Request, what string, attrs ...any) {
 	s.RecordAs(api.CallerOf(r.Context()), what, attrs...)
 }
 
-// Finish writes the response for a change whose result is err. If err is nil, it also records an audit event.
+// Finish responds to a change request, given the change's result in err. On success, it also records an audit event.
 func (s *Log) Finish(w http.ResponseWriter, r *http.Request, err error, created bool, what string, attrs ...any) error {
 	if err == nil || errors.Is(err, policy.ErrPending) {
 		s.Record(r, what, attrs...)
@@ -152,7 +152,8 @@ func (l *AuditLine) has(text string) bool {
 	return len(l.Changes) > 0 || !lacks(l.Details)
 }
 
-// listAudit serves all nodes' audit events that match the text parameter, newest first: up to MaxEvents each by operators and clients.
+// listAudit serves the audit events of all nodes, newest first, filtered by the "text" parameter. It returns up to MaxEvents operator
+// events and up to MaxEvents client events.
 func (s *Log) listAudit(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	text := r.URL.Query().Get("text")
 	list := []AuditLine{}
@@ -169,11 +170,11 @@ func (s *Log) listAudit(w http.ResponseWriter, r *http.Request, _ api.Params) er
 	}))
 }
 
-// Apply applies a command to the definitions. The change may be stored despite an error, as for a queue that is
-// declared but not ready yet.
+// Apply applies a command to the definitions. The change may be stored even if Apply returns an error. For example, a queue may be declared
+// but not ready yet.
 func (s *Log) Apply(r *http.Request, c topology.Command) (topology.Result, error) {
 	result, err := s.Defs.Apply(r.Context(), c)
-	if errors.Is(err, policy.ErrPending) { // the change is stored; audit it here, because the caller will see an error
+	if errors.Is(err, policy.ErrPending) { // audit the stored change here, because the caller audits only on success
 		what, attrs := audit.Command(c)
 		s.Record(r, what, attrs...)
 	}

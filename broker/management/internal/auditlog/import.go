@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
-// Each of an import's first importLines changes gets its own line in the in-memory audit list. Later changes are packed into lines of about
-// sharedBytes bytes, so that one import cannot evict all other lines.
+// In the in-memory audit list, an import gets one line per change until it has used importLines lines. Later changes are packed into shared
+// lines of about sharedBytes each, so that one import cannot evict all other lines.
 const (
 	importLines = 200
 	sharedBytes = 4 << 10
@@ -19,7 +19,7 @@ type importAudit struct {
 	caller *api.Caller
 
 	mu     sync.Mutex
-	lines  int                   // changes that got their own lines
+	lines  int                   // number of changes recorded on separate lines
 	shared map[string]*AuditLine // unfinished shared lines, by event
 }
 

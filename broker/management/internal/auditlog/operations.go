@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Operations declares, binds, purges and deletes through the broker's core with a caller's permissions, and audits the changes.
+// Operations performs and audits declare, bind, purge and delete operations. It calls package core with the API caller's permissions.
 type Operations struct {
 	Defs       api.Catalog
 	Audit      *Log
@@ -18,7 +18,7 @@ type Operations struct {
 	Core       core.Config
 }
 
-// Perform runs an operation of the core as the caller, and responds with its error or with success.
+// Perform runs a core operation with the API caller's permissions, and responds with the outcome.
 func (s *Operations) Perform(w http.ResponseWriter, r *http.Request, vhost string, operation func(*core.Session) (created bool, err error)) error {
 	c := api.CallerOf(r.Context())
 	request := core.Request{

@@ -112,7 +112,7 @@ func (s between) all(_ context.Context, p api.Params) []bindingJSON {
 	return list
 }
 
-// implicit is the binding that every queue has from the default exchange.
+// implicit returns a queue's implicit binding from the default exchange.
 func implicit(vhost, queue string) *topology.Binding {
 	return &topology.Binding{VHost: vhost, Destination: queue, RoutingKey: queue}
 }
@@ -128,7 +128,7 @@ func (s between) one(p api.Params) *topology.Binding {
 	return nil
 }
 
-// canonical normalizes a properties key, which clients may have escaped a second time.
+// canonical normalizes a properties key. Some clients escape the key twice.
 func canonical(props string) string {
 	key, hash, hashed := strings.Cut(props, "~")
 	if plain, err := url.QueryUnescape(key); err == nil {
@@ -141,7 +141,7 @@ func canonical(props string) string {
 	return key
 }
 
-// escapedKey escapes a routing key for a properties key, in which ~ is a separator.
+// escapedKey escapes a routing key for use in a properties key. It also escapes "~", the properties key's separator.
 func escapedKey(key string) string { return strings.ReplaceAll(url.QueryEscape(key), "~", "%7E") }
 
 func (s between) get(w http.ResponseWriter, _ *http.Request, p api.Params) error {
@@ -178,7 +178,7 @@ func (s between) del(w http.ResponseWriter, r *http.Request, p api.Params) error
 	return s.Operations.Perform(w, r, b.VHost, func(session *core.Session) (bool, error) { return false, session.Unbind(r.Context(), *b) })
 }
 
-// ofExchange lists the bindings of the exchange in the URL path: outgoing ones if "from" is true, and incoming ones otherwise.
+// ofExchange lists the outgoing bindings of the exchange in the URL path. If "from" is false, it lists the incoming bindings.
 func (s *API) ofExchange(from bool) func(context.Context, api.Params) []bindingJSON {
 	return func(_ context.Context, p api.Params) []bindingJSON {
 		list, name := []bindingJSON{}, spec.ExchangeName(p["exchange"])
@@ -226,7 +226,8 @@ func Show(b *topology.Binding) bindingJSON {
 	return j
 }
 
-// propertiesKey identifies a binding among those with the same source and destination. Its hash of the arguments need only be stable.
+// propertiesKey returns the key that distinguishes bindings with the same source and destination. The key includes a hash of the arguments.
+// Any stable hash function will do.
 func propertiesKey(key string, arguments map[string]any) string {
 	switch {
 	case len(arguments) == 0 && key == "":
@@ -239,8 +240,8 @@ func propertiesKey(key string, arguments map[string]any) string {
 	return escapedKey(key) + "~" + base64.RawURLEncoding.EncodeToString(hash[:6])
 }
 
-// implicitBindings returns the bindings from the default exchange to each queue. It omits direct reply-to queues, because anyone who learns
-// the name of one can send replies to it.
+// implicitBindings returns the bindings from the default exchange to each queue. It omits direct reply-to queues, because knowing such a
+// queue's name is enough to send replies to it.
 func implicitBindings(t *topology.Topology, vhost string) (list []bindingJSON) {
 	for _, q := range t.Queues(vhost) {
 		if !topology.IsReplyQueue(q.Name) {
@@ -250,7 +251,7 @@ func implicitBindings(t *topology.Topology, vhost string) (list []bindingJSON) {
 	return list
 }
 
-// bindings lists the bindings of the visible virtual hosts. In each, the implicit bindings come first.
+// bindings lists the bindings of the visible virtual hosts. Within each virtual host, the implicit bindings come first.
 func (s *API) bindings(ctx context.Context, p api.Params) []bindingJSON {
 	list := []bindingJSON{}
 	vhosts := s.Defs.Visible(ctx, p)

@@ -1,4 +1,4 @@
-// Package features serves RabbitMQ's feature flags and related routes, whose responses are mostly fixed.
+// Package features serves RabbitMQ's feature flag routes and related routes. Most of the responses are constant.
 package features
 
 import (
@@ -79,7 +79,7 @@ func (s *API) featureFlags(w http.ResponseWriter, r *http.Request, _ api.Params)
 	return api.ReplyList(w, r, list)
 }
 
-// enableFeature succeeds for every known flag, because all are always enabled.
+// enableFeature is a no-op for a known flag, because every flag is always enabled.
 func (s *API) enableFeature(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	for _, f := range features {
 		if f.name == p["name"] || p["name"] == "all" {
@@ -98,10 +98,10 @@ type deprecatedJSON struct {
 	ProvidedBy string `json:"provided_by"`
 }
 
-// deprecated lists the deprecated features that Warren supports or accepts. They are not deprecated in Warren.
+// deprecated lists features that are deprecated in RabbitMQ. Warren supports or accepts them and does not deprecate them.
 var deprecated = [...]struct {
 	deprecatedJSON
-	used func(*topology.Topology, string) bool // reports whether a vhost uses the feature; nil if not detectable from definitions
+	used func(*topology.Topology, string) bool // reports whether a vhost uses the feature; nil if the definitions do not show that
 }{
 	{deprecatedJSON{"classic_queue_mirroring", "Policies with ha-mode. They have no effect, because durable queues are always replicated",
 		"removed", "", "rabbit"}, mirrors},

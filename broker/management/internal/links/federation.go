@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/worker"
 )
 
-// federationLinkJSON is a link's status in RabbitMQ's format. Forwarded and the later fields are Warren extensions.
+// federationLinkJSON is a link's status in RabbitMQ's format. The fields from Forwarded onward are Warren extensions.
 type federationLinkJSON struct {
 	Node             string `json:"node"`
 	Exchange         string `json:"exchange,omitempty"`
@@ -29,7 +29,7 @@ type federationLinkJSON struct {
 	Timestamp        string `json:"timestamp"`
 	Forwarded        uint64 `json:"forwarded"`
 	Pending          uint64 `json:"pending"`
-	Reason           string `json:"reason,omitempty"` // why the link is not forwarding, if it has not failed
+	Reason           string `json:"reason,omitempty"` // the reason for not forwarding, other than a failure
 	Warning          string `json:"warning,omitempty"`
 }
 

@@ -33,7 +33,7 @@ func (s *API) Routes() []api.Route {
 			Match: "GET /api/shovels /api/shovels/{vhost}", Tag: api.Monitoring, VHost: api.VHostOrEmpty, MustExist: true,
 			Handler: api.ListOf(s.shovels), Query: api.Listing, Response: []map[string]any{},
 		},
-		// The next four routes reveal passwords or change the cluster, so the monitoring tag is not enough, unlike in RabbitMQ.
+		// The next four routes reveal passwords or change the cluster. Unlike RabbitMQ, Warren requires more than the monitoring tag.
 		{
 			Match: "GET /api/shovels/vhost/{vhost}/{name}", Tag: api.Policymaker, VHost: api.VHostAccess,
 			Handler: ofShovel(s.Params.Get), Response: parameters.ParameterJSON{},
@@ -76,7 +76,7 @@ func (s *API) Routes() []api.Route {
 	}
 }
 
-// linkJSON describes a shovel or federation link. Unlike RabbitMQ's API, it uses the same format for both.
+// linkJSON is a common format for shovels and federation links. RabbitMQ's API has no such format.
 type linkJSON struct {
 	Kind      worker.Kind    `json:"kind"`
 	VHost     string         `json:"vhost"`
@@ -140,7 +140,8 @@ func (s *API) pauseLink(component string, paused bool, event string) api.Handler
 		if !known {
 			return api.ErrMissing
 		}
-		// A link paused by an upgrade needs an administrator: the older version never checked its author's access to its URIs' vhosts.
+		// Only an administrator may change a link paused by an upgrade. The older version did not check whether the link's author may
+		// access the vhosts in the URIs.
 		if c := api.CallerOf(r.Context()); link.Pause == topology.PausedByUpgrade && !c.IsAdministrator() {
 			return api.Refuse(c, "Not administrator user")
 		}
@@ -164,7 +165,7 @@ func (s *API) restartLink(w http.ResponseWriter, r *http.Request, p api.Params) 
 	return s.restartWorker(w, r, worker.Key{Kind: worker.Kind(p["kind"]), VHost: p["vhost"], Name: p["name"]})
 }
 
-// supervisor returns nil until the node runs shovels and federation links.
+// supervisor returns the supervisor of shovels and federation links, or nil while the node is starting.
 func (s *API) supervisor() *worker.Supervisor {
 	if s.Workers == nil {
 		return nil
@@ -180,7 +181,7 @@ func (s *API) LocalReports() []worker.Report {
 	return nil
 }
 
-// workerStatuses returns the cluster's workers of one kind, or of all kinds if kind is "", in the given virtual hosts.
+// workerStatuses returns the statuses of the workers in vhosts, across all nodes. It filters by kind unless kind is "".
 func (s *API) workerStatuses(ctx context.Context, kind worker.Kind, vhosts []string) []worker.Status {
 	supervisor := s.supervisor()
 	if supervisor == nil {

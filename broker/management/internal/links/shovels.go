@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/worker"
 )
 
-// ofShovel adapts a runtime parameter handler to a shovel route, whose path has no component segment.
+// ofShovel adapts a runtime parameter handler to a shovel route. Shovel paths lack the {component} segment.
 func ofShovel(h api.Handler) api.Handler {
 	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
 		return h(w, r, api.Params{"component": topology.ShovelComponent, "vhost": p["vhost"], "name": p["name"]})

@@ -84,7 +84,7 @@ type Store interface {
 const (
 	browseLimit    = 50   // default number of messages in a response
 	browseLimitMax = 500  // maximum number of messages in a response
-	browsePayload  = 4096 // default number of bytes shown of each payload
+	browsePayload  = 4096 // default number of payload bytes shown per message
 	browseBytesMax = 16 << 20
 )
 
@@ -135,8 +135,8 @@ func showBrowsed(m *leader.Browsed, deadLettered bool, encoding string) browsedM
 	return j
 }
 
-// messageQueue returns the queue that the URL path refers to, if the caller may read its messages. If the path names a delayed message
-// exchange, the result is that exchange's hidden queue.
+// messageQueue returns the queue named in the URL path. It fails unless the caller may read the queue's messages. If the path names a
+// delayed message exchange, the result is that exchange's hidden queue.
 func (s *Browser) messageQueue(r *http.Request, p api.Params) (q topology.Queue, err error) {
 	name, ofExchange := p["exchange"]
 	if ofExchange {
@@ -162,7 +162,7 @@ func (s *Browser) messageQueue(r *http.Request, p api.Params) (q topology.Queue,
 	return q, nil
 }
 
-// checkAccess checks one permission. Unlike api.CheckAccess, it reports the cause to the caller.
+// checkAccess checks one permission. Unlike api.CheckAccess, it includes the cause of a denial in the response.
 func checkAccess(r *http.Request, a auth.Access, to auth.Resource) error {
 	c := api.CallerOf(r.Context())
 	if c.Operator {
@@ -223,7 +223,7 @@ func next(n uint64) *uint64 {
 // operateTime is the time limit for a filter search. On timeout, the operation applies to the messages found so far.
 const operateTime = 3 * time.Second
 
-// operateMessages deletes, moves or requeues the messages that the request selects by number or by filter.
+// operateMessages deletes, moves or requeues messages. The request selects them by number or by filter.
 func (s *Browser) operateMessages(what string) api.Handler {
 	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
 		q, err := s.messageQueue(r, p)
@@ -272,14 +272,14 @@ func (s *Browser) operateMessages(what string) api.Handler {
 
 type operatedJSON struct {
 	Done   uint64  `json:"done"`
-	Held   uint64  `json:"held" renamed:"unacknowledged"` // skipped, because consumers hold them
+	Held   uint64  `json:"held" renamed:"unacknowledged"` // messages skipped because consumers hold them
 	Failed uint64  `json:"failed"`                        // could not be moved
 	Reason string  `json:"reason,omitempty"`
-	Next   *uint64 `json:"next"` // the number after which to continue the search; null at the end
+	Next   *uint64 `json:"next"` // cursor (a message number) for continuing the search; null at the end
 }
 
-// checkMove checks that the caller may publish to the destination. Messages that go to a topic exchange may keep their
-// routing keys only if no topic permission restricts the caller.
+// checkMove checks that the caller may publish to the destination. If a topic permission restricts the caller, a move to a topic exchange
+// must specify a routing key.
 func (s *Browser) checkMove(r *http.Request, vhost string, to *leader.Destination) error {
 	exchange := auth.Resource{VHost: vhost, Name: to.Exchange, Exchange: true}
 	if err := checkAccess(r, auth.Write, exchange); err != nil {
@@ -391,7 +391,7 @@ func searchOf(f spec.Object) (search messageSearch, reason string) {
 	return messageSearch{filter, uint64(after), int(limit)}, reason
 }
 
-// find returns the numbers of the selected messages, and a cursor for continuing the search, or 0 at the end.
+// find returns the selected message numbers and a cursor for continuing the search. The cursor is 0 when the search is complete.
 func (s *Browser) find(ctx context.Context, id queue.ID, search messageSearch, deadLettered bool) (numbers []uint64, more uint64, err error) {
 	numbers, more = []uint64{}, search.after
 	for end := time.Now().Add(operateTime); ; {

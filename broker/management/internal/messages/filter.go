@@ -15,15 +15,15 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// The conditions of a message filter. A message must meet all that are given.
+// The conditions of a message filter. A message must meet every condition in the filter.
 const (
 	filterKey    = "routing_key" // the routing key equals the value
-	filterHeader = "header"      // the header exists; with "name=value", it also has that value
+	filterHeader = "header"      // "name": the header exists; "name=value": the header has that value
 	filterText   = "text"        // the payload contains the value
 )
 
-// filterEmptyKey encodes a filter for the empty routing key when the filter is sent to another node. Earlier releases would
-// treat an empty routing_key as "any key", whereas they reject this unknown condition.
+// filterEmptyKey is the condition for an empty routing key in filters sent between nodes. Earlier releases would misread an empty
+// routing_key condition as "any key". They do not know filterEmptyKey, so they reject the filter instead.
 const filterEmptyKey = "empty_routing_key"
 
 // encodeFilter validates the filter of a request, and encodes it for Match.

@@ -127,7 +127,7 @@ type content struct {
 	Encoding   string `json:"payload_encoding"`
 }
 
-// ackMode says how a get settles its messages. Messages that stay unacknowledged are requeued.
+// ackMode specifies how a /get request settles its messages. Messages left unacknowledged are requeued.
 type ackMode struct{ noAck, reject, requeue bool }
 
 var ackModes = map[string]ackMode{
@@ -137,7 +137,7 @@ var ackModes = map[string]ackMode{
 	"reject_requeue_true":  {reject: true, requeue: true},
 }
 
-// maxGetBytes is the total payload size at which a /get request stops fetching messages.
+// maxGetBytes limits a /get request, which stops fetching messages once their payloads total this size.
 const maxGetBytes = 64 << 20
 
 func (s *Client) getMessages(w http.ResponseWriter, r *http.Request, p api.Params) error {
@@ -192,7 +192,8 @@ func take(c *direct.Client, queue string, count int64, mode ackMode, show func(*
 	return list, nil
 }
 
-// contentOf truncates the payload to the given size. It uses base64 unless encoding is "auto" and the payload is UTF-8.
+// contentOf returns a message's content with the payload truncated to the given size. The payload is shown as text if it is UTF-8 and
+// encoding is "auto". Otherwise it is base64-encoded.
 func contentOf(properties, payload []byte, most int64, encoding string) content {
 	if int64(len(payload)) > most {
 		payload = payload[:most]

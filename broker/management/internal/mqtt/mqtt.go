@@ -76,7 +76,7 @@ type retainedJSON struct {
 // Names returns the fields matched by the "name" query parameter.
 func (m *retainedJSON) Names() []string { return []string{m.Topic} }
 
-// mqttSessionJSON is a session that has a record in the cluster. Times are in Unix milliseconds.
+// mqttSessionJSON describes an MQTT session stored in the cluster. Times are in Unix milliseconds.
 type mqttSessionJSON struct {
 	VHost          string   `json:"vhost"`
 	ClientID       string   `json:"client_id"`
@@ -96,7 +96,8 @@ type mqttSessionJSON struct {
 // Names returns the fields matched by the "name" query parameter.
 func (m *mqttSessionJSON) Names() []string { return []string{m.ClientID} }
 
-// checkTopic checks the virtual host, the caller's permission on the MQTT exchange, and the topic if the path has one.
+// checkTopic checks the caller's access to the virtual host and the MQTT exchange. If the URL path names a topic, it also validates the
+// topic and checks the topic permission.
 func (s *API) checkTopic(r *http.Request, p api.Params, a auth.Access) error {
 	if !s.Defs.HasVHost(p["vhost"]) {
 		return api.ErrMissing
@@ -233,7 +234,7 @@ func (s *API) deleteMQTTSession(w http.ResponseWriter, r *http.Request, p api.Pa
 	if err := api.CheckAccess(r, auth.Configure, auth.Resource{VHost: key.VHost, Name: mqttstate.QueueName(key.ClientID)}); err != nil {
 		return err
 	}
-	// Remove deletes the session's queue even if there is no session. Check first, so that a request that gets 404 deletes nothing.
+	// mqttstate.Remove deletes the session's queue even if the session does not exist. Check first, so that a 404 has no side effects.
 	var exists bool
 	s.Store.Read(func(state *mqttstate.State) { exists = state.Has(key) })
 	if !exists {

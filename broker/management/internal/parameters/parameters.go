@@ -56,7 +56,7 @@ const (
 	clusterID   = "internal_cluster_id"
 )
 
-// ParametersOf returns a virtual host's parameters. As in RabbitMQ, they include its operator policies and limits.
+// ParametersOf returns a virtual host's parameters. As in RabbitMQ, operator policies and limits count as parameters.
 func ParametersOf(t *topology.Topology, vhost string) (list []ParameterJSON) {
 	for _, x := range t.Policies(vhost, true) {
 		j := ShowPolicy(vhost, x)
@@ -171,8 +171,8 @@ func (s *Runtime) Delete(w http.ResponseWriter, r *http.Request, p api.Params) e
 	return s.Audit.Finish(w, r, err, false, "parameter.cleared", "vhost", p["vhost"], "component", p["component"], "name", p["name"])
 }
 
-// checkShovelAccess returns the reason why the caller may not set x, or "". A URI without a host connects without
-// credentials, so the caller must have access to that URI's virtual host.
+// checkShovelAccess returns "" if the caller may set x, and a rejection reason otherwise. A URI without a host connects to this cluster
+// without credentials. The caller must therefore have access to the virtual host in such a URI.
 func (s *Runtime) checkShovelAccess(c *api.Caller, x topology.Parameter) (reason string) {
 	if x.Component != topology.ShovelComponent || c.Operator {
 		return ""
@@ -189,8 +189,7 @@ func (s *Runtime) checkShovelAccess(c *api.Caller, x topology.Parameter) (reason
 	return ""
 }
 
-// checkUpstreamAccess returns the reason why the caller may not set x, or "". A URI without a host connects without
-// credentials, so the caller must have access to that URI's virtual host.
+// checkUpstreamAccess is like checkShovelAccess, but for a federation upstream.
 func checkUpstreamAccess(c *api.Caller, x topology.Parameter) (reason string) {
 	if x.Component != federation.UpstreamComponent || c.Operator {
 		return ""

@@ -20,7 +20,7 @@ type Policies struct {
 	Defs     api.Catalog
 	Audit    *auditlog.Log
 	Operator bool
-	Closed   string // if set, the reason why only the control socket may use the routes
+	Closed   string // the reason for restricting the routes to the control socket, or ""
 }
 
 // Routes returns the route table.

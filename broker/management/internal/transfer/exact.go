@@ -14,8 +14,8 @@ import (
 // of the embedded struct. docs/operate/definitions.md describes the additional fields.
 type exactDefinitions struct {
 	DefinitionsJSON
-	// Exact marks a file as an exact export by its presence. It lists exclusive queues and their bindings. They are never imported, but a
-	// restore needs them to determine which objects it affects.
+	// Exact is present only in exact exports. It lists exclusive queues and their bindings. These are never imported, but a restore needs
+	// them to identify the affected objects.
 	Exact struct {
 		Queues   []any `json:"exclusive_queues,omitempty"`
 		Bindings []any `json:"exclusive_bindings,omitempty"`

@@ -39,8 +39,8 @@ func (s *Export) Routes() []api.Route {
 	}
 }
 
-// DefinitionsJSON is RabbitMQ's definitions file for a cluster or for one virtual host. Each pointer field appears in
-// only one of the two formats.
+// DefinitionsJSON is a RabbitMQ definitions file, in either the cluster-wide or the single-vhost format. Each pointer field appears in only
+// one of the two formats.
 type DefinitionsJSON struct {
 	RabbitVersion   string `json:"rabbit_version"`
 	RabbitMQVersion string `json:"rabbitmq_version"`
@@ -122,7 +122,7 @@ type bindingDefinition struct {
 	orderGroup string
 }
 
-// exportDefinitions serves the definitions of the cluster or of the path's virtual host.
+// exportDefinitions serves the definitions of the whole cluster, or of the virtual host in the URL path.
 func (s *Export) exportDefinitions(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	vhost, one := p["vhost"]
 	if one && !s.Defs.HasVHost(vhost) {
@@ -140,7 +140,7 @@ func (s *Export) exportDefinitions(w http.ResponseWriter, r *http.Request, p api
 		d = s.emptyDefinitions()
 		d.Format, d.VHost, d.Explanation = "single_virtual_host", vhost, fmt.Sprintf("Definitions of virtual host '%s'", vhost)
 		s.Defs.View(func(t *topology.Topology) {
-			if v := t.VHost(vhost); v != nil { // the vhost may have been deleted since the route checked it
+			if v := t.VHost(vhost); v != nil { // the vhost may have been deleted after the route's check
 				d.vhostAbout = new(defineVHost(t, v).vhostAbout)
 				d.add(t, vhost, "")
 			}
@@ -162,7 +162,7 @@ func (s *Export) emptyDefinitions() DefinitionsJSON {
 	}
 }
 
-// ClusterDefinitions exports all definitions. It calls inspect on the same topology state that is exported.
+// ClusterDefinitions exports all definitions. The inspect callback sees the same topology state as the export.
 func (s *Export) ClusterDefinitions(ctx context.Context, inspect func(*topology.Topology)) DefinitionsJSON {
 	d := s.emptyDefinitions()
 	d.Format, d.ClusterName = "cluster", s.Globals.ClusterName()

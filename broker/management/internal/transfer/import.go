@@ -50,7 +50,7 @@ func (s *Import) Routes() []api.Route {
 const (
 	// importTime is the timeout for an import, including the upload.
 	importTime = 10 * time.Minute
-	// maxLocalImportBytes limits a definitions file that arrives on the control socket.
+	// maxLocalImportBytes is the maximum size of a definitions file sent over the control socket.
 	maxLocalImportBytes = 256 << 20
 	// MaxWarningBytes limits the Warning headers of a response. Proxies often allow 4 KiB for all headers.
 	MaxWarningBytes = 2 << 10
@@ -110,7 +110,7 @@ type importProblem struct {
 	definitions.ImportReport
 }
 
-// addImportWarnings adds an import report as Warning headers, for a response that has no body.
+// addImportWarnings converts an import report to Warning headers. It is used when the response has no body.
 func addImportWarnings(w http.ResponseWriter, r *definitions.ImportReport) {
 	size := 0
 	for n, note := range slices.Concat(r.Skipped, r.Warnings) {
@@ -131,7 +131,7 @@ func (s *Import) Limit(r *http.Request) int64 {
 	return s.MaxBodyBytes
 }
 
-// As imports a file on behalf of caller c, and audits the import. Set only the options in cfg; the dependencies are filled in here.
+// As imports a file on behalf of caller c, and audits the import. The method fills in cfg's dependencies, so set only the options.
 func (s *Import) As(ctx context.Context, c *api.Caller, cfg definitions.Config, file []byte) (definitions.ImportReport, error) {
 	changes := s.Audit.BeginImport(c)
 	cfg.Topology, cfg.Users, cfg.Passwords = s.Defs.Definitions, s.Access, s.Passwords
@@ -162,7 +162,7 @@ var (
 	errNoFile   = errors.New("the multipart form has no part named file")
 )
 
-// upload reads a definitions file, and the redirect target if a form has one.
+// upload reads a definitions file from a request body. For a form, it also returns any redirect target.
 func upload(body io.Reader, contentType string) (file []byte, redirect string, err error) {
 	kind, options, err := mime.ParseMediaType(contentType)
 	if err != nil || kind != "multipart/form-data" {

@@ -148,7 +148,7 @@ func (b idleLimitedBody) Read(p []byte) (int, error) {
 		return 0, err
 	}
 	n, err := b.body.Read(p)
-	// Clear the deadline. If it expired between reads, it would cancel a request that is only waiting for the cluster.
+	// Clear the deadline between reads. Otherwise it could expire and cancel the request during a wait for the cluster.
 	if clearErr := b.connection.SetReadDeadline(time.Time{}); err == nil && !errors.Is(clearErr, http.ErrNotSupported) {
 		err = clearErr
 	}

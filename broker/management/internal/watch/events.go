@@ -109,7 +109,7 @@ func (s *API) events(w http.ResponseWriter, r *http.Request, _ api.Params) error
 	}
 }
 
-// parseQuery returns the parameters of a stream, or why they are invalid.
+// parseQuery parses the query parameters of an event stream. If they are invalid, it returns the reason.
 func parseQuery(q url.Values) (paths []string, interval time.Duration, reason string) {
 	paths = q["watch"]
 	if len(paths) == 0 || len(paths) > maxWatched {
@@ -131,7 +131,7 @@ func parseQuery(q url.Values) (paths []string, interval time.Duration, reason st
 	return paths, time.Duration(seconds) * time.Second, ""
 }
 
-// watcher authenticates the stream's client again, to get its current tags. It returns nil if that fails.
+// watcher reauthenticates an event stream's client to get the current user tags. It returns nil if authentication fails.
 func (s *API) watcher(r *http.Request) *api.Caller {
 	c := *api.CallerOf(r.Context())
 	if !c.Operator {
@@ -202,7 +202,7 @@ type eventWriter struct {
 	at      time.Time // time of the last write
 }
 
-// write returns false if the client has gone or stopped reading.
+// write sends an event. It returns false if the client has disconnected or stopped reading.
 func (e *eventWriter) write(event string) bool {
 	e.at = time.Now()
 	_ = e.control.SetWriteDeadline(e.at.Add(writeTimeout)) // fails only for test recorders, which have no deadlines

@@ -33,7 +33,7 @@ var kinds = map[string]func(byte) bool{
 
 func not(in func(byte) bool) func(byte) bool { return func(b byte) bool { return !in(b) } }
 
-// escape parses what follows a backslash outside of a class.
+// escape parses an escape sequence outside a character class, starting after the backslash.
 func (p *parser) escape() (n node, repeatable bool, err error) {
 	if p.at == len(p.s) {
 		return nil, false, p.fault(`\ at end of pattern`)
@@ -83,8 +83,8 @@ func atWordEdge(s string, at int) bool {
 	return (at > 0 && isWord(s[at-1])) != (at < len(s) && isWord(s[at]))
 }
 
-// escaped parses an escape that means the same inside and outside a class. It returns either a predicate, or a nil predicate
-// and a single byte.
+// escaped parses an escape that has the same meaning inside and outside a character class. It returns a predicate for a set of bytes. For a
+// single byte, it returns nil and the byte.
 func (p *parser) escaped() (in func(byte) bool, c byte, err error) {
 	if p.at == len(p.s) {
 		return nil, 0, p.fault(`\ at end of pattern`)
@@ -174,7 +174,7 @@ func (p *parser) class() (func(byte) bool, error) {
 	return func(b byte) bool { return set[b] != negated }, nil
 }
 
-// member parses one member of a class. It returns either a predicate, or a nil predicate and a single byte.
+// member parses one member of a character class. It returns a predicate for a set of bytes, or nil and a single byte.
 func (p *parser) member() (in func(byte) bool, c byte, err error) {
 	if p.at >= len(p.s) {
 		return nil, 0, p.fault("missing terminating ] for character class")

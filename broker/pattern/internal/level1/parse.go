@@ -147,7 +147,7 @@ func (p *parser) quantifier() (least, most int, ok bool, err error) {
 	return 0, 0, false, nil
 }
 
-// counts parses {n}, {n,} and {n,m}; any other brace is a literal one.
+// counts parses {n}, {n,} and {n,m}. Any other brace is a literal character.
 func (p *parser) counts() (least, most int, ok bool, err error) {
 	text, _, closed := strings.Cut(p.s[p.at+1:], "}")
 	from, to, ranged := strings.Cut(text, ",")

@@ -1,7 +1,7 @@
 package level1
 
-// node matches at the given offset and calls the continuation with the end offset. If the continuation returns false, the
-// node backtracks to its next alternative. It reports whether any alternative succeeded.
+// A node tries to match at the given offset and calls the continuation with the end offset. If the continuation returns false, the node
+// backtracks to its next alternative. The result reports whether any alternative succeeded.
 type node func(m *matcher, at int, then func(end int) bool) bool
 
 // matcher holds the state of one bytewise match.
@@ -49,8 +49,8 @@ func assert(ok func(s string, at int) bool) node {
 	}
 }
 
-// repeat matches n repeatedly, with a count in [least, most]. A negative maximum means no limit. An empty iteration ends the
-// loop, which would otherwise never stop.
+// repeat matches n repeatedly, with a count in [least, most]. A negative maximum means no limit. It stops after an empty iteration to avoid
+// an infinite loop.
 func repeat(n node, least, most int, lazy bool) node {
 	var round func(m *matcher, at, done int, then func(int) bool) bool
 	round = func(m *matcher, at, done int, then func(int) bool) bool {
@@ -113,7 +113,7 @@ func ahead(n node, want bool) node {
 	}
 }
 
-// behind implements lookbehind by trying every start offset, which is cheap because names are short.
+// behind implements lookbehind by trying every start offset. This is cheap because names are short.
 func behind(n node, want bool) node {
 	return func(m *matcher, at int, then func(int) bool) bool {
 		found := false

@@ -34,7 +34,7 @@ func Dial(tb testing.TB, address string) *Client {
 	return NewClient(tb, nc)
 }
 
-// NewClient returns a client that uses nc, and closes it when the test ends.
+// NewClient returns a client that uses nc. The connection is closed when the test ends.
 func NewClient(tb testing.TB, nc net.Conn) *Client {
 	tb.Cleanup(func() { nc.Close() })
 	return &Client{tb: tb, Conn: nc, frames: wire.NewReader(nc, 1<<20)}
@@ -134,7 +134,7 @@ func (c *Client) Method() (channel uint16, m wire.Method) {
 	return f.Channel, m
 }
 
-// Expect reads a method that must have type M and arrive on the given channel.
+// Expect reads the next method. The method must have type M and arrive on the given channel.
 func Expect[M wire.Method](c *Client, channel uint16) M {
 	c.tb.Helper()
 	on, m := c.Method()
@@ -145,7 +145,7 @@ func Expect[M wire.Method](c *Client, channel uint16) M {
 	return want
 }
 
-// ExpectBoth reads an A on channel a and a B on channel b, in either order.
+// ExpectBoth reads two methods in either order: type A on the first channel and type B on the second.
 func ExpectBoth[A, B wire.Method](c *Client, a, b uint16) (A, B) {
 	c.tb.Helper()
 	on, m := c.Method()
@@ -249,8 +249,8 @@ func (c *Client) Consume(channel uint16, m *wire.BasicConsume) string {
 	return Expect[*wire.BasicConsumeOk](c, channel).ConsumerTag
 }
 
-// Counts returns a queue's ready messages and consumers from a passive declare.
-// The round trip also waits for all earlier methods on the channel.
+// Counts returns a queue's ready message count and consumer count, using a passive declare. When it returns, all earlier methods on the
+// channel have been processed.
 func (c *Client) Counts(channel uint16, name string) (ready, consumers uint32) {
 	c.tb.Helper()
 	ok := c.Declare(channel, &wire.QueueDeclare{Queue: name, Passive: true})

@@ -1,5 +1,5 @@
-// Package amqp10test is an AMQP 1.0 client for tests that need control over every frame. It works over any net.Conn,
-// also in virtual time. Its methods fail the test on an unexpected frame, and only the test's goroutine may call them.
+// Package amqp10test provides an AMQP 1.0 client that gives tests control over every frame. The client works over any net.Conn and supports
+// virtual time. Its methods fail the test on an unexpected frame, and must be called from the test's goroutine.
 package amqp10test
 
 import (
@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// timeout is how long the client waits for a frame.
+// timeout limits the wait for a frame.
 const timeout = 2 * time.Minute
 
 // Window is the incoming window of the sessions that Begin opens.
@@ -46,7 +46,7 @@ func (f Frame) String() string {
 // Client is one connection.
 type Client struct {
 	Conn net.Conn
-	// Channel is the session that the link methods use. Begin sets it.
+	// Channel selects the session used by the link methods. Begin sets it.
 	Channel uint16
 	// Heartbeats counts the empty frames that Next has skipped.
 	Heartbeats int
@@ -90,7 +90,7 @@ func (c *Client) Send(channel uint16, p wire10.Performative, payload ...[]byte) 
 	c.Write(wire10.AppendFrame(nil, channel, p, payload...))
 }
 
-// Read returns the next frame, which may be a heartbeat, or an error if none arrives in time.
+// Read returns the next frame, even if it is a heartbeat. It returns an error if no frame arrives within the limit.
 func (c *Client) Read(limit time.Duration) (Frame, error) {
 	_ = c.Conn.SetReadDeadline(time.Now().Add(limit)) // on a closed connection, the read reports the error
 	if _, err := c.in.Peek(1); err != nil {
@@ -133,7 +133,7 @@ func Expect[P wire10.Performative](c *Client) P {
 	return p
 }
 
-// ExpectNothing fails if a frame arrives within a second, or the connection is closed. Use it in virtual time.
+// ExpectNothing waits one second, and fails the test if a frame arrives or the connection closes. Use it in virtual time.
 func (c *Client) ExpectNothing() {
 	c.t.Helper()
 	f, err := c.Read(time.Second)
@@ -195,7 +195,7 @@ func (c *Client) Open(open *wire10.Open) *wire10.Open {
 	return Expect[*wire10.Open](c)
 }
 
-// Begin begins a session, and makes it the one that the link methods use.
+// Begin starts a session and selects it for the link methods.
 func (c *Client) Begin(channel uint16) *wire10.Begin {
 	c.t.Helper()
 	c.Channel, c.sessions[channel] = channel, nil
@@ -212,7 +212,7 @@ func (c *Client) Connect() *Client {
 	return c
 }
 
-// Close closes the connection, and fails unless the next frame is a close without an error.
+// Close closes the connection. The server's next frame must be a close frame without an error.
 func (c *Client) Close() {
 	c.t.Helper()
 	c.Send(0, &wire10.Close{})
@@ -230,7 +230,7 @@ func SenderAttach(handle uint32, address string) *wire10.Attach {
 	}
 }
 
-// AttachSender attaches a link on which the client sends, and returns its credit.
+// AttachSender attaches a sending link and returns the link's credit.
 func (c *Client) AttachSender(handle uint32, address string) uint32 {
 	c.t.Helper()
 	c.Send(c.Channel, SenderAttach(handle, address))
@@ -238,8 +238,8 @@ func (c *Client) AttachSender(handle uint32, address string) uint32 {
 	return Expect[*wire10.Flow](c).LinkCredit.Value
 }
 
-// AttachReceiver attaches a link on which the client receives unsettled messages, and returns the server's attach. If the
-// returned frame has no source, the server sends a detach next.
+// AttachReceiver attaches a receiving link for unsettled messages and returns the server's attach frame. If that frame has no source, a
+// detach frame follows.
 func (c *Client) AttachReceiver(handle uint32, source *wire10.Source) *wire10.Attach {
 	c.t.Helper()
 	c.Send(c.Channel, &wire10.Attach{Name: fmt.Sprint("receiver-", handle), Handle: handle, Role: wire10.Receiver, Source: source, Target: &wire10.Target{}})
@@ -252,7 +252,7 @@ func (c *Client) Flow() *wire10.Flow {
 	return &wire10.Flow{NextIncomingID: wire10.Some(s.received), IncomingWindow: Window, NextOutgoingID: s.sent, OutgoingWindow: Window}
 }
 
-// Credit sets the credit of a link on which the client receives.
+// Credit sets the credit of a receiving link.
 func (c *Client) Credit(handle, deliveryCount, credit uint32) {
 	c.t.Helper()
 	f := c.Flow()

@@ -2,13 +2,13 @@ package amqp10test
 
 import "github.com/warrenmq/warren/broker/wire10"
 
-// JMS sends the frames that Qpid JMS sends. It skips the server's flows, except for the response to a drain.
+// JMS emulates a Qpid JMS client. It ignores the server's flow frames, except for responses to drain requests.
 type JMS struct {
 	*Client
 	counts map[uint32]uint32 // the delivery count of each receiving link
 }
 
-// OpenJMS opens a connection with a client ID. If the server's open announces a failure, a close follows.
+// OpenJMS opens a connection with a client ID. If the server's open frame announces a failure, a close frame follows.
 func (c *Client) OpenJMS(clientID string) *wire10.Open {
 	c.t.Helper()
 	c.Login("guest", "guest")
@@ -73,7 +73,7 @@ func skipFlows[P wire10.Performative](j *JMS) P {
 	}
 }
 
-// Detached waits for the server's detach, responds, and returns the error's condition.
+// Detached waits for the server's detach frame, responds to it, and returns its error condition.
 func (j *JMS) Detached() wire10.Symbol {
 	j.t.Helper()
 	d := skipFlows[*wire10.Detach](j)
@@ -88,7 +88,8 @@ func condition(e *wire10.Error) wire10.Symbol {
 	return e.Condition
 }
 
-// Consume attaches a consumer, and returns the condition if it is refused. A nil source looks up a subscription.
+// Consume attaches a consumer. If the server refuses, Consume returns the error condition. Pass a nil source to look up an existing
+// subscription.
 func (j *JMS) Consume(handle uint32, name string, source *wire10.Source, desired ...wire10.Symbol) wire10.Symbol {
 	j.t.Helper()
 	a := &wire10.Attach{Name: name, Handle: handle, Role: wire10.Receiver, Source: source, Target: &wire10.Target{}, DesiredCapabilities: desired}
@@ -131,7 +132,7 @@ func (j *JMS) attachSender(a *wire10.Attach) *wire10.Attach {
 	return reply
 }
 
-// Leave detaches a link, and returns the condition in the response.
+// Leave detaches a link and returns the error condition from the server's response.
 func (j *JMS) Leave(handle uint32, closed bool) wire10.Symbol {
 	j.t.Helper()
 	j.Send(0, &wire10.Detach{Handle: handle, Closed: closed})
@@ -191,8 +192,8 @@ func (j *JMS) Discharge(coordinator uint32, txn []byte, fail bool) wire10.Symbol
 	return ""
 }
 
-// Take drains a link with 100 credits and accepts the messages. It fails unless their bodies, joined by spaces, are
-// as expected. A body is followed by one "!" for each failed delivery.
+// Take drains a link with 100 credits and accepts the messages. The last argument lists the expected bodies, separated by spaces. Each body
+// is followed by one "!" per failed delivery.
 func (j *JMS) Take(handle uint32, txn []byte, want string) {
 	j.t.Helper()
 	f := j.Flow()

@@ -2,7 +2,7 @@ package amqp10test
 
 import "github.com/warrenmq/warren/broker/wire10"
 
-// ManagementAttach returns the attach of one half of a management link pair.
+// ManagementAttach returns the attach frame for one link of a management link pair.
 func ManagementAttach(handle uint32, role wire10.Role) *wire10.Attach {
 	a := &wire10.Attach{
 		Name: "management", Handle: handle, Role: role, SenderSettleMode: wire10.SenderMixed, Source: &wire10.Source{}, Target: &wire10.Target{},
@@ -43,7 +43,7 @@ func (c *Client) AttachManagement(requests, responses uint32) *Management {
 	return &Management{c: c, requests: requests, responses: responses}
 }
 
-// Do sends a request and returns the status and body of its response. It skips flows.
+// Do sends a request and returns the response's status and body. It ignores flow frames.
 func (m *Management) Do(method, path string, request any) (status string, body any) {
 	c := m.c
 	c.t.Helper()

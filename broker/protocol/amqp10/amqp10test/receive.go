@@ -38,7 +38,7 @@ func (c *Client) Receive() Delivery {
 	return d
 }
 
-// ExpectBodies receives messages with these bodies, which are separated by spaces, and returns the last one.
+// ExpectBodies receives messages and checks their bodies against a space-separated list. It returns the last message.
 func (c *Client) ExpectBodies(bodies string) (last Delivery) {
 	c.t.Helper()
 	for want := range strings.FieldsSeq(bodies) {
@@ -62,7 +62,7 @@ func (c *Client) LinkFlow(handle, deliveryCount, credit uint32) *wire10.Flow {
 	return f
 }
 
-// Drain is like Credit, and asks the server to use up the credit.
+// Drain is like Credit, but also sets the drain flag.
 func (c *Client) Drain(handle, deliveryCount, credit uint32) {
 	c.t.Helper()
 	f := c.LinkFlow(handle, deliveryCount, credit)
@@ -70,7 +70,7 @@ func (c *Client) Drain(handle, deliveryCount, credit uint32) {
 	c.Send(c.Channel, f)
 }
 
-// ExpectDrained fails unless the next frame ends a drain with this delivery count and number of available messages.
+// ExpectDrained checks that the next frame completes a drain. The frame must report the given delivery count and available message count.
 func (c *Client) ExpectDrained(deliveryCount, available uint32) {
 	c.t.Helper()
 	f := Expect[*wire10.Flow](c)

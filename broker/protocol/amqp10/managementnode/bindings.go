@@ -68,7 +68,7 @@ func (r *request) listBindings(ctx context.Context, query string) (int, any, err
 // escape percent-encodes everything but the unreserved characters of a URI.
 func escape(text string) string { return strings.ReplaceAll(url.QueryEscape(text), "+", "%20") }
 
-// argumentsHash tells apart the bindings that differ only in their arguments. It is the same on every node.
+// argumentsHash returns a hash for distinguishing bindings that differ only in their arguments. Every node computes the same hash.
 func argumentsHash(arguments topology.Arguments) string {
 	if len(arguments) == 0 {
 		return ""

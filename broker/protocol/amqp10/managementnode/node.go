@@ -1,7 +1,7 @@
-// Package managementnode serves the requests that AMQP 1.0 clients send to the address /management: HTTP-style
-// operations on queues, exchanges and bindings, and token refresh. The requests and responses are RabbitMQ's.
+// Package managementnode serves AMQP 1.0 requests to the address /management. It supports token refresh and HTTP-style operations on
+// queues, exchanges and bindings. Requests and responses use RabbitMQ's format.
 //
-// The package turns one encoded request into one encoded response. The links that carry them are in package amqp10.
+// The package turns one encoded request into one encoded response. Package amqp10 implements the links that carry them.
 package managementnode
 
 import (
@@ -27,7 +27,7 @@ const MaxRequestBytes = 128 << 10
 // Result is the outcome of a request.
 type Result struct {
 	Response []byte // an encoded message
-	// Refresh is set if the client sent Token. The caller applies it after it has queued the response.
+	// Refresh is set if the client sent a new Token. The caller applies the token after queuing the response.
 	Refresh bool
 	Token   string
 }
@@ -101,7 +101,7 @@ func encodeResponse(id wire10.Raw, status int, body any) []byte {
 	return wire10.AppendValue(wire10.AppendDescriptor(b, wire10.CodeValue), body)
 }
 
-// operations are keyed by the method and the path, with * for its second segment.
+// operations maps a method and path to a handler. In the keys, * replaces the second path segment.
 var operations = map[string]func(r *request, ctx context.Context, segment string) (status int, body any, err error){
 	"GET /queues/*":             (*request).getQueue,
 	"PUT /queues/*":             (*request).declareQueue,
@@ -182,7 +182,7 @@ func withStatus(err error, kind core.Kind, status int) error {
 	return err
 }
 
-// maxShortString is the limit of names and keys in AMQP 0-9-1, whose clients share these objects.
+// maxShortString is the length limit for names and keys in AMQP 0-9-1. It applies here because both protocols access the same objects.
 const maxShortString = 255
 
 func checkShortString(what, text string) error {

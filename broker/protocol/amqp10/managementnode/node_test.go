@@ -55,7 +55,7 @@ func encodeRequest(line string, body any) []byte {
 	return wire10.AppendValue(wire10.AppendDescriptor(p.Append(nil), wire10.CodeValue), body)
 }
 
-// expect checks the response's status, and that its printed body contains each text.
+// expect checks the response's status. The formatted response body must contain all the given texts.
 func (c client) expect(line string, body any, status int, texts ...string) any {
 	c.Helper()
 	result, err := Handle(c.ctx, c.session, encodeRequest(line, body))

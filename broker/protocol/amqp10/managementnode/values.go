@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// decodeFields stores the entries of the request's body through the pointers in fields, and refuses any other entry.
+// decodeFields decodes each entry of the request body into the matching pointer in fields. It rejects unknown entries.
 func (r *request) decodeFields(what string, fields map[string]any) error {
 	body, err := r.body.Decode()
 	if err != nil {
@@ -59,8 +59,8 @@ func keyText(key any) (string, bool) {
 // maxDepth is the nesting limit of arguments, as in AMQP 0-9-1.
 const maxDepth = 32
 
-// toTable converts arguments to the AMQP 0-9-1 types that the definitions store. Unlike the conversion of message
-// headers, it refuses a value that has no such type instead of dropping it.
+// toTable converts arguments to AMQP 0-9-1 types for storage in the definitions. A value without an AMQP 0-9-1 equivalent is an error. The
+// conversion of message headers, in contrast, drops such values.
 func toTable(m wire10.Map, depth int) (map[string]any, error) {
 	table := make(map[string]any, len(m))
 	for _, e := range m {

@@ -1,7 +1,7 @@
 // Package convert translates between MQTT messages and stored messages. It is pure.
 //
-// A stored message always has a routing key and AMQP 0-9-1 properties, converted as RabbitMQ converts them.
-// A message from MQTT also carries its original form in an extension, so MQTT subscribers get it unchanged.
+// A stored message always has a routing key and AMQP 0-9-1 properties, derived by RabbitMQ's conversion rules. A message published over
+// MQTT also keeps its original form in an extension, so MQTT subscribers receive the message unchanged.
 package convert
 
 import (
@@ -32,14 +32,14 @@ type Message struct {
 	Direct Direct
 }
 
-// Direct marks a message that was copied straight into a session's queue: a retained message, or one from a shared subscription. Such a
-// message is delivered with its own QoS and retain flag, regardless of the session's subscriptions.
+// Direct marks a message that bypassed routing and was copied into a session's queue. This applies to retained messages and to messages
+// from shared subscriptions. The copy is delivered with its own QoS and retain flag, regardless of the session's subscriptions.
 type Direct struct {
 	Queue          queue.ID // zero for a routed message
 	SubscriptionID uint32
 }
 
-// Forwarded appends to dst the PUBLISH or will properties that are forwarded to subscribers unchanged.
+// Forwarded appends to dst the properties that subscribers receive unchanged. The input comes from a PUBLISH packet or a will message.
 func Forwarded(dst, properties packet.Properties) packet.Properties {
 	for p := range properties.All() {
 		switch p.ID {
@@ -50,12 +50,12 @@ func Forwarded(dst, properties packet.Properties) packet.Properties {
 	return dst
 }
 
-// Remaining returns the Message Expiry Interval that is left at now, in seconds, rounded up.
+// Remaining returns the remaining Message Expiry Interval at the given time, rounded up to whole seconds.
 func (m *Message) Remaining(now time.Time) uint32 {
 	return uint32(max(0, (m.ExpiresAt.Sub(now)+time.Second-1)/time.Second))
 }
 
-// State returns the message in the form of a retained message or a will. It shares m's slices.
+// State converts m to the form used for storing retained messages and will messages. The result shares m's slices.
 func (m *Message) State(now time.Time) mqttstate.Message {
 	s := mqttstate.Message{Topic: m.Topic, QoS: m.QoS, Payload: m.Payload, Properties: m.Properties, ClientID: m.ClientID}
 	if !m.ExpiresAt.IsZero() {
@@ -64,7 +64,7 @@ func (m *Message) State(now time.Time) mqttstate.Message {
 	return s
 }
 
-// FromState returns the message for a retained message or a will that was published at the given time.
+// FromState converts a stored retained message or will message to a Message with the given publish time.
 func FromState(s *mqttstate.Message, retain bool, published time.Time) Message {
 	m := Message{Topic: s.Topic, QoS: s.QoS, Retain: retain, Payload: s.Payload, Properties: s.Properties, ClientID: s.ClientID}
 	if s.Expiry > 0 {
@@ -73,7 +73,8 @@ func FromState(s *mqttstate.Message, retain bool, published time.Time) Message {
 	return m
 }
 
-// Will returns the stored message for a will published now. Route it by RoutingKey and by the BCC keys in Blind.
+// Will converts a will message to a stored message with the given publish time. The caller must route the result by its RoutingKey and by
+// the BCC keys in its Blind field.
 func (c Converter) Will(s *mqttstate.Message, retain bool, now time.Time) (*queue.Message, error) {
 	m := FromState(s, retain, now)
 	return (&Encoder{Converter: c}).Encode(&m, now)

@@ -14,14 +14,14 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Decoder turns stored messages into MQTT messages. It remembers the last topic and publisher, so that a run of
-// messages from one source costs no allocation.
+// Decoder converts stored messages to MQTT messages. It caches the last topic and publisher to avoid allocating for consecutive messages
+// from the same source.
 type Decoder struct {
 	Converter
 
 	key      string // routing key of the cached topic
 	topic    string
-	original bool // the cached topic is the publisher's original, and was not derived from the routing key
+	original bool // whether the cached topic came from the publisher rather than from the routing key
 	clientID string
 }
 
@@ -66,8 +66,8 @@ func (c Converter) corresponds(topic, key string) bool {
 	return true
 }
 
-// fromAMQP converts a message that was published with another protocol. Its expiration is not passed on, because
-// the time that it has spent in the queue is not known here.
+// fromAMQP converts a message published over another protocol. It drops the expiration, because the message's time in the queue is unknown
+// here.
 func (d *Decoder) fromAMQP(s *queue.Message) Message {
 	if d.original || d.topic == "" || s.RoutingKey != d.key {
 		d.key, d.topic, d.original = s.RoutingKey, d.Topic(s.RoutingKey), false
@@ -75,7 +75,7 @@ func (d *Decoder) fromAMQP(s *queue.Message) Message {
 	m := Message{Topic: d.topic, Payload: s.Body}
 	view, err := wire.ViewProperties(s.Properties)
 	if err != nil {
-		m.QoS = 1 // unexpected, since properties are validated on publish; still deliver the payload reliably
+		m.QoS = 1 // should not happen, since publishing validates the properties; deliver reliably anyway
 		return m
 	}
 	if view.DeliveryMode == 2 {

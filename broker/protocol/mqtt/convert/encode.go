@@ -34,7 +34,7 @@ type Encoder struct {
 	topic    string // topic from which e.stored's routing keys were derived
 }
 
-// Encode returns the stored form of m. It is valid until the next call, and shares m's payload.
+// Encode returns the stored form of m. The result shares m's payload and is valid until the next call.
 func (e *Encoder) Encode(m *Message, now time.Time) (*queue.Message, error) {
 	s := &e.stored
 	key, blind := s.RoutingKey, s.Blind

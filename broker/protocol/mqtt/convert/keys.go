@@ -6,14 +6,14 @@ import (
 	"github.com/warrenmq/warren/broker/topicfilter"
 )
 
-// RoutingKey returns RabbitMQ's routing key for a topic or a topic filter: "/" becomes "." and "+" becomes "*".
-// Topic permissions see this key.
+// RoutingKey returns RabbitMQ's routing key for a topic or topic filter: "/" becomes "." and "+" becomes "*". Topic permissions are checked
+// against this key.
 func (c Converter) RoutingKey(topic string) string {
 	return translate(c.escapeSparkplug(topic), "/+", ".*")
 }
 
-// BindingKey is RoutingKey, except that "." becomes "/". Each level of the topic is then one word of the key, even
-// if it contains dots. Filters are bound with this key, and a topic with dots is routed with both keys.
+// BindingKey is like RoutingKey, but also turns "." into "/". Each topic level thus maps to exactly one word, even if the level contains
+// dots. Filters are bound with this key. A topic with dots is routed with both its BindingKey and its RoutingKey.
 func (c Converter) BindingKey(topic string) string {
 	return translate(c.escapeSparkplug(topic), "/+.", ".*/")
 }
@@ -23,7 +23,7 @@ func (c Converter) Filter(key string) string {
 	return c.unescapeSparkplug(translate(key, ".*/", "/+."))
 }
 
-// Topic returns the topic for a routing key. Characters that a topic must not contain become "_", as does an empty key.
+// Topic converts a routing key to a topic. It replaces invalid characters with "_". An empty key also becomes "_".
 func (c Converter) Topic(key string) string {
 	topic := c.unescapeSparkplug(translate(strings.ToValidUTF8(key, "_"), "./+#\x00", "/.___"))
 	if topic == "" {
@@ -55,7 +55,7 @@ func (c Converter) unescapeSparkplug(topic string) string {
 	return c.replaceInNamespace(topic, "___", ".")
 }
 
-// replaceInNamespace replaces the separator of the version in a Sparkplug namespace, such as the dot of "spBv1.0/".
+// replaceInNamespace replaces the version separator in a Sparkplug namespace, such as the dot in "spBv1.0/".
 func (c Converter) replaceInNamespace(topic, separator, replacement string) string {
 	if !c.Sparkplug || (!strings.HasPrefix(topic, "spAv") && !strings.HasPrefix(topic, "spBv")) {
 		return topic

@@ -42,7 +42,7 @@ func appendOriginal(dst []byte, m *Message) []byte {
 	return append(dst, m.Properties...)
 }
 
-// parseOriginal fills in m from the extension's value, except for the two strings, which it returns as bytes.
+// parseOriginal decodes the extension's value into m. It returns the topic and client ID as bytes instead of storing them in m.
 func parseOriginal(b []byte, m *Message) (topic, clientID []byte, ok bool) {
 	if len(b) == 0 || b[0] > knownFlags || b[0]&maskQoS == 3 {
 		return nil, nil, false

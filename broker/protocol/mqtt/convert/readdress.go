@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Readdress returns a message's extensions, updated with the new ID of the session's queue. They change only if the message
-// has Direct set. e must be valid, and is not modified.
+// Readdress returns a message's extensions with Direct.Queue set to the given ID. If Direct is not set, the extensions are returned
+// unchanged. The input must be valid and is never modified.
 func (Converter) Readdress(e queue.Extensions, to queue.ID) (changed queue.Extensions) {
 	var m Message
 	original, _ := e.Get(queue.ExtensionMQTT)

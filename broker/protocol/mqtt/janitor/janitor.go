@@ -1,9 +1,9 @@
-// Package janitor publishes the wills of MQTT clients.
+// Package janitor publishes the will messages of MQTT clients.
 //
-// The replicated state (broker/mqttstate) releases a will when it becomes due, whether its connection closed or its
-// node failed. Every node runs a Janitor, but only the one on the meta leader publishes. A will is removed from the
-// state only after its queues have confirmed it. If the leader fails in between, the next leader publishes the will
-// again with the same stamp, and the queues that already have it ignore it.
+// A will message becomes due after the client's connection closes or the client's node fails. The replicated state (broker/mqttstate) then
+// marks the message as pending. Every node runs a Janitor, but only the meta leader's Janitor publishes. A message is removed from the
+// state only after its queues have confirmed it. If the leader fails before the removal, the next leader republishes the message with the
+// same deduplication stamp, so queues ignore the duplicate.
 package janitor
 
 import (
@@ -19,16 +19,16 @@ import (
 )
 
 const (
-	// retryInterval is how often failed wills are retried, and how soon a new leader takes over pending wills.
+	// retryInterval is the interval for retrying failed will messages. A new leader also takes over pending messages within this interval.
 	retryInterval = time.Second
-	// pieceSize is how many wills are read under one lock of the store.
+	// pieceSize is the number of will messages read each time the store is locked.
 	pieceSize = 256
-	// maxRejections is how many times a will may be rejected before it is dropped. Rejections are retried because a publish reports only
-	// one error: one queue's rejection can hide a temporary failure in another target queue.
+	// maxRejections is the number of rejections after which a will message is dropped. A publish reports only one error, so one queue's
+	// rejection can hide another queue's temporary failure. Rejected messages are therefore retried.
 	maxRejections = 10
 )
 
-// ErrUnpublishable is the outcome of a will that can never be published, for example because its exchange is missing.
+// ErrUnpublishable means that a will message can never be published, for example because its exchange is missing.
 var ErrUnpublishable = errors.New("the will cannot be published")
 
 // Store is the part of the replicated state that a Janitor uses.
@@ -48,10 +48,10 @@ type Will struct {
 // Config holds a Janitor's dependencies. All are required.
 type Config struct {
 	Store Store
-	// Leads reports whether this node should publish. Two nodes may do so at once without harm.
+	// Leads reports whether this node should publish will messages. It is harmless if two nodes publish concurrently.
 	Leads func() bool
-	// Publish publishes the wills of one virtual host in order, without waiting for confirms. It reports each will's ID to
-	// outcomes exactly once, with a nil error if all target queues stored the will.
+	// Publish publishes one virtual host's will messages in order, without waiting for confirms. It reports each message's ID to the
+	// confirm.Hearer exactly once. A nil error means that all target queues stored the message.
 	Publish func(ctx context.Context, vhost string, wills []Will, outcomes confirm.Hearer)
 	Logger  *slog.Logger
 }
@@ -59,7 +59,7 @@ type Config struct {
 // Janitor publishes pending wills.
 type Janitor struct {
 	cfg  Config
-	next uint64 // wills with lower IDs have been seen; used only by Run
+	next uint64 // lowest will ID not yet seen; used only by Run
 
 	mu       sync.Mutex
 	attempts map[uint64]*attempt // by will ID; bounded by the state's limit on pending wills
@@ -77,7 +77,7 @@ type attempt struct {
 // New returns a Janitor that does nothing until Run is called.
 func New(cfg Config) *Janitor { return &Janitor{cfg: cfg, attempts: make(map[uint64]*attempt)} }
 
-// Run publishes wills until ctx ends. It uses no timer while no will is pending.
+// Run publishes will messages until ctx is done. Its timer runs only while messages are pending.
 func (j *Janitor) Run(ctx context.Context) error {
 	for j.cfg.Store.Await(ctx, pendingFrom(0)) == nil && ctx.Err() == nil {
 		j.publishFrom(ctx, 0)
@@ -160,7 +160,7 @@ func (j *Janitor) Confirmed(ids []uint64, err error) {
 	if len(finished) == 0 {
 		return
 	}
-	// If the removal fails, the wills are published again and the queues drop the duplicates.
+	// If the removal fails, the messages are republished and the queues drop the duplicates.
 	j.cfg.Store.Submit(mqttstate.WillsPublished{IDs: finished}, func(mqttstate.Result, error) {
 		j.mu.Lock()
 		defer j.mu.Unlock()
@@ -170,7 +170,7 @@ func (j *Janitor) Confirmed(ids []uint64, err error) {
 	})
 }
 
-// record notes the outcome of a publish and reports whether the will needs no further attempt.
+// record stores the outcome of a publish. It returns false if the will message must be retried.
 func (j *Janitor) record(id uint64, err error) (finished bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -179,7 +179,7 @@ func (j *Janitor) record(id uint64, err error) (finished bool) {
 		a.rejections++
 	}
 	switch w := a.will; {
-	case err == nil, errors.Is(err, confirm.ErrLost): // a transient queue lost with its node has no subscribers left, so do not retry
+	case err == nil, errors.Is(err, confirm.ErrLost): // ErrLost needs no retry: the transient queue's node failed, so its subscribers are gone
 		if w.NotRetained {
 			j.cfg.Logger.Warn("MQTT will was published but not retained; delete retained messages or raise the limits in mqtt.retained_message_store",
 				"vhost", w.VHost, "client_id", w.ClientID, "topic", w.Will.Topic)
@@ -194,8 +194,7 @@ func (j *Janitor) record(id uint64, err error) (finished bool) {
 	return true
 }
 
-// endInterval logs the failures of the last interval, and forgets failed wills that are no longer pending because
-// another node has published them.
+// endInterval logs the failures of the last interval. It also stops tracking failed will messages that another node has since published.
 func (j *Janitor) endInterval() {
 	oldest := j.read(0)
 	j.mu.Lock()

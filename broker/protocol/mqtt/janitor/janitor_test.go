@@ -76,7 +76,7 @@ func (f *fixture) release(vhost, clientID string, outcome error) {
 	f.store.Submit(mqttstate.Remove{Key: key}, nil)
 }
 
-// expect waits, and then checks how often a client's will was published and how many wills are pending.
+// expect waits for the given duration. It then checks the publish count of the client's will message and the number of pending wills.
 func (f *fixture) expect(after time.Duration, clientID string, publishes, pending int) {
 	f.t.Helper()
 	time.Sleep(after)

@@ -12,20 +12,20 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 )
 
-// Publisher publishes wills through the core. It rechecks the permissions of internal users. Other auth backends would need the client's
-// credentials for that, so for their users it relies on the last check made while the client was connected.
+// Publisher publishes will messages through the core. It rechecks permissions only for internal users, because other auth backends need the
+// client's credentials. For other users, it relies on the last check before the client disconnected.
 type Publisher struct {
 	Broker    *core.Broker
 	Users     *auth.Checker
 	Converter convert.Converter
 }
 
-// Publish implements Config.Publish. After a temporary failure, such as a resource alarm or a quota, it fails the remaining
-// wills too, so that it does not delay other virtual hosts for long.
+// Publish implements Config.Publish. After a temporary failure, such as a resource alarm or an exceeded quota, it also fails the remaining
+// messages. This avoids a long delay for other virtual hosts.
 func (p Publisher) Publish(ctx context.Context, vhost string, wills []Will, outcomes confirm.Hearer) {
 	ctx, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)
-	// Skip opening the client, which would check the connection limits. Those limits must not block wills.
+	// Do not open the client. Opening enforces the connection limits, which must not block will messages.
 	client := p.Broker.NewClient(conn{interrupt}, core.Info{Name: "MQTT wills", ProtocolLabel: "mqtt50", VHost: vhost, Internal: true})
 	defer client.Close()
 	client.SetIdentity(auth.Trusted("mqtt-wills", func(string) bool { return true }))
@@ -44,7 +44,7 @@ func (p Publisher) Publish(ctx context.Context, vhost string, wills []Will, outc
 	}
 }
 
-// publish reports the will's outcome through the session, unless it returns an error.
+// publish publishes one will message. If it returns nil, the session reports the outcome.
 func (p Publisher) publish(ctx context.Context, session *core.Session, w Will) error {
 	if err := p.checkPermissions(w); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnpublishable, err)
@@ -79,7 +79,7 @@ func (p Publisher) checkPermissions(w Will) error {
 	return user.CheckTopicAccess(auth.Write, exchange, p.Converter.RoutingKey(w.Will.Topic))
 }
 
-// conn is the core's view of a Publisher. It interrupts a publish that would wait for a resource alarm.
+// conn implements core.Conn for a Publisher. It aborts a publish that is blocked by a resource alarm.
 type conn struct{ interrupt context.CancelCauseFunc }
 
 func (c conn) Blocked(reason string)      { c.interrupt(fmt.Errorf("publishing is blocked: %s", reason)) }

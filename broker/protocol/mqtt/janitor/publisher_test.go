@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-type outcomes []error // by tag, starting at 1
+type outcomes []error // outcome for each confirm tag; the first tag is 1
 
 func (o outcomes) Confirmed(tags []uint64, err error) {
 	for _, tag := range tags {

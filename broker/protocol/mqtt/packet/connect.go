@@ -43,8 +43,8 @@ func protocolName(v Version) string {
 	return "MQTT"
 }
 
-// Parse parses the packet's body. On error, c.Version is the protocol version to use for the error response, or 0 if the peer
-// does not speak MQTT.
+// Parse parses the packet's body. On error, the caller should respond using protocol version c.Version. Version 0 means that the peer does
+// not speak MQTT.
 func (c *Connect) Parse(body []byte) error {
 	*c = Connect{}
 	d := decoder{of: CONNECT, b: body}

@@ -58,7 +58,7 @@ func (d *decoder) varint() (v uint32) {
 
 func (d *decoder) binary() []byte { return d.take(int(d.uint16())) }
 
-// text reads a UTF-8 string. name says which field it is.
+// text reads a UTF-8 string. The name identifies the field in error messages.
 func (d *decoder) text(name string) []byte {
 	v := d.binary()
 	if !ValidText(v) {
@@ -122,7 +122,7 @@ func varintSize(v int) int {
 
 func appendUint16(dst []byte, v uint16) []byte { return binary.BigEndian.AppendUint16(dst, v) }
 
-// appendField appends a string or binary data with its length.
+// appendField appends v with a length prefix.
 func appendField[T string | []byte](dst []byte, v T) []byte {
 	return append(appendUint16(dst, uint16(len(v))), v...)
 }

@@ -1,11 +1,11 @@
-// Package packet is the codec of MQTT 3.1, 3.1.1 and 5.0: bytes in and values out.
+// Package packet encodes and decodes MQTT 3.1, 3.1.1 and 5.0 packets.
 //
-// It holds no sockets, goroutines or broker state. A caller reads the fixed header with ParseHeader, checks the
-// packet's size against its own limit, and then passes the body to the Parse method of the packet's type.
-// Parsed byte slices point into the body. Publish and Ack are parsed and encoded without allocating.
+// The package has no sockets, goroutines or broker state. A caller first reads the fixed header with ParseHeader and enforces any size
+// limit. It then passes the body to the Parse method of the packet's type. Parsed byte slices point into the body. Publish and Ack are
+// parsed and encoded without allocating.
 //
-// Parsing is strict. Every failure is an *Error with the reason code that MQTT 5.0 prescribes. The syntax of topic
-// filters is left to broker/topicfilter. The Append methods trust their input.
+// Parsing is strict. Every failure is an *Error with the reason code required by MQTT 5.0. Package broker/topicfilter validates topic
+// filters. The Append methods do not validate their input.
 package packet
 
 import "fmt"
@@ -59,12 +59,12 @@ var typeNames = [...]string{
 	"SUBSCRIBE", "SUBACK", "UNSUBSCRIBE", "UNSUBACK", "PINGREQ", "PINGRESP", "DISCONNECT", "AUTH",
 }
 
-// will is a pseudo packet type for the will properties of CONNECT. Type 0 is reserved on the wire.
+// will is a pseudo packet type for the Will Properties in CONNECT. No real packet has type 0.
 const will Type = 0
 
 func (t Type) String() string { return typeNames[t&0x0F] }
 
-// reservedFlags returns the flags that the fixed header must have, for every type but PUBLISH.
+// reservedFlags returns the required fixed header flags for t. It does not apply to PUBLISH.
 func (t Type) reservedFlags() uint8 {
 	if t == PUBREL || t == SUBSCRIBE || t == UNSUBSCRIBE {
 		return 0b0010
@@ -75,7 +75,7 @@ func (t Type) reservedFlags() uint8 {
 const (
 	// MaxHeaderSize is the largest size of a fixed header.
 	MaxHeaderSize = 5
-	// MaxSize is the largest size of a packet that the protocol can express.
+	// MaxSize is the largest packet size allowed by the protocol.
 	MaxSize = MaxHeaderSize + maxVarint
 
 	maxVarint = 268_435_455
@@ -92,11 +92,11 @@ type Header struct {
 	BodySize int // the remaining length
 }
 
-// PacketSize returns the size of the whole packet, which Maximum Packet Size limits.
+// PacketSize returns the size of the whole packet. The Maximum Packet Size property applies to this size.
 func (h Header) PacketSize() int { return h.Size + h.BodySize }
 
-// ParseHeader parses the fixed header at the start of b. It returns false if b ends before the header does.
-// Pass version 0 before CONNECT has been read.
+// ParseHeader parses the fixed header at the start of b. It returns false if the header is incomplete. Pass version 0 until CONNECT has
+// been read.
 func ParseHeader(v Version, b []byte) (h Header, ok bool, err error) {
 	if len(b) == 0 {
 		return h, false, nil

@@ -64,7 +64,7 @@ func recode(v Version, b []byte) (value any, encoded []byte, err error) {
 	return p, p.Append(nil, v), nil
 }
 
-// golden holds packets captured from mosquitto_pub and mosquitto_sub 2.0.11, followed by packets of a server.
+// golden holds client packets captured from mosquitto_pub and mosquitto_sub 2.0.11, followed by server packets.
 var golden = []struct {
 	version Version
 	bytes   string

@@ -230,7 +230,7 @@ func (d *decoder) properties(v Version, t Type) Properties {
 	return list
 }
 
-// checkProperty checks the value and the position of p. seen has a bit for each earlier property.
+// checkProperty validates p's value and position. The bit set "seen" contains the IDs of the preceding properties.
 func (d *decoder) checkProperty(p Property, seen uint64) {
 	row := &propertyTable[p.ID]
 	repeatable := p.ID == UserProperty || (p.ID == SubscriptionIdentifier && d.of == PUBLISH)

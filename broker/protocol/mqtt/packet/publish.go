@@ -5,13 +5,13 @@ type Publish struct {
 	Dup        bool
 	QoS        uint8
 	Retain     bool
-	Topic      []byte // empty if a Topic Alias stands for it
+	Topic      []byte // empty if a Topic Alias replaces the topic
 	ID         uint16 // 0 with QoS 0
 	Properties Properties
 	Payload    []byte
 }
 
-// Parse parses the packet from the flags of its fixed header and its body.
+// Parse parses a PUBLISH packet, given the fixed header's flags and the packet's body.
 func (p *Publish) Parse(v Version, flags uint8, body []byte) error {
 	d := decoder{of: PUBLISH, b: body}
 	*p = Publish{Dup: flags&flagDup != 0, QoS: flags >> 1 & 3, Retain: flags&flagRetain != 0}
@@ -47,7 +47,7 @@ func (p *Publish) Size(v Version) int {
 	return 1 + varintSize(n) + n
 }
 
-// AppendHead appends the packet without its payload, which must follow.
+// AppendHead appends everything except the payload. The caller must write the payload next.
 func (p *Publish) AppendHead(dst []byte, v Version) []byte {
 	dst = append(dst, byte(PUBLISH)<<4|bit(p.Dup, flagDup)|p.QoS<<1|bit(p.Retain, flagRetain))
 	dst = appendField(appendVarint(dst, uint32(p.bodySize(v))), p.Topic)
@@ -84,7 +84,7 @@ func (a *Ack) Append(dst []byte, v Version) []byte {
 	return appendOutcome(appendUint16(dst, a.ID), v, a.Reason, a.Properties)
 }
 
-// outcome reads the reason code and the properties that may end a packet of MQTT 5.0.
+// outcome reads the optional reason code and properties at the end of an MQTT 5.0 packet.
 func (d *decoder) outcome(v Version) (r Reason, p Properties) {
 	if v == V5 && len(d.b) > 0 {
 		r = d.reason()

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// Reason is a reason code of MQTT 5.0. Encoding translates it for earlier versions.
+// Reason is an MQTT 5.0 reason code. For earlier protocol versions, the code is translated during encoding.
 type Reason uint8
 
 // The reason codes. In SUBACK, the codes 0 to 2 are the granted QoS.
@@ -89,7 +89,7 @@ func (r Reason) returnCode() byte {
 	return ServerUnavailable.returnCode()
 }
 
-// Error is a failure with the reason code that reports it to the peer.
+// Error is an error that carries a reason code for the peer.
 type Error struct {
 	Reason Reason
 	Text   string

@@ -3,10 +3,10 @@ package packet
 // MaxFilters limits the topic filters of one SUBSCRIBE or UNSUBSCRIBE packet.
 const MaxFilters = 10_000
 
-// Options are the options of a subscription, as they are encoded. Before MQTT 5.0 they hold only the QoS.
+// Options holds subscription options in their wire format. Before MQTT 5.0, the only option is the QoS.
 type Options uint8
 
-// The options besides the QoS, which is in the two lowest bits.
+// Option flags. The two lowest bits hold the QoS.
 const (
 	NoLocal           Options = 0x04
 	RetainAsPublished Options = 0x08

@@ -13,7 +13,7 @@ func AppendCommand(dst []byte, command string) []byte {
 	return append(append(dst, command...), '\n')
 }
 
-// The classes of bytes that a header cannot hold literally.
+// Classes of bytes that cannot appear unescaped in a header.
 const (
 	nul       = 1 << iota
 	lineEnd   // escaped in every version
@@ -23,10 +23,11 @@ const (
 
 var classes = [256]uint8{0: nul, '\n': lineEnd, '\r': lineEnd, ':': colon, '\\': backslash}
 
-// AppendHeader appends a header. Use V10 for CONNECTED, which is never escaped.
+// AppendHeader appends a header. Pass V10 for a CONNECTED frame, because its headers are never escaped.
 //
-// No input can terminate the header or the frame early. STOMP 1.0 defines no escape sequences, so the 1.2 escapes are used,
-// but only for line endings and for colons in names. No version can encode NUL, so a header that contains NUL is omitted.
+// A name or value can never terminate the header or the frame early. STOMP 1.0 defines no escape sequences, so for that version
+// AppendHeader borrows the 1.2 escapes. It applies them only to line endings and to colons in names. A header containing NUL is omitted,
+// because no version can encode NUL.
 func AppendHeader[N, V Text](dst []byte, v Version, name N, value V) []byte {
 	inName, inValue := uint8(lineEnd|colon), uint8(lineEnd)
 	if v > V10 {
@@ -66,10 +67,10 @@ func appendEscaped[T Text](dst []byte, s T, escaped uint8) (_ []byte, ok bool) {
 	return append(dst, s[from:]...), true
 }
 
-// End ends a frame. As with RabbitMQ, a line feed follows the NUL.
+// End is the frame terminator. As in RabbitMQ, a line feed follows the NUL.
 const End = "\x00\n"
 
-// EndHeaders ends the headers. A body that is not empty gets a content-length.
+// EndHeaders terminates the header section. For a nonempty body, it first appends a content-length header.
 func EndHeaders(dst []byte, bodySize int) []byte {
 	if bodySize > 0 {
 		dst = append(strconv.AppendInt(append(dst, "content-length:"...), int64(bodySize), 10), '\n')

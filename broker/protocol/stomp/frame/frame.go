@@ -1,7 +1,7 @@
 // Package frame encodes and decodes STOMP 1.0, 1.1 and 1.2 frames.
 //
-// It holds no sockets, goroutines or broker state. A Reader allocates memory as bytes arrive, never based on a length
-// announced by the peer.
+// The package has no sockets, goroutines or broker state. A Reader allocates memory only as bytes arrive. A peer cannot cause an allocation
+// just by announcing a length.
 package frame
 
 // Version is a protocol version.

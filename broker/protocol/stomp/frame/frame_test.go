@@ -39,7 +39,7 @@ func show(f *Frame) string {
 	return s + "|" + string(f.Body)
 }
 
-// decode returns the frames of src, and then its error unless that is io.EOF.
+// decode returns the frames read from src as strings. Any error except io.EOF is appended as the last element.
 func decode(src io.Reader, v Version, maxSize int) (out []string) {
 	r := NewReader(src, maxSize)
 	r.Version = v
@@ -179,8 +179,8 @@ func TestAppendHeader(t *testing.T) {
 	}
 }
 
-// FuzzReader checks that the result does not depend on how the stream is split,
-// and that every frame survives encoding and decoding.
+// FuzzReader checks that splitting the input differently does not change the result. It also checks that every frame survives an encoding
+// round trip.
 func FuzzReader(f *testing.F) {
 	for _, c := range decodeCases {
 		f.Add([]byte(c.in), uint8(c.version), uint8(0))

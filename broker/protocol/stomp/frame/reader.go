@@ -7,7 +7,7 @@ import (
 	"strconv"
 )
 
-// Limits that apply to every frame, beside the Reader's size limit.
+// These limits apply to every frame, in addition to Reader.MaxSize.
 const (
 	MaxHeaders  = 256      // repeated headers included
 	MaxLineSize = 64 << 10 // limit for the encoded command or one header
@@ -15,8 +15,7 @@ const (
 
 const (
 	minBuffer = 1 << 10
-	// readAheadBuffer is the maximum size that the buffer grows to for read-ahead. It grows further only to fit a larger
-	// frame.
+	// readAheadBuffer is the maximum buffer size for read-ahead. The buffer exceeds this size only to fit a larger frame.
 	readAheadBuffer = 64 << 10
 )
 
@@ -51,23 +50,23 @@ type span struct{ from, to int }
 
 // Reader decodes the frames of a byte stream.
 type Reader struct {
-	// MaxSize bounds a frame, from its command to its final NUL.
+	// MaxSize limits the size of a frame, measured from the command to the final NUL.
 	MaxSize int
 	// Version decides whether headers have escape sequences. Like MaxSize, it
 	// may change between frames.
 	Version Version
 
 	src     io.Reader
-	buf     []byte // buf[start:] has arrived and is not consumed
+	buf     []byte // buf[start:] holds the unconsumed input
 	start   int
 	filled  bool  // the last read filled the buffer
-	readErr error // returned by src together with data
-	err     error // the *Error that ended the stream
+	readErr error // deferred error from a read that also returned data
+	err     error // permanent parse error, of type *Error
 
 	// The progress in the current frame.
 	phase      phase
 	parsed     int // bytes of complete lines
-	searched   int // bytes that were searched for the next delimiter
+	searched   int // number of bytes already searched for the next delimiter
 	command    span
 	headers    [][2]span // name and value
 	lines      int       // number of header lines, including repeated headers
@@ -81,10 +80,10 @@ func NewReader(src io.Reader, maxSize int) *Reader {
 	return &Reader{src: src, MaxSize: maxSize}
 }
 
-// Next returns the next frame, which is valid until the following call. It skips heartbeats.
+// Next returns the next frame, skipping heartbeats. The frame is valid until the following call.
 //
-// After an error from the underlying reader, such as a timeout, Next can be called again and resumes where it stopped. An
-// *Error is permanent, and is returned with a partial frame holding the command and headers decoded so far.
+// After a timeout or another error from the underlying reader, calling Next again resumes the frame. An *Error is permanent. It is returned
+// with a partial frame, which holds the command and headers decoded so far.
 func (r *Reader) Next() (*Frame, error) {
 	for r.err == nil {
 		body, complete, err := r.parse()
@@ -105,7 +104,7 @@ func (r *Reader) Next() (*Frame, error) {
 	return r.view(span{}), r.err
 }
 
-// Partial returns how many bytes of an incomplete frame have arrived.
+// Partial returns the number of bytes received for the current incomplete frame.
 func (r *Reader) Partial() int {
 	if r.phase == betweenFrames {
 		return 0
@@ -124,7 +123,7 @@ func (r *Reader) view(body span) *Frame {
 	return f
 }
 
-// parse advances over the buffered bytes, and looks at each of them once.
+// parse continues parsing the buffered input. It examines each byte only once.
 func (r *Reader) parse() (body span, complete bool, err error) {
 	if r.phase == betweenFrames && !r.beginFrame() {
 		return span{}, false, nil
@@ -154,7 +153,7 @@ func (r *Reader) parse() (body span, complete bool, err error) {
 	return span{}, false, err
 }
 
-// beginFrame skips line ends and NULs, and reports whether a frame follows.
+// beginFrame skips line endings and NUL bytes, and reports whether a frame follows.
 func (r *Reader) beginFrame() bool {
 	for ; r.start < len(r.buf); r.start++ {
 		if c := r.buf[r.start]; c != '\n' && c != '\r' && c != 0 {

@@ -1,7 +1,7 @@
-// Package stanza is the codec of an XMPP component stream (XEP-0114): XML elements, addresses and the handshake.
+// Package stanza encodes and decodes an XMPP component stream (XEP-0114), including XML elements, addresses and the handshake.
 //
-// The package is pure. The Reader checks its limits while it reads, accepts no DTDs, comments or processing
-// instructions, and expands only the five predefined entities. Text and attribute values are always escaped on output.
+// The package is pure. The Reader enforces its limits while reading. It rejects DTDs, comments and processing instructions, and expands
+// only the five predefined entities. Text and attribute values are always escaped on output.
 package stanza
 
 import (
@@ -20,9 +20,9 @@ const (
 
 // Element is an XML element. It does not preserve how text and child elements are interleaved.
 type Element struct {
-	Space    string // on output, "" inherits the parent's namespace
-	Name     string // written as it is, so it must never come from a user
-	Attrs    []Attr // only those without a namespace
+	Space    string // namespace; when encoding, "" means the parent's namespace
+	Name     string // written without escaping, so it must never come from a user
+	Attrs    []Attr // excludes attributes that have a namespace
 	Text     string
 	Children []*Element
 }
@@ -30,7 +30,7 @@ type Element struct {
 // Attr is an attribute.
 type Attr struct{ Name, Value string }
 
-// New returns an element. attrs are pairs of names and values, and empty values are omitted.
+// New returns an element with the given attributes, listed as name-value pairs. Attributes with empty values are omitted.
 func New(space, name string, attrs ...string) *Element {
 	e := &Element{Space: space, Name: name}
 	for pair := range slices.Chunk(attrs, 2) {
@@ -72,7 +72,7 @@ func (e *Element) Child(space, name string) *Element {
 	return nil
 }
 
-// ChildText returns the text of Child, or "" if there is none.
+// ChildText returns the text of the first matching child element, or "" if there is none.
 func (e *Element) ChildText(space, name string) string {
 	if c := e.Child(space, name); c != nil {
 		return c.Text
@@ -80,7 +80,7 @@ func (e *Element) ChildText(space, name string) string {
 	return ""
 }
 
-// Append appends the element as a child of the stream. Characters that XML cannot carry become U+FFFD.
+// Append encodes e as a top-level element of the stream. Characters that are invalid in XML become U+FFFD.
 func (e *Element) Append(dst []byte) []byte { return e.append(dst, NSComponent) }
 
 func (e *Element) append(dst []byte, space string) []byte {

@@ -9,15 +9,15 @@ import (
 
 const (
 	maxPartBytes = 1023 // per JID part (RFC 7622)
-	// reserved are the printable ASCII characters that a localpart cannot contain.
+	// reserved lists the printable ASCII characters that are forbidden in a localpart.
 	reserved = ` "&'/:<>@`
 )
 
 // JID is an XMPP address: local@domain/resource. Only the domain is required.
 type JID struct{ Local, Domain, Resource string }
 
-// ParseJID splits an address, and converts ASCII letters in its localpart and domain to lowercase. Other
-// normalization is left to the XMPP server, which applies it to every address that it routes.
+// ParseJID splits an address into its parts, and lowercases ASCII letters in the localpart and domain. No other normalization is needed,
+// because the XMPP server normalizes every routed address.
 func ParseJID(s string) (JID, error) {
 	bare, resource, hasResource := strings.Cut(s, "/")
 	local, domain, hasLocal := strings.Cut(bare, "@")
@@ -56,13 +56,13 @@ func (j JID) String() string {
 	return s
 }
 
-// EscapeLocal turns any name into a localpart using XEP-0106 \hh escapes. It also escapes uppercase letters and bytes outside
-// printable ASCII, which servers would case-fold or reject.
+// EscapeLocal turns any name into a localpart using XEP-0106 \hh escapes. It also escapes uppercase letters and bytes outside printable
+// ASCII, because servers would case-fold or reject them.
 func EscapeLocal(name string) string {
 	return escape(name, reserved+"ABCDEFGHIJKLMNOPQRSTUVWXYZ")
 }
 
-// EscapeResource turns any name into a resource, with \hh for backslashes and bytes outside printable ASCII.
+// EscapeResource turns any name into a JID resource. Backslashes and bytes outside printable ASCII become \hh escapes.
 func EscapeResource(name string) string { return escape(name, "") }
 
 func escape(s, special string) string {

@@ -19,14 +19,14 @@ const (
 // maxHeaderBytes limits the tag that opens the stream.
 const maxHeaderBytes = 4096
 
-// Reader reads the server's side of a stream.
+// Reader reads the XMPP stream sent by the server.
 //
-// The stream carries the stanzas of all users, so one user's stanza must not end it. The Reader therefore finds the
-// end of a stanza in constant memory, and parses the stanza only if it is within the limits.
+// All users share the stream, so one user's bad stanza must not terminate it. The Reader therefore finds the end of each stanza using
+// constant memory. It parses only stanzas that are within the limits.
 type Reader struct {
 	in      *bufio.Reader
 	maxSize int
-	header  []byte // declares the namespaces that stanzas inherit
+	header  []byte // stream header; stanzas inherit its namespace declarations
 
 	buf  []byte // the current stanza, up to maxSize
 	size int    // size of the current stanza, including discarded bytes
@@ -37,7 +37,7 @@ func NewReader(r io.Reader, maxSize int) *Reader {
 	return &Reader{in: bufio.NewReader(r), maxSize: maxSize}
 }
 
-// Size returns the length in bytes of the stanza that Next returned last.
+// Size returns the length in bytes of the last stanza returned by Next.
 func (r *Reader) Size() int { return r.size }
 
 // ReadHeader reads the opening of the stream and returns the stream ID.
@@ -71,8 +71,8 @@ func (r *Reader) ReadHeader() (id string, err error) {
 
 // Next returns the next stanza. At the end of the stream, the error is io.EOF or a *StreamError.
 //
-// After an *Error, the stanza was skipped and the stream is still usable. The element then has only the stanza's
-// name and attributes, or is nil if even those are unreadable.
+// An *Error means that the stanza was skipped, but the stream is still usable. In that case, the returned element has only a name and
+// attributes. It is nil if the opening tag is unreadable.
 func (r *Reader) Next() (*Element, error) {
 	if err := r.skipSpace(); err != nil {
 		return nil, err

@@ -2,7 +2,7 @@ package stanza
 
 import "io"
 
-// markup is the kind of a construct that starts with "<".
+// markup classifies the XML constructs that start with "<".
 type markup int
 
 const (
@@ -17,7 +17,7 @@ var (
 	errRestricted = &StreamError{Condition: "restricted-xml", Text: "DTDs, comments and processing instructions are not allowed"}
 )
 
-// skipSpace discards the whitespace before a stanza, which servers send as a keepalive, and empties the buffer.
+// skipSpace empties the buffer and discards any whitespace before the next stanza. Servers send whitespace as a keepalive.
 func (r *Reader) skipSpace() error {
 	r.buf, r.size = r.buf[:0], 0
 	for {
@@ -32,7 +32,7 @@ func (r *Reader) skipSpace() error {
 	}
 }
 
-// next reads a byte of a stanza, and keeps it if the stanza is still within its limit.
+// next reads one byte of a stanza. The byte is buffered only if the stanza is still within the size limit.
 func (r *Reader) next() (byte, error) {
 	b, err := r.in.ReadByte()
 	if err == io.EOF {

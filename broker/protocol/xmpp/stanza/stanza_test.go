@@ -99,7 +99,7 @@ func TestParseJID(t *testing.T) {
 	}
 }
 
-// The Reader stays within its limit, and the text that it accepts can be written again.
+// The Reader must stay within its size limit, and any accepted text must be encodable again.
 func FuzzReader(f *testing.F) {
 	f.Add(`<message from='a@b/c' xml:lang='en'><body>a&amp;<![CDATA[b]]></body><x xmlns='y'/></message> <iq/>`)
 	f.Add(`<stream:error><conflict xmlns='urn:ietf:params:xml:ns:xmpp-streams'/></stream:error></stream:stream>`)
@@ -120,7 +120,7 @@ func FuzzReader(f *testing.F) {
 	})
 }
 
-// No text can become markup, and no name can break out of its part of an address.
+// Escaped text must never parse as markup. An escaped name must stay within its own part of a JID.
 func FuzzEscaping(f *testing.F) {
 	for _, seed := range []string{"</body><x a='\"", "\r\n\t]]>", "\x00\xff\uffff", `A\5c\2@/`} {
 		f.Add(seed)

@@ -1,5 +1,5 @@
-// Package syntax is the expression parser that JMS selectors and the SQL filters of AMQP 1.0 share. It knows the
-// precedence of the operators. A Dialect supplies the tokens, the operands and the meaning of each operator.
+// Package syntax is the shared expression parser for JMS selectors and AMQP 1.0 SQL filters. It implements operator precedence. A Dialect
+// supplies the tokens, the operands and the meaning of each operator.
 package syntax
 
 import (
@@ -10,9 +10,9 @@ import (
 
 // Dialect holds the rules that differ between the languages.
 type Dialect interface {
-	// Scan returns the token at the start of a nonempty text and its size in bytes, or says why there is none.
+	// Scan returns the first token of a nonempty text and the token's size in bytes. On failure, problem describes the error.
 	Scan(text string) (t Token, size int, problem string)
-	// Signed parses a name, a value or an expression in parentheses, with an optional sign.
+	// Signed parses an optional sign followed by a name, a value or a parenthesized expression.
 	Signed() Operand
 	// Arithmetic builds the operation for +, -, *, / or %.
 	Arithmetic(op string, left, right selector.Expr) selector.Expr
@@ -29,16 +29,16 @@ type Parser struct {
 	Text       string
 	Dialect    Dialect
 	MaxDepth   int
-	CheckTypes bool // report type errors that do not depend on a message
-	// Text for error messages: Negatable lists the operators that can follow NOT, and Quotes names the string quotes.
+	CheckTypes bool // whether to report static type errors
+	// Both are used in error messages. Negatable lists the operators allowed after NOT. Quotes describes how strings are quoted.
 	Negatable, Quotes string
 
-	Next  Token // always the end-of-text token after an error
+	Next  Token // lookahead token; after an error, always the end-of-text token
 	Err   *Error
 	depth int
 }
 
-// Type is the static type of an expression, as error messages name it.
+// Type is the static type of an expression. Its value appears in error messages.
 type Type string
 
 // The static types.
@@ -130,7 +130,7 @@ var comparisons = map[string]selector.Comparison{
 	">": selector.Greater, ">=": selector.GreaterOrEqual,
 }
 
-// predicate parses a sum and the comparison, BETWEEN, IN, LIKE or IS NULL that may follow it.
+// predicate parses a sum, optionally followed by a comparison, BETWEEN, IN, LIKE or IS NULL.
 func (p *Parser) predicate() Operand {
 	left := p.Sum()
 	if op, ok := comparisons[p.Next.Symbol]; ok {
@@ -163,8 +163,8 @@ func (p *Parser) predicate() Operand {
 	return Operand{e, Condition, left.At}
 }
 
-// between expands BETWEEN to two comparisons, as JMS defines it, so the operand o is evaluated twice. The cost cannot grow exponentially,
-// because o is numeric and so cannot contain another BETWEEN.
+// between expands BETWEEN to two comparisons, as JMS specifies. The operand o is therefore evaluated twice. The cost cannot grow
+// exponentially: o is numeric, so it cannot contain another BETWEEN.
 func (p *Parser) between(o Operand, negated bool) selector.Expr {
 	low := p.Sum()
 	p.Expect("AND")

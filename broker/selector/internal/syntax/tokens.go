@@ -8,8 +8,8 @@ import (
 
 // Token is a symbol or a value. The token at the end of the text is neither.
 type Token struct {
-	Symbol  string // an operator, a parenthesis, a comma, or a keyword in upper case
-	Value   any    // a string for text in quotes; the dialect defines the other types
+	Symbol  string // an operator, a parenthesis, a comma or an uppercase keyword
+	Value   any    // quoted text is stored as a string; the dialect defines the other value types
 	At, End int    // byte offsets
 }
 
@@ -29,7 +29,7 @@ func (p *Parser) Fail(at int, format string, args ...any) {
 	p.Next = Token{At: len(p.Text), End: len(p.Text)}
 }
 
-// Expected fails at the next token. It quotes at most 20 characters, so that the reason fits in an AMQP reply text.
+// Expected records an error at the next token. The error quotes at most 20 characters of input, to fit in an AMQP reply text.
 func (p *Parser) Expected(what string) {
 	found := "the end"
 	if !p.AtEnd() {

@@ -1,8 +1,7 @@
-// Package watchdog detects a disk that does not respond, without touching the disk.
+// Package watchdog detects an unresponsive disk. The package itself does no I/O.
 //
-// A goroutine that uses the disk marks the start and end of each operation on a Pulse. The watcher calls Stalled
-// on every tick of a timer. It counts ticks instead of reading the clock, so a process that was paused does not
-// mistake the pause for a stalled disk.
+// A goroutine uses a Pulse to mark the start and end of each disk operation. A watcher goroutine calls Watch.Stalled on every timer tick.
+// Stalled counts ticks instead of reading the clock, so a process pause is not mistaken for a disk stall.
 package watchdog
 
 import (
@@ -10,7 +9,7 @@ import (
 	"time"
 )
 
-// ticks is how many consecutive ticks an operation may span until it counts as stalled. It is low to limit idle wakeups.
+// ticks is the number of timer ticks after which an operation counts as stalled. A low value limits idle wakeups.
 const ticks = 6
 
 // Interval returns the tick interval needed to detect a stall after the given timeout.
@@ -25,7 +24,7 @@ func (p *Pulse) Begin() { p.n.Add(1) }
 // End marks the end of the operation.
 func (p *Pulse) End() { p.n.Add(1) }
 
-// Progress returns a number that changes with every operation, and whether one is in progress.
+// Progress returns a counter that changes with every operation. It also reports whether an operation is in progress.
 func (p *Pulse) Progress() (n uint64, pending bool) {
 	n = p.n.Load()
 	return n, n%2 == 1

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// patience limits the wait for expected messages. They never arrive if they have expired or gone to another consumer.
+// patience is the timeout for an expected message. The message may never arrive, because it can expire or go to another consumer.
 const patience = 2 * time.Second
 
 // Config names a queue or a stream at the source.
@@ -26,9 +26,9 @@ type Config struct {
 	Queue  string
 
 	RabbitMQ bool // false for Warren
-	Counted  bool // the queue adds a delivery count to requeued messages
-	Rotates  bool // the queue puts a requeued message behind those that were requeued earlier
-	Resumed  bool // an earlier pass may have requeued only some of the messages it previewed
+	Counted  bool // whether the queue adds a delivery count to requeued messages
+	Rotates  bool // whether the queue puts a requeued message behind previously requeued messages
+	Resumed  bool // whether an interrupted pass may have requeued only some of its previewed messages
 }
 
 func (c *Config) dial10(ctx context.Context, offset any, prefetch int) (*amqpclient.Receiver, error) {
@@ -40,7 +40,7 @@ func (c *Config) dial10(ctx context.Context, offset any, prefetch int) (*amqpcli
 	return r, nil
 }
 
-// dial091 consumes on a connection of its own, for reads that may make RabbitMQ close the connection.
+// dial091 consumes over a dedicated AMQP 0-9-1 connection. Use it if a read may make RabbitMQ close the connection.
 func (c *Config) dial091(ctx context.Context, arguments wire.Table, prefetch int) (forward.Source, error) {
 	conn, err := amqpclient.Dial(ctx, c.URI, c.Client)
 	if err != nil {
@@ -64,7 +64,7 @@ func (s dialedSource) Close(ctx context.Context) error {
 	return s.Source.Close(ctx)
 }
 
-// errSessionFailed marks a session failure that may be due to a message that RabbitMQ cannot convert.
+// errSessionFailed means that the source ended the session. One possible cause is a message that RabbitMQ cannot convert.
 var errSessionFailed = errors.New("the source ended the session")
 
 func mark091(err error) error {
@@ -82,7 +82,7 @@ func (c *Config) countReady(ctx context.Context) (int, error) {
 	return int(ok.MessageCount), nil
 }
 
-// consumer reads a limited number of messages. Closing it requeues those that are not acknowledged.
+// consumer reads a limited number of messages. Closing the consumer requeues its unacknowledged messages.
 type consumer interface {
 	read(ctx context.Context, each func(delivery) error) error
 	Ack(tags []uint64) error

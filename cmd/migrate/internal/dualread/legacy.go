@@ -13,7 +13,7 @@ import (
 
 const legacyPrefix = "x-amqp-1.0-"
 
-// Legacy reassembles the AMQP 1.0 messages in a source that reads RabbitMQ 3 over AMQP 0-9-1.
+// Legacy wraps an AMQP 0-9-1 source for RabbitMQ 3. The wrapper reassembles AMQP 1.0 messages from their headers.
 func Legacy(open forward.OpenSource) forward.OpenSource {
 	return func(ctx context.Context, prefetch int, noAck bool) (forward.Source, error) {
 		source, err := open(ctx, prefetch, noAck)

@@ -24,21 +24,21 @@ const (
 	sentTime      = "x-opt-rabbitmq-sent-time"
 )
 
-// encodedBodyType is the 0-9-1 type of a message whose body consists of AMQP 1.0 sections.
+// encodedBodyType is a value of the AMQP 0-9-1 "type" property. It marks a body that consists of AMQP 1.0 sections.
 const encodedBodyType = "amqp-1.0"
 
 // delivery is a message that was read over either protocol. If AMQP10 is set, Body holds only the body sections
 // and the footer.
 type delivery struct {
 	forward.Message
-	fingerprint uint32 // identifies the message over both protocols, unless its origin is native; 0 if unknown
+	fingerprint uint32 // hash for matching a message across protocols; not valid for the native origin; 0 if unknown
 	requeues    int64
 
-	only091 bool // set only when read over AMQP 0-9-1
+	only091 bool // the message cannot be converted to AMQP 1.0; set only by AMQP 0-9-1 reads
 
 	// These fields are set only when read over AMQP 1.0.
 	origin origin
-	head   []byte // the sections before the body, without the annotations of this delivery
+	head   []byte // sections before the body, excluding annotations added for this delivery
 	offset int64  // stream offset
 }
 
@@ -56,8 +56,8 @@ func entries(m wire10.Raw) iter.Seq2[wire10.Raw, wire10.Raw] {
 	}
 }
 
-// parse10 parses an AMQP 1.0 delivery. It classifies an invalid encoding as convertible to AMQP 0-9-1, because
-// RabbitMQ copies 0-9-1 strings into AMQP 1.0 strings without validating them.
+// parse10 parses an AMQP 1.0 delivery. An invalid encoding suggests an AMQP 0-9-1 publisher, because RabbitMQ converts 0-9-1 strings
+// without validating them. So parse10 classifies such a message as convertible to 0-9-1.
 func parse10(tag uint64, payload []byte) delivery {
 	d := delivery{Message: forward.Message{Tag: tag, AMQP10: true, Body: payload}, offset: -1}
 	s, err := wire10.ScanMessage(payload)
@@ -87,12 +87,12 @@ func parse10(tag uint64, payload []byte) delivery {
 	content, _ := wire10.SectionValue(s.Body).Bytes()
 	d.origin, d.fingerprint = originOf(&s), fingerprint(d.RoutingKey, content)
 	if h, _ := wire10.ParseHeader(s.Header); h.FirstAcquirer {
-		d.requeues = 0 // on a first delivery, any count annotation came from the publisher
+		d.requeues = 0 // on a first delivery, any delivery count annotation came from the publisher
 	}
 	return d
 }
 
-// parse091 parses an AMQP 0-9-1 delivery, and undoes the side effects of previewing it. For counted, see Config.Counted.
+// parse091 parses an AMQP 0-9-1 delivery and undoes the side effects of the preview. The boolean is Config.Counted.
 func parse091(m forward.Message, counted bool) delivery {
 	d := delivery{Message: m, fingerprint: fingerprint(m.RoutingKey, m.Body)}
 	d.Redelivered = m.Redelivered && counted // if false, any x-delivery-count header came from the publisher
@@ -115,7 +115,7 @@ func parse091(m forward.Message, counted bool) delivery {
 	return d
 }
 
-// wrap turns m into an envelope for an encoded AMQP 1.0 message. offset is the stream offset, or negative if none.
+// wrap turns m into an envelope for an encoded AMQP 1.0 message. offset is the stream offset, or negative if m is not from a stream.
 func wrap(m *forward.Message, encoded []byte, offset int64) error {
 	var stored queue.Message
 	if err := new(format10.Incoming).Read(encoded, &stored); err != nil {
@@ -138,19 +138,19 @@ func withData(head, content []byte) []byte {
 	return wire10.AppendBinary(wire10.AppendDescriptor(slices.Clip(head), wire10.CodeData), content)
 }
 
-// resolveDoubt handles a message that was read over AMQP 0-9-1 but may have been published over AMQP 1.0. `head` holds the AMQP 1.0
-// sections before its body. If Warren converts them to the same 0-9-1 properties that m has, m is wrapped as an AMQP 1.0 message. Consumers
-// of either protocol then receive what the source would have delivered.
+// resolveDoubt handles a message that was read over AMQP 0-9-1 but may have been published over AMQP 1.0. head holds the AMQP 1.0 sections
+// before the body. resolveDoubt converts head to 0-9-1 properties. If the result equals m's properties, m is wrapped as an AMQP 1.0
+// message. Consumers of either protocol then get the same message from Warren as from the source.
 func resolveDoubt(m *forward.Message, head []byte, offset int64) error {
 	var stored queue.Message
 	if new(format10.Incoming).Read(withData(head, nil), &stored) != nil {
-		return nil // Warren can store it only as a 0-9-1 message
+		return nil // Warren can store m only as a 0-9-1 message
 	}
 	var forms [2]wire.Properties
 	for i, encoded := range [][]byte{m.Properties, format10.Properties091(&stored)} {
 		p, err := wire.ParseProperties(encoded)
 		if err != nil {
-			return nil // converted properties are always valid, so m was not published over AMQP 1.0
+			return nil // conversion from AMQP 1.0 never yields invalid properties, so m was not published over 1.0
 		}
 		for _, name := range []string{deliveryCount, acquiredCount, streamOffset, sentTime} {
 			delete(p.Headers, name)

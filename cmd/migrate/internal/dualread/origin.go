@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// origin says how certain it is that a message was published over AMQP 1.0, judging by its AMQP 1.0 form. Each field is classified
-// separately, and the message's origin is the maximum over its fields.
+// origin ranks the evidence that a message was published over AMQP 1.0. Each field of the message's AMQP 1.0 form is ranked separately, and
+// the message gets the highest rank.
 type origin uint8
 
 const (
@@ -24,7 +24,7 @@ const (
 
 const (
 	maxShortString = 255
-	// maxTime is in the year 5138. A later time is a 0-9-1 timestamp in the wrong unit, which may have overflowed.
+	// maxTime is a time in the year 5138. Any later time must come from a 0-9-1 timestamp in the wrong unit, and may have overflowed.
 	maxTime = 1e14
 )
 
@@ -47,7 +47,7 @@ func originOf(s *wire10.Sections) origin {
 		text, _ := field.Text()
 		o = max(o, native.when(len(text) > maxShortString))
 	}
-	if address, ok := p.ReplyTo.Text(); ok { // not proof of AMQP 1.0: MQTT, and 0-9-1 before RabbitMQ 4.2, also omit /queues/
+	if address, ok := p.ReplyTo.Text(); ok { // the /queues/ prefix is also missing for MQTT, and for 0-9-1 before RabbitMQ 4.2
 		o = max(o, doubtful.when(!bytes.HasPrefix(address, []byte("/queues/")) || len(address) > maxShortString))
 	}
 	for key, value := range entries(wire10.SectionValue(s.ApplicationProperties)) {
@@ -88,7 +88,7 @@ func valueOrigin(v wire10.Raw) (o origin) {
 	case wire10.TypeTimestamp:
 		t, _ := v.Timestamp()
 		return native.when(t%1000 != 0 && -maxTime < t && t < maxTime)
-	case wire10.TypeBinary, wire10.TypeString: // both become a 0-9-1 long string; converting back infers the type from the content
+	case wire10.TypeBinary, wire10.TypeString: // 0-9-1 has one type for both, so converting back guesses the type from the content
 		b, _ := v.Bytes()
 		isText := utf8.Valid(b) && bytes.IndexByte(b, 0) < 0
 		return doubtful.when(isText != (v.Type() == wire10.TypeString))
@@ -112,7 +112,7 @@ func only091(p *wire.Properties, body []byte) bool {
 			return true
 		}
 	}
-	ttl, _ := strconv.ParseUint(p.Expiration, 10, 64) // 0 if there is none
+	ttl, _ := strconv.ParseUint(p.Expiration, 10, 64) // 0 if the message has no expiration
 	return ttl > math.MaxUint32 || p.Timestamp.Unix() > maxTime || !utf8.ValidString(p.ReplyTo) || hasDecimal(p.Headers)
 }
 

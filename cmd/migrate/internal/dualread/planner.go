@@ -23,7 +23,7 @@ const (
 	undecided protocol = iota // the message was seen only over AMQP 0-9-1
 	amqp091
 	amqp10
-	postponed // the message is requeued once more, to reach those behind it
+	postponed // the message is requeued once more, so that the messages behind it can be read
 )
 
 // entry is a message that was previewed and requeued.
@@ -50,7 +50,7 @@ func entryFor(d *delivery) entry {
 type planner struct {
 	q     *Queue
 	batch int
-	plan  []entry // the messages at the front of the queue
+	plan  []entry // one entry for each message at the front of the queue
 }
 
 // run returns io.EOF after Cancel.
@@ -82,8 +82,8 @@ func (p *planner) run(ctx context.Context) error {
 	return errors.New("its messages keep changing between two reads; stop its clients and migrate again, or pass --no-amqp10")
 }
 
-// undoRotation rearranges the plan to restore the original message order after an interruption. The source has put the messages that were
-// in flight behind the other requeued messages. Their higher requeue count identifies them.
+// undoRotation rearranges the plan to restore the original message order after an interruption. The interruption made the source requeue
+// the in-flight messages behind the other requeued messages. The moved messages have a higher requeue count.
 func undoRotation(plan []entry) []entry {
 	postpone := func(n int) []entry { return slices.Repeat([]entry{{via: postponed}}, n) }
 	for start := 1; start < len(plan); start++ {
@@ -99,8 +99,8 @@ func undoRotation(plan []entry) []entry {
 	return plan
 }
 
-// preview reads n messages over AMQP 1.0 (one batch if n is 0), and returns a plan entry for each one that it requeues. If `first` is set,
-// the messages are next in order, so any leading native AMQP 1.0 messages are forwarded instead of requeued.
+// preview reads n messages over AMQP 1.0, or one batch if n is 0. It requeues the messages and returns a plan entry for each. The last
+// argument means that no earlier message is waiting. In that case, leading native AMQP 1.0 messages are forwarded instead of requeued.
 func (p *planner) preview(ctx context.Context, n int, first bool) (plan []entry, err error) {
 	seen, planBytes, redelivered := 0, 0, p.q.cfg.Rotates
 	credit := func() int {
@@ -108,8 +108,8 @@ func (p *planner) preview(ctx context.Context, n int, first bool) (plan []entry,
 		case n > 0:
 			return n - seen
 		case redelivered && (seen < p.batch || (len(plan) > 0 && planBytes < maxPlanBytes)):
-			// Read all previously requeued messages, because requeuing only some would reorder them. Read them one at a
-			// time, because a failing session discards the deliveries that it has not sent yet.
+			// Read all previously requeued messages, because requeuing only some of them would change their order. Read them one at a time,
+			// because the source discards unsent deliveries if the session fails.
 			return 1
 		}
 		return p.batch - seen
@@ -126,7 +126,7 @@ func (p *planner) preview(ctx context.Context, n int, first bool) (plan []entry,
 	return plan, err
 }
 
-// runLength returns how many of the next messages need the same protocol, up to one batch.
+// runLength counts the leading messages of the plan that need the same protocol. The count is capped at one batch.
 func (p *planner) runLength() (n int) {
 	for n < min(len(p.plan), p.batch) && p.plan[n].via == p.plan[0].via {
 		n++
@@ -134,7 +134,7 @@ func (p *planner) runLength() (n int) {
 	return n
 }
 
-// takeRun forwards the next messages that need the same protocol. It discards the plan if the queue has changed.
+// takeRun forwards the leading messages of the plan, as counted by runLength. It discards the plan if the queue has changed.
 func (p *planner) takeRun(ctx context.Context) error {
 	n := p.runLength()
 	if p.plan[0].via == postponed {
@@ -161,7 +161,7 @@ func (p *planner) takeRun(ctx context.Context) error {
 		if changed = changed || skipped < 0 || (d.AMQP10 && d.origin != native); changed {
 			return false, nil
 		}
-		done += skipped + 1 // planned messages that did not arrive have expired
+		done += skipped + 1 // if a planned message did not arrive, it has expired
 		if head := p.plan[done-1].head; head != nil {
 			return true, resolveDoubt(&d.Message, head, -1)
 		}
@@ -183,7 +183,7 @@ func (p *planner) attach10(ctx context.Context, credit func() int) func(int) (co
 
 func (p *planner) attach091(ctx context.Context, n int) func(ready int) (consumer, error) {
 	return func(ready int) (consumer, error) {
-		if ready > 0 { // do not trust 0, which RabbitMQ also reports if the queue is slow to respond
+		if ready > 0 { // a count of 0 is unreliable, because RabbitMQ also reports 0 for a slow queue
 			n = min(n, ready)
 		}
 		source, err := forward.FromQueue(p.q.cfg.Conn, forward.Subscription{Queue: p.q.cfg.Queue, AwaitAcks: true})(ctx, n, false)

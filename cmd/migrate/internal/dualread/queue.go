@@ -15,12 +15,12 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/wait"
 )
 
-// maxHeldBytes limits the total size of the messages buffered until a consumer has read its whole batch.
+// maxHeldBytes limits the buffer that holds messages back until a consumer has read its whole batch.
 const maxHeldBytes = 16 << 20
 
-// Queue is a forward.Source for a classic or quorum queue. It attaches the next consumer only after all of the previous consumer's messages
-// are acknowledged, so the caller must not delay acknowledgements. It also requeues messages, so the source queue's delivery limit, if any,
-// must be high enough that these requeues cannot drop a message.
+// Queue is a forward.Source for a classic or quorum queue. The caller must acknowledge promptly, because Queue attaches the next consumer
+// only after all earlier messages are acknowledged. Queue also requeues messages. If the source queue has a delivery limit, the limit must
+// allow for these requeues, or messages can be dropped.
 type Queue struct {
 	cfg      Config
 	out      chan []forward.Message // closed when reading ends; err holds the reason
@@ -47,7 +47,7 @@ func NewQueue(cfg Config) *Queue {
 	return q
 }
 
-// Open is a forward.OpenSource. It starts a goroutine, which Close ends.
+// Open is a forward.OpenSource. It starts a goroutine that runs until Close is called.
 func (q *Queue) Open(ctx context.Context, prefetch int, _ bool) (forward.Source, error) {
 	ctx, q.abort = context.WithCancel(ctx)
 	go func() {
@@ -57,8 +57,8 @@ func (q *Queue) Open(ctx context.Context, prefetch int, _ bool) (forward.Source,
 	return q, nil
 }
 
-// Idle reports whether the last read found no message. The queue's message count cannot show this, because the count
-// also drops to 0 during a preview.
+// Idle reports whether the last read found no message. A message count of 0 at the source is not enough, because the count also drops to 0
+// during a preview.
 func (q *Queue) Idle() bool { return q.idle.Load() }
 
 // Receive implements forward.Source.
@@ -97,8 +97,8 @@ func (q *Queue) Close(ctx context.Context) error {
 	return q.detach(ctx)
 }
 
-// visit reads one batch from a consumer, and forwards the messages that the take callback accepts. It returns once the
-// source has requeued the remaining messages. After Cancel, it returns io.EOF.
+// visit reads one batch from a consumer. It forwards a message if the take callback returns true, and then waits until the source has
+// requeued the other messages. After Cancel, it returns io.EOF.
 func (q *Queue) visit(ctx context.Context, attach func(ready int) (consumer, error), take func(*delivery) (bool, error)) error {
 	select {
 	case <-q.canceled:
@@ -117,7 +117,7 @@ func (q *Queue) visit(ctx context.Context, attach func(ready int) (consumer, err
 	}
 	q.current, q.sent = c, 0
 
-	// Hold messages back until the batch is read. A session failure requeues them all, duplicating any that were already forwarded.
+	// Hold messages back until the whole batch is read. A session failure requeues the batch, so forwarding early could cause duplicates.
 	var held []delivery
 	heldBytes, requeued := 0, false
 	readErr := c.read(ctx, func(d delivery) error {
@@ -134,9 +134,9 @@ func (q *Queue) visit(ctx context.Context, attach func(ready int) (consumer, err
 	})
 	if readErr != nil {
 		if !errors.Is(readErr, errSessionFailed) || q.sent > 0 {
-			return fmt.Errorf("cannot read its next messages: %v", readErr) // not %w: the planner would retry on errSessionFailed
+			return fmt.Errorf("cannot read its next messages: %v", readErr) // do not use %w, because the planner would retry on errSessionFailed
 		}
-		_ = c.Close(ctx) // would only return readErr again
+		_ = c.Close(ctx) // ignore the error, which would only repeat readErr
 		q.current, held, requeued = nil, nil, true
 	}
 	if err := q.send(ctx, held); err != nil {
@@ -203,7 +203,7 @@ func (q *Queue) detach(ctx context.Context) error {
 	return cmp.Or(c.Ack(tags), c.Close(ctx))
 }
 
-// awaitReady waits until messages are requeued. The source requeues them only after confirming that a consumer closed.
+// awaitReady waits until the source has requeued a closed consumer's messages. The source confirms the close before it requeues them.
 func (q *Queue) awaitReady(ctx context.Context, want int) error {
 	for deadline, delay := time.Now().Add(patience), time.Millisecond; ; delay *= 2 {
 		if ready, err := q.cfg.countReady(ctx); err != nil || ready >= want || time.Now().After(deadline) {

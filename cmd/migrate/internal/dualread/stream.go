@@ -15,11 +15,11 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// streamTimeout bounds the wait to read a message over one protocol after it has already arrived over the other.
+// streamTimeout is the timeout for reading a message a second time, over the other protocol.
 const streamTimeout = 30 * time.Second
 
-// Stream reads a stream over AMQP 1.0 from an offset. Messages that may not have been published over AMQP 1.0 are also read by a second
-// consumer, over AMQP 0-9-1.
+// Stream reads a stream queue over AMQP 1.0, starting at offset. If a message's original protocol is uncertain, a second consumer also
+// reads the message over AMQP 0-9-1.
 func Stream(cfg Config, offset int64) forward.OpenSource {
 	open := forward.FromReceiver(func(ctx context.Context, prefetch int, _ bool) (*amqpclient.Receiver, error) {
 		return cfg.dial10(ctx, offset, prefetch)
@@ -39,9 +39,9 @@ type streamSource struct {
 
 	mu     sync.Mutex // serializes Receive and Close
 	next   int64
-	second forward.Source // nil until it is needed
+	second forward.Source // the AMQP 0-9-1 consumer; nil until first needed
 	ahead  []forward.Message
-	only10 bool // the second consumer has ended
+	only10 bool // set once the AMQP 0-9-1 consumer has ended
 }
 
 func (s *streamSource) Receive(ctx context.Context) ([]forward.Message, error) {
@@ -59,7 +59,7 @@ func (s *streamSource) Receive(ctx context.Context) ([]forward.Message, error) {
 }
 
 func (s *streamSource) complete(ctx context.Context, d *delivery) error {
-	d.offset = max(d.offset, s.next) // an unparsable message has no offset, so assume the next one
+	d.offset = max(d.offset, s.next) // an unparsable message has no offset, so use the next expected offset
 	if d.origin != native && !s.only10 {
 		m, err := s.read091(ctx, d.offset)
 		if err == nil {
@@ -70,8 +70,8 @@ func (s *streamSource) complete(ctx context.Context, d *delivery) error {
 			}
 			return nil
 		}
-		// An internal error means that RabbitMQ cannot convert a later message to AMQP 0-9-1. Continue over AMQP 1.0
-		// only, which loses nothing because RabbitMQ's streams store that form.
+		// An internal error means that RabbitMQ cannot convert a later message to AMQP 0-9-1. Continue over AMQP 1.0 only. Nothing is lost,
+		// because RabbitMQ's streams store messages in AMQP 1.0 format.
 		s.only10 = s.cfg.RabbitMQ && amqpclient.HasCode(err, wire.InternalError)
 		if !s.only10 {
 			return err
@@ -125,7 +125,7 @@ func (s *streamSource) Close(ctx context.Context) error {
 	defer s.mu.Unlock()
 	s.only10 = true
 	if s.second != nil {
-		_ = s.second.Close(ctx) // a stream keeps its messages, so nothing depends on these acknowledgements
+		_ = s.second.Close(ctx) // ignore the error: acknowledgements remove nothing from a stream, so losing them is harmless
 	}
 	return err
 }

@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// previewAround plans a batch that contains an unconvertible message, which made the AMQP 1.0 session fail.
+// previewAround plans a batch after an unconvertible message in that batch made the AMQP 1.0 session fail.
 func (p *planner) previewAround(ctx context.Context) error {
 	ready, err := p.q.cfg.countReady(ctx)
 	if err != nil {
@@ -17,7 +17,7 @@ func (p *planner) previewAround(ctx context.Context) error {
 	} else if err != nil || !p.q.cfg.Rotates {
 		return err
 	}
-	// This queue moves each requeued message behind the others, so preview the entire batch again to keep its original order.
+	// This queue puts a requeued message behind previously requeued messages. Preview the entire batch again to restore the order.
 	var decided []entry
 	for err == nil && len(p.plan) > 0 {
 		preview, n := p.preview, p.runLength()
@@ -66,7 +66,7 @@ func (p *planner) previewSingly(ctx context.Context, n int) error {
 		}
 		p.plan = append(p.plan, entry{via: amqp091})
 		if !p.q.cfg.Rotates {
-			break // the message is requeued at the front, so those behind it cannot be reached
+			break // the message is requeued at the front, so it blocks the messages behind it
 		}
 	}
 	return nil

@@ -1,8 +1,8 @@
 // Package fieldtypes recovers the AMQP types of arguments from the JSON of RabbitMQ's HTTP API.
 //
-// That JSON is ambiguous. A void value appears as "undefined", a timestamp as an integer, and the decimal 1.50 as
-// 2.15 (scale 2, digits 150). However, a binding's properties_key ends with a hash of its typed arguments, so the
-// package tries each possible interpretation, called a reading, until the hash matches.
+// That JSON is ambiguous. A void value appears as "undefined", and a timestamp appears as an integer. The decimal 1.50 appears as 2.15
+// (scale 2, digits 150). However, a binding's properties_key ends with a hash of the typed arguments. The package tries each possible
+// interpretation, or "reading", until the hash matches.
 package fieldtypes
 
 import (
@@ -21,8 +21,8 @@ import (
 // maxSteps bounds the search for one table. It keeps the chance of a false hash match below 1 in 20,000.
 const maxSteps = 200_000
 
-// Recover returns a binding's arguments with their AMQP types. The input must come from spec.ParseJSON.
-// Recover returns false if it finds no combination of types that matches the hash in propertiesKey.
+// Recover returns a binding's arguments with their AMQP types. The input must come from spec.ParseJSON. Recover returns false if it cannot
+// reproduce the hash in propertiesKey.
 func Recover(arguments map[string]any, propertiesKey string) (wire.Table, bool) {
 	_, encoded, _ := strings.Cut(propertiesKey, "~")
 	sum, err := base64.RawURLEncoding.DecodeString(encoded)
@@ -33,7 +33,7 @@ func Recover(arguments map[string]any, propertiesKey string) (wire.Table, bool) 
 	return typed, new(search).table(0, arguments, slices.Sorted(maps.Keys(arguments)), true, typed, matches)
 }
 
-// Guess returns the most likely typed value for a JSON value. certain is false if a different value is also plausible.
+// Guess returns the most likely typed value for a JSON value. The boolean is false if another interpretation is also plausible.
 func Guess(value any) (typed any, certain bool) {
 	certain = true
 	guess := func(v any) any {
@@ -64,10 +64,11 @@ func Guess(value any) (typed any, certain bool) {
 	return all[0].value, value != "undefined" && !slices.ContainsFunc(all, isDecimal) && (n < 1e9 || n > 4e9) // 1e9 to 4e9 could be a timestamp (years 2001 to 2096)
 }
 
-// search is a depth-first search over the possible types. Each method passes each candidate's hash to next() until that returns true.
+// search is a depth-first search over the possible types. Its methods call a callback with each candidate's hash, and stop if it returns
+// true.
 type search struct{ steps int }
 
-// table tries every order of a table's keys, unless `sorted` is set. RabbitMQ sorts the keys of the outermost table only.
+// table tries every order of a table's keys, unless the keys are known to be sorted. RabbitMQ sorts only the outermost table.
 func (s *search) table(h hash, from map[string]any, names []string, sorted bool, into wire.Table, next func(hash) bool) bool {
 	if len(names) == 0 {
 		return next(h.endList())
@@ -111,14 +112,14 @@ func (s *search) value(h hash, value any, next func(hash, any) bool) bool {
 	})
 }
 
-// reading is a typed value that a JSON value can stand for.
+// reading is one possible interpretation of a JSON value as a typed AMQP value.
 type reading struct {
 	kind  string // RabbitMQ's name of the type
 	value any
 	add   func(hash) hash
 }
 
-// readings returns the typed values that a JSON scalar can stand for, most likely first.
+// readings returns the possible interpretations of a JSON scalar, most likely first.
 func readings(value any) []reading {
 	switch v := value.(type) {
 	case nil:
@@ -179,7 +180,7 @@ func floatReadings(f float64) []reading {
 	if scaleErr != nil || digitsErr != nil || strings.HasPrefix(fraction, "0") {
 		return all
 	}
-	for digits := first; digits <= math.MaxUint32; digits *= 10 { // the JSON has lost any trailing zeros
+	for digits := first; digits <= math.MaxUint32; digits *= 10 { // JSON drops trailing zeros, so try adding them back
 		all = append(all, reading{"decimal", wire.Decimal{Scale: uint8(scale), Value: int32(digits)},
 			func(h hash) hash { return h.tuple(2).integer(int64(scale)).integer(int64(digits)) }})
 		if digits == 0 {

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// bindings are what RabbitMQ 4.2.5 lists for the arguments {"x-match": "all", "v": want}.
+// bindings holds RabbitMQ 4.2.5's API output for bindings with the arguments {"x-match": "all", "v": want}.
 var bindings = []struct {
 	json, key string
 	want      any

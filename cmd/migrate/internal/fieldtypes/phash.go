@@ -5,8 +5,8 @@ import (
 	"math"
 )
 
-// hash is the state of erlang:phash2, which is stable across Erlang releases. phash2 feeds the parts of a term from
-// left to right into Bob Jenkins's lookup2, using a different multiple of the golden ratio constant for each type.
+// hash is the running state of erlang:phash2, a hash function that is stable across Erlang releases. phash2 feeds the parts of a term into
+// Bob Jenkins's lookup2, from left to right. Each Erlang type uses a different multiple of the golden ratio constant.
 type hash uint32
 
 const golden = 0x9e3779b9

@@ -45,16 +45,15 @@ func (a Admission) MaxChannels(user string) (limit int, limited bool) {
 // loginLeaseWait is how long a login waits for the metadata lease.
 const loginLeaseWait = time.Second
 
-// LeasedLogins delays a login until a node that was paused or partitioned has caught up. If the node
-// cannot catch up, the login uses the node's possibly stale user data, because operators must still be
-// able to log in. AMQP operations check the metadata lease again.
+// LeasedLogins delays logins until the node's metadata is current, which matters after a pause or a partition. If the node cannot catch up,
+// the login proceeds with possibly stale user data, so that operators can still log in. AMQP operations check the metadata lease again.
 type LeasedLogins struct {
 	*auth.Checker
 	Meta   *meta.Meta
 	Logger *slog.Logger
 }
 
-// Identify logs in a user that the configuration names, such as the XMPP gateway's.
+// Identify logs in a user named in the configuration, such as the XMPP gateway's user.
 func (l LeasedLogins) Identify(ctx context.Context, user string, peer net.Addr) (*auth.Identity, error) {
 	l.awaitLease(ctx)
 	return l.LoginConfigured(ctx, user, peer)

@@ -1,4 +1,4 @@
-// Package adapt implements the interfaces of the broker packages with the components of the cluster packages.
+// Package adapt connects the broker packages to the cluster packages. It implements broker interfaces on top of cluster components.
 package adapt
 
 import (
@@ -33,7 +33,7 @@ func (q Queues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, s
 		}
 	}
 	if errors.Is(err, leader.ErrNoQueue) {
-		if _, cerr := q.Definitions.Counts(ctx, id); cerr != nil { // Counts creates the queue in its group if only its definition exists
+		if _, cerr := q.Definitions.Counts(ctx, id); cerr != nil { // as a side effect, Counts creates a defined queue that is missing from its group
 			return nil, cerr
 		}
 		s, err = q.Edge.Subscribe(ctx, id, c, sink)
@@ -83,8 +83,8 @@ func (p DeadLetterPublisher) Publish(ctx context.Context, to []queue.ID, m *queu
 	return p.Edge.Publish(ctx, to, m, confirm.Receipt{Confirms: &deadLetterConfirm{done}})
 }
 
-// deadLetterConfirm receives the confirm of one dead-lettered message. Use it by pointer, because the edge compares
-// confirm receivers and a struct with a func field is not comparable.
+// deadLetterConfirm receives the confirm for one dead-lettered message. Always pass it as a pointer. The edge compares confirm receivers,
+// and a struct with a func field is not comparable.
 type deadLetterConfirm struct{ done func(error) }
 
 func (c *deadLetterConfirm) Confirmed(_ []uint64, err error) { c.done(err) }

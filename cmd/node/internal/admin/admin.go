@@ -45,14 +45,14 @@ type Config struct {
 // Server handles the requests on the control socket.
 type Server struct {
 	cfg     Config
-	resetMu sync.Mutex // held while a reset or join command is checked; taken only with TryLock
+	resetMu sync.Mutex // held while checking a reset or join command; acquired only with TryLock
 	stopped atomic.Bool
 }
 
 // New returns a Server.
 func New(cfg Config) *Server { return &Server{cfg: cfg} }
 
-// Stopped reports whether a stop command was received. The node must then not restart.
+// Stopped reports whether a stop command was received. If so, the node must not restart.
 func (s *Server) Stopped() bool { return s.stopped.Load() }
 
 // Run serves ln until ctx ends.
@@ -138,7 +138,7 @@ func (s *Server) addCommands(mux *http.ServeMux) {
 	}))
 }
 
-// resetHandler handles reset and join commands, one at a time, and stops the node after it accepts one.
+// resetHandler handles reset and join commands, one at a time. After accepting a command, it stops the node.
 func (s *Server) resetHandler(do func(context.Context, control.Renewal) (notNeeded string, err error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var command control.Renewal

@@ -17,9 +17,9 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// Clients gets its data from the broker core. During startup, before the core exists, it reports no clients.
+// Clients reports on the client connections of the broker core. It reports no clients until startup has created the core.
 type Clients struct {
-	Broker atomic.Pointer[core.Broker] // nil until clients are served
+	Broker atomic.Pointer[core.Broker] // nil until the node starts serving clients
 
 	node string
 	meta *meta.Meta
@@ -28,7 +28,7 @@ type Clients struct {
 // New returns the Clients of the named node.
 func New(node string, m *meta.Meta) *Clients { return &Clients{node: node, meta: m} }
 
-// List returns the open connections with the given name, or all of them for "".
+// List returns the open connections with the given name. An empty name selects all connections.
 func (c *Clients) List(name string) []core.Info {
 	if l := c.Broker.Load(); l != nil {
 		return l.Connections(name)
@@ -69,7 +69,7 @@ func (c *Clients) Open(ctx context.Context, id *auth.Identity, from, vhost strin
 	return direct.New(broker).Open(ctx, id, from, vhost)
 }
 
-// Connections describes the open connections with the given name, or all of them for "".
+// Connections describes the open connections with the given name. An empty name selects all connections.
 func (c *Clients) Connections(name string, second int64, r *stats.Ranges) (list []management.Connection) {
 	for _, i := range c.List(name) {
 		list = append(list, management.DescribeConnection(c.node, &i, second, r))
@@ -89,7 +89,7 @@ func (c *Clients) Owners(ids []string) (list []management.Owner) {
 	return list
 }
 
-// Channels describes the channels of a connection, or all channels for "".
+// Channels describes the channels of the named connection. An empty name selects all connections.
 func (c *Clients) Channels(connection string, second int64, r *stats.Ranges) (list []management.Channel) {
 	clients := c.Broker.Load()
 	if clients == nil {
@@ -119,8 +119,8 @@ func (c *Clients) Publishers(to queue.ID) int {
 	return 0
 }
 
-// Consumers describes the consumers of a virtual host, or all consumers for "". It omits direct reply-to consumers,
-// whose queues are hidden from operators.
+// Consumers describes the consumers of a virtual host, or all consumers if vhost is empty. It omits direct reply-to consumers, because
+// their queues are hidden from operators.
 func (c *Clients) Consumers(vhost string) (list []management.Consumer) {
 	clients := c.Broker.Load()
 	if clients == nil {

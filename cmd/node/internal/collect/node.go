@@ -73,7 +73,7 @@ func (n *Node) Totals() metrics.Node {
 	return f
 }
 
-// Queues returns the metrics of the queues that this node leads, except hidden and reply queues.
+// Queues returns the metrics of the queues led by this node. It omits hidden queues and reply queues.
 func (n *Node) Queues(ctx context.Context) (list []metrics.Queue) {
 	byID := n.Engines.Figures(ctx)
 	capacities := make(map[queue.ID]float64)
@@ -99,7 +99,7 @@ func (n *Node) Queues(ctx context.Context) (list []metrics.Queue) {
 				one.Memory += resident
 				one.Spilled, one.SpilledBytes = f.Spilled, f.Bytes-resident
 			}
-			if !q.Stream() { // skip streams, whose oldest message may have been read long ago
+			if !q.Stream() { // skip streams, because they keep old messages even after consumers have read them
 				one.Oldest = f.Oldest()
 			}
 			list = append(list, one)

@@ -16,19 +16,19 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/wait"
 )
 
-// Plan says how a node finds its cluster, based on its settings and its data directory.
+// Plan describes how a node finds its cluster. It is derived from the node's settings and data directory.
 type Plan struct {
 	Seeds   []string
 	Expect  int
-	Seeded  bool           // search for a cluster before forming a single-node one
-	Joining bool           // a join_cluster command is in progress
+	Seeded  bool           // if set, the node searches for a cluster before forming a single-node cluster
+	Joining bool           // whether a join_cluster command is in progress
 	Saved   []datadir.Seed // the seeds found in the data directory at startup
-	// Cluster is the cluster ID that the node gossips until it joins a cluster. This prevents a different cluster that
-	// still remembers the node's address from adding the node.
+	// Cluster is the cluster ID to announce in gossip until the node joins a cluster. Another cluster may still remember the node's
+	// address, and the ID keeps that cluster from adding the node.
 	Cluster string
 }
 
-// New returns the plan for a node whose data directory is at path. dir is nil if an embedding program manages it.
+// New returns the plan for a node whose data directory is at path. dir is nil if an embedding program manages the directory.
 func New(seeds []string, expect int, path string, dir *datadir.Dir) (p Plan, err error) {
 	p = Plan{Seeds: seeds, Expect: expect, Seeded: len(seeds) > 0}
 	if dir == nil {

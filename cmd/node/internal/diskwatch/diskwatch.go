@@ -40,7 +40,7 @@ type Config struct {
 
 // Watcher watches the progress of a node's disk operations.
 type Watcher struct {
-	Stable, Snapshots stall.Tracker // wrap the Raft stores, to track their writes
+	Stable, Snapshots stall.Tracker // trackers for writes to the Raft stores
 
 	cfg     Config
 	monitor stall.Monitor
@@ -55,8 +55,7 @@ func (w *Watcher) State() stall.State { return w.monitor.State() }
 // Stalled reports whether the disk is stalled.
 func (w *Watcher) Stalled() bool { return w.State() == stall.Stalled }
 
-// Run moves leadership off this node while its disk is stalled. It fails when a stall
-// exceeds the timeout.
+// Run moves leadership away from this node while the disk is stalled. It returns an error if a stall exceeds the timeout.
 func (w *Watcher) Run(ctx context.Context) error {
 	var steppingDown sync.WaitGroup
 	defer steppingDown.Wait()

@@ -43,7 +43,7 @@ type Set struct {
 // New returns a Set.
 func New(cfg Config) *Set { return &Set{cfg: cfg} }
 
-// OpenAMQP opens the plain and TLS AMQP listeners. Each argument is a comma-separated address list; one may be empty.
+// OpenAMQP opens the plain and TLS AMQP listeners. Each argument is a comma-separated address list. One of the lists may be empty.
 func (e *Set) OpenAMQP(plain, secure string) (err error) {
 	listen := e.cfg.Sockets.Wrap(e.cfg.Listen)
 	if secure != "" {
@@ -64,7 +64,7 @@ func (e *Set) OpenAMQP(plain, secure string) (err error) {
 	return nil
 }
 
-// CloseAMQP closes the AMQP listeners. It is needed only if the server never started, because the server closes them when it stops.
+// CloseAMQP closes the AMQP listeners. Call it if the server never started. A started server closes the listeners itself.
 func (e *Set) CloseAMQP() {
 	if e.amqp != nil {
 		e.amqp.Close()
@@ -153,7 +153,7 @@ func (e *Set) Listeners() (list []management.Listener) {
 	return list
 }
 
-// socketOptions returns a listener's options under RabbitMQ's names, omitting options that use the kernel's default.
+// socketOptions returns a listener's socket options, using RabbitMQ's option names. It omits options left at the kernel's default.
 func socketOptions(protocol string, port int, s listener.SocketOptions) any {
 	options := map[string]any{"nodelay": true, "keepalive": true} // Go enables both options on accepted sockets
 	switch {
@@ -170,7 +170,7 @@ func socketOptions(protocol string, port int, s listener.SocketOptions) any {
 	return options
 }
 
-// Contexts describes the management and Prometheus listeners as RabbitMQ's web contexts.
+// Contexts describes the management and Prometheus listeners in the format of RabbitMQ's "web contexts".
 func (e *Set) Contexts() (list []management.Context) {
 	for _, l := range e.Listeners() {
 		c := management.Context{Node: l.Node, IP: l.IPAddress, Port: strconv.Itoa(l.Port), TLS: []any{}, Options: "[{sendfile,false}]"}

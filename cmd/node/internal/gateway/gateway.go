@@ -1,4 +1,4 @@
-// Package gateway provides the cluster state that decides which node connects to the XMPP server.
+// Package gateway gives the XMPP gateway access to cluster state. That state determines which node connects to the XMPP server.
 package gateway
 
 import (

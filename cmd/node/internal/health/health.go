@@ -1,4 +1,4 @@
-// Package health implements a node's probes and local health checks.
+// Package health implements a node's health probes and local health checks.
 package health
 
 import (
@@ -37,7 +37,7 @@ type Config struct {
 	CaughtUp               func(context.Context) bool // reports whether the local replicas are up to date
 }
 
-// Checker tracks a node's startup progress and answers its probes.
+// Checker tracks a node's startup progress and responds to health probes.
 type Checker struct {
 	cfg               Config
 	serving, caughtUp atomic.Bool
@@ -60,8 +60,8 @@ func (c *Checker) Started() error {
 	return nil
 }
 
-// Readiness implements /healthz/ready. It returns nil if this node can take client traffic
-// and a rolling restart may proceed to the next node.
+// Readiness implements /healthz/ready. It returns nil if this node can accept client traffic and it is safe to restart the next node in a
+// rolling restart.
 func (c *Checker) Readiness() error {
 	switch {
 	case !c.serving.Load():
@@ -80,8 +80,8 @@ func (c *Checker) Readiness() error {
 	return nil
 }
 
-// hasCaughtUp reports whether the node's replicas have caught up at least once since startup. A rolling restart waits for this. The result
-// stays true if they later fall behind under load, so that the node stays ready.
+// hasCaughtUp reports whether the node's replicas have caught up at least once since startup. A rolling restart waits for this condition.
+// Replicas may later fall behind under load, but that must not make the node unready.
 func (c *Checker) hasCaughtUp() bool {
 	if c.caughtUp.Load() {
 		return true

@@ -37,7 +37,7 @@ type Config struct {
 	Logger             *slog.Logger
 }
 
-// Links holds the supervisor of shovels and federation links. It is safe to use for metrics and admin commands before Open.
+// Links holds the supervisor of shovels and federation links. Its metrics and admin methods may be called before Open.
 type Links struct {
 	supervisor atomic.Pointer[worker.Supervisor]
 }
@@ -74,7 +74,7 @@ func (l *Links) Collect(f *metrics.Families) {
 	}
 }
 
-// workerDrainWait bounds how long draining waits for shovels and federation links to leave the node.
+// workerDrainWait is the time limit for moving shovels and federation links off a draining node.
 const workerDrainWait = 3 * time.Second
 
 // AwaitMoved waits for a drained node's shovels and federation links to finish their in-flight messages.

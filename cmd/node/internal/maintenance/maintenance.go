@@ -1,4 +1,4 @@
-// Package maintenance drains and revives a node, and transfers its leadership when it must not lead.
+// Package maintenance drains and revives a node. It also transfers leaderships away from a node that should not lead.
 package maintenance
 
 import (
@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// maintenanceEvery is how often a drained node checks for remaining clients and leadership.
+	// maintenanceEvery is how often a drained node checks whether it still has clients or leads any group.
 	maintenanceEvery = time.Second
 	// transferTimeout limits how long a stopping or drained node waits for leadership transfers.
 	transferTimeout = 5 * time.Second
@@ -42,14 +42,14 @@ type Config struct {
 // Drainer implements maintenance mode.
 type Drainer struct {
 	cfg           Config
-	importPending atomic.Bool // the definitions import is deferred until Revive; see StayInMaintenance
+	importPending atomic.Bool // set while the definitions import is deferred until Revive; see StayInMaintenance
 }
 
 // New returns a Drainer.
 func New(cfg Config) *Drainer { return &Drainer{cfg: cfg} }
 
-// Drain puts the node into maintenance mode until it is revived or restarted. The node closes its client connections,
-// accepts no new ones, leads no group and receives no new replicas. It keeps the replicas that it has.
+// Drain puts the node into maintenance mode until Revive or a restart. The node closes its client connections, refuses new connections and
+// leads no group. It keeps its replicas but gets no new replicas.
 func (d *Drainer) Drain(ctx context.Context) error {
 	d.cfg.Logger.Warn("this node is being put into maintenance (drain) mode")
 	if err := d.cfg.Meta.Maintain(ctx, true); err != nil {
@@ -67,7 +67,7 @@ func (d *Drainer) Drain(ctx context.Context) error {
 func (d *Drainer) Revive(ctx context.Context) error {
 	d.cfg.Logger.Info("this node is being revived from maintenance (drain) mode")
 	d.cfg.Ineligible.Set(nodestate.Maintenance, false)
-	if d.importPending.Load() { // import once this node can host queues, but before clients connect
+	if d.importPending.Load() { // import now: the node can host queues again, and clients cannot connect yet
 		if err := d.cfg.Meta.Maintain(ctx, false); err != nil {
 			return err
 		}
@@ -122,10 +122,10 @@ func (d *Drainer) Run(ctx context.Context) error {
 	}
 }
 
-// transferQueueGroups transfers the leadership of queue groups during a disk alarm. The node may keep leading the
-// meta group, which writes little data.
+// transferQueueGroups transfers the leadership of queue groups during a disk alarm. The meta group writes little data, so the node may keep
+// leading that group.
 func (d *Drainer) transferQueueGroups(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	d.cfg.Host.HandOver(ctx) // failed transfers are retried, and publishers wait meanwhile
+	d.cfg.Host.HandOver(ctx) // ignore failures: publishers wait until a later attempt succeeds
 }

@@ -17,8 +17,8 @@ type Untransferred struct {
 	meta   error
 }
 
-// TransferLeadership transfers all leaderships to other nodes, if there are any. During a disk stall, Raft does not
-// respond, so TransferLeadership returns immediately and leaves the transfers to package diskwatch.
+// TransferLeadership transfers all leaderships to other nodes, unless this is the only node. During a disk stall it returns immediately,
+// because Raft does not respond. The diskwatch package then performs the transfers.
 func (d *Drainer) TransferLeadership(ctx context.Context) Untransferred {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
@@ -40,8 +40,8 @@ func (d *Drainer) TransferLeadership(ctx context.Context) Untransferred {
 	return Untransferred{}
 }
 
-// TransferFailureLevel returns the log level for failed leadership transfers at shutdown. It is Warn, unless all other nodes are down or
-// stopping too, in which case the failures are expected.
+// TransferFailureLevel returns the log level for failed leadership transfers at shutdown, normally Warn. The level is lower if all other
+// nodes are down or stopping, because failures are then expected.
 func (d *Drainer) TransferFailureLevel() slog.Level {
 	for _, m := range d.cfg.View.Members() {
 		if m.ID != d.cfg.View.Self().Node && m.Alive && !d.cfg.View.Announced(m.ID, nodestate.FlagShuttingDown) {

@@ -16,9 +16,9 @@ const (
 	FlagXMPPConnected  uint32 = 1 << 28 // the node holds the connection to the XMPP server
 )
 
-// Flags announces this node's flags, and records those of its peers.
+// Flags announces this node's state flags and records the flags announced by peers.
 type Flags struct {
-	XMPPConnected atomic.Bool // call Announce after a change
+	XMPPConnected atomic.Bool // call Announce after changing either field
 
 	send  func(uint32)
 	disk  func() stall.State
@@ -28,7 +28,7 @@ type Flags struct {
 	alarms uint32     // the latest resource alarms and FlagShuttingDown
 }
 
-// NewFlags returns a Flags that calls send to broadcast to the peers.
+// NewFlags returns a new Flags. The send callback must broadcast its argument to the peers.
 func NewFlags(send func(uint32), disk func() stall.State) *Flags {
 	return &Flags{send: send, disk: disk}
 }
@@ -36,7 +36,7 @@ func NewFlags(send func(uint32), disk func() stall.State) *Flags {
 // Record stores a peer's announcement.
 func (f *Flags) Record(serverID string, flags uint32) { f.peers.Store(serverID, flags) }
 
-// PeerHas reports whether a peer has announced one of the flags.
+// PeerHas reports whether a peer has announced any of the given flags.
 func (f *Flags) PeerHas(serverID string, flags uint32) bool {
 	announced, ok := f.peers.Load(serverID)
 	return ok && announced.(uint32)&flags != 0

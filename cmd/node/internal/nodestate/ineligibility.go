@@ -1,10 +1,10 @@
-// Package nodestate tracks why a node must not lead, and the state flags that nodes announce to each other.
+// Package nodestate tracks whether a node is eligible for leadership. It also tracks the state flags exchanged between nodes.
 package nodestate
 
 import "sync"
 
-// Reason is why this node is ineligible to lead queue groups. Several can apply at once, and
-// each is cleared independently.
+// Reason is a condition that makes this node ineligible to lead queue groups. Several reasons can apply at once, and each is cleared
+// independently.
 type Reason uint8
 
 // The reasons for ineligibility.
@@ -18,7 +18,7 @@ const (
 // Ineligibility holds the reasons why this node must not lead queue groups.
 type Ineligibility struct {
 	yield   func(bool)
-	mu      sync.Mutex // held while the callback runs, so that its calls stay in order
+	mu      sync.Mutex // held during the callback, to keep the calls in order
 	reasons Reason
 }
 

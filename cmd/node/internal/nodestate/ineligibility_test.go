@@ -13,7 +13,7 @@ func TestIneligibilityReasonsAreIndependent(t *testing.T) {
 		{DiskAlarm, false, false},
 		{DiskAlarm, true, true},
 		{Maintenance, true, true},
-		{Maintenance, false, true}, // revived during a disk alarm
+		{Maintenance, false, true}, // the node is revived during a disk alarm
 		{Maintenance, true, true},
 		{DiskAlarm, false, true}, // the alarm clears while the node is drained
 		{Maintenance, false, false},

@@ -37,7 +37,7 @@ func (b Balancer) Transfer(group uint64, to string) {
 	}
 }
 
-// Ineligible returns the reason why a node cannot lead, or "" if it can.
+// Ineligible returns the reason why the named node cannot lead, or "" if the node is eligible.
 func (b Balancer) Ineligible(name string) string {
 	switch node := b.running(name); {
 	case node.ID == "":

@@ -35,7 +35,7 @@ type Commands struct {
 	Endpoints   *endpoints.Set
 	Ineligible  *nodestate.Ineligibility
 	EmptyCaches func()
-	Logs        Log // nil if an embedding program manages the log
+	Logs        Log // nil if an embedding program manages logging
 }
 
 // Obey runs an admin command.

@@ -50,7 +50,7 @@ func (n Nodes) ForgetNode(ctx context.Context, name string, force bool) error {
 	return err
 }
 
-// Groups returns the placement of the queue groups, with node names.
+// Groups returns the placement of the queue groups, using node names instead of ServerIDs.
 func (n Nodes) Groups() (list []management.GroupPlan) {
 	for _, g := range n.Meta.Groups() {
 		plan := management.GroupPlan{ID: g.ID, Preferred: security.NodeName(g.Preferred), Chosen: g.Chosen, Size: max(g.Size, len(g.Target))}

@@ -70,7 +70,7 @@ func (p *Process) Memory() management.Memory {
 
 const runnable = "/sched/goroutines/runnable:goroutines"
 
-// read returns a Go runtime metric, or 0 if the runtime does not have it.
+// read returns the value of a Go runtime metric, or 0 if the metric is not supported.
 func read(name string) uint64 {
 	s := []metrics.Sample{{Name: name}}
 	metrics.Read(s)
@@ -98,6 +98,6 @@ func machineRow(s alarm.Status, clients int) []uint64 {
 	}
 }
 
-// processors is how many CPUs the process may use. It is read once at startup, because the server later lowers GOMAXPROCS whenever its load
-// is low.
+// processors is the number of CPUs available to the process. It is read once at startup, because the server lowers GOMAXPROCS under light
+// load.
 var processors = runtime.GOMAXPROCS(0)

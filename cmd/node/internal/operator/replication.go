@@ -54,7 +54,7 @@ func (r *Replication) Sight() management.Sight {
 			Snapshot: f.Snapshot, SnapshotBytes: f.SnapshotBytes, SnapshotAt: sinceEpoch(f.SnapshotAt), Followers: []management.Follower{},
 		}
 		for _, other := range f.Followers {
-			if r.Meta.Replaced(other.ServerID) { // skip a replaced node, which would be listed under its successor's name
+			if r.Meta.Replaced(other.ServerID) { // skip a replaced server, because its node name now belongs to the new server
 				continue
 			}
 			bytes, since := g.Lacks(other.Last)
@@ -72,11 +72,11 @@ func (r *Replication) Sight() management.Sight {
 	return s
 }
 
-// silence is how long an idle follower may go without responding before it is reported as silent.
+// silence is the time without a response after which an idle follower is reported as silent.
 const silence = 3 * time.Second
 
-// silentSince returns when a silent follower last responded, or the election time if it never did. For a responsive follower it returns 0
-// instead of an ever-changing time, so that clients watching an idle cluster get no updates.
+// silentSince returns the time of a silent follower's last response, or the election time if the follower never responded. For a responsive
+// follower it returns 0. A real time would keep changing and would cause constant updates for clients watching an idle cluster.
 func silentSince(heard, ledSince time.Time) int64 {
 	if heard.IsZero() {
 		heard = ledSince
@@ -97,5 +97,5 @@ func sinceEpoch(t time.Time) int64 {
 	return t.UnixMilli()
 }
 
-// Rebalance transfers the groups that this node leads to their preferred leaders.
+// Rebalance transfers each of this node's leaderships to the group's preferred leader.
 func (r *Replication) Rebalance() { r.Host.Rebalance() }

@@ -14,7 +14,7 @@ import (
 // Status returns the same status as the control socket.
 func (r *Replication) Status() any { return r.Outline() }
 
-// Outline returns the status without queues, so its cost does not depend on their number.
+// Outline returns the status without the queue list, so its cost does not depend on the number of queues.
 func (r *Replication) Outline() control.Status {
 	m := r.Meta.Status()
 	s := control.Status{
@@ -54,8 +54,8 @@ func (r *Replication) Outline() control.Status {
 	return s
 }
 
-// reachable replaces the wildcard host of a listener's address with the first specific host among the node's
-// other addresses. It returns the address unchanged if there is none.
+// reachable replaces a wildcard host in a listener's address. It uses the first non-wildcard host among the node's other addresses. If
+// there is no such host, it returns the address unchanged.
 func reachable(listener string, others ...string) string {
 	_, port, err := net.SplitHostPort(listener)
 	if err != nil {
@@ -91,7 +91,7 @@ func (r *Replication) WithQueues() control.Status {
 	return s
 }
 
-// Digests returns checksums of the local replicas' states, for comparing them across nodes. It is slow.
+// Digests returns a checksum of each local replica's state, for comparison with other nodes. It is slow.
 func (r *Replication) Digests() []group.Digest {
 	digests := []group.Digest{}
 	for _, g := range r.Host.Groups() {

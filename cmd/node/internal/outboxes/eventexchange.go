@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	// eventExchangeWait limits how long enabling the plugin waits for the exchange. A new cluster must first raise its cluster level.
+	// eventExchangeWait is the maximum wait for the event exchange when the plugin is enabled. A new cluster must raise its cluster level
+	// before it can declare the exchange.
 	eventExchangeWait  = 3 * time.Second
 	eventExchangePoll  = 50 * time.Millisecond
 	eventExchangeRetry = 5 * time.Second
@@ -56,7 +57,7 @@ func (e *EventExchange) Watch() {
 	e.cfg.Meta.WatchGroups(func([]meta.GroupInfo) { wait.Signal(e.check) }) // also fires when the cluster level rises
 }
 
-// PluginsChanged turns events on or off. When turning them on, it waits up to eventExchangeWait for the exchange.
+// PluginsChanged turns events on or off. When turning them on, it waits up to eventExchangeWait for the exchange to be declared.
 func (e *EventExchange) PluginsChanged(running []string) {
 	enabled := slices.Contains(running, plugins.EventExchange)
 	if changed := e.cfg.Outboxes.Events.SetEnabled(enabled); !changed || !enabled {

@@ -32,8 +32,8 @@ type LogExchange struct {
 // logExchangeCheck is how often a node checks that the log exchange exists.
 const logExchangeCheck = 5 * time.Second
 
-// Run publishes log lines until ctx ends. As in RabbitMQ, they go to a topic exchange in the default virtual
-// host, with the log level as the routing key. A line is dropped if it is unroutable or publishing would block.
+// Run publishes log lines until ctx ends. As in RabbitMQ, the lines go to a topic exchange in the default virtual host, with the log level
+// as the routing key. A line is dropped if it is unroutable or if publishing would block.
 func (l LogExchange) Run(ctx context.Context) error {
 	ticker := time.NewTicker(logExchangeCheck)
 	defer ticker.Stop()
@@ -50,8 +50,7 @@ func (l LogExchange) Run(ctx context.Context) error {
 	}
 }
 
-// declare declares the exchange if it is missing. Its virtual host may be created late, or be deleted and
-// re-created.
+// declare declares the exchange if it is missing. That happens if the virtual host is created late, or is deleted and re-created.
 func (l LogExchange) declare(ctx context.Context) {
 	missing := false
 	l.Meta.View(func(t *topology.Topology) {
@@ -65,7 +64,7 @@ func (l LogExchange) declare(ctx context.Context) {
 	}
 }
 
-// noWait is a canceled context, so a publish that uses it never waits for buffer space.
+// noWait is an already canceled context. A publish with this context never waits for buffer space.
 var noWait = func() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()

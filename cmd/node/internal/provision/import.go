@@ -34,15 +34,15 @@ type Importer struct {
 }
 
 const (
-	// importWait is how long a node of a new cluster waits for the meta leader to import the definitions. All nodes
-	// start with the same files.
+	// importWait is how long a node in a new cluster waits for the meta leader to import the definitions. One import is enough, because all
+	// nodes start with the same files.
 	importWait = 15 * time.Second
 	// importPoll is the polling interval during that wait.
 	importPoll = 100 * time.Millisecond
 )
 
-// Import imports the configured files, unless the cluster has already imported them. An error stops the
-// node; importFiles decides which failures are errors.
+// Import imports the configured files, unless the cluster has already imported them. A returned error stops the node. See importFiles for
+// the failures that count as errors.
 func (i *Importer) Import(ctx context.Context) error {
 	if i.Read == nil {
 		return nil
@@ -68,7 +68,7 @@ func (i *Importer) Import(ctx context.Context) error {
 	if err := i.ensureVHost(ctx, files); err != nil {
 		return err
 	}
-	again := i.Meta.Imported() != "" // false until an import completes, so an interrupted one is repeated in full
+	again := i.Meta.Imported() != "" // false until an import completes, so an interrupted import is repeated in full
 	err = importFiles(i.Logger, files, func(f File) error { return i.ImportFile(ctx, f.Name, f.Text, again) })
 	if err != nil {
 		return err
@@ -76,8 +76,8 @@ func (i *Importer) Import(ctx context.Context) error {
 	return i.Meta.SetImported(ctx, digest)
 }
 
-// ensureVHost creates the default virtual host if neither the cluster nor the definitions files have any virtual host. This differs from
-// RabbitMQ, which would either reject the definitions or start without a usable virtual host.
+// ensureVHost creates the default virtual host if there is no virtual host in the cluster or in the definitions files. In that case
+// RabbitMQ would either reject the definitions or start without a usable virtual host.
 func (i *Importer) ensureVHost(ctx context.Context, files []File) error {
 	for _, f := range files {
 		var content struct {
@@ -131,8 +131,9 @@ func Decode(files []File) ([]File, error) {
 	return decoded, nil
 }
 
-// importFiles imports the files in order. Failed entries are only logged, except in two cases that stop the node: no entry at all was
-// accepted, or an access restriction failed and there are other files, which might grant the access it was meant to deny.
+// importFiles imports the files in order. Failed entries are normally only logged, but they stop the node in two cases. The first is that
+// every entry failed. The second is that an access restriction failed and there is more than one file. Another file might then grant access
+// without the restriction.
 func importFiles(logger *slog.Logger, files []File, importFile func(File) error) error {
 	var unusable []error
 	for _, f := range files {

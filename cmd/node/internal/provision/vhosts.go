@@ -30,18 +30,18 @@ func (u User) Account(hashing string) auth.User {
 	return account
 }
 
-// VHosts implements management.Definitions, and applies the defaults to new virtual hosts.
+// VHosts implements management.Definitions. It applies the configured defaults to new virtual hosts.
 type VHosts struct {
 	*cluster.Definitions
 	Meta      *meta.Meta
 	QueueType string
 	Hashing   string
-	Commands  func(vhost string) []topology.Command // the default limits and policies
+	Commands  func(vhost string) []topology.Command // returns the commands that set the default limits and policies
 	Users     func(vhost string) []User
 	Audit     func(management.Made)
 }
 
-// Apply applies a command. When it returns, a new virtual host has its default limits, policies and users.
+// Apply applies a command. If the command creates a virtual host, Apply also adds the default limits, policies and users.
 func (v *VHosts) Apply(ctx context.Context, c topology.Command) (topology.Result, error) {
 	declare, ok := c.(topology.DeclareVHost)
 	if !ok {
@@ -77,7 +77,7 @@ func (v *VHosts) applyDefaults(ctx context.Context, vhost string) error {
 	return errors.Join(errs...)
 }
 
-// grant grants a user's permissions, creates the user if necessary, and records both changes in `made`.
+// grant gives a user its permissions, creating the user if necessary. It records both changes in the last argument.
 func (v *VHosts) grant(ctx context.Context, u User, made *management.Made) error {
 	if _, exists := v.Meta.User(u.Permission.User); !exists {
 		user := u.Account(v.Hashing)

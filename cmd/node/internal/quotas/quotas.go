@@ -1,4 +1,4 @@
-// Package quotas keeps a node's quota limiter in step with the meta group and with the usage on other nodes.
+// Package quotas keeps a node's quota limiter up to date. The limits come from the meta group, and the other nodes report their usage.
 package quotas
 
 import (
@@ -40,7 +40,7 @@ func New(m *meta.Meta, cfg usage.Config) *Quotas {
 func (q *Quotas) followVHosts(changes []topology.Change) {
 	for _, c := range changes {
 		switch c.Kind {
-		case topology.Reset: // a reset does not say which virtual hosts were deleted, so reload all of them
+		case topology.Reset: // a reset does not list the deleted virtual hosts, so reload all virtual hosts
 			for _, t := range q.Limiter.Tenants() {
 				if !t.User {
 					q.loadVHost(t.Name)

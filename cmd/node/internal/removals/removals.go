@@ -1,7 +1,7 @@
-// Package removals produces metrics and warnings about messages removed from the queues that this node leads.
+// Package removals produces metrics and warnings about messages removed from queues. Each node covers the queues that it leads.
 //
-// The counts come from each queue's ledger, which is replicated and is deleted with the queue. In contrast, this
-// package's totals restart at zero with the process, as Prometheus expects, and include deleted queues.
+// The counts come from each queue's ledger, a set of replicated counters. A ledger is deleted with its queue, but this package's totals
+// still include deleted queues. The totals reset to zero when the process restarts, as Prometheus expects.
 package removals
 
 import (
@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// unroutableAfterDelay is the removal reason for a message that leaves a delayed exchange and matches no queue.
+// unroutableAfterDelay is the removal reason used when a delayed message exchange releases a message and no queue matches.
 const unroutableAfterDelay = "unroutable_after_delay"
 
 // Recorder counts the removals on one node. It is safe for concurrent use.
@@ -43,7 +43,7 @@ func (r *Recorder) Observe(s *queue.Settings, c queue.Counter, n uint64) {
 	switch {
 	case n == 0:
 		return
-	case s.Ageless: // an x-recent-history exchange's queue holds only copies, so nothing is lost
+	case s.Ageless: // the queue behind an x-recent-history exchange holds only copies, so nothing is lost
 		return
 	case delayed && (c == queue.DeadLetteredExpired || c == queue.DeadLetterConfirmed): // a delayed message was released, not lost
 		return
@@ -82,7 +82,7 @@ func (r *Recorder) countAsRabbitMQ(s *queue.Settings, c queue.Counter, n uint64)
 	r.stats.AddDeadLetters(queueType, strategy, death, int(n))
 }
 
-// Collect adds the node's totals. toDeletedQueues is the number of messages this node published to deleted queues.
+// Collect adds the node's totals. toDeletedQueues is the number of messages published by this node to deleted queues.
 func (r *Recorder) Collect(f *metrics.Families, toDeletedQueues uint64) {
 	for c := range queue.ClassDiscarded.Counters {
 		f.Counter("warren_messages_discarded_total", "Messages removed from queues without being acknowledged, moved or dead-lettered, by reason.",

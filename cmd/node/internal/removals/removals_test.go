@@ -40,7 +40,7 @@ func TestRabbitMQCounters(t *testing.T) {
 	}
 }
 
-// logged runs the observe callback and returns the lines that the Recorder logs.
+// logged runs the callback and returns the Recorder's log lines.
 func logged(t *testing.T, observe func(*Recorder)) []string {
 	var log strings.Builder
 	synctest.Test(t, func(t *testing.T) {

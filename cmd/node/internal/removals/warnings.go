@@ -18,8 +18,8 @@ const (
 	maxSubjects = 100
 )
 
-// warningFor returns the log message for a discard that the user probably did not intend, or "" otherwise.
-// Discards due to a TTL, a length limit, a rejection or a purge are considered intentional.
+// warningFor returns the warning text for a discarded message, or "" if the user probably intended the discard. A discard counts as
+// intended if its cause is a TTL, a length limit, a rejection or a purge.
 func warningFor(s *queue.Settings, c queue.Counter) string {
 	switch c {
 	case queue.DiscardedDeliveryLimit:
@@ -40,7 +40,7 @@ func warningFor(s *queue.Settings, c queue.Counter) string {
 	}
 }
 
-// subject identifies a warning by queue and reason. An empty queue name stands for all queues beyond maxSubjects.
+// subject identifies a warning by queue and reason. Once maxSubjects is reached, further queues share a subject with an empty queue name.
 type subject struct{ text, reason, vhost, queue string }
 
 type tally struct {
@@ -48,7 +48,7 @@ type tally struct {
 	warned   time.Time
 }
 
-// warnings writes its log lines from a separate goroutine, because Observe is called with a queue's state machine locked.
+// warnings logs warnings from a separate goroutine. Observe cannot log directly, because it runs with a queue's state machine locked.
 type warnings struct {
 	logger *slog.Logger
 	wake   chan struct{}
@@ -103,7 +103,7 @@ func (w *warnings) run(ctx context.Context) {
 	}
 }
 
-// flush logs the subjects that were not logged within interval, and reports whether any are still tracked.
+// flush logs the pending warnings, skipping subjects already logged within interval. It reports whether any subjects are still tracked.
 func (w *warnings) flush(interval time.Duration) (more bool) {
 	due := make(map[subject]uint64)
 	w.mu.Lock()

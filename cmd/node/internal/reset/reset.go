@@ -1,5 +1,5 @@
-// Package reset implements RabbitMQ's reset and join_cluster. Both commands stop the node, empty its data directory,
-// and restart it in the same process with a new identity. The node stays in maintenance mode until start_app.
+// Package reset implements RabbitMQ's reset and join_cluster commands. Both commands stop the node and empty its data directory. The node
+// then restarts in the same OS process with a new identity, and stays in maintenance mode until start_app.
 package reset
 
 import (
@@ -40,12 +40,12 @@ type Config struct {
 	Dial       func(ctx context.Context, addr string) (net.Conn, error)
 	Logger     *slog.Logger
 
-	// The objects that the configuration creates do not count as user data.
+	// These fields name the objects created from the configuration. Such objects do not count as user data.
 	DefaultVHost                  string
 	DefaultUsers, DefaultPolicies []string
 }
 
-// Resetter checks reset and join commands, and remembers an accepted one until the node has stopped.
+// Resetter validates reset and join commands. It keeps an accepted command pending until the node has stopped.
 type Resetter struct {
 	cfg     Config
 	pending atomic.Pointer[pendingReset]
@@ -54,7 +54,7 @@ type Resetter struct {
 // pendingReset is a reset or join command that has been accepted.
 type pendingReset struct {
 	then    datadir.Plan
-	ifEmpty bool // reset only if the node is still empty once it has stopped; see Finish
+	ifEmpty bool // if set, reset only if the node still has no user data after stopping; see Finish
 }
 
 // New returns a Resetter.
@@ -63,10 +63,10 @@ func New(cfg Config) *Resetter { return &Resetter{cfg: cfg} }
 // Pending reports whether a command has been accepted.
 func (r *Resetter) Pending() bool { return r.pending.Load() != nil }
 
-// Reset schedules a reset, or returns why none is needed. A cluster member leaves its cluster first. With force,
-// Reset also erases a single-node cluster that has data, or a member that cannot leave its cluster.
+// Reset schedules a reset. If no reset is needed, notNeeded gives the reason. A cluster member leaves its cluster first. If force is set,
+// Reset proceeds even if a single-node cluster has data or the member cannot leave its cluster.
 func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err error) {
-	cutOff := force && r.cfg.Meta.Leader() == "" && len(r.cfg.Meta.Status().Voters) != 1 // without a majority, stop_app cannot be required
+	cutOff := force && r.cfg.Meta.Leader() == "" && len(r.cfg.Meta.Status().Voters) != 1 // do not require stop_app here, because it needs a majority
 	switch seeded := len(r.cfg.Seeds) > 0; {
 	case !cutOff && !r.cfg.Ineligible.Is(nodestate.Maintenance):
 		return "", ErrServing
@@ -97,7 +97,8 @@ func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err
 	}
 }
 
-// Join schedules an empty single node to join the cluster of another node, or returns why that is not needed.
+// Join schedules this node to join another node's cluster. This node must be an empty single-node cluster. If no join is needed, notNeeded
+// gives the reason.
 func (r *Resetter) Join(ctx context.Context, other string) (notNeeded string, err error) {
 	if !r.cfg.Ineligible.Is(nodestate.Maintenance) {
 		return "", ErrServing
@@ -154,14 +155,15 @@ func (r *Resetter) reach(ctx context.Context, addr string) error {
 	return conn.Close()
 }
 
-// alone reports whether the cluster has no other node. It checks the Raft configuration as well as the list of nodes, because that list is
-// built from the log, which cannot be applied without a majority.
+// alone reports whether this is the cluster's only node. It checks the Raft configuration as well as the node list. The node list may be
+// incomplete, because a node without a majority cannot apply its log.
 func (r *Resetter) alone() bool {
 	s := r.cfg.Meta.Status()
 	return len(r.cfg.Meta.Nodes()) <= 1 && len(s.Voters)+len(s.NonVoters) <= 1
 }
 
-// userData lists the kinds of objects that exist besides the defaults created at first start, or returns "".
+// userData lists the kinds of user-created objects on the node, or returns "" if there are none. Defaults from the first start do not
+// count.
 func (r *Resetter) userData() string {
 	var kinds []string
 	note := func(kind string, has bool) {
@@ -190,7 +192,7 @@ func (r *Resetter) userData() string {
 	return strings.Join(kinds, ", ")
 }
 
-// Schedule makes the node restart with an empty data directory after it has stopped.
+// Schedule arranges for the node to restart with an empty data directory after its next stop.
 func (r *Resetter) Schedule(then datadir.Plan, ifEmpty bool) error {
 	if r.cfg.Dir == nil {
 		return errors.New("the data directory is managed by the program that embeds this node")
@@ -210,7 +212,7 @@ func (r *Resetter) Finish() error {
 	switch {
 	case p == nil || !p.ifEmpty:
 		return nil
-	case r.userData() != "" || !r.alone(), !r.cfg.Serving() && r.cfg.Meta.ClusterID() != "": // second condition: a timed-out join succeeded after all
+	case r.userData() != "" || !r.alone(), !r.cfg.Serving() && r.cfg.Meta.ClusterID() != "": // the second case means that a timed-out join succeeded after all
 		r.cfg.Logger.Warn("reset or join canceled and data kept, because definitions or cluster membership changed while the node was stopping")
 		return nil
 	}

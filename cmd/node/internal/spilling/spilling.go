@@ -1,4 +1,4 @@
-// Package spilling moves the messages of transient queues to a directory when they do not fit in memory.
+// Package spilling moves messages of transient queues to disk when the messages do not fit in memory.
 package spilling
 
 import (
@@ -48,7 +48,7 @@ type spillDir struct {
 	path string
 }
 
-// reset creates the directory and removes the files of an earlier process.
+// reset creates the directory and removes any files left by an earlier process.
 func (d spillDir) reset() error {
 	if err := d.fs.MkdirAll(d.path); err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/group"
 )
 
-// ReplicaTimeout is how long a replica may take to respond before it counts as down.
+// ReplicaTimeout is the response timeout after which a replica counts as down.
 const ReplicaTimeout = time.Second
 
 // Replicas returns the ServerIDs of a group's replicas.
@@ -27,13 +27,14 @@ func (v *View) RecoveryEpoch(id uint64) group.Life {
 	return group.Life{Number: g.Life, Heir: g.Heir, Empty: g.Empty}
 }
 
-// CanRebuild reports whether the other replicas of a group are healthy enough to rebuild the local one.
+// CanRebuild reports whether a group's other replicas are healthy enough to rebuild the local replica.
 func (v *View) CanRebuild(id uint64) bool {
 	return v.c.Host.Spares(id, v.Alive)
 }
 
-// LeaderHere returns a group's leader according to the local replica. If `hosted` is false, the caller must query other nodes. That happens
-// if this node has no replica, or if its replica does not hear from the leader because it was removed from the group or has not joined yet.
+// LeaderHere returns a group's leader according to the local replica. If the boolean is false, the caller must query other nodes. It is
+// false if there is no local replica, or if that replica has been removed from the group or has not joined yet. Such a replica does not
+// hear from the leader.
 func (v *View) LeaderHere(id uint64) (serverID string, hosted bool) {
 	g, _ := v.c.Meta.Group(id)
 	if !g.Hosts(v.c.Self.Node) {
@@ -52,7 +53,7 @@ func (v *View) Preferred(group uint64) string {
 	return g.Preferred
 }
 
-// StoredAt returns the presumed leader of a queue and the nodes that store its messages.
+// StoredAt returns a queue's presumed leader and the nodes that store the queue's messages.
 func (v *View) StoredAt(id queue.ID) (leader string, replicas []string, ok bool) {
 	var group uint64
 	v.c.Meta.View(func(t *topology.Topology) {
@@ -67,8 +68,8 @@ func (v *View) StoredAt(id queue.ID) (leader string, replicas []string, ok bool)
 	return v.leaderOf(group), g.Replicas, true
 }
 
-// leaderOf returns the presumed leader of a group. Without a local replica it guesses the preferred leader, which is almost always right.
-// If that node is known to be ineligible, the guess is "".
+// leaderOf returns the presumed leader of a group. Without a local replica, it assumes that the preferred leader leads, which is almost
+// always true. It returns "" instead if the preferred leader is known to be ineligible.
 func (v *View) leaderOf(group uint64) string {
 	if id, hosted := v.LeaderHere(group); hosted {
 		return id
@@ -76,7 +77,7 @@ func (v *View) leaderOf(group uint64) string {
 	return v.Preferred(group)
 }
 
-// AnyLedGroup returns a queue group that has a leader, preferring groups that this node leads.
+// AnyLedGroup returns a queue group with a leader. It prefers groups led by this node.
 func (v *View) AnyLedGroup() (uint64, bool) {
 	if led := v.c.Engines.Led(); len(led) > 0 {
 		return led[0], true
@@ -89,8 +90,8 @@ func (v *View) AnyLedGroup() (uint64, bool) {
 	return 0, false
 }
 
-// RemoteLeaders finds the leaders of the groups that have no replica on this node, by querying their replicas.
-// It omits a group if no replica claims to lead it within ReplicaTimeout.
+// RemoteLeaders finds the leader of each group without a local replica, by querying the group's replicas. A group is omitted if no replica
+// claims leadership within ReplicaTimeout.
 func (v *View) RemoteLeaders() map[uint64]string {
 	var (
 		queries sync.WaitGroup

@@ -27,7 +27,7 @@ func (c *LeaderCache) Leader(group uint64) string {
 	cached := c.latest.Load()
 	if began := time.Now(); cached == nil || began.After(cached.expires) {
 		cached = &cachedLeaders{remote: c.View.RemoteLeaders()}
-		// The slower the lookup, the longer it is cached. Otherwise a long listing would spend most of its time on repeated timeouts.
+		// Cache the result of a slow lookup for longer. Otherwise a long listing would spend most of its time on repeated timeouts.
 		cached.expires = time.Now().Add(max(leaderCacheTime, 2*time.Since(began)))
 		c.latest.Store(cached)
 	}

@@ -24,7 +24,7 @@ func (v *View) Alive(serverID string) bool {
 	return ok && m.Alive
 }
 
-// Names returns the sorted names of all nodes. A node that rejoined with an empty disk, and so has a new ID, is listed only once.
+// Names returns the sorted names of all nodes. Each name appears once, even if the node has rejoined with a new ServerID.
 func (v *View) Names() (names []string) {
 	for _, m := range v.c.Meta.Nodes() {
 		names = append(names, m.Name)
@@ -36,8 +36,8 @@ func (v *View) Names() (names []string) {
 // Others returns the ServerIDs of the other running nodes.
 func (v *View) Others() []string { return v.withoutSelf(v.c.Liveness.Edges()) }
 
-// QuotaPeers lists the other nodes that may be accepting publishes. It does not rely on gossip alone: after a
-// partition heals, a node confirms messages for several seconds before gossip rediscovers it.
+// QuotaPeers lists the other nodes that may be accepting publishes. Gossip alone is not enough for this. After a partition heals, a node
+// may confirm messages for several seconds before gossip rediscovers the node.
 func (v *View) QuotaPeers() []string { return v.withoutSelf(v.c.Liveness.Holders()) }
 
 func (v *View) withoutSelf(edges []leader.EdgeID) (ids []string) {
@@ -67,7 +67,7 @@ func (v *View) RegisteredPeers() (peers []cluster.Peer) {
 	return peers
 }
 
-// MetaMembers returns the gossip members in the form that the meta group needs.
+// MetaMembers returns the gossip members as meta.Member values.
 func (v *View) MetaMembers() []meta.Member {
 	members := v.c.Members.Members()
 	list := make([]meta.Member, len(members))
@@ -78,8 +78,8 @@ func (v *View) MetaMembers() []meta.Member {
 	return list
 }
 
-// HomeAlive reports whether a process that hosts transient queues is considered running. It returns true until the
-// process is known to have exited and its queue definitions have been deleted.
+// HomeAlive reports whether the process hosting a transient queue counts as running. The result becomes false only after two things: the
+// process is known to have exited, and its queue definitions have been deleted.
 func (v *View) HomeAlive(home leader.EdgeID) (alive bool) {
 	if !v.c.Liveness.Gone(home) {
 		return true
@@ -101,7 +101,7 @@ func (v *View) CannotLead(serverID string) bool {
 // HasDiskAlarm reports whether a node is known to have a disk alarm.
 func (v *View) HasDiskAlarm(serverID string) bool { return v.c.Alarms.Short(serverID)&alarm.Disk != 0 }
 
-// Announced reports whether a peer has announced one of the flags of package nodestate.
+// Announced reports whether a peer has announced any of the given nodestate flags.
 func (v *View) Announced(serverID string, flags uint32) bool {
 	return v.c.Flags.PeerHas(serverID, flags)
 }

@@ -1,4 +1,4 @@
-// Package view answers read-only queries about nodes, queue groups and definitions from a node's local state.
+// Package view answers read-only queries about nodes, queue groups and definitions, using the node's local state.
 package view
 
 import (
@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 )
 
-// Components are the cluster components of a node. They call each other through a View, so they are filled in one by
-// one after the View is created, and before any of them runs.
+// Components holds a node's cluster components. They call each other through a View, so the View must be created first. The fields are then
+// set one by one, before any component runs.
 type Components struct {
 	Self       leader.EdgeID
 	Members    *membership.Membership
@@ -42,7 +42,7 @@ func (v *View) ClusterID() string {
 	return v.c.Meta.ClusterID()
 }
 
-// ClusterName returns the name that an operator has set at runtime, or else the configured one.
+// ClusterName returns the cluster name set by an operator at runtime, or else the configured name.
 func (v *View) ClusterName(configured string) (name string) {
 	v.c.Meta.View(func(t *topology.Topology) { name = t.ClusterName(configured) })
 	return name
