@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-func TestWhichNodesANewLeaderWaitsFor(t *testing.T) {
+func TestNewLeaderWaitsForNodesThatMayStillHoldDeliveries(t *testing.T) {
 	self, b1, b2 := leader.EdgeID{Node: "a", Epoch: 2}, leader.EdgeID{Node: "b", Epoch: 1}, leader.EdgeID{Node: "b", Epoch: 2}
 	up, down := []Peer{{b1, true}}, []Peer{{b1, false}}
 	for name, c := range map[string]struct {
@@ -51,7 +51,7 @@ func TestWhichNodesANewLeaderWaitsFor(t *testing.T) {
 	}
 }
 
-func TestNetworkIsUnstableAfterALinkCameUp(t *testing.T) {
+func TestNetworkIsBrieflyConsideredUnstableAfterAPeerConnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l Liveness
 		l.Up("b")

@@ -37,7 +37,7 @@ func TestTransientQueuesAreReconfiguredOnlyOnTheirNode(t *testing.T) {
 }
 
 // A leader repeats the full pass while any queue differs from its definition, or is being created or deleted.
-func TestFullComparisonRepeatsWhileQueuesDiffer(t *testing.T) {
+func TestFullReconciliationRepeatsUntilQueuesMatchTheirDefinitions(t *testing.T) {
 	m := definedHere{topology.New()}
 	self := leader.EdgeID{Node: "a@1", Epoch: 1}
 	log := transient.NewLog(1<<20, func([]queue.ID) {})
@@ -77,7 +77,7 @@ func TestFullComparisonRepeatsWhileQueuesDiffer(t *testing.T) {
 	is("another one has no settings", true)
 }
 
-func TestIdleGroupSkipsTheFullComparison(t *testing.T) {
+func TestIdleGroupSkipsFullReconciliation(t *testing.T) {
 	log := transient.NewLog(1<<20, func([]queue.ID) {})
 	r := newReconciler(7, leader.EdgeID{Node: "a@1", Epoch: 1}, definedHere{topology.New()}, log, nil, slog.New(slog.DiscardHandler))
 	use := func() {
@@ -105,7 +105,7 @@ type behind struct{ definedHere }
 func (behind) Current(context.Context) error { return leader.ErrUnavailable }
 
 // A deletion may commit late, so the queue must accept no messages until the outcome is known.
-func TestQueueStaysSealedWhileItsDeletionIsUndecided(t *testing.T) {
+func TestQueueAcceptsNoMessagesWhileItsDeletionMayStillCommit(t *testing.T) {
 	top := topology.New()
 	for _, c := range []topology.Command{
 		topology.DeclareVHost{VHost: topology.VHost{Name: "v"}},
@@ -129,7 +129,7 @@ func TestQueueStaysSealedWhileItsDeletionIsUndecided(t *testing.T) {
 	}
 }
 
-func TestReconcilerDoesNotLeakSealedQueueState(t *testing.T) {
+func TestReconcilerDoesNotLeakStateOfDeletedQueues(t *testing.T) {
 	log := transient.NewLog(1<<20, func([]queue.ID) {})
 	r := newReconciler(7, leader.EdgeID{Node: "a@1", Epoch: 1}, definedHere{topology.New()}, log, nil, slog.New(slog.DiscardHandler))
 	r.sealed[1] = time.Now()

@@ -184,7 +184,7 @@ func TestReturnsAreMatchedToTheirPublishes(t *testing.T) {
 	}
 }
 
-func TestCancelYieldsTheRemainingDeliveries(t *testing.T) {
+func TestCanceledConsumerStillReceivesInFlightDeliveries(t *testing.T) {
 	scripted(t, func(t *testing.T, s *script, ch *Channel) {
 		consumer := s.consume(ch)
 		if err := consumer.Cancel(); err != nil {
@@ -230,7 +230,7 @@ func TestReadingPausesWhileDeliveryBacklogIsFull(t *testing.T) {
 	})
 }
 
-func TestAnEndedConsumerDoesNotPauseReading(t *testing.T) {
+func TestUnreadDeliveriesOfACanceledConsumerDoNotPauseReading(t *testing.T) {
 	scripted(t, func(t *testing.T, s *script, ch *Channel) {
 		frames := withContent(&wire.BasicDeliver{ConsumerTag: "c"}, noProperties, make([]byte, 1<<20))
 		consumer := s.consume(ch)

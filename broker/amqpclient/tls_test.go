@@ -65,7 +65,7 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-func TestErrorsRevealNothingAboutFiles(t *testing.T) {
+func TestCertificateLoadErrorsDoNotRevealWhetherAFileExists(t *testing.T) {
 	dir := t.TempDir()
 	text := filepath.Join(dir, "text")
 	if err := os.WriteFile(text, []byte("secret"), 0o600); err != nil {

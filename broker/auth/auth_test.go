@@ -165,7 +165,7 @@ func TestAccess(t *testing.T) {
 	}
 }
 
-func TestExpressions(t *testing.T) {
+func TestPermissionPatternMatching(t *testing.T) {
 	c := checker()
 	for _, tt := range []struct {
 		name, expression, on string
@@ -229,7 +229,7 @@ func TestTopicAccess(t *testing.T) {
 	}
 }
 
-func TestImpersonates(t *testing.T) {
+func TestImpersonationRequiresTheImpersonatorTag(t *testing.T) {
 	c := New(Config{User: func(name string) (User, bool) {
 		return User{Name: name, Tags: []string{"monitoring", name}}, true
 	}})

@@ -137,7 +137,7 @@ func TestGoldenFileOfVersion1(t *testing.T) {
 	}
 }
 
-func TestMessagesSpanBlocks(t *testing.T) {
+func TestMessageCanSpanSeveralBlocks(t *testing.T) {
 	sizes := []int{blockBytes - 150, 1, 200, 5 * maxBlockBytes, blockBytes, 3}
 	records := []Record{&Queue{Kind: KindQueue, NextSeq: 100, Queued: uint64(len(sizes))}}
 	for i, size := range sizes {

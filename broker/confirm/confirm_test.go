@@ -15,7 +15,7 @@ type heard struct {
 func (h *heard) Confirmed(tags []uint64, err error) { h.tags, h.err = append(h.tags, tags...), err }
 
 // A split message is confirmed once, after all its parts, even if some parts share a batch. The message fails if any part fails.
-func TestSplitReceiptIsConfirmedOnce(t *testing.T) {
+func TestMessageWithSeveralTargetsIsConfirmedOnce(t *testing.T) {
 	refused := errors.New("refused")
 	for name, c := range map[string]struct {
 		calls [][]uint64

@@ -6,7 +6,7 @@ type lastOutcome struct{ err error }
 
 func (o *lastOutcome) Confirmed(_ []uint64, err error) { o.err = err }
 
-func TestLostQueueDoesNotHideAnotherFailure(t *testing.T) {
+func TestErrRefusedTakesPrecedenceOverErrLost(t *testing.T) {
 	for _, outcomes := range [][]error{{ErrLost, ErrRefused}, {ErrRefused, ErrLost}} {
 		var got lastOutcome
 		r := Receipt{Confirms: &got}.Split(2)

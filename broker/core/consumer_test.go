@@ -126,7 +126,7 @@ func TestConsumerDeliversAfterStartAndWithinItsPrefetch(t *testing.T) {
 	})
 }
 
-func TestConsumerGetsByteCreditOnlyForFinishedDeliveries(t *testing.T) {
+func TestByteCreditIsRestoredOnlyWhenADeliveryIsWrittenOrDiscarded(t *testing.T) {
 	body := strings.Repeat("x", 100<<10)
 	withQueue(t, func(c *core.Config) { c.DeliveryWindow = 100 << 10 }, func(f *fixture) {
 		f.put(body, body, body)
@@ -189,7 +189,7 @@ func TestConsumerIsCancelledOnPermissionLossOrQueueDeletion(t *testing.T) {
 	})
 }
 
-func TestShutdownAppliesSettlementsAndRequeuesTheRest(t *testing.T) {
+func TestShutdownAppliesPendingAcksAndRequeuesUnackedMessages(t *testing.T) {
 	withQueue(t, nil, func(f *fixture) {
 		f.put("a", "b")
 		k := f.consume(core.ConsumeOptions{})

@@ -97,7 +97,7 @@ func TestModifyDoesNotOvertakeEarlierRequeues(t *testing.T) {
 	})
 }
 
-func TestModifyLimitsUncommittedAnnotations(t *testing.T) {
+func TestModifyFailsWhileTooManyAnnotationBytesAreUncommitted(t *testing.T) {
 	withQueue(t, nil, func(f *fixture) {
 		f.put("m")
 		k := f.consume(core.ConsumeOptions{})

@@ -2,7 +2,7 @@ package core
 
 import "testing"
 
-func TestMoversAreRecognizedByTheirClientProperties(t *testing.T) {
+func TestForwardingClientsAreRecognizedByTheirClientProperties(t *testing.T) {
 	type properties = map[string]any
 	for want, clients := range map[bool][]properties{
 		true: {

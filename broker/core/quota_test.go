@@ -24,7 +24,7 @@ type blockedConn struct {
 func (c *blockedConn) Blocked(reason string) { c.told = append(c.told, reason) }
 func (c *blockedConn) Flush()                { c.flushes++ }
 
-func TestAFullStorageQuotaBlocksUntilItIsRaised(t *testing.T) {
+func TestFullStorageQuotaBlocksPublishersUntilItIsRaised(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, conn, guest := coretest.New(t).Config(), new(blockedConn), quota.Tenant{User: true, Name: "guest"}
 		cfg.Quotas = quota.NewLimiter()

@@ -26,7 +26,7 @@ func TestRouteRejectsMessagesUndeliverableOverAMQP(t *testing.T) {
 	})
 }
 
-func TestAliasKeysAreRoutedButOnlyTheRoutingKeyIsAuthorized(t *testing.T) {
+func TestAliasKeysAreUsedForRoutingButNotForAuthorization(t *testing.T) {
 	withQueue(t, nil, func(f *fixture) {
 		if err := f.session.Bind(f.ctx, topology.Binding{Source: "amq.topic", Destination: "q", RoutingKey: "a/b"}); err != nil {
 			f.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-func TestDeliverAtTakesEffectAtLevel3(t *testing.T) {
+func TestDeliverAtHeaderIsIgnoredBelowClusterLevel3(t *testing.T) {
 	for _, test := range []struct {
 		level              uint64
 		value              any

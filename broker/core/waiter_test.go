@@ -76,7 +76,7 @@ func (l link) route(want error) {
 	synctest.Wait()
 }
 
-func TestAWaiterIsWokenInsteadOfBlocking(t *testing.T) {
+func TestNonBlockingPublisherIsWokenWhenItCanPublishAgain(t *testing.T) {
 	guest := quota.Tenant{User: true, Name: "guest"}
 	for _, cause := range []string{"capacity", "alarm", "lease", "quota"} {
 		t.Run(cause, func(t *testing.T) {
@@ -123,7 +123,7 @@ func TestAWaiterIsWokenInsteadOfBlocking(t *testing.T) {
 	}
 }
 
-func TestAWaiterTimesOutWithoutTheLease(t *testing.T) {
+func TestNonBlockingPublisherTimesOutWaitingForTheLease(t *testing.T) {
 	lost := false
 	withQueue(t, func(cfg *core.Config) { cfg.Lease = lostLease{make(obstacle), &lost} }, func(f *fixture) {
 		lost = true
@@ -139,7 +139,7 @@ func TestAWaiterTimesOutWithoutTheLease(t *testing.T) {
 }
 
 // A link waits for a quota while its connection is busy. The link must not block other publishers, which may include that connection.
-func TestWaiterOnABusyConnectionDoesNotBlockARateQuota(t *testing.T) {
+func TestLinkWaitingForARateQuotaDoesNotBlockOtherPublishers(t *testing.T) {
 	withQueue(t, func(cfg *core.Config) {
 		cfg.Quotas = quota.NewLimiter()
 		cfg.Quotas.Set(quota.Tenant{User: true, Name: "guest"}, map[string]int64{topology.MaxPublishRate: 1})

@@ -153,7 +153,7 @@ func TestRoutingKeys(t *testing.T) {
 	}
 }
 
-func TestCycles(t *testing.T) {
+func TestDeadLetterCycleDetection(t *testing.T) {
 	death := func(s string) Death {
 		queue, reason, _ := strings.Cut(s, " ")
 		return Death{Queue: queue, Reason: reason}

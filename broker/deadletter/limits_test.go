@@ -40,7 +40,7 @@ func TestRepeatedDeadLetteringKeepsEveryHeader(t *testing.T) {
 }
 
 // An x-death entry lists the routing key and all CC keys, so a full CC header exceeds the array size limit by one.
-func TestFullCCHeaderSurvivesDeadLettering(t *testing.T) {
+func TestMaximumSizeCCHeaderSurvivesDeadLettering(t *testing.T) {
 	cc := slices.Repeat([]any{"k"}, wire.ArrayEntriesMax)
 	m := queue.Message{TTL: queue.NoTTL, Properties: encodeProperties(t, wire.Properties{Headers: wire.Table{"CC": cc}})}
 	for range 2 {
@@ -52,7 +52,7 @@ func TestFullCCHeaderSurvivesDeadLettering(t *testing.T) {
 }
 
 // If a message has more than 1,024 headers, a level 1 node would drop it at the next dead-lettering.
-func TestDeadLetterAboveTheOldHeaderLimitWaitsForLevel2(t *testing.T) {
+func TestDeadLetterWithOver1024HeadersRequiresClusterLevel2(t *testing.T) {
 	tests := []struct {
 		headers int
 		level   uint64

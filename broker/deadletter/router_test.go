@@ -286,7 +286,7 @@ func TestDeadLetterForAFullTargetIsRetried(t *testing.T) {
 	}
 }
 
-func TestTheDelayOfAModifiedOutcomeAppliesOnce(t *testing.T) {
+func TestDelaySetByTheModifiedOutcomeAppliesOnlyOnce(t *testing.T) {
 	p := &fakePublisher{}
 	const smallInt = 0x54 // an AMQP 1.0 type code
 	added := queue.Annotations{}.Append([]byte("x-delay"), []byte{smallInt, 50}).Append([]byte("x-other"), []byte{smallInt, 1})

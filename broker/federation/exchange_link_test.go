@@ -234,7 +234,7 @@ func TestOnlyRemovingTheFederationDeletesTheUpstreamQueue(t *testing.T) {
 	}
 }
 
-func TestLeftoverWarningNamesTheQueueWithoutCredentials(t *testing.T) {
+func TestLeftoverQueueWarningIncludesQueueNameButNoCredentials(t *testing.T) {
 	withExchangeLink(t, func(t *testing.T, f *exchangeFixture) {
 		f.down.set(UpstreamComponent, "u", `{"uri":"amqp://user:secret@up"}`)
 		if got := f.provider.Specs(f.down.Topology)[0].Leftovers; !strings.Contains(got, `"`+linkQueue+`" on amqp://up`) || strings.Contains(got, "secret") {
@@ -243,7 +243,7 @@ func TestLeftoverWarningNamesTheQueueWithoutCredentials(t *testing.T) {
 	})
 }
 
-func TestChangedQueueSettingsWarnAndKeepUpstreamQueue(t *testing.T) {
+func TestLinkWarnsButKeepsItsUpstreamQueueWhenQueueSettingsChange(t *testing.T) {
 	withExchangeLink(t, func(t *testing.T, f *exchangeFixture) {
 		f.start()
 		f.stop(worker.ErrChanged)
@@ -258,7 +258,7 @@ func TestChangedQueueSettingsWarnAndKeepUpstreamQueue(t *testing.T) {
 	})
 }
 
-func TestALinkFallsBackToFanout(t *testing.T) {
+func TestLinkUsesFanoutIfUpstreamLacksTheFederationExchangeType(t *testing.T) {
 	for _, closesConnection := range []bool{false, true} {
 		withExchangeLink(t, func(t *testing.T, f *exchangeFixture) {
 			f.up.SetLevel(level.Second)

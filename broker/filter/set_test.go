@@ -42,7 +42,7 @@ func load(t testing.TB, s Set) *Filter {
 	return f
 }
 
-func TestSetMatchesAMQP091AndAMQP10Messages(t *testing.T) {
+func TestFilterSetAppliesToAMQP091AndAMQP10Messages(t *testing.T) {
 	m10 := stored10(t, "ID:1", "c")
 	m091 := message(t, wire.Properties{Headers: wire.Table{"region": "eu", "total": int32(500)}})
 	for _, c := range []struct {

@@ -316,7 +316,7 @@ func TestRefusedMessagesAreHeldAndRetriedWithBackoff(t *testing.T) {
 	}
 }
 
-func TestFailures(t *testing.T) {
+func TestForwardingFailureScenarios(t *testing.T) {
 	broken := errors.New("broken")
 	scenario(t, "nothing is consumed without a destination", 5, func(w *world) {
 		w.unreachable = broken
@@ -399,7 +399,7 @@ func TestSetPropertyChangesNothingElse(t *testing.T) {
 	}
 }
 
-func TestMultipleAckNeverCoversAHeldMessage(t *testing.T) {
+func TestAckWithMultipleFlagNeverCoversAnUnforwardedMessage(t *testing.T) {
 	s := amqpSource{unacked: []uint64{1, 2, 3, 4, 5, 6, 7}}
 	for _, c := range []struct {
 		tags   []uint64

@@ -62,7 +62,7 @@ func publish(ctx context.Context, uri string, cfg amqpclient.Config, queue, user
 	return conn.Close()
 }
 
-func TestIdentities(t *testing.T) {
+func TestInProcessClientIdentityAndUserIDValidation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, cfg := serve(t)
 		for _, c := range []struct {

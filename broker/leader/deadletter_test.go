@@ -55,7 +55,7 @@ func TestDeliveriesCarryFailureCount(t *testing.T) {
 }
 
 // Before 4.3, RabbitMQ counted every requeue toward the delivery limit.
-func TestRequeuesMayCountAsFailures(t *testing.T) {
+func TestRequeuesCanBeConfiguredToCountTowardTheDeliveryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{CountReturns: true})
 		s := withDLX
@@ -437,7 +437,7 @@ func TestDeadLetteringResumesAfterATakeover(t *testing.T) {
 }
 
 // A deleted queue disappears for clients at once, but stays stored until its dead letters have reached their targets.
-func TestForgetWaitsForDeadLetters(t *testing.T) {
+func TestDeletedQueueIsKeptWhileItsDeadLettersAreInFlight(t *testing.T) {
 	for name, arrives := range map[string]bool{"until they arrive": true, "until the timeout": false} {
 		subtest(t, name, func(t *testing.T) {
 			r := newQueue(t, withDLX)
@@ -476,7 +476,7 @@ func TestForgetWaitsForDeadLetters(t *testing.T) {
 	}
 }
 
-func TestQueueCountingRuleOverridesNodeDefault(t *testing.T) {
+func TestQueueSettingForDeliveryCountsOverridesNodeDefault(t *testing.T) {
 	for _, c := range []struct {
 		node  bool
 		queue queue.Counting

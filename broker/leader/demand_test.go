@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func TestDemand(t *testing.T) {
+func TestAwaitDemandReportsWhetherConsumersWantMoreMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, _ := r.connect("a")

@@ -76,7 +76,7 @@ func TestRequeuedMessageKeepsItsPositionAndIsFlagged(t *testing.T) {
 
 // If a message never reached its client, later messages can overtake it. The resent message then needs the redelivered flag, or the client
 // would see first deliveries out of order.
-func TestOvertakenUnseenMessageIsMarkedRedelivered(t *testing.T) {
+func TestUndeliveredMessageResentOutOfOrderIsMarkedRedelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.connect("a",
@@ -112,7 +112,7 @@ func TestNothingIsSettledAfterAFailedBatch(t *testing.T) {
 	})
 }
 
-func TestReleaseRequeuesAndReportsUnused(t *testing.T) {
+func TestReleasingTheLastConsumerRequeuesMessagesAndReportsQueueUnused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.connect("a", subscription(1, consumer(2)))
@@ -144,7 +144,7 @@ func TestNoAckDeliveryIsSettledBeforeSending(t *testing.T) {
 	})
 }
 
-func TestMarkIsReservedAheadOfDeliveries(t *testing.T) {
+func TestHighWaterMarkCoversEveryDeliveredMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		_, o := r.connect("a", subscription(1, consumer(100_000)))
@@ -168,7 +168,7 @@ func TestMarkIsReservedAheadOfDeliveries(t *testing.T) {
 }
 
 // As in RabbitMQ, a no-ack consumer receives all its already settled messages before cancel-ok.
-func TestCancelFollowsPendingNoAckDeliveries(t *testing.T) {
+func TestPendingNoAckDeliveriesAreSentBeforeCancelOk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})

@@ -40,7 +40,7 @@ func TestDrainCompletesAfterDeliveriesAndRevokesCredit(t *testing.T) {
 	}
 }
 
-func TestDrainWaitsForTheEndOfAScan(t *testing.T) {
+func TestDrainWaitsUntilTheFilterHasScannedTheQueue(t *testing.T) {
 	filtered := consumer(5)
 	filtered.Filter = "routing_key = 'a'"
 	for _, c := range []leader.Consumer{filtered, browser(5, filtered.Filter)} {
@@ -57,7 +57,7 @@ func TestDrainWaitsForTheEndOfAScan(t *testing.T) {
 	}
 }
 
-func TestDrainWaitsForByteCreditRequeuesAndTheLease(t *testing.T) {
+func TestDrainWaitsForByteCreditAndPendingRequeuesAndLeaderLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
@@ -90,7 +90,7 @@ func TestDrainOfAStandbyOrPausedConsumer(t *testing.T) {
 }
 
 // A slow consumer is always out of byte credit. If the count request waited for credit, it might never finish.
-func TestReadyCountDoesNotWaitForByteCredit(t *testing.T) {
+func TestReadyCountIsReportedEvenIfTheConsumerHasNoByteCredit(t *testing.T) {
 	for stream, c := range map[bool]leader.Consumer{false: consumer(5), true: reader(5, from(leader.FromFirst))} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newQueue(t, queue.Settings{Stream: stream})
@@ -130,7 +130,7 @@ func TestDrainWithMessageGroups(t *testing.T) {
 	})
 }
 
-func TestDrainWaitsForTheScanBehindABusyKey(t *testing.T) {
+func TestDrainDeliversAMessageQueuedBehindABusyGroupKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroupRig(t, nil, queue.Settings{})
 		g.consume(1, 1)

@@ -65,7 +65,7 @@ func TestTakeoverKeepsExclusiveConsumers(t *testing.T) {
 }
 
 // An exclusive consumer is canceled if its edge returns after another consumer has subscribed.
-func TestLateExclusiveConsumerIsCanceled(t *testing.T) {
+func TestExclusiveConsumerIsCanceledIfItResumesAfterAnotherSubscribes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		x := consumer(5)

@@ -47,7 +47,7 @@ func TestUnmatchedMessagesKeepPositionAndAreNotMarkedRedelivered(t *testing.T) {
 	})
 }
 
-func TestUnselectedMessagesExpireAndAreDropped(t *testing.T) {
+func TestTTLAndMaxLengthApplyToMessagesThatMatchNoFilter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newEdgeRig(t, nil, queue.Settings{MaxLength: limit(1), MessageTTL: limit(1000), DeadLetters: true})
 		g.consumeFiltered(1, 9, "color = 'r'")
@@ -70,7 +70,7 @@ func TestOnlyTheSingleActiveConsumersFilterApplies(t *testing.T) {
 	})
 }
 
-func TestFiltersAndGroupsExcludeEachOther(t *testing.T) {
+func TestFiltersAndMessageGroupsAreMutuallyExclusive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newEdgeRig(t, nil, queue.Settings{})
 		g.consumeFiltered(1, 9, "color = 'r'")

@@ -118,7 +118,7 @@ func TestGroupKeyChangesOwnerOnlyAfterTheCommit(t *testing.T) {
 	})
 }
 
-func TestARequeueBlocksOnlyItsKey(t *testing.T) {
+func TestRequeuedMessageBlocksOnlyItsOwnGroupKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := new(slowLog)
 		g := newGroupRig(t, log, retrying(queue.RetryAll))
@@ -162,7 +162,7 @@ func TestPrioritiesApplyAcrossGroupKeysButNotWithinAKey(t *testing.T) {
 	})
 }
 
-func TestMessagesThatWaitForTheirKeyExpireAndAreDropped(t *testing.T) {
+func TestTTLAndMaxLengthApplyToMessagesWaitingForTheirGroupKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := new(slowLog)
 		g := newGroupRig(t, log, queue.Settings{MaxLength: limit(3)})
@@ -201,7 +201,7 @@ func TestGetWaitsForPrecedingAckToCommit(t *testing.T) {
 	})
 }
 
-func TestANewConsumerGetsKeysThatHaveABacklog(t *testing.T) {
+func TestBackloggedGroupKeyIsReassignedToANewConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroupRig(t, nil, queue.Settings{})
 		g.consume(1, 4)
@@ -217,7 +217,7 @@ func TestANewConsumerGetsKeysThatHaveABacklog(t *testing.T) {
 	})
 }
 
-func TestTheNextSingleActiveConsumerWaitsForHeldKeys(t *testing.T) {
+func TestNextActiveConsumerWaitsForGroupKeysWithUnackedMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroupRig(t, nil, queue.Settings{SingleActive: true})
 		g.consume(1, 1)
@@ -231,7 +231,7 @@ func TestTheNextSingleActiveConsumerWaitsForHeldKeys(t *testing.T) {
 	})
 }
 
-func TestLateResumeCannotClaimReassignedGroupKey(t *testing.T) {
+func TestConsumerThatResumesLateCannotReclaimAReassignedGroupKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroupRig(t, nil, queue.Settings{})
 		g.consume(1, 2)
@@ -248,7 +248,7 @@ func TestLateResumeCannotClaimReassignedGroupKey(t *testing.T) {
 }
 
 // Two deliveries wait for separate commits. The first is withheld because the lease is briefly lost. The second must not overtake it.
-func TestAWithheldDeliveryIsNotOvertaken(t *testing.T) {
+func TestDeliveriesStayOrderedWhenTheLeaseIsBrieflyLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := new(slowLog)
 		g := newGroupRig(t, log, queue.Settings{MaxLength: limit(100), Overflow: queue.RejectPublish})
@@ -323,7 +323,7 @@ func TestBusyKeyWithLongBacklogDoesNotBlockOtherKeys(t *testing.T) {
 	})
 }
 
-func TestMessageWithAFreeKeyDoesNotExpireBehindABurst(t *testing.T) {
+func TestBurstOnOneGroupKeyDoesNotExpireMessagesWithOtherKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroupRig(t, nil, queue.Settings{MessageTTL: limit(0)})
 		g.consume(1, 1)

@@ -98,7 +98,7 @@ func TestMaxLengthChanges(t *testing.T) {
 }
 
 // With reject-publish, only ready messages count, so a delivery frees capacity at once.
-func TestRejectPublishExcludesUnackedMessages(t *testing.T) {
+func TestUnackedMessagesDoNotCountTowardTheRejectPublishLimit(t *testing.T) {
 	for name, s := range map[string]queue.Settings{"messages": {MaxLength: limit(2)}, "bytes": {MaxLengthBytes: limit(2)}} {
 		subtest(t, name, func(t *testing.T) {
 			s.Overflow = queue.RejectPublish
@@ -154,7 +154,7 @@ func TestUnackedTotalsAreCommittedBeforeDelivery(t *testing.T) {
 
 // The Raft lease is lost while a delivery waits for a commit. The delivery must not be sent, because another leader may have delivered the
 // message.
-func TestDeferredDeliveryNeedsTheLease(t *testing.T) {
+func TestDeliveryWaitingForACommitIsNotSentWithoutTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})

@@ -25,7 +25,7 @@ func TestPurgeKeepsUnackedMessages(t *testing.T) {
 	})
 }
 
-func TestSealHonorsIfUnusedAndIfEmpty(t *testing.T) {
+func TestQueueDeletionHonorsTheIfUnusedAndIfEmptyFlags(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		_, o := r.connect("a", subscription(1, consumer(0)))
@@ -50,7 +50,7 @@ func TestSealHonorsIfUnusedAndIfEmpty(t *testing.T) {
 }
 
 // The queue stays usable if the client cancels a delete before the engine handles the request.
-func TestAbandonedSealLeavesTheQueueOpen(t *testing.T) {
+func TestCanceledDeletionLeavesTheQueueUsable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		ctx, cancel := context.WithCancel(t.Context())
@@ -70,7 +70,7 @@ func TestAbandonedSealLeavesTheQueueOpen(t *testing.T) {
 }
 
 // A queue that is being deleted must refuse new consumers, which would otherwise wait forever.
-func TestSealedQueueRefusesConsumers(t *testing.T) {
+func TestQueueBeingDeletedRefusesNewConsumers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.connect("a")
@@ -89,7 +89,7 @@ func TestSealedQueueRefusesConsumers(t *testing.T) {
 }
 
 // After a client closes a channel, the channel's requeued messages count as ready.
-func TestCountsIncludeRequeuesInFlight(t *testing.T) {
+func TestReadyCountIncludesMessagesBeingRequeued(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.connect("a", subscription(1, consumer(2)))

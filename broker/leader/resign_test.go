@@ -41,7 +41,7 @@ func (l *marks) take() (list []queue.Mark) {
 
 // A resigning leader lowers the mark and stops delivering. If it stays leader after all, it must reserve sequence numbers
 // again before delivering.
-func TestResignLowersTheMark(t *testing.T) {
+func TestResigningLeaderLowersTheDeliveryHighWaterMark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &marks{}
 		r := newRig(t, leader.Config{Log: log, Term: 7})
@@ -73,7 +73,7 @@ func TestResignLowersTheMark(t *testing.T) {
 }
 
 // A resigning leader also lowers a mark left by a crashed leader, even if the queue has been idle since the crash.
-func TestResignLowersAnEarlierLeadersMark(t *testing.T) {
+func TestResigningLeaderLowersTheHighWaterMarkOfItsPredecessor(t *testing.T) {
 	for _, served := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, leader.Config{})
@@ -121,7 +121,7 @@ func TestResignReturnsWhenContextIsCanceled(t *testing.T) {
 
 // The command to lower the mark may commit after Resign has timed out. While that command is in flight, deliveries must not use the old
 // reservation. The next leader would not flag such messages as redelivered.
-func TestStayWaitsForTheLowerMarkToCommit(t *testing.T) {
+func TestDeliveriesAfterAbortedResignationWaitForHighWaterMarkCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log, Term: 7})
@@ -152,7 +152,7 @@ func TestStayWaitsForTheLowerMarkToCommit(t *testing.T) {
 	})
 }
 
-func TestFinalMarkExcludesSkippedMessages(t *testing.T) {
+func TestResigningLeaderSetsHighWaterMarkToTheLastUnackedMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, log := newEdgeRig(t, nil, queue.Settings{}), new(marks)
 		resign := func(what string, want uint64) {

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func TestDueMessagesWaitForARestoreUnlessItStalls(t *testing.T) {
+func TestScheduledMessagesAreHeldWhileARestoreMakesProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{Name: "q"})
 		b, err := queue.NewRestoreBuilder(queue.Restore{Queue: q1, Backup: 7})

@@ -38,7 +38,7 @@ func TestMessageRequeuedWhileDetachedIsDeliveredFirst(t *testing.T) {
 	})
 }
 
-func TestNextActiveConsumerWaitsForResumedRequeues(t *testing.T) {
+func TestNextActiveConsumerWaitsForRequeuesFromAReconnectedEdge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := delivering(t, queue.Settings{SingleActive: true}, 1, "1", "2")
 		_, b := r.connect("b", subscription(2, consumer(9)))
@@ -75,7 +75,7 @@ func TestEdgeThatMissedTakeoverCanStillSettle(t *testing.T) {
 }
 
 // A forced recovery may lose the tail of the log, including requeues.
-func TestResumeKeepsDeliveryWhenLogLostItsRequeues(t *testing.T) {
+func TestResumedDeliveryCanBeAckedEvenIfTheLogLostEarlierRequeues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := delivering(t, queue.Settings{}, 1, "1")
 		r.changeLeader(resumes, "a")
@@ -86,7 +86,7 @@ func TestResumeKeepsDeliveryWhenLogLostItsRequeues(t *testing.T) {
 	})
 }
 
-func TestRepeatedAckSubtractsItsBytesOnce(t *testing.T) {
+func TestDuplicateAckReducesTheQueueSizeOnlyOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
@@ -111,7 +111,7 @@ func TestRepeatedAckSubtractsItsBytesOnce(t *testing.T) {
 }
 
 // An abandoned auto-delete queue must be reported as unused, because queue.declare blocks until the queue is deleted.
-func TestLateResumeOfACanceledConsumerReportsTheQueueUnused(t *testing.T) {
+func TestQueueIsReportedUnusedWhenItsOnlyResumedConsumerWasCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{})
 		r.resumeSlowly(leader.Resume{Sub: 1, Queue: q1, Cancelled: true, Get: true})

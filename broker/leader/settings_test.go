@@ -54,7 +54,7 @@ func TestDeleteIfEmptyFailsIfDeadLettersStayPending(t *testing.T) {
 	})
 }
 
-func TestOverdueMessagesWaitForVerifiedSettings(t *testing.T) {
+func TestMessagesPastTheirTTLAreHeldUntilQueueSettingsAreVerified(t *testing.T) {
 	for name, base := range map[string]queue.Settings{"plain": {}, "priorities": {MaxPriority: 3}, "groups": {GroupKey: "header:key"}} {
 		for _, removed := range []bool{true, false} {
 			synctest.Test(t, func(t *testing.T) {
@@ -135,7 +135,7 @@ func (l *heldLog) release() {
 }
 
 // The old settings dead-letter the message and the new settings keep it, so it must not be lost during the change.
-func TestRemovingATTLWithItsDeadLetterExchangeDiscardsNothing(t *testing.T) {
+func TestRemovingTTLAndDeadLetterExchangeTogetherLosesNoMessages(t *testing.T) {
 	for name, expiresFirst := range map[string]bool{"expiry before the change": true, "expiry during the change": false} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, leader.Config{})

@@ -65,7 +65,7 @@ func TestSingleActiveQuorumQueueRefusesGet(t *testing.T) {
 }
 
 // In a quorum queue, a higher-priority consumer takes over once the active consumer has settled its messages.
-func TestSingleActiveYieldsToAHigherPriority(t *testing.T) {
+func TestSingleActiveConsumerYieldsToAHigherPriorityConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{SingleActive: true, Quorum: true})
 		at, o := r.attach("a")
@@ -84,7 +84,7 @@ func TestSingleActiveYieldsToAHigherPriority(t *testing.T) {
 }
 
 // The active consumer and the order of the standbys do not depend on which edge resumes first.
-func TestSingleActiveSurvivesATakeover(t *testing.T) {
+func TestSingleActiveConsumerStaysActiveAfterALeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{SingleActive: true})
 		r.changeLeader(resumes, "a", "b")
@@ -106,7 +106,7 @@ func TestSingleActiveSurvivesATakeover(t *testing.T) {
 }
 
 // The active consumer's edge has failed together with the leader.
-func TestSingleActiveIsElectedAfterATakeover(t *testing.T) {
+func TestStandbyConsumerIsActivatedIfTheActiveOneFailsWithTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{SingleActive: true})
 		r.publish("1")

@@ -85,7 +85,7 @@ func TestRequeueHistogram(t *testing.T) {
 }
 
 // A queue's Details include the number of ready messages per priority and the due times of delayed retries.
-func TestDetailsCountReadyMessagesByPriority(t *testing.T) {
+func TestQueueDetailsIncludeReadyCountsByPriority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		settings := retrying(queue.RetryFailed)
 		settings.MaxPriority = 9
@@ -108,7 +108,7 @@ func TestDetailsCountReadyMessagesByPriority(t *testing.T) {
 }
 
 // A message remains the head of its queue until it is settled.
-func TestHeadsOfQueues(t *testing.T) {
+func TestMessageRemainsTheQueueHeadUntilItIsSettled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		check := func(want string) {

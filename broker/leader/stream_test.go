@@ -220,7 +220,7 @@ func TestRetention(t *testing.T) {
 }
 
 // Readers with a large backlog all make progress, and each Deliveries event has a bounded size.
-func TestStreamReadersShareEachDispatchPass(t *testing.T) {
+func TestAllStreamReadersMakeProgressInBoundedBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStream(t, queue.Settings{})
 		body := strings.Repeat("x", 10_000)

@@ -76,7 +76,7 @@ func TestMessagesPublishedAfterTakeoverAreNotMarkedRedelivered(t *testing.T) {
 }
 
 // A takeover waits for an unreachable edge only during the grace period.
-func TestTakeoverGrace(t *testing.T) {
+func TestNewLeaderWaitsForAnUnreachableEdgeOnlyDuringTheGracePeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish("1")
@@ -142,7 +142,7 @@ func TestDetachedEdgeGetsNoDeliveries(t *testing.T) {
 }
 
 // After its gRPC stream breaks, an edge resends an unconfirmed requeue.
-func TestRepeatedRequeueCountsOnce(t *testing.T) {
+func TestDuplicateRequeueIsCountedAsOneFailure(t *testing.T) {
 	for name, known := range map[string]bool{"the leader knows that it is committed": true, "it does not": false} {
 		subtest(t, name, func(t *testing.T) {
 			log := &slowLog{}
@@ -181,7 +181,7 @@ func (r *rig) failed(times uint32) {
 
 // The redelivery of a requeued message is lost in a broken gRPC stream. On reconnecting, the edge reports only the first delivery and
 // resends the requeue request. The leader must send the message again after each reconnection.
-func TestResumeDoesNotClaimALostRedelivery(t *testing.T) {
+func TestLostRedeliveryIsSentAgainWhenTheEdgeReconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{Quorum: true})
 		r.publish("1")
@@ -201,7 +201,7 @@ func TestResumeDoesNotClaimALostRedelivery(t *testing.T) {
 }
 
 // A retransmitted requeue is counted only once, even after a leader change or after the edge's grace period.
-func TestRepeatedRequeueCountsOnceAtANewLeader(t *testing.T) {
+func TestDuplicateRequeueIsCountedAsOneFailureAcrossALeaderChange(t *testing.T) {
 	for name, away := range map[string]time.Duration{"for a moment": 0, "for long": time.Minute} {
 		subtest(t, name, func(t *testing.T) {
 			log := &slowLog{}

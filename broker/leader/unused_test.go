@@ -87,7 +87,7 @@ func TestDeclareCancelsAPendingQueueExpiry(t *testing.T) {
 }
 
 // A queue is sealed when its deletion begins. Its definition may be removed much later, even after a leader change.
-func TestAnExpiredQueueRefusesDeclaresWhileItIsSealed(t *testing.T) {
+func TestExpiredQueueCannotBeRedeclaredWhileItIsBeingDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{Expires: limit(10_000)})
 		time.Sleep(10100 * time.Millisecond)
@@ -196,7 +196,7 @@ func TestQueuesInUseAreNotReportedAsUnused(t *testing.T) {
 }
 
 // The number of consumers is unknown until all edges have resumed.
-func TestCountsWaitForTheTakeover(t *testing.T) {
+func TestNewLeaderReportsQueueCountsOnlyAfterAllEdgesResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish("1", "2")

@@ -27,7 +27,7 @@ func socketPair(t *testing.T) (client, server net.Conn) {
 }
 
 // A client is not evicted while it waits for the node to respond or to read its input.
-func TestClientThatWaitsForTheServerKeepsItsSlot(t *testing.T) {
+func TestClientWaitingForTheServerIsNotEvictedDuringHandshake(t *testing.T) {
 	l := newHandshakeLimiter(&Config{MaxHandshakes: 1, HandshakeTimeout: 4 * time.Millisecond, Logger: slog.New(slog.DiscardHandler)})
 	client, served := socketPair(t)
 	s := l.acquire(t.Context(), served)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestOriginRule(t *testing.T) {
+func TestAllowedOriginsOnDedicatedAndSharedPorts(t *testing.T) {
 	const no, yes, remote = originRefused, originAllowed, originNotLoopback
 	for _, tt := range []struct {
 		list, origin, host string

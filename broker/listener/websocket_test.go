@@ -189,7 +189,7 @@ func TestUpgradeIsRefusedAfterServeStops(t *testing.T) {
 	rig.send("shared", upgradeRequest()).expectResponse(http.StatusServiceUnavailable, "not running")
 }
 
-func TestWebSocketViolationSendsCloseFrameAfterHandlerOutput(t *testing.T) {
+func TestWebSocketProtocolErrorFlushesOutputBeforeTheCloseFrame(t *testing.T) {
 	rig := newWSRig(t, Config{}, WebSocketOptions{RejectText: true}, echo)
 	c := rig.send("shared", upgradeRequest())
 	c.expectResponse(http.StatusSwitchingProtocols, "")
@@ -231,7 +231,7 @@ func TestUpgradeRefusals(t *testing.T) {
 	}
 }
 
-func TestHostNameOriginIsNotTreatedAsLoopback(t *testing.T) {
+func TestClientWithANonLocalhostOriginIsNotTreatedAsLoopback(t *testing.T) {
 	rig := newWSRig(t, Config{}, WebSocketOptions{}, func(_ context.Context, c *Conn) { fmt.Fprint(c, isLoopback(c.RemoteAddr())) })
 	for origin, want := range map[string]string{"http://mq": "false", "http://localhost:3000": "true"} {
 		c := rig.send("shared", upgradeRequest("Origin: "+origin))

@@ -102,7 +102,7 @@ func TestEachWriteIsOneMessage(t *testing.T) {
 	}
 }
 
-func TestPongIgnoresAndRestoresTheWriteDeadline(t *testing.T) {
+func TestPongBypassesTheWriteDeadlineWithoutClearingIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server := wsPipe(t, WebSocketOptions{})
 		server.SetWriteDeadline(time.Unix(1, 0))
@@ -117,7 +117,7 @@ func TestPongIgnoresAndRestoresTheWriteDeadline(t *testing.T) {
 	})
 }
 
-func TestPingsDoNotWaitForABlockedWriteAndAreBounded(t *testing.T) {
+func TestPingsDuringABlockedWriteAreReadAndPendingPongsAreBounded(t *testing.T) {
 	client, server := wsPipe(t, WebSocketOptions{})
 	go io.WriteString(server, "data")
 	first := make([]byte, 1)

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-func TestExplainShowsDeduplicationAsOffUntilAnOptIn(t *testing.T) {
+func TestExplainRouteShowsDeduplicationOffAfterUpgradeUntilEnabled(t *testing.T) {
 	const explain = "GET /api/warren/queues/%2F/q/explain"
 	w := newWorld(t)
 	w.top.SetLevel(level.Second)

@@ -151,7 +151,7 @@ func TestRealRabbitMQ4DefinitionsRoundTrip(t *testing.T) {
 	sameDefinitions(t, file, []byte(body), without)
 }
 
-func TestVHostExportImportsIntoAnotherVHost(t *testing.T) {
+func TestExportedVHostCanBeImportedIntoAnotherVHost(t *testing.T) {
 	w := newWorld(t)
 	file, later := read(t, "definitions-vhost-3.10.8.json"), read(t, "definitions-vhost-4.2.5.json")
 	w.steps([]step{
@@ -214,7 +214,7 @@ func TestInvalidDefinitionsAreRefused(t *testing.T) {
 }
 
 // Queues and exchanges are durable by default, as in RabbitMQ. An object with a reserved name is skipped, along with its bindings.
-func TestImportDefaultsOmittedFields(t *testing.T) {
+func TestImportUsesDefaultsForOmittedFields(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{`POST /api/definitions {"queues":[{"vhost":"/","name":"q"},{"vhost":"/","name":"brief","durable":false},{"vhost":"/","name":"amq.gen-1"}],"bindings":[
@@ -352,7 +352,7 @@ func TestStartupImportKeepsExistingObjects(t *testing.T) {
 }
 
 // An import audits each change separately. A summary with counts would hide which permissions changed.
-func TestImportAuditsEachChange(t *testing.T) {
+func TestEachImportedChangeIsAuditedSeparately(t *testing.T) {
 	w := newWorld(t)
 	const file = `POST /api/definitions {"users":[{"name":"u","password":"secret","tags":"administrator","limits":{"max-channels":1}}],"vhosts":[{"name":"v"}],
 		"permissions":[{"user":"u","vhost":"v","configure":"","write":".*","read":""}],"topic_permissions":[{"user":"u","vhost":"v","exchange":"x","write":"","read":""}],
@@ -424,7 +424,7 @@ func TestLargeImportIsSearchableInTheAuditLog(t *testing.T) {
 	}
 }
 
-func TestStoredChangeIsAuditedDespiteAnError(t *testing.T) {
+func TestStoredChangeIsAuditedEvenIfTheRequestFails(t *testing.T) {
 	w := newWorld(t)
 	w.unready = leader.ErrUnavailable
 	w.steps([]step{

@@ -17,7 +17,7 @@ import (
 )
 
 // An event stream polls each watched path with the caller's permissions. It sends the first response and then only changed responses.
-func TestEventStreamSendsChangedResponses(t *testing.T) {
+func TestEventStreamResendsAWatchedResourceWhenItChanges(t *testing.T) {
 	w := newWorld(t)
 	server := httptest.NewServer(w.server.Operator())
 	defer server.Close()

@@ -167,7 +167,7 @@ func TestImportAcceptsFormatsOfOtherRabbitMQVersions(t *testing.T) {
 	}
 }
 
-func TestImportUsesOneOfDuplicateEntries(t *testing.T) {
+func TestImportKeepsOnlyOneEntryWhenAnObjectIsDefinedTwice(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{`POST /api/definitions {"queues":[{"vhost":"/","name":"a","durable":false},{"vhost":"/","name":"a"},
@@ -196,7 +196,7 @@ func TestImportContinuesAfterAnInvalidEntry(t *testing.T) {
 	w.steps([]step{{"GET /api/policies/v/p", 200, "expires"}, {"GET /api/exchanges/v/x/bindings/source?columns=destination", 200, `[{"destination":"q"}]`}})
 }
 
-func TestImportWithholdsPermissionsIfARestrictionFailsToImport(t *testing.T) {
+func TestPermissionsAreNotImportedIfARelatedRestrictionIsInvalid(t *testing.T) {
 	const rules = `"configure":".*","write":".*","read":".*"`
 	const user, vhost = `"users":[{"name":"u","tags":""}]`, `"vhosts":[{"name":"v"}]`
 	for name, c := range map[string][]string{

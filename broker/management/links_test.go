@@ -134,7 +134,7 @@ func TestLoopingShovelsAndMissingUpstreamsCauseWarnings(t *testing.T) {
 	}
 }
 
-func TestPausingAShovelWithAnExchangeSourceWarns(t *testing.T) {
+func TestPausingAnExchangeShovelWarnsAboutMissedMessages(t *testing.T) {
 	for source, warns := range map[string]bool{
 		`"src-queue":"a"`:                                   false,
 		`"src-exchange":"amq.topic"`:                        true,
@@ -150,7 +150,7 @@ func TestPausingAShovelWithAnExchangeSourceWarns(t *testing.T) {
 	}
 }
 
-func TestOnlyAnAdministratorResumesALinkThatTheUpgradePaused(t *testing.T) {
+func TestOnlyAdministratorsCanResumeALinkPausedByAnUpgrade(t *testing.T) {
 	for _, link := range []struct{ component, path, value string }{
 		{topology.ShovelComponent, "/api/shovels/vhost/own/l", shovelValue(`"src-uri":"amqp:///own"`)},
 		{topology.UpstreamComponent, "/api/federation-upstreams/own/l", `{"uri":"amqp://h"}`},

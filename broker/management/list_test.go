@@ -13,7 +13,7 @@ import (
 )
 
 // In every listing, each column matches the corresponding field of the full object and can be used for sorting.
-func TestColumnsMatchTheFullObjects(t *testing.T) {
+func TestSelectedColumnsHaveTheSameValuesAsTheFullListing(t *testing.T) {
 	w := populatedWorld(t)
 	for _, r := range w.server.gate.Endpoints() {
 		if r.Method != http.MethodGet || !strings.HasPrefix(r.Query, api.Listing) {

@@ -2,7 +2,7 @@ package management
 
 import "testing"
 
-func TestHostNamesMatchWithoutDomain(t *testing.T) {
+func TestShortHostNameMatchesItsFullyQualifiedName(t *testing.T) {
 	for _, c := range []struct {
 		a, b string
 		same bool
@@ -21,7 +21,7 @@ func TestHostNamesMatchWithoutDomain(t *testing.T) {
 	}
 }
 
-func TestNodeNamesMatchWithoutPrefix(t *testing.T) {
+func TestNodeNamePrefixIsOptionalWhenMatching(t *testing.T) {
 	for _, c := range []struct {
 		node, name string
 		called     bool

@@ -20,7 +20,7 @@ import (
 )
 
 // For any page size, the concatenated pages equal the full list. The list is sorted by the statistic and then by name, in either direction.
-func TestPagesSortedByStatisticCoverTheList(t *testing.T) {
+func TestPagesSortedByAStatisticAddUpToTheFullList(t *testing.T) {
 	w := newWorld(t)
 	if code, body := w.do("PUT /api/vhosts/v"); code != 201 {
 		t.Fatal(body)

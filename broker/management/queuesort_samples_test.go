@@ -56,7 +56,7 @@ func TestSortByHeadTimestampOnASlowDisk(t *testing.T) {
 }
 
 // A request fails if sorting does not finish in time. The next request continues the work.
-func TestTimedOutSortFailsAndResumes(t *testing.T) {
+func TestNextRequestFinishesASortThatTimedOut(t *testing.T) {
 	for _, page := range []string{"", "&page=1"} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newLedWorld(t)
@@ -69,7 +69,7 @@ func TestTimedOutSortFailsAndResumes(t *testing.T) {
 }
 
 // Sorting reads no messages from other virtual hosts. With a cached order, it reads no messages at all.
-func TestSortingReadsOnlyTheHeadsItNeeds(t *testing.T) {
+func TestSortingReadsOnlyTheHeadMessagesItNeeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLedWorld(t)
 		w.do("PUT /api/vhosts/v")
@@ -118,7 +118,7 @@ func TestSortByAverageUsesTheRequestedRange(t *testing.T) {
 }
 
 // Averages change as samples leave the time window, even without activity.
-func TestSortByAverageFollowsTheTimeWindow(t *testing.T) {
+func TestSortByAverageIsUpdatedAsSamplesLeaveTheTimeWindow(t *testing.T) {
 	for _, column := range []string{"avg", "avg_rate"} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newLedWorld(t)

@@ -213,7 +213,7 @@ func (s *shaker) comparePage(step int, path, filter string) {
 }
 
 // A long list's sort order is cached briefly, but the set of queues, the counts and the values are always current.
-func TestSnapshotCachesOnlyTheOrder(t *testing.T) {
+func TestSortOrderIsCachedButListedValuesAreCurrent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLedWorld(t)
 		w.fill(uncachedQueues)
@@ -246,7 +246,7 @@ func TestSnapshotCachesOnlyTheOrder(t *testing.T) {
 	})
 }
 
-func TestSnapshotCacheIsBounded(t *testing.T) {
+func TestSortOrderCacheIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLedWorld(t)
 		w.fill(10)

@@ -66,7 +66,7 @@ func TestTagRevokedOnAnotherNodeIsNotHonored(t *testing.T) {
 }
 
 // An unauthenticated client cannot trigger a read barrier, and the barrier has a time limit.
-func TestReadBarrierRequiresLoginAndTimesOut(t *testing.T) {
+func TestReadBarrierRunsOnlyForAuthorizedUsersAndHasATimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.health.MetadataReady = true

@@ -40,7 +40,7 @@ func rebalanceWorld(t *testing.T) *world {
 	return w
 }
 
-func TestRebalanceSelectsQueues(t *testing.T) {
+func TestRebalanceCanBeLimitedByQueueTypeAndNamePatterns(t *testing.T) {
 	for body, selected := range map[string]int{
 		`{}`: 3, `{"type":"all","vhost_pattern":".*","queue_pattern":".*"}`: 3, `{"type":"stream"}`: 1,
 		`{"queue_pattern":"classic|quorum"}`: 2, `{"type":"quorum","queue_pattern":"classic"}`: 0, `{"vhost_pattern":"^other$"}`: 0,

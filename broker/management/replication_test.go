@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-func TestGroupStateFromNodeViews(t *testing.T) {
+func TestGroupStateIsDerivedFromReplicaReports(t *testing.T) {
 	plan := GroupPlan{ID: 7, Replicas: []string{"n1", "n2", "n3"}, Preferred: "n1"}
 	leading := func(term uint64, followers ...Follower) GroupMember {
 		return GroupMember{Group: 7, Leading: true, Term: term, Last: 5000, Followers: followers}

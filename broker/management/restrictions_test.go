@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestRestrictionsExemptOnlyTheControlSocket(t *testing.T) {
+func TestAPIRestrictionsApplyExceptOnTheControlSocket(t *testing.T) {
 	const policy, replica = "/api/operator-policies/%2F/p", "/api/queues/quorum/%2F/none/replicas/add"
 	for _, c := range []struct {
 		name         string
@@ -54,7 +54,7 @@ func TestRestrictionsExemptOnlyTheControlSocket(t *testing.T) {
 	}
 }
 
-func TestMonitorsRequiresTheMonitoringTag(t *testing.T) {
+func TestMetricsAuthenticationRequiresTheMonitoringTag(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("mon", "monitoring")
 	w.addUser("man", "management")

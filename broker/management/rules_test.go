@@ -98,7 +98,7 @@ func TestReservedQueueNamesCanOnlyBeRedeclared(t *testing.T) {
 	})
 }
 
-func TestDeletingAStreamRespectsConditions(t *testing.T) {
+func TestStreamDeletionHonorsTheIfEmptyFlag(t *testing.T) {
 	newWorld(t).steps([]step{
 		{`PUT /api/queues/%2F/s {"durable":true,"arguments":{"x-queue-type":"stream"}}`, 201, ""},
 		{"DELETE /api/queues/%2F/s/contents", 400, "NOT_IMPLEMENTED - queue.purge not supported by stream queues queue 's' in vhost '/'"},
@@ -125,7 +125,7 @@ func TestOnlyAdministratorsDeleteExclusiveQueues(t *testing.T) {
 	}
 }
 
-func TestRelaxedRedeclareApplies(t *testing.T) {
+func TestRelaxedRedeclarationSettingAppliesOverHTTP(t *testing.T) {
 	w := newWorld(t)
 	w.server.cfg.Core.RelaxedRedeclare = true
 	w.rewire()
@@ -146,7 +146,7 @@ func (q *countingQueues) Counts(context.Context, queue.ID) (uint64, int, error) 
 	return 0, 0, nil
 }
 
-func TestDeclaresAreCountedAndReachTheLeader(t *testing.T) {
+func TestHTTPQueueDeclarationsUpdateChurnStatsAndReachTheLeader(t *testing.T) {
 	w, counters, queues := newWorld(t), new(stats.Node), new(countingQueues)
 	w.server.cfg.Core = core.Config{Stats: counters, Queues: queues}
 	w.rewire()

@@ -18,7 +18,7 @@ func TestEffectiveConfigUsesErlangTerms(t *testing.T) {
 	})
 }
 
-func TestConfiguredTagsLimitsAndHashingApply(t *testing.T) {
+func TestAPIUsesConfiguredTagsAndLimitsAndPasswordHashing(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("m", "administrator")
 	c := &w.server.cfg

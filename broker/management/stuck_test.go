@@ -50,7 +50,7 @@ func stalled(t *testing.T) *world {
 	return w
 }
 
-func TestStuckReportCoversEveryCategory(t *testing.T) {
+func TestReportOfStuckQueuesAndClientsCoversEveryCategory(t *testing.T) {
 	w := stalled(t)
 	queue := func(name string, ready, unacked, consumers int) string {
 		return fmt.Sprintf(`{"name":"%s","vhost":"/","messages_ready":%d,"messages_unacknowledged":%d,"consumers":%d}`, name, ready, unacked, consumers)
@@ -78,7 +78,7 @@ func TestStuckReportCoversEveryCategory(t *testing.T) {
 }
 
 // Leaderless queues are listed even though no node reports them. The queue missing the most replicas comes first.
-func TestStuckReportListsLeaderlessQueues(t *testing.T) {
+func TestLeaderlessQueuesAreReportedAsStuck(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("boss", "monitoring", "/")
 	w.addUser("clerk", "management")
@@ -101,7 +101,7 @@ func TestStuckReportListsLeaderlessQueues(t *testing.T) {
 }
 
 // A node sends no more entries than the response can show.
-func TestStuckReportKeepsTheWorstEntries(t *testing.T) {
+func TestReportOfStuckClientsIsLimitedInSize(t *testing.T) {
 	w := newWorld(t)
 	for i := range 3 * maxStuck {
 		w.clients = append(w.clients, Connection{Name: fmt.Sprintf("c%03d", i), State: "blocked"})

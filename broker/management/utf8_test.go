@@ -70,7 +70,7 @@ func TestStoredNamesThatAreNotUTF8CanBeDeleted(t *testing.T) {
 	})
 }
 
-func TestStoredNamesAreNotRevealedWithoutAccess(t *testing.T) {
+func TestNonUTF8NamesAreNotRevealedWithoutVHostAccess(t *testing.T) {
 	w := newWorld(t)
 	declare(t, w, "a\xff", "a\xfe")
 	w.addUser("u", "management")

@@ -259,7 +259,7 @@ func inBothFormats(t *testing.T) []*queue.Message {
 	return []*queue.Message{publish(t, data("")), {Properties: []byte{0, 0}, TTL: queue.NoTTL}}
 }
 
-func TestRoutingSeesModifiedAnnotations(t *testing.T) {
+func TestAnnotationsFromAModifiedOutcomeAreVisibleToRouting(t *testing.T) {
 	for _, m := range inBothFormats(t) {
 		modify(m, "x-opt-category", "invalid")
 		view := message.Of(m)
@@ -268,7 +268,7 @@ func TestRoutingSeesModifiedAnnotations(t *testing.T) {
 }
 
 // When adding an annotation, clients often send back all the received annotations as well.
-func TestModifiedAnnotationsCannotReplaceTheBrokersHistory(t *testing.T) {
+func TestModifiedOutcomeCannotOverwriteBrokerAnnotations(t *testing.T) {
 	for _, m := range inBothFormats(t) {
 		for _, name := range []string{"x-first-death-queue", "x-last-death-queue", "x-delivery-count", "x-acquired-count", "x-stream-offset"} {
 			modify(m, name, "stale")
@@ -349,7 +349,7 @@ func typical() []byte {
 	return slices.Concat(header(true, uint8(4), uint32(1000)), annotations("x-opt-jms-dest", int8(0)), properties(uuid, []byte("u"), "to", "subject"), application("k", "v"), data("body"))
 }
 
-func TestPassingThroughDoesNotAllocate(t *testing.T) {
+func TestReceivingAndDeliveringAnAMQP10MessageDoesNotAllocate(t *testing.T) {
 	var in format10.Incoming
 	var m queue.Message
 	var view message.View

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-func TestInterceptorsKeepAllOtherProperties(t *testing.T) {
+func TestInterceptorsLeaveUnrelatedPropertiesUnchanged(t *testing.T) {
 	now := time.UnixMilli(1_700_000_000_123)
 	for flags := wire.PropertyFlags(0); flags < 1<<14; flags += 37 { // tests every 37th combination of the 14 properties
 		in := wire.Properties{Present: flags << 2}
@@ -53,7 +53,7 @@ func TestInterceptorsKeepAllOtherProperties(t *testing.T) {
 	}
 }
 
-func TestOverwritingRemovesDuplicatesAndKeepsHeaderOrder(t *testing.T) {
+func TestOverwritingAHeaderRemovesItsDuplicatesAndKeepsOthersInOrder(t *testing.T) {
 	properties := func(entries ...wire.Entry) []byte {
 		b, err := wire.JoinTable([]byte{0x20, 0}, entries)
 		if err != nil {
@@ -69,7 +69,7 @@ func TestOverwritingRemovesDuplicatesAndKeepsHeaderOrder(t *testing.T) {
 	}
 }
 
-func TestTheSentTimeIsLeftOutIfItDoesNotFit(t *testing.T) {
+func TestSentTimeHeaderIsOmittedIfItExceedsTheSizeLimit(t *testing.T) {
 	none, now := []byte{0, 0}, time.UnixMilli(5)
 	if v, _ := Stored(WithSentTime(none, now, 100)).Header(sentTime); v != int64(5) {
 		t.Errorf("the header is %v", v)

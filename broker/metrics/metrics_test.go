@@ -353,7 +353,7 @@ func TestProbes(t *testing.T) {
 	}
 }
 
-func TestGuardProtectsMetricsButNotProbes(t *testing.T) {
+func TestAuthenticationAppliesToMetricsButNotToHealthProbes(t *testing.T) {
 	_, cfg := newServer(t)
 	cfg.Guard = func(http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-func TestProtocolsAreLabeledAndSummed(t *testing.T) {
+func TestMetricsAreReportedPerProtocolAndInTotal(t *testing.T) {
 	s, cfg := newServer(t)
 	if _, body := get(s, "/metrics", "text/plain"); strings.Contains(body, `protocol="mqtt`) {
 		t.Error("a protocol that never started has metrics")

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestRestoreRetainedKeepsTimestampAndHonorsOverwrite(t *testing.T) {
+func TestRetainedMessageRestoreKeepsTimestampAndHonorsOverwriteFlag(t *testing.T) {
 	m := newMachine(t)
 	stored := func() *Retained { return m.findRetained("/", "t") }
 	r := RestoreRetained{VHost: "/", Retained: Retained{Message{Topic: "t", Payload: []byte("old"), Expiry: 60}, time.UnixMilli(5000)}}
@@ -25,7 +25,7 @@ func TestRestoreRetainedKeepsTimestampAndHonorsOverwrite(t *testing.T) {
 	m.refuse(r, ErrInvalid)
 }
 
-func TestRestoreSessionCreatesResumableSessionAndHonorsOverwrite(t *testing.T) {
+func TestRestoredSessionIsResumableAndOverwritesOnlyOnRequest(t *testing.T) {
 	m, key := newMachine(t), Key{"/", "c"}
 	r := RestoreSession{Key: key, User: "u", Expiry: NeverExpires, HasQueue: true, Shares: []Share{{Name: "g", Filter: "a/#"}}}
 	if first, again := m.do(r), m.do(r); first.Kept || again.Kept {

@@ -111,7 +111,7 @@ func TestTakeoverResumesTheSessionAndFencesTheOldOwner(t *testing.T) {
 	}
 }
 
-func TestWhenWillsAreReleased(t *testing.T) {
+func TestWillMessageTimingForEachKindOfDisconnect(t *testing.T) {
 	closed := func(m *machine, s *Session) { m.do(Close{Key: alice, Generation: s.Generation}) }
 	resume := func(m *machine, _ *Session) { m.open(Open{Key: alice, Expiry: 600}) }
 	const never = -1
@@ -161,7 +161,7 @@ func TestWhenWillsAreReleased(t *testing.T) {
 	}
 }
 
-func TestAWillIsRetainedWhenItIsReleased(t *testing.T) {
+func TestWillMessageIsStoredAsRetainedWhenItBecomesDue(t *testing.T) {
 	m := newMachine(t)
 	m.header.Limits.RetainedMessages = 1
 	for _, k := range []Key{alice, bob} {
@@ -205,7 +205,7 @@ func TestSessionExpiryRemovesQueuesAndSharedSubscriptions(t *testing.T) {
 	}
 }
 
-func TestTheFirstClaimWins(t *testing.T) {
+func TestSharedSubscriptionMessageGoesToTheFirstSessionToClaimIt(t *testing.T) {
 	m := newMachine(t)
 	generations := make(map[Key]uint64)
 	for _, k := range []Key{alice, bob} {
@@ -306,7 +306,7 @@ func TestRetainedMessagesAreMatchedInBatchesAndExpire(t *testing.T) {
 	}
 }
 
-func TestRecoveryNeverReusesNumbers(t *testing.T) {
+func TestForcedRecoveryNeverReusesMessageNumbersOrSessionGenerations(t *testing.T) {
 	m := newMachine(t)
 	m.Recover()
 	if m.Snapshot() != nil {

@@ -8,7 +8,7 @@ import (
 )
 
 // The caller waits for a running query even if the context is canceled. Returning early would be a data race.
-func TestRunningQueryIsAwaitedAfterCancel(t *testing.T) {
+func TestCallerWaitsForARunningQueryEvenIfItsContextIsCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := New(Config{})
 		ctx, cancel := context.WithCancel(t.Context())

@@ -51,7 +51,7 @@ func (b *buffer) headers(i int) map[string]any {
 	return message.Stored(b.waiting[i].message.Properties).Headers()
 }
 
-func TestOutboxIsInactiveUnlessEnabledAndBound(t *testing.T) {
+func TestEventsAndTracesAreProducedOnlyIfEnabledAndABindingExists(t *testing.T) {
 	e, f := NewEvents("/", maxBytes), NewFirehose("n1", maxBytes)
 	changed := func(kind topology.ChangeKind, vhost string) func() {
 		return func() {

@@ -86,7 +86,7 @@ func TestBacktrackingIsBounded(t *testing.T) {
 }
 
 // The backtracking matcher and Go's regexp must agree on any pattern that is valid for both.
-func TestBothEnginesAgree(t *testing.T) {
+func TestBacktrackingMatcherAgreesWithGoRegexp(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 7))
 	parts := []string{"a", "b", ".", "[ab]", "[^a]", "(", ")", "|", "*", "+", "?", "{1,2}", "^", "$", `\w`, `\.`, "(?:", "*?", "a{2}", `\b`}
 	tried := 0
@@ -116,7 +116,7 @@ func TestBothEnginesAgree(t *testing.T) {
 	}
 }
 
-func TestTooLarge(t *testing.T) {
+func TestOversizedPatternsAreDetected(t *testing.T) {
 	names := strings.Repeat(`orders\.created|`, 400)
 	for _, expression := range []string{"", "^amq\\.", "^[a-z]{1,100}\\.[a-z]{1,100}$", strings.Repeat("a", 1024), "^(" + names + "last)$", `\pL+`, "^(?!a)", "(", "(a{100}){100}"} { // Go's regexp does not support the last three
 		if TooLarge(expression) {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestAge(t *testing.T) {
+func TestMaxAgeParsing(t *testing.T) {
 	const day = 24 * time.Hour
 	for text, want := range map[string]time.Duration{
 		"1Y": 365 * day, "2M": 60 * day, "7D": 7 * day, "1h": time.Hour, "90m": 90 * time.Minute, "10s": 10 * time.Second,

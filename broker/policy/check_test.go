@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestCheck(t *testing.T) {
+func TestPolicyValidation(t *testing.T) {
 	one := func(key string, v any) map[string]any { return map[string]any{key: v} }
 	for _, c := range []struct {
 		name     string

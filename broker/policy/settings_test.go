@@ -111,7 +111,7 @@ func TestExplain(t *testing.T) {
 	}
 }
 
-func TestEffective(t *testing.T) {
+func TestEffectivePolicyMergesUserAndOperatorPolicies(t *testing.T) {
 	user := &Policy{Definition: of("max-length", int64(5), "overflow", "drop-head", "ha-mode", "all", "delayed-retry-min", int64(1))}
 	operator := &Policy{Definition: of("max-length", int64(9), "overflow", "reject-publish", "delayed-retry-min", int64(2))}
 	want := of("max-length", int64(5), "overflow", "reject-publish", "ha-mode", "all", "delayed-retry-min", int64(2))
@@ -123,7 +123,7 @@ func TestEffective(t *testing.T) {
 	}
 }
 
-func TestAlternate(t *testing.T) {
+func TestAlternateExchangeArgumentOverridesPolicy(t *testing.T) {
 	user := &Policy{Definition: of("alternate-exchange", "p")}
 	for _, c := range []struct {
 		args map[string]any
@@ -143,7 +143,7 @@ func TestAlternate(t *testing.T) {
 }
 
 // Adding an argument or a policy can only lower a queue's limits.
-func TestAddedSettingsNeverRaiseALimit(t *testing.T) {
+func TestAddingAnArgumentOrPolicyNeverRaisesAQueueLimit(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	names := []string{"message-ttl", "expires", "max-length", "max-length-bytes", "delivery-limit"}
 	limits := func(s queue.Settings) []queue.Limit {

@@ -158,7 +158,7 @@ func TestSectionsPreservePerQueueOrder(t *testing.T) {
 	}
 }
 
-func TestSectionsFlagTTLAndPriority(t *testing.T) {
+func TestBatchSectionRecordsWhetherItsMessagesHaveATTLOrPriority(t *testing.T) {
 	var b Builder
 	b.Add([]ID{1}, &Message{TTL: NoTTL, Body: []byte("abc")})
 	b.Add([]ID{1}, &Message{TTL: 0, Body: []byte("de")})

@@ -44,7 +44,7 @@ func checkThin(t rapid.TB, batch []byte, count int, keep []uint32) {
 	}
 }
 
-func TestThinPreservesSelectedMessages(t *testing.T) {
+func TestCompactingABatchPreservesSelectedMessages(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var b Builder
 		n := rapid.IntRange(0, 12).Draw(t, "messages")
@@ -60,7 +60,7 @@ func TestThinPreservesSelectedMessages(t *testing.T) {
 	})
 }
 
-func TestThinShrinksTheBatch(t *testing.T) {
+func TestCompactingABatchReducesItsSize(t *testing.T) {
 	var b Builder
 	for range 1000 {
 		b.Add([]ID{1}, &Message{Body: bytes.Repeat([]byte("x"), 1000), TTL: NoTTL})

@@ -46,7 +46,7 @@ func TestRecoveryEpochDoesNotReuseSequenceNumbers(t *testing.T) {
 }
 
 // Only messages from the lost entries are removed, including those that have since been dead-lettered.
-func TestSettlingRemovesMessagesOfLostEntries(t *testing.T) {
+func TestMessagesInLostLogEntriesAreRemovedFromTheirQueues(t *testing.T) {
 	s := NewState()
 	s.Apply(decoded(t, 1, time.Unix(1, 0), EncodeCommands(Configure{7, Settings{Name: "q", DeadLetters: true}})))
 	for index := uint64(2); index <= 5; index++ {

@@ -53,7 +53,7 @@ func TestValidateRejectsUndecodableMessages(t *testing.T) {
 	}
 }
 
-func TestEveryReadKeepsExtensionsAndHidesTheStamp(t *testing.T) {
+func TestReadingAMessageReturnsExtensionsButNotTheProducerSequence(t *testing.T) {
 	batch := extendedBatch()
 	want := Extensions(nil).Append(ExtensionMQTT, []byte("a/b")).Append(200, nil)
 	for ordinal, want := range []Extensions{want, nil, want} {
@@ -75,7 +75,7 @@ func TestEveryReadKeepsExtensionsAndHidesTheStamp(t *testing.T) {
 }
 
 // The edge uses AddFrom to rebuild unsent batches, so AddFrom must preserve every field of a message.
-func TestAddFromKeepsExtensionsAndStamps(t *testing.T) {
+func TestCopyingABatchKeepsExtensionsAndProducerSequenceNumbers(t *testing.T) {
 	var b Builder
 	if err := b.AddFrom(extendedBatch(), func(uint32, *Message) bool { return true }); err != nil {
 		t.Fatal(err)
@@ -97,7 +97,7 @@ func TestVerifyChecksTheExtensionFlagsOfASection(t *testing.T) {
 
 // The state can still be at level 1 when the first extensions arrive. This happens with a transient log, or if a group lost its Level
 // entry.
-func TestExtensionsRaiseTheStateToLevel2(t *testing.T) {
+func TestFirstMessageWithExtensionsUpgradesTheStateToLevel2(t *testing.T) {
 	var b Builder
 	s := NewState()
 	for i, extensions := range []Extensions{nil, Extensions(nil).Append(ExtensionMQTT, nil)} {

@@ -23,7 +23,7 @@ func TestLevel2ChangesOnlyTheLevelInASnapshot(t *testing.T) {
 	}
 }
 
-func TestCountingRuleSurvivesTheLogAndASnapshot(t *testing.T) {
+func TestDeliveryCountSettingSurvivesTheLogAndASnapshot(t *testing.T) {
 	s, want := NewState(), Settings{Quorum: true, Counting: CountReturns}
 	s.Apply(decoded(t, 1, time.Time{}, EncodeCommands(Configure{1, want})))
 	if got := restored(t, s).Queue(1).settings; got != want {

@@ -93,7 +93,7 @@ func TestLiveEntriesMatchReadableMessages(t *testing.T) {
 	})
 }
 
-func TestLiveEntriesStopsEarly(t *testing.T) {
+func TestIterationOverLiveEntriesCanStopEarly(t *testing.T) {
 	g := newGroup(t)
 	for range 200 {
 		g.publish([]ID{1, 2}, "a", "b")

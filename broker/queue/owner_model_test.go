@@ -57,7 +57,7 @@ func (m *model) checkOwners(t rapid.TB, s *State) {
 	}
 }
 
-func TestOwnedBytesReturnToZero(t *testing.T) {
+func TestUserStorageUsageReturnsToZeroAfterAcks(t *testing.T) {
 	var b Builder
 	for i, size := range []int{1, 100, 10, 1000} {
 		b.Add([]ID{1, 2}, &Message{TTL: NoTTL, Body: make([]byte, size), Extensions: Extensions(nil).AppendOwner(Owner(1 + i/3))})

@@ -46,7 +46,7 @@ func TestUnbatchedMessagesUseLittleMemory(t *testing.T) {
 }
 
 // Range queries return the same results whichever chunks are packed.
-func TestCountsOfPackedChunks(t *testing.T) {
+func TestRangeQueriesWorkOnPackedChunks(t *testing.T) {
 	useSmallChunks(t, 4, 1)
 	q := backlog(t, 100, 1).Queue(1)
 	for first := uint64(0); first < 103; first += 3 {

@@ -47,7 +47,7 @@ func stampOf(producer, number, floor uint64) *Stamp {
 	return s
 }
 
-func TestEveryQueueTypeDeduplicatesStampedMessages(t *testing.T) {
+func TestEveryQueueTypeDeduplicatesByProducerSequenceNumber(t *testing.T) {
 	for name, settings := range map[string]Settings{
 		"unconfigured": {}, "classic": {Name: "q"}, "quorum": {Name: "q", Quorum: true}, "stream": {Name: "q", Stream: true},
 		"priority": {Name: "q", MaxPriority: 5}, "delayed": {Name: "q", Delays: "x"}, "history": {Name: "q", Ageless: true},
@@ -87,14 +87,14 @@ func TestARetryReachesExactlyTheQueuesThatLackTheMessage(t *testing.T) {
 	}
 }
 
-func TestStampIsRememberedAfterItsMessageIsRemoved(t *testing.T) {
+func TestDuplicateIsDetectedEvenAfterTheOriginalIsRemoved(t *testing.T) {
 	s := newStamper(t)
 	s.expect(false, stampOf(1, 1, 0))
 	s.apply(Purge{Queue: 1, Through: 10})
 	s.expect(true, stampOf(1, 1, 0))
 }
 
-func TestStampsArePartOfTheDigest(t *testing.T) {
+func TestStateHashIncludesProducerSequenceNumbers(t *testing.T) {
 	a, b := newStamper(t), newStamper(t)
 	a.publish(one, stampOf(1, 1, 0))
 	b.publish(one, stampOf(1, 2, 0))
@@ -133,7 +133,7 @@ func TestTheLeastRecentlyUsedProducerIsEvicted(t *testing.T) {
 	s.expect(false, stamps[1])
 }
 
-func TestAProducerWhoseFloorIsStuckLosesItsLowestNumbers(t *testing.T) {
+func TestOldestSequenceNumbersAreEvictedAtThePerProducerLimit(t *testing.T) {
 	s := newStamper(t)
 	stamps := make([]*Stamp, MaxStampsPerProducer+1)
 	for i := range stamps {
@@ -149,7 +149,7 @@ func TestAProducerWhoseFloorIsStuckLosesItsLowestNumbers(t *testing.T) {
 	}
 }
 
-func TestTheStampsOfAQueueAreBounded(t *testing.T) {
+func TestQueueRemembersABoundedNumberOfProducerSequenceNumbers(t *testing.T) {
 	table, numbers := newProducers(), make([]uint64, MaxStampsPerProducer)
 	const full = MaxStampsPerQueue / MaxStampsPerProducer
 	for i := range uint64(full) {

@@ -66,7 +66,7 @@ func TestRestoreLoadsEachMessageOnce(t *testing.T) {
 	g.restore(Applied, Restore{Queue: 1, Backup: 8, Last: true})
 }
 
-func TestRestoredStreamKeepsItsOffsetsAndRejectsPublishesMeanwhile(t *testing.T) {
+func TestStreamRestoreKeepsOffsetsAndRejectsConcurrentPublishes(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, Settings{Name: "s", Stream: true}}, Configure{2, Settings{Name: "used", Stream: true}}, Configure{3, Settings{Name: "empty", Stream: true}})
 	g.publish([]ID{2}, "live")
@@ -183,7 +183,7 @@ func TestRestoreKeepsTheHistoryOfEveryMessageOnAllReplicas(t *testing.T) {
 	})
 }
 
-func TestRestoreWaitsForTheOutcomeOfADeletion(t *testing.T) {
+func TestRestoreIsRefusedWhileQueueDeletionIsPending(t *testing.T) {
 	g, c := newGroup(t), Restore{Queue: 1, Backup: 7, Last: true}
 	g.do(Configure{1, Settings{Name: "q"}}, Seal{Queue: 1, IfEmpty: true})
 	g.restore(NoQueue, c, RestoreSpan{At: 1})
@@ -203,7 +203,7 @@ func TestForcedRecoveryRenumbersAStreamRestoredFromALaterEpoch(t *testing.T) {
 	}
 }
 
-func TestCaptureKeepsTheDeliveredFlagOfRestoredMessages(t *testing.T) {
+func TestBackupKeepsTheDeliveredFlagOfRestoredMessages(t *testing.T) {
 	q := restoredState(t).Queue(1)
 	if got, want := slices.Collect(q.Capture(nil).Queued()), q.List(nil, 0, 9); !slices.Equal(got, want) || !want[0].Delivered {
 		t.Errorf("captured %+v, want %+v", got, want)

@@ -93,7 +93,7 @@ func TestSnapshotWhileScheduledMessagesChange(t *testing.T) {
 	}
 }
 
-func TestFindScheduledInSteps(t *testing.T) {
+func TestScheduledMessagesAreSearchedIncrementally(t *testing.T) {
 	q := scheduledState(t, 1000).Queue(1)
 	var numbers []uint64
 	steps := 0
@@ -109,14 +109,14 @@ func TestFindScheduledInSteps(t *testing.T) {
 	}
 }
 
-func TestScheduledMessagesOfLostEntriesAreCanceled(t *testing.T) {
+func TestScheduledMessagesInLostLogEntriesAreCanceled(t *testing.T) {
 	got := scheduledState(t, 5).Settling(map[uint64][]uint32{2: nil, 3: {1}, 4: {0}})
 	if want := []Command{CancelScheduled{Queue: 1, Ranges: []Range{{2, 2}, {4, 4}}}}; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
 
-func TestWithoutDueKeepsOtherExtensions(t *testing.T) {
+func TestRemovingTheDueTimeKeepsOtherExtensions(t *testing.T) {
 	others := Extensions(nil).Append(ExtensionMQTT, []byte("topic"))
 	if got := others.WithDue(5, "id").WithoutDue(); !bytes.Equal(got, others) {
 		t.Errorf("got % x, want % x", got, others)

@@ -61,7 +61,7 @@ func TestABatchMayBeRefusedAsAWhole(t *testing.T) {
 }
 
 // Only the leader that raised the delivery mark can lower it, and only in the same term.
-func TestMarkIsLoweredOnlyInItsOwnTerm(t *testing.T) {
+func TestHighWaterMarkCanBeLoweredOnlyInTheProposersTerm(t *testing.T) {
 	s := NewState()
 	s.Apply(Entry{Index: 1, Commands: []Command{Configure{Queue: 1}}})
 	for i, step := range []struct {

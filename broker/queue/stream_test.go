@@ -100,7 +100,7 @@ func TestStreamSegmentEntryLimit(t *testing.T) {
 }
 
 // Since must not skip messages when a new leader's clock is behind.
-func TestSince(t *testing.T) {
+func TestSeekByTimestampSkipsNoMessagesIfTheClockGoesBackward(t *testing.T) {
 	g := newStream(t, Settings{})
 	begin := g.now
 	for _, late := range []time.Duration{10, 20, 15, 30} {

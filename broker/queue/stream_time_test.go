@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestAnEarlierEntryTimeDoesNotAgeTheHeadOfAStream(t *testing.T) {
+func TestBackwardClockJumpDoesNotMakeAStreamSegmentLookOlder(t *testing.T) {
 	g := newStream(t, Settings{})
 	g.publish(q1, "aaaa")
 	newest := g.now

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-func TestALostPreparedPartIsCountedOnce(t *testing.T) {
+func TestLostMessagesOfAPreparedTransactionAreCountedOnce(t *testing.T) {
 	for as, removing := range map[Counter]func(*State, map[uint64][]uint32) []Command{
 		DiscardedCorrupt: (*State).SettlingCorrupt, DiscardedInRecovery: (*State).Settling,
 	} {

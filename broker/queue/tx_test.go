@@ -43,7 +43,7 @@ func TestPreparedMessagesReserveQueueCapacity(t *testing.T) {
 	}
 }
 
-func TestTxPartCannotFinishWithoutItsMessages(t *testing.T) {
+func TestPreparedTransactionCannotFinishWithoutItsMessages(t *testing.T) {
 	s := preparedState(t)
 	if a, _ := s.Apply(decoded(t, 4, time.Unix(1, 0), EncodeCommands(Tx{Step: TxFinish, ID: txFirst}))); a[0].Tx.Status != TxPrepared {
 		t.Errorf("the result is %+v", a[0].Tx)
@@ -59,7 +59,7 @@ func TestATransactionCannotSettleAMessageTwice(t *testing.T) {
 	}
 }
 
-func TestForcedRecoveryDropsAPartWhoseMessagesAreLost(t *testing.T) {
+func TestForcedRecoveryDropsAPreparedTransactionWithLostMessages(t *testing.T) {
 	s := preparedState(t)
 	s.Apply(decoded(t, 4, time.Unix(1, 0), EncodeCommands(s.Settling(map[uint64][]uint32{3: nil})...)))
 	if s.PreparedCount() != 0 || s.Queue(1).tx != nil || s.Queue(1).Messages() != 1 {
@@ -99,7 +99,7 @@ func TestPreparedMessagesCountAsStoredBytes(t *testing.T) {
 	}
 }
 
-func TestPreparedMessagesCountTowardTheirOwner(t *testing.T) {
+func TestPreparedMessagesCountTowardTheirUsersStorageUsage(t *testing.T) {
 	owner := OwnerOf("guest")
 	var b Builder
 	b.Add([]ID{1, 2}, &Message{TTL: NoTTL, Body: []byte("abc"), Extensions: Extensions(nil).AppendOwner(owner)})

@@ -111,7 +111,7 @@ func TestMessageHeaderOverridesDeduplicationTTL(t *testing.T) {
 	p.expect("long plain", "long")
 }
 
-func TestNewSettingsApplyToRecordedIDs(t *testing.T) {
+func TestNewDeduplicationSettingsApplyToExistingIDs(t *testing.T) {
 	p := newIDPublisher(t, windowOf(time.Minute, 10))
 	p.expect("a b c", "a b c")
 	p.apply(windowOf(time.Hour, 2))
@@ -130,7 +130,7 @@ func TestNewSettingsApplyToRecordedIDs(t *testing.T) {
 	p.expect("a a", "a a")
 }
 
-func TestDeduplicationRecordsOnlyStoredMessagesAndRetainsTheirIDs(t *testing.T) {
+func TestDeduplicationRemembersRemovedMessagesButNotRefusedOnes(t *testing.T) {
 	c := windowOf(time.Minute, 10)
 	c.Settings.Overflow, c.Settings.MaxLength = RejectPublish, Limit{true, 2}
 	p := newIDPublisher(t, c)
@@ -155,7 +155,7 @@ func TestMessagesFromOtherQueuesAreNotDeduplicated(t *testing.T) {
 	}
 }
 
-func TestIDsThatArriveBeforeConfigureAreRemembered(t *testing.T) {
+func TestDeduplicationIDsAreRecordedBeforeTheQueueIsConfigured(t *testing.T) {
 	p := newIDPublisher(t, Level{level.Third})
 	p.expect("a a", "a a") // nothing is dropped until Configure enables deduplication
 	p.apply(windowOf(time.Minute, 10))
@@ -180,7 +180,7 @@ func viaExchange(id string, exchange uint64, queues ...ID) Message {
 	return m
 }
 
-func TestAQueueKeepsAWindowForEachExchange(t *testing.T) {
+func TestQueueKeepsADeduplicationWindowPerExchange(t *testing.T) {
 	p := newIDPublisher(t, Configure{1, Settings{Name: "q"}})
 	for i, c := range []struct {
 		m       Message
@@ -200,7 +200,7 @@ func TestAQueueKeepsAWindowForEachExchange(t *testing.T) {
 	}
 }
 
-func TestDuplicateCheckIsKeptByAddFromButOmittedByReadMessage(t *testing.T) {
+func TestDeduplicationMetadataIsCopiedWithABatchButHiddenFromReaders(t *testing.T) {
 	m := viaExchange("a", 7, 1, 300)
 	m.Stamp, m.Extensions = &Stamp{Number: 1}, Extensions(nil).Append(ExtensionMQTT, []byte("a/b"))
 	var b Builder
@@ -219,7 +219,7 @@ func TestDuplicateCheckIsKeptByAddFromButOmittedByReadMessage(t *testing.T) {
 	}
 }
 
-func TestAnIdleWindowIsTrimmedInSteps(t *testing.T) {
+func TestIdleDeduplicationWindowIsTrimmedIncrementally(t *testing.T) {
 	p := newIDPublisher(t, windowOf(time.Minute, 100_000))
 	p.send(numbered(0, 2*TrimLimit+5)...)
 	if p.state.Queue(1).NeedsTrim(p.now) {

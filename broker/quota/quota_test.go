@@ -178,7 +178,7 @@ func TestLargeMessageIsAdmittedAndChargedToTheQuota(t *testing.T) {
 	})
 }
 
-func TestStoredBytesOvershootByOneMessagePerNodeAtMost(t *testing.T) {
+func TestStorageQuotaIsExceededByAtMostOneMessagePerNode(t *testing.T) {
 	const limit, size = 100_000, 700
 	for _, tenant := range []Tenant{shop, alice} {
 		withCluster(t, func(c *testCluster) {
@@ -209,7 +209,7 @@ func TestStoredBytesOvershootByOneMessagePerNodeAtMost(t *testing.T) {
 	}
 }
 
-func TestACanceledPublishGivesUpItsTurn(t *testing.T) {
+func TestCanceledPublishesDoNotConsumeTheRateQuota(t *testing.T) {
 	withCluster(t, func(c *testCluster) {
 		c.set(shop, topology.MaxPublishRate, 10)
 		var clients []*client

@@ -70,7 +70,7 @@ func TestIntegerArithmeticNeverWraps(t *testing.T) {
 	})
 }
 
-func TestLikeAgreesWithARegularExpression(t *testing.T) {
+func TestLikeOperatorMatchesAnEquivalentRegexp(t *testing.T) {
 	translate := strings.NewReplacer("!!", "!", "!%", "%", "!_", "_", "!a", "a", "!b", "b", "!\n", "\n", "%", ".*", "_", ".")
 	texts := []string{""}
 	for i := 0; len(texts[i]) < 4; i++ {
@@ -102,7 +102,7 @@ func TestMatchingDoesNotAllocate(t *testing.T) {
 	}
 }
 
-func TestCharacterLikeAgreesWithARegularExpression(t *testing.T) {
+func TestUnicodeLikeOperatorMatchesAnEquivalentRegexp(t *testing.T) {
 	translate := strings.NewReplacer("é%", "%", "éé", "é", "é_", "_", "%", ".*", "_", ".")
 	rapid.Check(t, func(t *rapid.T) {
 		// Use up to 200 elements, so that the matcher's bit set spans several 64-bit words.
@@ -123,7 +123,7 @@ func TestCharacterLikeAgreesWithARegularExpression(t *testing.T) {
 	})
 }
 
-func TestTheLongestLikeTakes65StepsPerByte(t *testing.T) {
+func TestLongestLikePatternTakesAtMost65StepsPerByte(t *testing.T) {
 	like, _ := CompileLike("%"+strings.Repeat("a", 4094)+"b", "")
 	fields := NewFields(1)
 	for _, last := range []string{"a", "b"} {

@@ -42,14 +42,14 @@ func TestAMQP10Definitions(t *testing.T) {
 	}
 }
 
-func TestAddressWithoutProtocolErrorSuggestsAMQP10(t *testing.T) {
+func TestErrorSuggestsAMQP10IfAnAddressIsSetWithoutAProtocol(t *testing.T) {
 	const want = "src-address is an AMQP 1.0 address; set src-protocol to amqp10, or use src-queue or src-exchange"
 	if _, err := parse10(keys{"src-protocol": nil}); err == nil || err.Error() != want {
 		t.Errorf("got %v, want %q", err, want)
 	}
 }
 
-func TestAShovelFromAnExchangeAddressIsSticky(t *testing.T) {
+func TestShovelWithAnExchangeSourceAddressStaysOnItsNode(t *testing.T) {
 	for address, want := range map[string]bool{"/queues/a": false, "/exchange/x/k": true, "/topic/k": true} {
 		if d, err := parse10(keys{"src-address": address}); err != nil || d.sticky() != want {
 			t.Errorf("%s: want sticky = %v, error %v", address, want, err)
@@ -99,7 +99,7 @@ func TestTheBareMessagePassesByteForByte(t *testing.T) {
 	}
 }
 
-func TestAnAMQP10MessageNeedsARouteAtAnAMQP091Destination(t *testing.T) {
+func TestForwardingFromAMQP10ToAMQP091RequiresATargetExchange(t *testing.T) {
 	to091, body := keys{"dest-protocol": nil, "dest-address": nil}, section(wire10.CodeData, []byte("body"))
 	m, err := rewritten(t, to091, annotations("x-exchange", "x", "x-routing-key", "k"), body)
 	if err != nil || m.AMQP10 || m.Exchange != "x" || m.RoutingKey != "k" || string(m.Body) != "body" {

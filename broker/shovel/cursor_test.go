@@ -47,7 +47,7 @@ func definitionWith(t testing.TB, key string, value any) *Definition {
 	return d
 }
 
-func TestAStreamWithoutAnIdentityIsRecognizedByItsLastForwardedMessage(t *testing.T) {
+func TestReplacedStreamIsDetectedByCheckingTheLastForwardedMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var at position
 		for _, step := range []struct {
@@ -87,7 +87,7 @@ func TestAStreamWithoutAnIdentityIsRecognizedByItsLastForwardedMessage(t *testin
 	})
 }
 
-func TestARelativeStartIsMeasuredFromTheFirstAttempt(t *testing.T) {
+func TestRelativeStreamOffsetIsMeasuredFromTheFirstAttempt(t *testing.T) {
 	for configured, want := range map[any]any{"next": "65s", "last": "65s", "1m": "125s", "first": nil, int64(7): nil} {
 		if got := (position{State: atTime, Since: 1000}).start(configured, time.Unix(1060, 0)); got != want {
 			t.Errorf("start(%v) = %v, want %v", configured, got, want)

@@ -78,7 +78,7 @@ func TestLegacyKeysApplyAndIgnoredKeysCauseWarnings(t *testing.T) {
 	}
 }
 
-func TestDeleteAfterTakesWholeNumbersInAnyNotation(t *testing.T) {
+func TestDeleteAfterSettingAcceptsFloatsOnlyIfTheyAreWholeNumbers(t *testing.T) {
 	if d, err := parse(keys{"src-delete-after": 5.0}); err != nil || d.deleteAfter != 5 {
 		t.Errorf("5.0: %+v, %v", d, err)
 	}

@@ -118,7 +118,7 @@ func TestCipherNamesMatchOpenSSL(t *testing.T) {
 	}
 }
 
-func TestDepth(t *testing.T) {
+func TestCertificateChainDepthIsLimited(t *testing.T) {
 	root := tlstest.NewCA(t)
 	between := root.Sub(t, "between")
 	chained := between.Sign(t, "client")

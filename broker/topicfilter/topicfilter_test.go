@@ -126,7 +126,7 @@ func checkTrees(t *testing.T, words []string) {
 	}
 }
 
-func TestTreesAgreeWithMatch(t *testing.T) {
+func TestTreeLookupsAgreeWithTheMatchFunction(t *testing.T) {
 	levels := []string{"", "a", "a.", "a0", "b", "$", "$a", "%", "+", "+", "#"}
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 200 {

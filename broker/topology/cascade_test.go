@@ -108,7 +108,7 @@ func TestDeletionCascades(t *testing.T) {
 	}
 }
 
-func TestMainReturnsTheRequestedChange(t *testing.T) {
+func TestMainChangeOfACommandExcludesItsSideEffects(t *testing.T) {
 	top := New()
 	for _, tt := range []struct {
 		command Command

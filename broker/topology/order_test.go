@@ -23,7 +23,7 @@ func applyEncoded(t *testing.T, top *Topology, c Command) Result {
 	return r
 }
 
-func TestOrderBindingsPermutesOnlyTheNamedBindings(t *testing.T) {
+func TestReorderingBindingsLeavesUnlistedOnesInPlace(t *testing.T) {
 	top, rng := New(), rand.New(rand.NewPCG(1, 2))
 	applyEncoded(t, top, DeclareExchange{Exchange: Exchange{VHost: "/", Name: "x", Type: ConsistentHash, AutoDelete: true}})
 	var model []Binding
@@ -58,7 +58,7 @@ func TestOrderBindingsPermutesOnlyTheNamedBindings(t *testing.T) {
 	}
 }
 
-func TestALegacyDeclarationDoesNotDeduplicate(t *testing.T) {
+func TestLegacyDeclarationIgnoresDeduplicationArguments(t *testing.T) {
 	top, args := New(), Arguments{"x-message-deduplication": true, "x-cache-size": "invalid", "x-group-key": int64(1)}
 	q := applyEncoded(t, top, DeclareQueue{Queue: Queue{VHost: "/", Name: "q", Arguments: args}, Legacy: true}).Queue
 	x := applyEncoded(t, top, DeclareExchange{Exchange: Exchange{VHost: "/", Name: "x", Type: Direct, Arguments: args}, Legacy: true}).Exchange

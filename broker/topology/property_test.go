@@ -182,8 +182,8 @@ func TestReplicasAgree(t *testing.T) {
 	}
 }
 
-// TestChangesReproduceTheState applies the reported changes to a simple model. The model must match Topology.Contents.
-func TestChangesReproduceTheState(t *testing.T) {
+// TestReplayingReportedChangesReproducesTheTopology applies the reported changes to a simple model. The model must match Topology.Contents.
+func TestReplayingReportedChangesReproducesTheTopology(t *testing.T) {
 	r := rand.New(rand.NewPCG(*seed, 7))
 	top := New()
 	seen := make(map[string]bool)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestE2ReviseUpdatesQueueArguments(t *testing.T) {
+func TestE2RedeclarationCanUpdateQueueArguments(t *testing.T) {
 	was := Arguments{"x-max-length": int32(10), "x-dead-letter-exchange": "dead", "x-max-priority": int32(5), "mine": "kept"}
 	for _, tt := range []struct {
 		name     string

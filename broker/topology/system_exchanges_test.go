@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-func TestOnlyNodesDeclareTheEventExchangeAndOnlyFromLevel3(t *testing.T) {
+func TestEventExchangeNeedsLevel3AndCannotBeDeclaredByClients(t *testing.T) {
 	top, x := New(), NewEventExchange("/")
 	if err := CheckNewExchange(&x); !errors.Is(err, ErrAccessRefused) {
 		t.Errorf("for a client: %v", err)

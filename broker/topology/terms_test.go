@@ -11,7 +11,7 @@ type otherDecimal struct {
 	Value int32
 }
 
-func TestTerms(t *testing.T) {
+func TestFieldValuesAreFormattedAsErlangTerms(t *testing.T) {
 	for _, tt := range []struct {
 		value      any
 		kind, term string

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func TestAPreparedPartIsFinishedAfterItWasSpilled(t *testing.T) {
+func TestPreparedTransactionCanFinishAfterBeingSpilledToDisk(t *testing.T) {
 	withSpiller(t, func(t *testing.T, s *spilling) {
 		step := func(step queue.TxStep, b *queue.Builder, want queue.TxStatus) {
 			t.Helper()

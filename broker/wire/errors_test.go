@@ -53,14 +53,14 @@ func TestErrorCloseMethod(t *testing.T) {
 	}
 }
 
-func TestErrorWraps(t *testing.T) {
+func TestErrorWrapsItsCause(t *testing.T) {
 	err := error(&Error{Code: InternalError, Text: "t", Cause: io.ErrClosedPipe})
 	if !errors.Is(err, io.ErrClosedPipe) || err.Error() != "INTERNAL_ERROR - t: io: read/write on closed pipe" {
 		t.Errorf("%v", err)
 	}
 }
 
-func TestHardCodes(t *testing.T) { // compatibility rows A1, A2
+func TestReplyCodesAreClassifiedAsHardOrSoftErrors(t *testing.T) { // compatibility rows A1, A2
 	for _, code := range []uint16{311, 312, 313, 403, 404, 405, 406} {
 		if Hard(code) {
 			t.Errorf("%d %s is soft", code, Name(code))

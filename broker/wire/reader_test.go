@@ -49,7 +49,7 @@ func TestReaderErrors(t *testing.T) { // compatibility row A9
 	}
 }
 
-func TestReaderReads(t *testing.T) {
+func TestReaderReturnsFramesRegardlessOfFragmentation(t *testing.T) {
 	var in []byte
 	want := []Frame{
 		{FrameMethod, 1, []byte{0, 20, 0, 10, 0}},

@@ -55,7 +55,7 @@ func TestTableValues(t *testing.T) {
 	}
 }
 
-func TestTableDialect(t *testing.T) {
+func TestTableParsingFollowsRabbitMQRules(t *testing.T) {
 	tests := []struct {
 		name string
 		hex  string

@@ -43,7 +43,7 @@ var encodings = map[string]any{
 	"00 a30161 00 5301 c003 024142": Described{Symbol("a"), Described{uint64(1), List{true, false}}},
 }
 
-func TestEveryEncodingDecodesAndTruncationsFail(t *testing.T) {
+func TestEveryEncodingCanBeDecodedUnlessTruncated(t *testing.T) {
 	for text, want := range encodings {
 		b := unhex(text)
 		if got, rest, err := DecodeValue(b); err != nil || len(rest) > 0 || !reflect.DeepEqual(got, want) {
@@ -98,7 +98,7 @@ func TestNestingIsLimited(t *testing.T) {
 	}
 }
 
-func TestForgedCountsCannotForceLargeAllocations(t *testing.T) {
+func TestForgedElementCountCannotForceALargeAllocation(t *testing.T) {
 	nulls := Raw(unhex("e002 ff 40"))
 	for name, b := range map[string][]byte{
 		"4 billion nulls":           unhex("f0 00000005 ffffffff 40"),

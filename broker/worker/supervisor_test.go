@@ -228,7 +228,7 @@ func TestSupervisorIsIdleWithoutRunnableWorkers(t *testing.T) {
 	})
 }
 
-func TestWorkersShareCommits(t *testing.T) {
+func TestWorkerCheckpointsAreBatchedIntoFewLogEntries(t *testing.T) {
 	withSupervisor(t, func(t *testing.T, f *fixture) {
 		const workers = 2000
 		f.run = func(ctx context.Context, h *Handle) error {

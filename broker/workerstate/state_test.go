@@ -66,7 +66,7 @@ func TestCheckpointsAreFenced(t *testing.T) {
 	}
 }
 
-func TestFinishDeletesOnlyTheRevisionThatRan(t *testing.T) {
+func TestFinishedWorkerDeletesItsDefinitionOnlyIfItIsUnchanged(t *testing.T) {
 	s, definitions := New(), topology.New()
 	for _, value := range []string{"first", "second"} {
 		if _, err := definitions.Apply(topology.SetParameter{Parameter: topology.Parameter{VHost: "/", Component: "shovel", Name: "s", Value: value}}); err != nil {
@@ -82,7 +82,7 @@ func TestFinishDeletesOnlyTheRevisionThatRan(t *testing.T) {
 	}
 }
 
-func TestPlanSpreadsMovesAndRemovesWorkers(t *testing.T) {
+func TestWorkerAssignmentsAreUpdatedAsNodesAndWorkersChange(t *testing.T) {
 	var wanted []Wanted
 	for i := range 3000 {
 		wanted = append(wanted, Wanted{Key: Key{Federation, "/", fmt.Sprint(i)}, Revision: 1})

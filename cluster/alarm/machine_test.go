@@ -39,7 +39,7 @@ func TestTotalMemoryIsTheMinimumOfMachineAndCgroups(t *testing.T) {
 	}
 }
 
-func TestThisMachineIsMeasured(t *testing.T) {
+func TestHostMemoryAndFreeDiskSpaceCanBeMeasured(t *testing.T) {
 	m := NewMachine(t.TempDir())
 	used, total, err := m.Memory()
 	if err != nil || used == 0 || used > total {

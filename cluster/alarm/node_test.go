@@ -109,7 +109,7 @@ func TestMemoryAlarmFiresBeforeAFastPublisherExhaustsMemory(t *testing.T) {
 	})
 }
 
-func TestAlarmBlocksTheQueuesThatItsNodeLeads(t *testing.T) {
+func TestAlarmBlocksQueuesWhoseLeaderIsOnTheAffectedNode(t *testing.T) {
 	g := &gauge{used: 600, total: 1000, free: 50_000_000}
 	run(t, g, func(t *testing.T, a *Alarms, sent *[]Kind) {
 		for _, step := range []struct {

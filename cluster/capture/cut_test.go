@@ -41,7 +41,7 @@ func (n *scriptedNode) Capture(stream pb.Backup_CaptureServer) error {
 	return err
 }
 
-func TestACutSucceedsOnlyIfItIsVerified(t *testing.T) {
+func TestBackupSnapshotSucceedsOnlyIfItsConsistencyIsVerified(t *testing.T) {
 	tx := []*pb.BackupTransaction{{Number: 7, Primary: 2}}
 	for name, c := range map[string]struct {
 		node *scriptedNode

@@ -38,7 +38,7 @@ func publishTo(t *testing.T, s *session, to confirm.Hearer, tag uint64) {
 
 // The session and attachment for a dead process are freed, even if callers still refer to them. If the process turns out to be alive, the
 // edge creates a new session and attachment.
-func TestSessionsOfADeadHomeNodeAreFreed(t *testing.T) {
+func TestSessionsAreFreedWhenATransientQueuesHostDies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, log, home, gone := homeRig(t)
 		before := runtime.NumGoroutine()
@@ -122,7 +122,7 @@ func TestBlockedPublisherIsReleasedWhenItsSessionEnds(t *testing.T) {
 }
 
 // A queue's Target is not cached if the queue is deleted during the lookup. A reset of the definitions clears the cache.
-func TestTargetsOfDeletedQueuesAreNotCached(t *testing.T) {
+func TestLocationsOfDeletedQueuesAreNotCached(t *testing.T) {
 	e := newEdge(t, &local{})
 	e.cfg.Locate = func(id queue.ID) (Target, bool) {
 		if id == 2 {

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func TestInterruptedOperateReturnsTheCorrectCountOrAnError(t *testing.T) {
+func TestInterruptedMessageOperationNeverReportsAWrongCount(t *testing.T) {
 	for fault, want := range map[txFault]error{noFault: nil, stepLost: nil, replyLost: leader.ErrUnavailable} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newTxRig(t)

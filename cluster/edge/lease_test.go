@@ -31,7 +31,7 @@ func leaseRig(t *testing.T, remote bool) (*consumerRig, *deposable, *Edge) {
 	return r, log, remoteEdge(t, r.edge)
 }
 
-func TestDeliveryLeaseLastsWhileTheLeaderLeads(t *testing.T) {
+func TestDeliveryLeaseIsRenewedUntilTheLeaderIsDeposed(t *testing.T) {
 	for name, remote := range map[string]bool{"local": false, "remote": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -42,7 +42,7 @@ func TestTransientDeadLettersBypassBlockedPublishes(t *testing.T) {
 }
 
 // A dead letter carries a hop count when it moves between transient queues on different nodes. Each hop count has its own session.
-func TestTransientDeadLettersCountTheirHops(t *testing.T) {
+func TestTransientDeadLetterHopCountIncreasesBetweenNodes(t *testing.T) {
 	e := newEdge(t, &local{})
 	for name, c := range map[string]struct {
 		to   Target

@@ -144,7 +144,7 @@ func TestPublishIsNackedIfTheDeletionDoesNotComplete(t *testing.T) {
 }
 
 // Nacks reach their publishers even if the batch also has messages from channels without confirm mode.
-func TestNacksAreReportedAmongMessagesWithoutConfirms(t *testing.T) {
+func TestNackIsSentEvenIfBatchedWithPublishesThatNeedNoConfirm(t *testing.T) {
 	o := &confirmRecorder{results: make(map[uint64]error)}
 	complete([]confirm.Receipt{{}, {Confirms: o, Tag: 1}}, []int{0, 1}, nil)
 	wantOutcomes(t, "both refused", o, "", "nack")

@@ -16,7 +16,7 @@ import (
 
 // Links break and leaders change at random. Some proposals are lost, and others commit without a response. Each requeue must count exactly
 // once, and no message may be lost or held by two consumers.
-func TestEveryRequeueCountsOnce(t *testing.T) {
+func TestEachRequeueIsCountedOnceUnderRandomFaults(t *testing.T) {
 	for s := *seed; s < *seed+100; s++ {
 		synctest.Test(t, func(t *testing.T) { returnAtRandom(t, s) })
 	}

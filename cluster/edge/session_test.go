@@ -125,7 +125,7 @@ func (c *tally) count() int {
 }
 
 // Each message is appended exactly once and in order, despite lost batches and responses. It is then confirmed exactly once.
-func TestRetryAppendsOnceAndInOrder(t *testing.T) {
+func TestRetriedPublishesAreAppendedOnceAndInOrder(t *testing.T) {
 	for s := *seed; s < *seed+20; s++ {
 		t.Run(fmt.Sprint("seed ", s), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { retry(t, s) }) })
 	}
@@ -295,7 +295,7 @@ func TestLargeMessageIsNotStarved(t *testing.T) {
 
 // A restarted home node may receive batches meant for its previous process. These stale batches must not keep the node from appending
 // batches for its new queues.
-func TestRestartedHomeNodeGetsANewSession(t *testing.T) {
+func TestRestartedTransientQueueHostGetsANewSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}
 		log := transient.NewLog(1<<30, func([]queue.ID) {})
@@ -319,7 +319,7 @@ func TestRestartedHomeNodeGetsANewSession(t *testing.T) {
 
 // A home node loses its transient queues when it is presumed dead. If it returns, publishing to a new queue on it must work. Earlier unsent
 // messages are confirmed too, as if their queue had been deleted.
-func TestPublishingResumesToAHomeNodePresumedDead(t *testing.T) {
+func TestPublishingResumesWhenANodePresumedDeadReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}
 		t.Cleanup(l.lead(transient.NewLog(1<<30, func([]queue.ID) {}), leader.Config{}))

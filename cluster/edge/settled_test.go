@@ -12,7 +12,7 @@ import (
 )
 
 // Settled waits until earlier settlements are committed, even across a leader change.
-func TestSettledWaitsForTheCommit(t *testing.T) {
+func TestCallerCanWaitForSettlementsToCommitAcrossALeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
 		s, h := r.subscribe(5)

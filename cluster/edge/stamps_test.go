@@ -16,7 +16,7 @@ import (
 var sampleExtensions = queue.Extensions(nil).Append(queue.ExtensionMQTT, []byte("a/b"))
 
 // A client resends its messages through another node. Meanwhile, leader changes cause lost batches and lost responses.
-func TestStampedMessagesAreStoredOnceAcrossNodesAndLeaders(t *testing.T) {
+func TestIdempotentPublishesAreStoredOnceAcrossNodesAndLeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const messages, rounds = 50, 4
 		r := newConsumerRig(t)
@@ -53,7 +53,7 @@ func TestStampedMessagesAreStoredOnceAcrossNodesAndLeaders(t *testing.T) {
 	})
 }
 
-func TestExtensionsAreRedeliveredAndCountAsCredit(t *testing.T) {
+func TestMessageExtensionsSurviveRedeliveryAndUseByteCredit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
 		m := queue.Message{TTL: queue.NoTTL, Extensions: sampleExtensions}
@@ -74,7 +74,7 @@ func TestExtensionsAreRedeliveredAndCountAsCredit(t *testing.T) {
 	})
 }
 
-func TestDeliverySizeCountsExtensions(t *testing.T) {
+func TestDeliverySizeIncludesMessageExtensions(t *testing.T) {
 	for _, d := range sample() {
 		if got, want := deliverySize(&d), len(appendDelivery(nil, &d)); got != want {
 			t.Errorf("deliverySize(%+v) = %d, want %d", d, got, want)
@@ -82,7 +82,7 @@ func TestDeliverySizeCountsExtensions(t *testing.T) {
 	}
 }
 
-func TestPublishRejectsAnInvalidStamp(t *testing.T) {
+func TestPublishWithAnInvalidProducerSequenceNumberIsRejected(t *testing.T) {
 	m := queue.Message{Stamp: &queue.Stamp{Number: 1, Floor: 2}}
 	if err := newEdge(t, &local{}).Publish(t.Context(), []queue.ID{rigQueue}, &m, confirm.Receipt{}); err == nil {
 		t.Error("a floor above the number is accepted")

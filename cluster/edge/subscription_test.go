@@ -198,7 +198,7 @@ func TestCancelAndReleaseAcrossALeaderChange(t *testing.T) {
 	})
 }
 
-func TestGetHoldsItsMessageUntilSettled(t *testing.T) {
+func TestMessageFetchedByBasicGetStaysUnackedUntilSettled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
 		r.publish("1", "2")
@@ -269,7 +269,7 @@ func (l *slowLog) hold(on bool) {
 
 // A message is requeued as Unseen and delivered again. The link then breaks before the leader confirms the requeue. The message must stay
 // with its current consumer.
-func TestRedeliveredUnseenMessageStaysWithItsConsumer(t *testing.T) {
+func TestRedeliveryKeepsItsConsumerIfLinkBreaksBeforeRequeueIsConfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log := newSlowRig(t)
 		s, h := r.subscribe(2)
@@ -297,7 +297,7 @@ func TestRedeliveredUnseenMessageStaysWithItsConsumer(t *testing.T) {
 }
 
 // Unseen settlements are never resent. After a link failure, Release must therefore not wait for an Unseen settlement to commit.
-func TestReleaseDoesNotWaitForALostUnseenSettlement(t *testing.T) {
+func TestConsumerReleaseDoesNotWaitForALostRequeueOfUnsentMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log := newSlowRig(t)
 		s, h := r.subscribe(2)
@@ -322,7 +322,7 @@ func TestReleaseDoesNotWaitForALostUnseenSettlement(t *testing.T) {
 }
 
 // A leader may commit a delivery failure and stop before responding. The next leader must not count that failure again.
-func TestFailedDeliveryCountsOnceAcrossALeaderChange(t *testing.T) {
+func TestFailedDeliveryIsCountedOnceAcrossALeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log := newSlowRig(t)
 		must(t, r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", Quorum: true}))
@@ -399,7 +399,7 @@ func (l *stalledLog) Locked(f func(*queue.State)) {
 	l.Log.Locked(f)
 }
 
-func TestReleasedWaitsForTheLeader(t *testing.T) {
+func TestConsumerReleaseCompletesOnlyAfterTheLeaderProcessesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
 		s, _ := r.subscribe(2)
@@ -418,7 +418,7 @@ func TestReleasedWaitsForTheLeader(t *testing.T) {
 }
 
 // Subscription.Released need not wait for a new leader. That leader will learn of the release before delivering anything.
-func TestReleasedDoesNotWaitForALostLeader(t *testing.T) {
+func TestConsumerReleaseCompletesImmediatelyWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
 		during, _ := r.subscribe(2)

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func TestFollowerCaptureIncludesDeadLettersForwardedMeanwhile(t *testing.T) {
+func TestBackupOnAFollowerIncludesConcurrentlyForwardedDeadLetters(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps := newWorld(t).startThree()
 		leader := awaitLeading(t, ps)

@@ -125,7 +125,7 @@ func TestNewGroupStartsDespiteEarlierLogCorruption(t *testing.T) {
 }
 
 // If both log data and the Raft hard state are lost, a group without entries is not necessarily new. It may have lost them all.
-func TestPossiblyLostGroupIsNotBootstrappedAgain(t *testing.T) {
+func TestReplicaThatMayHaveLostItsDataIsNotBootstrappedAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps, l := w.startWithQueue()
@@ -151,7 +151,7 @@ func TestPossiblyLostGroupIsNotBootstrappedAgain(t *testing.T) {
 }
 
 // A read error may be temporary, so the host retries the read instead of discarding a group's only replica.
-func TestSoleReplicaIsRetriedAfterAReadError(t *testing.T) {
+func TestSoleReplicaKeepsItsDataAfterATemporaryReadError(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.replicas = three[:1]

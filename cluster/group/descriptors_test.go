@@ -9,7 +9,7 @@ import (
 
 // A process without free file descriptors cannot read its log, although the log is intact. Committed entries are
 // applied once a descriptor is available, and no replica is discarded.
-func TestReplicasWaitForADescriptor(t *testing.T) {
+func TestReplicasWaitForAFreeFileDescriptor(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps, l := w.startWithQueue()

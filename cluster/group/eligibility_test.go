@@ -40,7 +40,7 @@ func TestIneligibleNodeLeadsNoGroup(t *testing.T) {
 	})
 }
 
-func TestHandOverReturnsIfNoNodeAcceptsLeadership(t *testing.T) {
+func TestLeadershipTransferGivesUpIfNoNodeIsEligible(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps, l := w.startWithQueue()
@@ -59,7 +59,7 @@ func TestHandOverReturnsIfNoNodeAcceptsLeadership(t *testing.T) {
 }
 
 // If the leader knows that a node is ineligible, it attempts no transfer to that node. Service is therefore not interrupted.
-func TestNoTransferIsTriedToAnIneligibleNode(t *testing.T) {
+func TestLeaderDoesNotAttemptATransferToAnIneligibleNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps, l := w.startWithQueue()
@@ -108,7 +108,7 @@ func TestRefusedTransferCanSucceedLaterInTheSameTerm(t *testing.T) {
 }
 
 // A member removed with forget_cluster_node leaves the group immediately, even before its replacement has joined.
-func TestAForgottenMemberIsRemovedFirst(t *testing.T) {
+func TestForgottenMemberIsRemovedBeforeItsReplacementJoins(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps, l := w.startWithQueue()
@@ -139,7 +139,7 @@ func TestAForgottenMemberIsRemovedFirst(t *testing.T) {
 
 // A replica move must not remove a live voter while the new replica set lacks a live majority. This can happen if a node dies after the set
 // was chosen.
-func TestVoterStaysIfTheOthersLackAMajority(t *testing.T) {
+func TestVoterIsNotRemovedIfTheRemainingOnesWouldLackAMajority(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps, l := w.startWithQueue()
@@ -173,7 +173,7 @@ func TestDeadVoterIsRemovedBeforeALiveOne(t *testing.T) {
 }
 
 // Any leader can continue a replica move. In this test, the leader dies partway through and the next leader finishes the move.
-func TestMoveSurvivesTheDeathOfItsLeader(t *testing.T) {
+func TestNewLeaderFinishesAnInterruptedReplicaMove(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps, l := w.startWithQueue()

@@ -16,7 +16,7 @@ func stamped(seq uint64) []byte {
 	return b.Seal(queue.Session{Incarnation: 99, Epoch: 1}, seq)
 }
 
-func TestLevelEntryIsAppendedBeforeFirstBatchWithExtensions(t *testing.T) {
+func TestGroupLevelIsRaisedBeforeTheFirstBatchWithExtensions(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		l := awaitLeading(t, newWorld(t).startThree())
 		mustPropose(t, l, configure)

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func TestAPauseDelaysProposalsInOrderAndEndsByItself(t *testing.T) {
+func TestPausedGroupAppliesProposalsInOrderAfterResumeOrTimeout(t *testing.T) {
 	for name, c := range map[string]struct {
 		proposals uint64
 		then      func(*Pauses)

@@ -7,7 +7,7 @@ import (
 
 // If groups elect leaders at the same time, they also become due for rebalancing at the same time. Each group must start its transfer as
 // soon as the previous group finishes, without waiting for the next periodic check.
-func TestRebalancingProceedsRightAfterAnotherGroupsTransfer(t *testing.T) {
+func TestGroupIsRebalancedAsSoonAsThePreviousLeaderTransferEnds(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()

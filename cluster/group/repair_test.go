@@ -100,7 +100,7 @@ func restartAll(t *testing.T, w *world) (ps []*process) {
 	return ps
 }
 
-func TestEachReplicaRepairsADifferentRecord(t *testing.T) {
+func TestReplicasWithDifferentCorruptRecordsRepairEachOther(t *testing.T) {
 	for name, stop := range map[string]func(*process){"running": nil, "stopped": (*process).stop, "crashed": crash} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

@@ -36,7 +36,7 @@ func reconcile(t *testing.T, ps []*process, target ...string) {
 }
 
 // A replica with latent corruption is discarded only if the other replicas can keep serving and resynchronize it.
-func TestReplicaIsDispensableWhileTheOthersAreHealthy(t *testing.T) {
+func TestReplicaMayBeDiscardedOnlyWhileTheOthersAreHealthy(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps, l := w.startWithQueue()
@@ -62,7 +62,7 @@ func TestReplicaIsDispensableWhileTheOthersAreHealthy(t *testing.T) {
 }
 
 // A group's only replica is never discarded because of latent corruption.
-func TestSoleReplicaIsNeverDispensable(t *testing.T) {
+func TestSoleReplicaMayNeverBeDiscarded(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
 		awaitLeading(t, []*process{p})
@@ -133,7 +133,7 @@ func TestRebuildResumesWhenDiskSpaceIsFreed(t *testing.T) {
 }
 
 // A replica that has lost its Raft hard state is resynchronized from its peers. A sole voter continues with its own data.
-func TestReplicaRecoversFromLostVotes(t *testing.T) {
+func TestReplicaRecoversFromLosingItsRaftHardState(t *testing.T) {
 	for name, replicas := range map[string][]string{"three": three, "alone": three[:1]} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -190,7 +190,7 @@ func (unreadable) FirstIndex() (uint64, error) { return 0, log.ErrCorrupt }
 
 // A former recovery source must keep its recovery epoch even if it loses its data. Otherwise the recovery would look as if it had never
 // started, and the other replicas could not resynchronize the source.
-func TestRecoveryEpochSurvivesTheLossOfVotesAndLog(t *testing.T) {
+func TestRecoveryEpochSurvivesTheLossOfHardStateAndLog(t *testing.T) {
 	snapshots, stable := raft.NewInmemSnapshotStore(), raft.NewInmemStore()
 	if _, err := snapshots.Create(raft.SnapshotVersionMax, 9, peer.FirstTerm(2)+3, raft.Configuration{}, 1, nil); err != nil {
 		t.Fatal(err)
@@ -300,7 +300,7 @@ func TestDiscardedReplicaLeavesNothing(t *testing.T) {
 
 // A replica in the middle of a snapshot transfer has message bodies but no log or snapshot. Discarding the replica must
 // delete those bodies.
-func TestReplicaWithOnlyIngestedBodiesIsNotEmpty(t *testing.T) {
+func TestReplicaWithAPartiallyReceivedSnapshotIsNotTreatedAsEmpty(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		p := w.startThree()[0]

@@ -62,7 +62,7 @@ func firstIndex(t testing.TB, p *process) uint64 {
 }
 
 // Raft truncates the entries before a snapshot, except for SnapshotLimits.Trailing bytes. Unsettled messages stay readable.
-func TestSnapshotsReleaseTheLog(t *testing.T) {
+func TestSnapshotsAllowLogCompaction(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
 		ps, l := w.startWithQueue()
@@ -206,7 +206,7 @@ func (r *compactingLog) first() uint64 {
 
 // A message in a snapshot may be settled and compacted before the leader sends the body. The leader then omits the body. The receiver
 // serves no clients until it has applied the settlement.
-func TestBodyCompactedAfterTheSnapshotIsOmitted(t *testing.T) {
+func TestSnapshotTransferSkipsMessageBodiesThatWereAlreadyCompacted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
 		ps, l := w.startWithQueue()
@@ -253,7 +253,7 @@ func TestBodyCompactedAfterTheSnapshotIsOmitted(t *testing.T) {
 }
 
 // Messages in the last snapshot may be settled and compacted before a crash. At restart, replaying the log settles them again.
-func TestRestartAfterCompactingMessagesLiveInTheSnapshot(t *testing.T) {
+func TestRestartSucceedsEvenIfTheSnapshotRefersToCompactedMessages(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
 		ps, l := w.startWithQueue()

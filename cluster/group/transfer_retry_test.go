@@ -9,7 +9,7 @@ import (
 
 // A leadership transfer to the preferred node times out. The only other follower is in maintenance mode, so it cannot take over and retry.
 // The leader must retry in the same term, once the preferred node has caught up.
-func TestTimedOutTransferIsRetriedInTheSameTerm(t *testing.T) {
+func TestTimedOutLeaderTransferIsRetriedInTheSameTermAfterCatchUp(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -37,7 +37,7 @@ func TestTimedOutTransferIsRetriedInTheSameTerm(t *testing.T) {
 	})
 }
 
-func TestTransferRetriesWaitForProgressAndBackOff(t *testing.T) {
+func TestLeaderTransferIsRetriedWithBackoffOnceTheFollowerCatchesUp(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var tried transfers
 		for _, pause := range []time.Duration{3, 6, 12, 24, 48, 60, 60} {

@@ -199,7 +199,7 @@ func TestCorruptionInCompactedSegmentsIsDetected(t *testing.T) {
 
 // When the compactor finds corruption, it waits to mark the group corrupt until the other replicas can rebuild the local replica. All
 // intact entries stay readable during that wait.
-func TestCompactorDoesNotMarkAnIndispensableReplicaCorrupt(t *testing.T) {
+func TestCompactorMarksAReplicaCorruptOnlyIfPeersCanRebuildIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := writeGroups(t, 150, 700)
 		b := peek(t, w.disk, w.segments[0])

@@ -363,7 +363,7 @@ func TestStuckMessageDoesNotBlockCompaction(t *testing.T) {
 }
 
 // Nil ordinals mark a whole entry as live. Compaction leaves such an entry unchanged, but strips settled messages from other entries.
-func TestFullyLiveEntriesAreNotThinned(t *testing.T) {
+func TestCompactionLeavesFullyLiveEntriesUnchanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		cfg := small
@@ -402,7 +402,7 @@ func TestFullyLiveEntriesAreNotThinned(t *testing.T) {
 }
 
 // An entry is kept until Raft releases it, even if its messages are settled and the rest of the segment is dead.
-func TestUnreleasedEntriesAreKept(t *testing.T) {
+func TestCompactionKeepsEntriesThatRaftStillNeeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		cfg := small

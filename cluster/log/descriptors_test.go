@@ -97,7 +97,7 @@ func (f counted) Close() error {
 }
 
 // The log waits for a descriptor to create, seal or compact a segment, and logs a warning periodically.
-func TestTheLogWaitsForADescriptor(t *testing.T) {
+func TestLogWaitsForAFreeFileDescriptor(t *testing.T) {
 	for name, none := range map[string]error{"process": syscall.EMFILE, "machine": syscall.ENFILE} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -142,7 +142,7 @@ func TestFullDiskRejectsAppendsUntilSpaceIsFreed(t *testing.T) {
 
 // After truncating conflicting entries, the log must stop if it cannot store the replacements. Otherwise Raft would continue with a wrong
 // last index.
-func TestFullDiskAfterAConflictStopsTheLog(t *testing.T) {
+func TestLogStopsIfDiskFillsWhileReplacingConflictingEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		l := start(t, disk, dir, small)
@@ -192,7 +192,7 @@ func TestFullDiskAfterSnapshotRejectsAppendsUntilSpaceIsFreed(t *testing.T) {
 
 // A conflict at the first entry deletes the whole log, just as a snapshot does. After a conflict, however, a failure to store the next
 // entries is fatal.
-func TestFullDiskAfterAConflictWithTheFirstEntryStopsTheLog(t *testing.T) {
+func TestLogStopsIfDiskFillsWhileReplacingAllEntriesAfterAConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		l := start(t, disk, dir, small)
@@ -249,7 +249,7 @@ func TestRecoveredTailIsSyncedBeforeItIsServed(t *testing.T) {
 	}
 }
 
-func TestRaftRunsOnTheLog(t *testing.T) {
+func TestLogWorksAsARaftLogStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		l := start(t, disk, dir, small)

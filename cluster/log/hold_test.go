@@ -23,7 +23,7 @@ func wantHeld(t *testing.T, h *log.Hold, es []*raft.Log) {
 	}
 }
 
-func TestAHoldKeepsSettledEntriesUntilItIsReleased(t *testing.T) {
+func TestPinnedEntriesAreNotCompactedUntilUnpinned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk, cfg := memfs.New(1), small
 		cfg.Thin = thin
@@ -62,7 +62,7 @@ type liveFunc func()
 func (f liveFunc) LiveEntries(uint64, uint64, func(uint64, []uint32) bool) { f() }
 
 // The Hold is taken while the compactor is counting live entries or selecting the entries to copy.
-func TestAHoldStopsACompactionThatHasBegun(t *testing.T) {
+func TestPinningEntriesProtectsThemFromARunningCompaction(t *testing.T) {
 	for query := 1; query <= 2; query++ {
 		synctest.Test(t, func(t *testing.T) {
 			l, _, es := filled(t, memfs.New(1), small, 300)

@@ -32,7 +32,7 @@ func wantBody(t testing.TB, g *log.Group, e *raft.Log) {
 }
 
 // An empty group ingests the bodies of a snapshot, and its log continues after the snapshot.
-func TestIngestedBodiesActAsReleasedEntries(t *testing.T) {
+func TestIngestedSnapshotBodiesCanBeReadAndLaterCompacted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		cfg := small
@@ -184,7 +184,7 @@ func TestIngestedBodiesStayUntilRaftAppendsAgain(t *testing.T) {
 
 // A replica is force-recovered in the middle of a snapshot transfer. The already ingested bodies must not shadow entries from the new
 // recovery epoch.
-func TestIngestedBodiesDoNotShadowALaterRecoveryEpoch(t *testing.T) {
+func TestIngestedBodiesDoNotHideEntriesFromALaterRecoveryEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1), dir, small)
 		g := l.Group(1)

@@ -3,7 +3,7 @@ package log
 import "testing"
 
 // A compactor pass counts the live entries of all new segments. It recounts a limited number of older segments, in rotation.
-func TestCompactorRecountsSegmentsRoundRobin(t *testing.T) {
+func TestCompactorRechecksSegmentLivenessInRotation(t *testing.T) {
 	const size = 12
 	var segments []*segment
 	for n := range uint64(size) {
@@ -30,7 +30,7 @@ func TestCompactorRecountsSegmentsRoundRobin(t *testing.T) {
 	}
 }
 
-func TestTruncateCutsIndexEvents(t *testing.T) {
+func TestTruncationRemovesEntriesFromTheSegmentIndex(t *testing.T) {
 	x := index{}
 	g := x.group(1)
 	g.span(1, 100)

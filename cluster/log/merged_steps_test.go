@@ -141,7 +141,7 @@ func checkMergedSteps(seed uint64) error {
 	return nil
 }
 
-func TestMergedStepsAreEquivalentToTheirEvents(t *testing.T) {
+func TestMergedControlRecordsAreEquivalentToTheOriginals(t *testing.T) {
 	for seed := range uint64(100_000) {
 		if err := checkMergedSteps(seed); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
@@ -158,7 +158,7 @@ func FuzzProgram(f *testing.F) {
 	})
 }
 
-func TestMergedStepsStayShort(t *testing.T) {
+func TestNumberOfMergedControlRecordsStaysSmall(t *testing.T) {
 	var p mergedSteps
 	for i := range uint64(10_000) {
 		p.add(event{kind: kindEntry, first: i*100 + 1, last: i*100 + 100})

@@ -53,7 +53,7 @@ func (f freeingFile) Close() error {
 }
 
 // Freeing 64 MiB in one step would block all syncs on the disk for the duration of that step.
-func TestRemovedFilesAreFreedInSteps(t *testing.T) {
+func TestDiskSpaceOfDeletedSegmentsIsFreedIncrementally(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &freeing{FS: memfs.New(1), removed: map[string]bool{}}
 		l := start(t, disk, dir, small)

@@ -179,7 +179,7 @@ func TestUnreadableSectorAfterACrashCausesNoSilentLoss(t *testing.T) {
 }
 
 // A group is dropped and then stores new entries. The log must detect the loss even if one unreadable sector hides all those entries.
-func TestLossIsDetectedIfUnreadableSectorHidesEntireGroup(t *testing.T) {
+func TestLossIsDetectedEvenIfOneBadSectorHoldsAllEntriesOfAGroup(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
 	store(t, l.Log, 1, entries(1, 1, 5, 1, 100))
@@ -309,7 +309,7 @@ func TestUnreadableSectorInStaleDataOfAReusedFileIsHarmless(t *testing.T) {
 }
 
 // If a group had entries in a lost segment, a later release record must not hide the loss.
-func TestReleaseDoesNotHideALostSegment(t *testing.T) {
+func TestPrefixTruncationDoesNotHideALostSegment(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
 	store(t, l.Log, 1, entries(1, 1, 5, 1, 100))

@@ -46,7 +46,7 @@ func (f countedFile) WriteV(bufs [][]byte, off int64) error {
 	return f.File.WriteV(bufs, off)
 }
 
-func TestSmallAppendsUseOneWriteAndRarelyTouchNewBlocks(t *testing.T) {
+func TestSmallAppendTakesOneWriteAndRarelyNeedsANewDiskBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &writeCounter{FS: memfs.New(1)}
 		l := start(t, disk, dir, log.Config{SegmentBytes: 4 << 20})

@@ -121,7 +121,7 @@ func TestAHealedPartitionMerges(t *testing.T) {
 	})
 }
 
-func TestALongPartitionMergesThroughLastKnownPeers(t *testing.T) {
+func TestNodesRejoinThroughLastKnownPeersAfterALongPartition(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, b, c := trio(t, net)
 		all := a.alive()
@@ -217,7 +217,7 @@ func TestDuplicateNodeNameIsRefusedWhileOriginalIsAlive(t *testing.T) {
 }
 
 // A node loses its disk and restarts at its old address. Gossip has not yet declared the old process dead.
-func TestAWipedNodeReturnsAtItsAddress(t *testing.T) {
+func TestWipedNodeCanRejoinAtItsOldAddress(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, b, c := trio(t, net)
 		c.kill()

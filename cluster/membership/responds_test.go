@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cluster/membership/memnet"
 )
 
-func TestRespondsOnlyWhileTheProcessRuns(t *testing.T) {
+func TestMemberRespondsToProbesOnlyWhileItIsRunning(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, b, c := trio(t, net)
 		if !a.Responds(t.Context(), id("beta", 'b')) {
@@ -62,7 +62,7 @@ func TestProcessWithAnOlderEpochLearnsThatItIsSuperseded(t *testing.T) {
 	})
 }
 
-func TestOriginalStaysAliveWhenCloneStopsWithoutLeaveNotice(t *testing.T) {
+func TestNodeIsNotReportedDeadWhenItsCloneStopsSilently(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, _, _ := trio(t, net)
 		time.Sleep(time.Second)

@@ -22,7 +22,7 @@ func (m *Meta) declare(t *testing.T, name string, group uint64) {
 }
 
 // New nodes take over the leadership of some existing queues. After that, the placement is stable.
-func TestNodesThatJoinLeadTheirShareOfTheQueues(t *testing.T) {
+func TestNewNodesTakeOverTheirShareOfQueueLeadership(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
 		c.addAll(nil, "a", "b", "c")

@@ -87,7 +87,7 @@ func TestNoClusterWithoutTheExpectedNodes(t *testing.T) {
 	})
 }
 
-func TestOneExpectedNodeFormsAloneAndOthersJoin(t *testing.T) {
+func TestSingleNodeCanBootstrapAClusterThatOthersJoin(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(func(cfg *Config) { cfg.Expect = 1 }, "a")
 		c.awaitReady(10 * time.Second)
@@ -101,7 +101,7 @@ func TestOneExpectedNodeFormsAloneAndOthersJoin(t *testing.T) {
 }
 
 // Each node is allowed to form a cluster alone. Because seeds are configured, it looks for other nodes first.
-func TestSeededNodesSearchBeforeFormingAlone(t *testing.T) {
+func TestNodeWithSeedsLooksForPeersBeforeBootstrappingAlone(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		change := func(cfg *Config) { cfg.Expect, cfg.Seeded = 1, true }
 		nodes := c.addAll(change, "a", "b", "c")
@@ -164,7 +164,7 @@ func TestNodesOfAnotherClusterAreRefused(t *testing.T) {
 	})
 }
 
-func TestPromises(t *testing.T) {
+func TestNodeSupportsOnlyOneBootstrapCandidateAtATime(t *testing.T) {
 	at := func(epoch, number uint64) *pb.MetaAttempt { return &pb.MetaAttempt{Epoch: epoch, Number: number} }
 	says := func(id string, a *pb.MetaAttempt, candidate bool) *pb.MetaStatusResponse {
 		return &pb.MetaStatusResponse{ServerId: id, Attempt: a, Candidate: candidate}

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-func TestVoteIsOneWrite(t *testing.T) {
+func TestVoteTermAndCandidateAreStoredAtomically(t *testing.T) {
 	dir := t.TempDir()
 	st, closer, err := OpenStores(dir)
 	if err != nil {

@@ -196,7 +196,7 @@ func TestNodeForgottenDuringAPartitionStops(t *testing.T) {
 }
 
 // A node restarted with an empty disk gets a new ServerID. Its old ServerID is removed completely.
-func TestOldServerOfAWipedNodeIsRemoved(t *testing.T) {
+func TestOldRaftIdentityOfAWipedNodeIsRemoved(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
 		nodes := c.addAll(nil, "a", "b", "c")
@@ -258,7 +258,7 @@ func TestReplicasOfALostNodeAreRebuiltElsewhere(t *testing.T) {
 }
 
 // A three-node cluster has no spare node, so the replicas stay assigned to the lost node.
-func TestReplicasStayOnALostNodeWithoutASpare(t *testing.T) {
+func TestReplicasStayAssignedToALostNodeIfThereIsNoSpareNode(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
 		c.addAll(func(cfg *Config) { cfg.RebuildAfter = time.Minute }, "a", "b", "c")
@@ -343,7 +343,7 @@ func TestReportsFromEarlierLeadersAreIgnored(t *testing.T) {
 }
 
 // Forget requires force if removing the node would make messages unavailable.
-func TestForgetRefusesNodeNeededForQuorum(t *testing.T) {
+func TestNodeNeededForQuorumCanBeForgottenOnlyByForce(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
 		c.addAll(func(cfg *Config) { cfg.ForgetAfter = time.Minute }, "a", "b", "c", "d", "e")

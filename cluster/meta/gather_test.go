@@ -8,7 +8,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-func TestGatherWaitsOnlyForConcurrentClients(t *testing.T) {
+func TestProposalsAreDelayedForBatchingOnlyUnderConcurrentLoad(t *testing.T) {
 	request := func(origin rune) appendRequest {
 		return appendRequest{batch: &pb.MetaBatch{Origin: string(origin), Commands: []*pb.MetaCommand{{}}}}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-func TestFirstGroupsHaveAllTheirReplicas(t *testing.T) {
+func TestInitialGroupsAreCreatedFullyReplicated(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(nil, "a", "b", "c")
 		c.awaitReady(20 * time.Second)
@@ -31,7 +31,7 @@ func TestFirstGroupsHaveAllTheirReplicas(t *testing.T) {
 	})
 }
 
-func TestGroupsOfASmallClusterGrow(t *testing.T) {
+func TestGroupsGainReplicasAsNodesJoin(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.lazy.Store(true)
 		c.simulateMoves(t)
@@ -102,7 +102,7 @@ func TestDeadVoterIsReplaced(t *testing.T) {
 
 // A node restarted with an empty disk is a new Raft server. It replaces the old server as a voter and takes over the old server's groups
 // and replicas.
-func TestWipedNodeReplacesItsOldServer(t *testing.T) {
+func TestWipedNodeTakesOverTheReplicasOfItsOldRaftIdentity(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
 		nodes := c.startThreeVoters(nil)

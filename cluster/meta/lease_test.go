@@ -128,7 +128,7 @@ func TestAChangeIsNotAcknowledgedWhenItsCallerGivesUpWaiting(t *testing.T) {
 	})
 }
 
-func TestALeaseOutlastsItsLeader(t *testing.T) {
+func TestMetadataLeaseLastsLongEnoughForALeaderFailover(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		threeNodes(c)
 		follower := c.follower()
@@ -163,7 +163,7 @@ func TestANodeThatIsDownDelaysChangesOnlyOnce(t *testing.T) {
 	})
 }
 
-func TestAnIsolatedNodeGoesOfflineAndRecovers(t *testing.T) {
+func TestIsolatedNodeGetsNoMetadataLeaseUntilItReconnects(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		threeNodes(c)
 		n := c.follower()
@@ -218,7 +218,7 @@ func TestAChangeWaitsForTheLeaseOfAForgottenNode(t *testing.T) {
 	})
 }
 
-func TestAnIdleNodeDoesNotStayOffline(t *testing.T) {
+func TestIdleNodeCanAcquireALeaseAfterAPartitionHeals(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		threeNodes(c)
 		n := c.follower()

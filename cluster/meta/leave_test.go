@@ -15,7 +15,7 @@ func drainedToLeave(t *testing.T, n *simNode) *Meta {
 	return m
 }
 
-func TestNodesLeaveUntilOneIsLeft(t *testing.T) {
+func TestClusterCanShrinkToOneNode(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
 		nodes := c.addAll(nil, "a", "b", "c")

@@ -207,7 +207,7 @@ func TestClusterFormsFromMixedVersions(t *testing.T) {
 }
 
 // The newest level must already apply to the first definitions and the first clients.
-func TestANewClusterRaisesItsLevelBeforeItForms(t *testing.T) {
+func TestNewClusterRaisesItsLevelBeforeAnyNodeIsReady(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		formedAt := make(chan uint64, 3)
 		for _, n := range c.addAll(knows(level.Second), "a", "b", "c") {

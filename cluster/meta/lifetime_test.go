@@ -21,7 +21,7 @@ func (n *simNode) hasExchange(name string) (ok bool) {
 	return ok
 }
 
-func TestVolatileExchangesSurviveARollingRestart(t *testing.T) {
+func TestNonDurableExchangesSurviveARollingRestart(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.startThreeVoters(nil)
 		c.volatile("x")
@@ -42,7 +42,7 @@ func TestVolatileExchangesSurviveARollingRestart(t *testing.T) {
 	})
 }
 
-func TestVolatileExchangesAreDroppedByAFullRestart(t *testing.T) {
+func TestNonDurableExchangesAreDroppedByAFullRestart(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		missed int // number of nodes that do not come back
@@ -81,7 +81,7 @@ func TestVolatileExchangesAreDroppedByAFullRestart(t *testing.T) {
 }
 
 // After a long partition, a process counts as exited. Its non-durable exchanges survive, because other processes ran at the same time.
-func TestVolatileExchangesSurviveAPartition(t *testing.T) {
+func TestNonDurableExchangesSurviveAPartition(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.startThreeVoters(nil)
 		c.volatile("x")

@@ -173,7 +173,7 @@ func TestUnresponsiveNodeIsSkipped(t *testing.T) {
 	})
 }
 
-func TestHangingDiskStopsRun(t *testing.T) {
+func TestMetaGroupStopsWithAnErrorIfTheDiskHangs(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.startThreeVoters(nil)
 		l := c.leader()

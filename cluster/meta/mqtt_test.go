@@ -76,7 +76,7 @@ func openWithWill(expiry, delay uint32) mqttstate.Open {
 	return mqttstate.Open{Key: device, Connection: "first", Expiry: expiry, Will: will}
 }
 
-func TestMQTTUpdatesAreOrderedAndShareEntries(t *testing.T) {
+func TestMQTTSessionUpdatesAreBatchedAndAppliedInOrder(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		mqttCluster(c, nil)
 		defer withLatency(c)()
@@ -187,7 +187,7 @@ func TestMQTTSessionsOfAFailedNodeDisconnectAndExpire(t *testing.T) {
 	}
 }
 
-func TestMQTTOwnerLearnsOfEvictionsAfterAPartition(t *testing.T) {
+func TestNodeLearnsOfEvictedMQTTSessionsAfterAPartition(t *testing.T) {
 	for name, snapshotBytes := range map[string]int{"from the log": 0, "from a snapshot": 1} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, c *simCluster) {

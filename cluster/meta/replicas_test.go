@@ -8,7 +8,7 @@ import (
 )
 
 // Replica changes made by an operator take effect, and automatic placement does not undo them.
-func TestOperatorsPlaceReplicas(t *testing.T) {
+func TestManualReplicaPlacementIsNotUndoneAutomatically(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
 		c.addAll(nil, "a", "b", "c", "d", "e")

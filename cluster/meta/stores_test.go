@@ -115,7 +115,7 @@ func TestStoresDetectBitFlips(t *testing.T) {
 }
 
 // Stores re-created after corruption do not count as existing data until resynchronization has begun.
-func TestReplacementStoresCountAsDataOnlyAfterResyncBegins(t *testing.T) {
+func TestReplacementStoreIsTreatedAsEmptyUntilResyncBegins(t *testing.T) {
 	for _, tt := range []struct {
 		stored  *pb.MetaLedger
 		renewed bool
@@ -143,7 +143,7 @@ func TestReplacementStoresCountAsDataOnlyAfterResyncBegins(t *testing.T) {
 }
 
 // A corrupt snapshot causes no data loss if the log still has all entries since an older snapshot.
-func TestCorruptSnapshotLosesDataOnlyIfLogCannotRebuildIt(t *testing.T) {
+func TestCorruptSnapshotIsToleratedOnlyIfTheLogCanRebuildTheState(t *testing.T) {
 	dir := t.TempDir()
 	st, closer, err := OpenStores(dir)
 	if err != nil {

@@ -3,7 +3,7 @@ package meta
 import "testing"
 
 // Surplus groups are spread evenly. If possible, no replica moves.
-func TestSurplus(t *testing.T) {
+func TestSurplusGroupsAreSpreadEvenlyAcrossNodes(t *testing.T) {
 	group := func(id uint64, preferred string, others ...string) GroupInfo {
 		all := append([]string{preferred}, others...)
 		return GroupInfo{ID: id, Size: 3, Preferred: preferred, Replicas: all, Target: all}

@@ -123,7 +123,7 @@ func (c *simCluster) workersOf(n *simNode) (count int) {
 	return count
 }
 
-func TestWorkersLeaveALiveNodeThatDoesNotRenewItsLease(t *testing.T) {
+func TestWorkersAreReassignedIfTheirNodeStopsRenewingItsLease(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(knows(level.Third), "a", "b", "c")
 		c.awaitLevel(t, level.Third)

@@ -57,7 +57,7 @@ func (l led) wantApplied(terms ...byte) {
 }
 
 // A follower must commit only entries that it has matched against the leader's log (Raft paper, figure 2).
-func TestProbeDoesNotCommitUnmatchedEntriesFromEarlierLeader(t *testing.T) {
+func TestEmptyAppendDoesNotCommitUnmatchedEntriesFromAnEarlierTerm(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := startLed(t)
 		f.take(2, 1, 1, 2, 2, 2, 2) // entries 3 and 4 are never committed

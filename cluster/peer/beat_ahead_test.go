@@ -22,7 +22,7 @@ func queuedBeats(t *testing.T, m *member, to string) int {
 	return len(c.link.waiting)
 }
 
-func TestHeartbeatsAreQueuedWithoutRaftsTimers(t *testing.T) {
+func TestHeartbeatIsQueuedBeforeTheRaftTimerFires(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		members := cluster(t, memconn.New())
 		leader := awaitLeader(t, members)
@@ -52,7 +52,7 @@ func TestBlockedLeaderKeepsSendingHeartbeats(t *testing.T) {
 	})
 }
 
-func TestClosedTransportWithdrawsItsHeartbeats(t *testing.T) {
+func TestClosingATransportDiscardsItsQueuedHeartbeats(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		members := cluster(t, memconn.New())
 		leader := awaitLeader(t, members)

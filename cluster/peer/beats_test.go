@@ -52,7 +52,7 @@ func TestDeposedLeaderDoesNotAppendEntriesInNewTerm(t *testing.T) {
 	})
 }
 
-func TestHeartbeatChangesNothingOutsideTheMainLoop(t *testing.T) {
+func TestHeartbeatChangesRaftStateOnlyThroughTheMainLoop(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		state raft.RaftState
@@ -110,7 +110,7 @@ func TestBlockedGroupDoesNotDelayHeartbeats(t *testing.T) {
 }
 
 // An acknowledged heartbeat extends the leader's lease even if the follower's Raft has not processed it yet.
-func TestFollowerDoesNotVoteDuringLeaseAfterAckingHeartbeat(t *testing.T) {
+func TestFollowerThatAckedAHeartbeatDoesNotVoteUntilTheLeaseExpires(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		leader := startNode(t, network, "a@1", 1).transports.Transport(1)

@@ -12,7 +12,7 @@ import (
 // (before and after dead-lettering), and 64 MiB for the rest of the batch.
 const largestEntry = 512<<20 + 3*64<<20
 
-func TestLimitsAdmitTheLargestMessage(t *testing.T) {
+func TestLargestMessageFitsWithinEverySizeLimit(t *testing.T) {
 	for name, limit := range map[string]int{
 		"log record": log.MaxEntryBytes, "gRPC message": maxMessageBytes, "append request": maxRequestBytes, "snapshot body": maxBodyBytes,
 	} {

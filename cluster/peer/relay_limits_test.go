@@ -33,7 +33,7 @@ func openTunnel(ctx context.Context, t *testing.T, from *node, relay, target str
 	return err
 }
 
-func TestRelayServesOnlyMembersAndReachesOnlyMembers(t *testing.T) {
+func TestRelayConnectsOnlyClusterMembers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		a := startNode(t, network, "a@1", 1)

@@ -42,7 +42,7 @@ func TestDeposedLeaderSendsNoEntries(t *testing.T) {
 }
 
 // Installing the snapshot would roll back the configuration, and Raft would skip the later entries as duplicates.
-func TestSnapshotOfALogPrefixKeepsLaterConfigurations(t *testing.T) {
+func TestOlderSnapshotDoesNotRollBackMembershipChanges(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := startLed(t)
 		first := f.raft.GetConfiguration().Configuration()

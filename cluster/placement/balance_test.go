@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestBalance(t *testing.T) {
+func TestBalancingMovesReplicasOffTheMostLoadedNode(t *testing.T) {
 	group := func(id uint64, preferred string, others ...string) Group {
 		return Group{ID: id, Preferred: preferred, Replicas: append([]string{preferred}, others...)}
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestExchange(t *testing.T) {
+func TestLeaderSwapsBalanceQueuesAcrossNodes(t *testing.T) {
 	group := func(id uint64, queues int, preferred string, others ...string) Group {
 		return Group{ID: id, Preferred: preferred, Queues: queues, Replicas: append([]string{preferred}, others...)}
 	}
@@ -34,7 +34,7 @@ func TestExchange(t *testing.T) {
 }
 
 // Swapping terminates. The queues are then spread over the nodes as evenly as the group sizes allow.
-func TestExchangeTerminates(t *testing.T) {
+func TestLeaderSwappingTerminates(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		nodes := make([]Node, 2+rng.IntN(6))

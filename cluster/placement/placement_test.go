@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestChoose(t *testing.T) {
+func TestReplicaNodesAreChosenByZoneThenLoad(t *testing.T) {
 	zoned := []Node{{ID: "a", Zone: "z1", Load: 0}, {ID: "b", Zone: "z1", Load: 0}, {ID: "c", Zone: "z2", Load: 9}, {ID: "d", Zone: "z2", Load: 5}, {ID: "e", Zone: "z3", Load: 7}}
 	flat := []Node{{ID: "a", Zone: "", Load: 3}, {ID: "b", Zone: "", Load: 1}, {ID: "c", Zone: "", Load: 2}, {ID: "d", Zone: "", Load: 1}}
 	tests := []struct {
@@ -35,7 +35,7 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-func TestGroupsBalance(t *testing.T) {
+func TestNewGroupsAreBalancedAcrossZonesAndNodes(t *testing.T) {
 	nodes := make([]Node, 7)
 	for i := range nodes {
 		nodes[i] = Node{ID: fmt.Sprintf("n%d", i), Zone: fmt.Sprintf("z%d", i%3)}
@@ -64,7 +64,7 @@ func TestGroupsBalance(t *testing.T) {
 	}
 }
 
-func TestChooseIgnoresOrder(t *testing.T) {
+func TestReplicaPlacementIsIndependentOfNodeOrder(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 500 {
 		nodes := make([]Node, 1+rng.IntN(8))
@@ -79,7 +79,7 @@ func TestChooseIgnoresOrder(t *testing.T) {
 	}
 }
 
-func TestWithout(t *testing.T) {
+func TestRemovedReplicaIsReplacedIfNeededAndPossible(t *testing.T) {
 	nodes := []Node{{ID: "a"}, {ID: "b"}, {ID: "c"}, {ID: "d"}, {ID: "e", Closed: true}}
 	for _, tt := range []struct {
 		name     string

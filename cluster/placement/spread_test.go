@@ -27,7 +27,7 @@ func leadersOf(groups []Leadership) (leaders []string) {
 	return leaders
 }
 
-func TestSpread(t *testing.T) {
+func TestLeadersOfSelectedQueuesAreSpreadAcrossNodes(t *testing.T) {
 	nodes := []string{"a", "b"}
 	group := func(mobility Mobility, selected, queues int, leader string, others ...string) Leadership {
 		return Leadership{Leader: leader, Replicas: append(others, leader), Selected: selected, Queues: queues, Mobility: mobility}

@@ -68,7 +68,7 @@ func TestMalformedURLsDoNotRevealThePassword(t *testing.T) {
 	}
 }
 
-func TestEveryQueueHasAClientAndEveryClientAQueue(t *testing.T) {
+func TestQueueAssignmentLeavesNoQueueOrClientUnused(t *testing.T) {
 	for clients, want := range map[int]string{1: "abc", 2: "ac b", 3: "a b c", 5: "a b c a b"} {
 		var got []string
 		for i := range clients {

@@ -103,7 +103,7 @@ func TestMissingMessagesInNamedQueueDoNotFailTheRun(t *testing.T) {
 	})
 }
 
-func TestConfirmsOutOfOrder(t *testing.T) {
+func TestOutOfOrderConfirmsAreCountedCorrectly(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.cfg.Consumers, f.cfg.Count, f.cfg.Duration = 0, 4, 0
 		f.broker.HoldConfirms()
@@ -137,7 +137,7 @@ func TestABlockedPublisherIsReported(t *testing.T) {
 	}
 }
 
-func TestARefusedPublishFailsARunWithoutConfirms(t *testing.T) {
+func TestRefusedPublishFailsTheRunEvenIfConfirmsAreDisabled(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.cfg.Consumers, f.cfg.ConfirmWindow, f.cfg.Count = 0, 0, 1
 		f.broker.Allow(".*", "^$", ".*")
@@ -147,7 +147,7 @@ func TestARefusedPublishFailsARunWithoutConfirms(t *testing.T) {
 	})
 }
 
-func TestDeadNodeQueuesAreDeletedThroughAnotherNode(t *testing.T) {
+func TestCleanupDeletesQueuesThroughAnotherNodeIfOneIsDown(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.cfg.Rate, f.cfg.URLs = 10, []string{"amqp://node1", "amqp://node2"}
 		f.after(time.Second, func() { f.network.Refuse("client", "node1") })

@@ -91,7 +91,7 @@ func (f *fixture) stall(at, duration time.Duration) {
 
 // A synchronous publisher has only one message in flight during a stall. The latencies must also include the other 399
 // messages that were scheduled during the stall.
-func TestLatencyIncludesAllMessagesDueDuringAStall(t *testing.T) {
+func TestLatencyIncludesMessagesScheduledDuringAStall(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.cfg.Rate, f.cfg.ConfirmWindow = 100, 1
 		f.stall(3005*time.Millisecond, 4*time.Second)
@@ -158,7 +158,7 @@ func TestLatencyIsMeasuredFromSendWhenRateIsUnlimited(t *testing.T) {
 	})
 }
 
-func TestAnUnlimitedRunEndsWithAnInterrupt(t *testing.T) {
+func TestRunWithoutATimeLimitCompletesNormallyWhenInterrupted(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.cfg.Rate, f.cfg.Duration = 0.01, 0 // only heartbeats keep the connections open
 		f.after(150*time.Second, f.cancel)
@@ -206,7 +206,7 @@ func (f *fixture) wantReady(name string, want uint64) {
 	}
 }
 
-func TestOnlyCreatedQueuesAreDeleted(t *testing.T) {
+func TestOnlyQueuesCreatedByTheRunAreDeleted(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.existingQueue("named", 3)
 		f.existingQueue("warren-bench-other-1", 3)
@@ -225,7 +225,7 @@ func TestOnlyCreatedQueuesAreDeleted(t *testing.T) {
 	})
 }
 
-func TestPublishOnlyRunFillsAKeptQueue(t *testing.T) {
+func TestPublishOnlyRunCanLeaveItsMessagesInTheQueue(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.cfg.Consumers, f.cfg.ConfirmWindow, f.cfg.Count, f.cfg.KeepQueues = 0, 0, 10, true
 		f.execute()
@@ -234,7 +234,7 @@ func TestPublishOnlyRunFillsAKeptQueue(t *testing.T) {
 	})
 }
 
-func TestConsumeOnlyRunStopsExactlyAtItsCount(t *testing.T) {
+func TestConsumeOnlyRunStopsAtExactlyTheRequestedMessageCount(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.existingQueue("named", 100)
 		f.cfg.Queues, f.cfg.QueueNames = 0, []string{"named"}

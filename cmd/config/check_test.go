@@ -16,7 +16,7 @@ import (
 )
 
 // isolated holds the fixed flags of a test node. They make it a single-node cluster on loopback with its own directories. They also prevent
-// timeouts on a busy machine. TestCheckRefuses covers these settings.
+// timeouts on a busy machine. TestConfigCheckRejectsInvalidSettings covers these settings.
 var isolated = map[string]string{
 	"name": "n", "listen": "127.0.0.1:0", "gossip": "127.0.0.1:0", "peer": "127.0.0.1:0", "management": "127.0.0.1:0", "metrics": "127.0.0.1:0",
 	"tls-listen": "none", "management-tls": "none", "metrics-tls": "none", "advertise": "", "seeds": "", "expect": "1",
@@ -44,7 +44,7 @@ func (c trial) check() (*Settings, error) {
 }
 
 // Each subtest tries one unusual value on all settings, and keeps the value wherever Check accepts it. The node must then start.
-func TestANodeStartsWithEveryValueThatCheckAccepts(t *testing.T) {
+func TestNodeStartsWithAnyValueThatPassesTheConfigCheck(t *testing.T) {
 	for _, value := range []string{"", "0", "1", "65536", "2147483647", "9223372036854775807", "infinity", "1ns", "true", "none", "/a {b}/(", strings.Repeat("x", 300)} {
 		t.Run(value[:min(len(value), 20)], func(t *testing.T) {
 			t.Parallel()
@@ -91,7 +91,7 @@ func startAndStop(ctx context.Context, s *Settings) error {
 	return errors.Join(err, log.Close())
 }
 
-func TestCheckRefuses(t *testing.T) {
+func TestConfigCheckRejectsInvalidSettings(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := errors.Join(os.WriteFile("file", nil, 0o600), os.Symlink("missing", "link")); err != nil {
 		t.Fatal(err)
@@ -150,7 +150,7 @@ func TestCheckRefuses(t *testing.T) {
 	}
 }
 
-func TestCheckReadsDefinitionsAsTheImportDoes(t *testing.T) {
+func TestConfigCheckParsesDefinitionsTheSameWayAsImport(t *testing.T) {
 	for text, valid := range map[string]bool{"{}": true, "": true, "\ufeff {}": true, "\xff\xfe{\x00}\x00": true, "{": false, "[]": false} {
 		s, err := machine{files: map[string]string{"/d.json": text}}.load("--definitions", "/d.json")
 		if err != nil {

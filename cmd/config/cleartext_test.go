@@ -27,7 +27,7 @@ func TestRemoteAuthBackendWithoutTLSCausesAWarning(t *testing.T) {
 	}
 }
 
-func TestVerifyIssuerAppliesToAllResourceServers(t *testing.T) {
+func TestIssuerVerificationAppliesToAllResourceServers(t *testing.T) {
 	s, err := with("auth_oauth2.verify_issuer = true", "auth_oauth2.resource_server_id = a", "auth_oauth2.resource_servers.b.id = b").load()
 	if servers := s.Node.Auth.OAuth2.Servers; err != nil || len(servers) != 2 || !servers[0].VerifyIssuer || !servers[1].VerifyIssuer {
 		t.Errorf("%+v, %v", servers, err)

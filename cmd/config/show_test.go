@@ -23,7 +23,7 @@ func TestGeneratedReferenceIsCurrent(t *testing.T) {
 	}
 }
 
-func TestShowSaysWhereValuesComeFrom(t *testing.T) {
+func TestConfigListingIncludesTheSourceOfEachValue(t *testing.T) {
 	m := with("heartbeat = 30\nload_definitions = https://u:geheim@host/d.json")
 	m.environment = map[string]string{"WARREN_ZONE": "a", "WARREN_SECRET": "0123456789abcdef"}
 	s, err := m.load("--name", "n")

@@ -31,7 +31,7 @@ func TestXMPPSettings(t *testing.T) {
 	}
 }
 
-func TestCheckRefusesXMPPSettings(t *testing.T) {
+func TestConfigCheckRejectsInvalidXMPPSettings(t *testing.T) {
 	for flags, want := range map[string]string{
 		"--xmpp-secret=":                          "also needs xmpp.secret",
 		"--xmpp-user=":                            "also needs xmpp.user",

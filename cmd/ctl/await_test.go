@@ -9,7 +9,7 @@ import (
 )
 
 // The tool can find a node's data directory only after the node listens on its socket.
-func TestWaitRepeatsTheNodeLookup(t *testing.T) {
+func TestWaitCommandFindsANodeThatStartsLater(t *testing.T) {
 	t.Setenv("WARREN_DATA", "")
 	t.Chdir(t.TempDir())
 	said, out := io.Pipe()

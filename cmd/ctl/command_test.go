@@ -170,7 +170,7 @@ func TestCommandsSendTheExpectedRequests(t *testing.T) {
 }
 
 // Fetching every field of 100,000 queues would take 2 GB of memory, so a listing must request only the fields it needs.
-func TestListsRequestOnlyTheirColumns(t *testing.T) {
+func TestListCommandsFetchOnlyTheColumnsTheyNeed(t *testing.T) {
 	for args, want := range map[string]string{
 		"list_queues name oldest_message_age": "vhost,name,state,leader,name,oldest_ready_at,oldest_unacknowledged_at",
 		"list_queues messages_paged_out":      "vhost,name,state,leader,messages,messages_ram",

@@ -57,7 +57,7 @@ func TestHelpListsEveryCommandUnderItsTopic(t *testing.T) {
 	}
 }
 
-func TestStubExitCodesMatchTheirHelpSection(t *testing.T) {
+func TestNoOpAndUnsupportedCommandsExitAsDocumentedInHelp(t *testing.T) {
 	for _, c := range allCommands() {
 		if !c.section.hasStubs() {
 			continue

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestRecoverQueuesSaysWhatItErases(t *testing.T) {
+func TestRecoverQueuesCommandReportsWhichMessagesWouldBeLost(t *testing.T) {
 	for plan, want := range map[string]string{
 		`"missing":["n2","n3"],"heir":"n1"`:                                    "erases the messages that are stored only on n2, n3.",
 		`"missing":["n1"],"emptied_queues":["q"]`:                              "erases ALL messages of its 2 queues, because no usable replica is running (including q).",

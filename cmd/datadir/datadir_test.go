@@ -26,7 +26,7 @@ func TestANewDiskMayBeMountedForTheLog(t *testing.T) {
 	}
 }
 
-func TestDirKeepsItsIdentityAndCountsStarts(t *testing.T) {
+func TestDataDirectoryKeepsItsIdentityAndIncrementsEpochOnEachStart(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	d, err := Open(dir, "n")
 	must(t, err)

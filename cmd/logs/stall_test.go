@@ -61,7 +61,7 @@ func TestAStalledOutputDoesNotBlockTheLogger(t *testing.T) {
 	})
 }
 
-func TestLinesBeyondTheBacklogAreCountedAsLost(t *testing.T) {
+func TestLinesThatOverflowTheBufferAreCountedAsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, out := openStalled(t)
 		time.AfterFunc(time.Minute, func() { close(out.resume) })

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-func TestQueueIsCompleteOnlyIfCountsProveIt(t *testing.T) {
+func TestQueueIsReportedAsMigratedOnlyIfMessageCountsAgree(t *testing.T) {
 	const empty = `{"messages":0}`
 	const released = `{"Before":0,"Moved":5,"Duplicates":0,"NextOffset":0,"Requeues":0,"Unchecked":true,"Interrupted":false,"Consumed":false,"Exchange":false,"Pass":null}`
 	resume := func(j *job) { check(t, json.Unmarshal([]byte(released), &j.record)) }
@@ -85,7 +85,7 @@ func cannedSource(t *testing.T, responses map[string]string) *broker {
 	return &broker{Endpoint: Endpoint{API: api}}
 }
 
-func TestTheStandardPortIsFoundWithoutStatistics(t *testing.T) {
+func TestDefaultAMQPPortIsFoundEvenWithoutManagementStatistics(t *testing.T) {
 	for ports, want := range map[string]string{"[25672,5672]": "amqp://127.0.0.1:5672", "[25672,5673]": ""} {
 		b := cannedSource(t, map[string]string{
 			"health/checks/protocol-listener/none": `{"protocols":["clustering","amqp"]}`, "health/checks/port-listener/0": `{"ports":` + ports + `}`,

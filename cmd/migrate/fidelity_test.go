@@ -56,7 +56,7 @@ func TestMessagesOfBothProtocolsStayIntact(t *testing.T) {
 	s.target.publish("", "temporary", amqp.Publishing{Headers: amqp.Table{format10.EnvelopeHeader: true}, Body: []byte("only a migration sends envelopes")})
 }
 
-func TestDifferencesAreReportedWithoutConnectedClients(t *testing.T) {
+func TestCompatibilityDifferencesAreReportedEvenWithNoClientsConnected(t *testing.T) {
 	f, err := parseFile([]byte(`{"vhosts":[{"name":"/"}],
 		"exchanges":[{"vhost":"/","name":"ring","type":"x-consistent-hash","arguments":{"flag":"undefined","hash-header":"undefined"}}],
 		"queues":[{"vhost":"/","name":"mqtt-subscription-aqos0","durable":true},{"vhost":"/","name":"federation: x -> b","durable":true}],

@@ -70,7 +70,7 @@ func TestAQuorumQueueIsReadyWhenALeaderHasAppliedItsLog(t *testing.T) {
 	}
 }
 
-func TestAQueueIsCountedOnlyWithALeader(t *testing.T) {
+func TestMessagesAreCountedOnlyWhileTheQueueHasALeader(t *testing.T) {
 	down, leaderless, idle := poll{`{"state":"down"}`, ""}, raftState("pre_vote", 7, 7), raftState("leader", 8, 8)
 	for name, c := range map[string]struct {
 		kind     string
@@ -105,7 +105,7 @@ func TestAQueueIsCountedOnlyWithALeader(t *testing.T) {
 	}
 }
 
-func TestSlowCountIsRetriedIfItReportsAnEmptyQueue(t *testing.T) {
+func TestMessageCountOfZeroIsRecheckedIfTheResponseWasSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
 			slow, wantReads        int

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-func TestHTTPDeclaresIgnoreConnectionLimits(t *testing.T) {
+func TestConnectionLimitsDoNotApplyToDeclarationsOverHTTP(t *testing.T) {
 	n := live.Start(t, node.Config{RelaxedRedeclare: true}, "a")[0]
 	for _, step := range []struct {
 		method, path, body string

@@ -15,7 +15,7 @@ import (
 )
 
 // A node accepts no admin commands while it is joining, so an operator cannot cancel a failing join. The join must time out.
-func TestJoinTimeoutRestartsAsSingleNode(t *testing.T) {
+func TestNodeRestartsStandaloneIfJoiningTimesOut(t *testing.T) {
 	var at [4]string
 	for i := range at {
 		var err error

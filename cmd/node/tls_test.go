@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
-func TestManagementTLSInheritsCertificateButKeepsClientVerification(t *testing.T) {
+func TestManagementTLSInheritsAMQPCertificateButHasOwnClientAuth(t *testing.T) {
 	none := 0
 	amqp := tlsfiles.Files{Cert: "c", Key: "k", Password: "p", CA: "a"}
 	for _, c := range []struct {

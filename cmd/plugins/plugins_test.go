@@ -49,7 +49,7 @@ func TestParseSkipsComments(t *testing.T) {
 	}
 }
 
-func TestUnreadableDisabledListKeepsConfiguredPluginsOff(t *testing.T) {
+func TestPluginsStayOffIfTheListOfDisabledPluginsIsUnreadable(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, disabledFile), 0o700); err != nil {
 		t.Fatal(err)

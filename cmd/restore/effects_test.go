@@ -116,7 +116,7 @@ func TestPotentialMessageLossIsDetectedBeforeRestore(t *testing.T) {
 	}
 }
 
-func TestUntypedBackupKeepsArgumentTypesOfExistingBindings(t *testing.T) {
+func TestRestoringAnUntypedBackupPreservesExistingBindingArgumentTypes(t *testing.T) {
 	const binding = onlyQ + `,"bindings":[{"source":"x","destination":"q","arguments":{"v":2}`
 	if p := planFor(t, binding+`}]`, binding+`,"typed_arguments":{"v":"double:2"}}]`, Options{}); len(p.bindings) != 1 || !p.bindings[0].isTypedBinding() || len(p.warnings) > 0 {
 		t.Errorf("with the binding: %+v", p)

@@ -42,7 +42,7 @@ func TestLimitsAreCheckedBeforeAnyChange(t *testing.T) {
 	}
 }
 
-func TestClusterLimitsCountOnlyWhatTheRestoreDeclares(t *testing.T) {
+func TestRestoreChecksClusterLimitsOnlyForObjectsThatItCreates(t *testing.T) {
 	const (
 		x          = `"exchanges": [{"vhost": "v", "name": "x"}]`
 		autoDelete = `"exchanges": [{"vhost": "v", "name": "x", "auto_delete": true}],

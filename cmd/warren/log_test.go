@@ -94,7 +94,7 @@ func TestLogCommandsDescribeADataDirectory(t *testing.T) {
 	}
 }
 
-func TestVerifyFindsCorruptionOutsideTheLog(t *testing.T) {
+func TestVerifyCommandFindsCorruptDatabasesAndSnapshots(t *testing.T) {
 	for file, want := range map[string]string{"groups.db": "groups.db: ", "meta/meta.db": "meta: ", "groups/3/snapshots/*/state.bin": "group 3: "} {
 		folder := writeLog(t)
 		found, err := filepath.Glob(filepath.Join(folder, file))
@@ -115,7 +115,7 @@ func TestVerifyFindsCorruptionOutsideTheLog(t *testing.T) {
 
 // A corrupt meta store stays on disk next to its replacement. Once resynchronization has begun, verification checks the replacement
 // instead.
-func TestVerifyReportsCorruptMetaStoreUntilResynchronized(t *testing.T) {
+func TestMetaStoreIsReportedAsCorruptUntilResyncBegins(t *testing.T) {
 	folder := writeLog(t)
 	must(t, os.WriteFile(filepath.Join(folder, "meta", "meta.db"), make([]byte, 64<<10), 0o600))
 	for _, more := range []func(meta.Stores) error{func(meta.Stores) error { return nil }, meta.Lose} {

@@ -173,7 +173,7 @@ func TestSetLogLevelChangesWhatIsLogged(t *testing.T) {
 	}
 }
 
-func TestNackCountsAsDeliveryWithRabbitMQ42Semantics(t *testing.T) {
+func TestNackCountsTowardTheDeliveryLimitUnderRabbitMQ42Semantics(t *testing.T) {
 	for semantics, left := range map[string]bool{"4.2": false, "4.3": true} {
 		t.Run(semantics, func(t *testing.T) {
 			data := filepath.Join(t.TempDir(), "data")

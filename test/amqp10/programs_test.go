@@ -64,8 +64,8 @@ func programScenarios() (all []scenario) {
 	return all
 }
 
-// TestWarrenOnly imitates Qpid JMS. For each feature, it uses Proton to send the frames that Qpid JMS would send.
-func TestWarrenOnly(t *testing.T) {
+// TestJMSFeaturesThatRabbitMQLacks imitates Qpid JMS. For each feature, it uses Proton to send the frames that Qpid JMS would send.
+func TestJMSFeaturesThatRabbitMQLacks(t *testing.T) {
 	if *record != "" {
 		t.Skip("RabbitMQ lacks these features")
 	}

@@ -14,7 +14,7 @@ var families = map[string][]string{
 	"cmd":    {"Programs", "Node", "Configuration", "Tools"},
 }
 
-func TestEveryFolderIsInOneFamily(t *testing.T) {
+func TestEverySubdirectoryIsListedOnceInItsParentPackageDoc(t *testing.T) {
 	for top, want := range families {
 		doc, err := os.ReadFile(filepath.Join("../..", top, "doc.go"))
 		if err != nil {

@@ -30,7 +30,7 @@ func layeringError(pkg, imported string) string {
 	return ""
 }
 
-func TestFrontEndsAreImportedOnlyByTheWiring(t *testing.T) {
+func TestBrokerInternalsMayNotImportProtocolPackages(t *testing.T) {
 	for _, c := range []struct {
 		pkg, imported string
 		allowed       bool

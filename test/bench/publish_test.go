@@ -47,7 +47,7 @@ func readFile(t *testing.T, path ...string) string {
 	return string(text)
 }
 
-func TestPublishUpdatesBenchmarkPageFromSavedResults(t *testing.T) {
+func TestBenchmarkPageIsGeneratedFromSavedResults(t *testing.T) {
 	docs := t.TempDir()
 	check(t, os.Mkdir(filepath.Join(docs, "images"), 0o755))
 	check(t, os.WriteFile(filepath.Join(docs, "benchmarks.md"), []byte(readFile(t, "../../docs/start/benchmarks.md")), 0o644))
@@ -87,7 +87,7 @@ func TestPublishUpdatesBenchmarkPageFromSavedResults(t *testing.T) {
 	}
 }
 
-func TestPublishRefusesAPartialRun(t *testing.T) {
+func TestBenchmarkPageIsNotGeneratedFromAnIncompleteRun(t *testing.T) {
 	table, curves := sampleReports()
 	table.Samples[0].Error = "timeout"
 	if err := Publish(t.TempDir(), table, curves); err == nil || !strings.Contains(err.Error(), "workload idle on rabbitmq") {
@@ -104,7 +104,7 @@ func TestPublishRefusesAPartialRun(t *testing.T) {
 	}
 }
 
-func TestPublishProtocolsChangesOnlyItsSection(t *testing.T) {
+func TestProtocolBenchmarksUpdateOnlyTheirSectionOfThePage(t *testing.T) {
 	docs, before := t.TempDir(), readFile(t, "../../docs/start/benchmarks.md")
 	check(t, os.WriteFile(filepath.Join(docs, "benchmarks.md"), []byte(before), 0o644))
 	r := &Report{Mode: ModeProtocols, Brokers: brokers(IDRabbitMQ, IDWarren), Rounds: 1}
@@ -138,7 +138,7 @@ func TestPublishProtocolsChangesOnlyItsSection(t *testing.T) {
 	}
 }
 
-func TestPublishFeaturesComparesEachSampleWithItsBaseline(t *testing.T) {
+func TestBenchmarkPageComparesEachFeatureWithItsBaseline(t *testing.T) {
 	docs := t.TempDir()
 	check(t, os.WriteFile(filepath.Join(docs, "benchmarks.md"), []byte(readFile(t, "../../docs/start/benchmarks.md")), 0o644))
 	r := &Report{Mode: ModeFeatures, Brokers: brokers(IDWarren), Rounds: 1, Duration: fullScheduleDuration}
@@ -176,7 +176,7 @@ func TestPublishFeaturesComparesEachSampleWithItsBaseline(t *testing.T) {
 	}
 }
 
-func TestPublishFailsIfPageMarkerIsMissing(t *testing.T) {
+func TestPageGenerationFailsIfASectionMarkerIsMissing(t *testing.T) {
 	if _, err := fillSections("<!-- begin generated: table -->", map[string]string{"table": ""}); err == nil {
 		t.Error("no error")
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestSequenceDetectsFaults(t *testing.T) {
+func TestRepeatedSkippedAndCorruptMessagesAreDetected(t *testing.T) {
 	var sent sequence
 	next := func() []byte { return bytes.Clone(sent.stamp(make([]byte, 32))) }
 	first, second, third := next(), next(), next()

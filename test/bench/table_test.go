@@ -33,7 +33,7 @@ func TestSummary(t *testing.T) {
 	}
 }
 
-func TestNumber(t *testing.T) {
+func TestNumberFormatting(t *testing.T) {
 	for v, want := range map[float64]string{0.123: "0.12", 9.999: "10.0", 99.99: "100", 743.4: "743", 3513: "3,510", 1234567: "1,230,000", -1500: "-1,500"} {
 		if got := number(v); got != want {
 			t.Errorf("number(%v) = %q, want %q", v, got, want)
@@ -41,7 +41,7 @@ func TestNumber(t *testing.T) {
 	}
 }
 
-func TestTableShowsRatiosAndWinningPeers(t *testing.T) {
+func TestTableShowsRatiosAndHighlightsBrokersThatBeatWarren(t *testing.T) {
 	r := Report{Brokers: brokers(IDRabbitMQ, IDNATS, IDBefore, IDWarren), Samples: []Result{
 		{Broker: IDRabbitMQ, Workload: "sync1", PerSec: 500},
 		{Broker: IDNATS, Workload: "sync1", PerSec: 2000},
@@ -70,7 +70,7 @@ func TestTableShowsRatiosAndWinningPeers(t *testing.T) {
 	}
 }
 
-func TestEveryWorkloadHasARowAndEveryRowAWorkload(t *testing.T) {
+func TestResultTableListsExactlyTheDefinedWorkloads(t *testing.T) {
 	var workloads, shown []string
 	for _, w := range slices.Concat(Workloads(time.Second), ProtocolWorkloads(time.Second)) {
 		workloads = append(workloads, w.Name)

@@ -105,7 +105,7 @@ func TestFirstCycleOfPlanIncludesEveryFaultKind(t *testing.T) {
 	}
 }
 
-func TestPlanSparesOtherReplicasWhileOneLogMayBeCorrupt(t *testing.T) {
+func TestFaultPlanDamagesDataOnOnlyOneNodeAtATime(t *testing.T) {
 	corrupt, count := 0, 0
 	for p := range plan(7, 3, faultKinds()) {
 		if count++; count > 1000 {

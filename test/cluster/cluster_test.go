@@ -88,7 +88,7 @@ func TestLongLogLinesAreSplit(t *testing.T) {
 	}
 }
 
-func TestUsageOfABusyProcessGrows(t *testing.T) {
+func TestCPUAndMemoryUsageOfAProcessAreMeasured(t *testing.T) {
 	cmd := exec.CommandContext(within(t, time.Minute), "/bin/sh", "-c", "i=0; while [ $i -lt 300000 ]; do i=$((i+1)); done; echo done; read x")
 	in, err := cmd.StdinPipe()
 	must(t, err)

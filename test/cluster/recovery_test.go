@@ -70,7 +70,7 @@ func TestForcedRecoveryAfterMajorityLoss(t *testing.T) {
 
 // The definitions are corrupt on a majority of nodes, and restarting does not help. Copying them from the intact node
 // recovers the cluster without loss.
-func TestCopyRepairsCorruptDefinitionsOnAMajority(t *testing.T) {
+func TestCopyingIntactDefinitionsRepairsACorruptMajority(t *testing.T) {
 	const messages = 20
 	ctx := within(t, 4*time.Minute)
 	w := NewForTest(t, Options{})

@@ -21,9 +21,9 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// TestEverySelectorFindsSeries scrapes three nodes and checks the selectors of every panel and alert. Each selector must match a series on
+// TestEveryDashboardAndAlertQueryUsesExistingMetrics scrapes three nodes and checks the selectors of every panel and alert. Each selector must match a series on
 // every node. For leader-only metrics, one node is enough. A real Prometheus also evaluates the queries.
-func TestEverySelectorFindsSeries(t *testing.T) {
+func TestEveryDashboardAndAlertQueryUsesExistingMetrics(t *testing.T) {
 	if _, err := cluster.Binary(); err != nil { // build before the timeout starts
 		t.Fatal(err)
 	}

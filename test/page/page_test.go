@@ -23,7 +23,7 @@ const (
 
 var pictures = flag.String("pictures", "", "a folder for pictures of each page, with some traffic to be seen; an absolute path")
 
-func TestPage(t *testing.T) {
+func TestManagementUIInABrowser(t *testing.T) {
 	root, err := cluster.Root()
 	if err != nil {
 		t.Fatal(err)

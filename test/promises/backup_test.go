@@ -11,7 +11,7 @@ import (
 
 // The released build takes a backup. The released and current builds then each restore it into an empty cluster. Both clusters must have
 // the same contents.
-func TestReleasedBackupRestores(t *testing.T) {
+func TestBackupFromAReleasedVersionCanBeRestored(t *testing.T) {
 	const saved fixture = "backup"
 	someReleases(t, func(r release) bool { return r.level >= level.Third }, func(t *testing.T, released, current build) {
 		start := func(b build) *cluster.Node {

@@ -15,7 +15,7 @@ import (
 )
 
 // Warren's first release stores the deduplication arguments but does not act on them.
-func TestReleasedQueuesKeepDuplicatesUntilAnOptIn(t *testing.T) {
+func TestQueuesFromOlderReleasesDeduplicateOnlyAfterOptingIn(t *testing.T) {
 	someReleases(t, func(r release) bool { return r.level < level.Third }, func(t *testing.T, released, current build) {
 		const optIn = `{"pattern": "^old$", "definition": {"x-message-deduplication": true}}`
 		ctx := within(t, 2*time.Minute)

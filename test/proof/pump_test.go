@@ -6,7 +6,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-func TestPumpRefusesABodyWithAnyBitFlipped(t *testing.T) {
+func TestLoadGeneratorDetectsAnyFlippedBitInAMessageBody(t *testing.T) {
 	const number = 70_001
 	for _, size := range []int{8, 9, 64, 1021} {
 		body := make([]byte, size)

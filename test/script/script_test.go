@@ -32,7 +32,7 @@ func TestUnexplainedExitIsAnError(t *testing.T) {
 	}
 }
 
-func TestAwaitWaitsForProgressMarks(t *testing.T) {
+func TestCallerCanWaitForAScriptToPrintAProgressMarker(t *testing.T) {
 	p, err := Start(t.Context(), shell("echo at first; echo at second; echo ok one"))
 	if err != nil {
 		t.Fatal(err)

@@ -178,7 +178,7 @@ func TestABackupIsConsistentDespiteFaults(t *testing.T) {
 	})
 }
 
-func TestABackupFollowsAMessageThroughShortLivedQueues(t *testing.T) {
+func TestBackupIncludesAMessageMovingThroughShortLivedQueues(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		s := c.Connect("setup", c.Machines[1])
 		s.Must(&wire.ConfirmSelect{}, &wire.QueueDeclare{Queue: "0", Durable: true})

@@ -21,7 +21,7 @@ func (s *Script) distinct() int {
 
 // If nodes cannot spill to disk, dead letters fill the target node's memory and publishers are blocked. The same must happen if two full
 // nodes dead-letter to each other. Once consumers drain the queues, every message must arrive.
-func TestDeadLetteringBetweenNodesAtTheirTransientLimit(t *testing.T) {
+func TestTransientDeadLettersAreNotLostWhenNodesReachTheirMemoryLimit(t *testing.T) {
 	for name, publishing := range map[string]int{"one way": 1, "both ways": 2} {
 		t.Run(name, func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {

@@ -106,7 +106,7 @@ func TestDeduplicationWindowsSurviveFailoverAndRestart(t *testing.T) {
 	})
 }
 
-func TestOnlyFirstArrivalsAreDeduplicated(t *testing.T) {
+func TestDeduplicationDoesNotDropDeadLetteredMessages(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		m := c.Machines[1]
 		p := c.Connect("publisher", m)

@@ -11,7 +11,7 @@ import (
 
 // With RabbitMQ 4.2 semantics, every requeue by the client counts toward the delivery limit. The count survives a leader change. A requeue
 // caused by a node failure does not count. By default, only basic.reject and channel closes count.
-func TestEveryRequeueCountsUnderRabbitMQ42Semantics(t *testing.T) {
+func TestClientRequeuesCountTowardDeliveryLimitInRabbitMQ42Mode(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		setup := c.Connect("setup", c.Machines[1])
 		for _, name := range []string{"old", "new"} {

@@ -347,7 +347,7 @@ func TestShutdownWarnsOnlyIfLeadershipTransferFails(t *testing.T) {
 
 // A node without a majority sends no confirms, and its declares fail within a time limit. Its clients stay connected and resume when the
 // other nodes return.
-func TestMinority(t *testing.T) {
+func TestNodeConfirmsNothingUntilTheMajorityReturns(t *testing.T) {
 	for _, powerLoss := range []bool{false, true} {
 		t.Run(fmt.Sprintf("power cut %v", powerLoss), func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {

@@ -90,7 +90,7 @@ func TestLeadershipMovesOffAStalledDisk(t *testing.T) {
 }
 
 // Raft buffers up to 64 proposals. Once the buffer is full, a session blocks when it submits a proposal.
-func TestSessionsBlockedOnStalledLeaderFailOver(t *testing.T) {
+func TestStalledLeaderFailsOverEvenIfItsProposalQueueIsFull(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 0)
 		publishers := publishersOnAllNodes(c)

@@ -130,7 +130,7 @@ func TestAnExchangeLinkLosesNothingThroughFailuresAndPauses(t *testing.T) {
 	})
 }
 
-func TestMessagesCrossEachFederatedClusterOnceWithinTheHopLimit(t *testing.T) {
+func TestFederatedMessageReachesEachClusterWithinTheHopLimitOnce(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		sites   int

@@ -10,7 +10,7 @@ import (
 )
 
 // The delivery limit is 0, so a single counted requeue would drop the message.
-func TestRequeuesByTheBrokerNeverReachTheDeliveryLimit(t *testing.T) {
+func TestBrokerInitiatedRequeuesDoNotCountTowardTheDeliveryLimit(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		call := func(method, path, body string) {
 			rec := c.Machines[2].request(method, "/api/"+path, body)

@@ -79,7 +79,7 @@ func TestPausedQueuesOfEveryTypeDeliverNothing(t *testing.T) {
 	})
 }
 
-func TestAPausedQueueExpiresAndDropsMessages(t *testing.T) {
+func TestTTLAndMaxLengthStillApplyToAPausedQueue(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		s := c.Connect("client", c.Machines[0])
 		s.Must(&wire.QueueDeclare{Queue: "dead", Durable: true}, &wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{

@@ -12,7 +12,7 @@ import (
 
 // This test exercises two checks of the raw clients, because a few random schedules may never reach them. The check for redelivery after an
 // ack needs a fault-free period. The check for confirms without a majority needs a publisher on an isolated node.
-func TestRawClientsWhileHealthyAndWhileIsolated(t *testing.T) {
+func TestAckAndConfirmInvariantsHoldWithAndWithoutNodeIsolation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewCluster(t, *seed, 3)
 		defer c.finish(t)

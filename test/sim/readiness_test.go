@@ -36,7 +36,7 @@ func mustAllBeLed(t *testing.T, c *Cluster, m *Machine) {
 }
 
 // The test replaces the nodes one at a time. Each replacement starts as soon as the previous new node is ready.
-func TestReadyMeansThatTheNextNodeMayBeReplaced(t *testing.T) {
+func TestRollingReplacementIsSafeAsSoonAsEachNodeReportsReady(t *testing.T) {
 	for name, fail := range map[string]func(*Machine){"killed": (*Machine).Kill, "power cut": (*Machine).Crash} {
 		t.Run(name, func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {

@@ -102,7 +102,7 @@ func TestObjectsRedeclaredAfterNodeFailureAreKept(t *testing.T) {
 }
 
 // A restart of the whole cluster removes transient exchanges. The removal is delayed until every node has restarted or been declared dead.
-func TestTransientExchangeRedeclaredAfterClusterRestartStays(t *testing.T) {
+func TestTransientExchangeIsKeptIfRedeclaredAfterAClusterRestart(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		exchange := &wire.ExchangeDeclare{Exchange: "x", Type: "fanout"}
 		c.Connect("old", c.Machines[0]).Must(exchange)

@@ -55,7 +55,7 @@ func TestALiveNodeKeepsItsStateWhenPeerConnectionsAreRefused(t *testing.T) {
 }
 
 // Confirms resume before the killed node is declared dead, even if that node was the meta group's leader.
-func TestConfirmsResumeAtOnceAfterAKill(t *testing.T) {
+func TestConfirmsResumePromptlyAfterANodeIsKilled(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		for i, victim := range c.Machines {
 			durable(c, victim.Name, i)

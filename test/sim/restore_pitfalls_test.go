@@ -60,7 +60,7 @@ func TestRejectedRestoreDeletesNothing(t *testing.T) {
 }
 
 // The queue is older than its vhost's default queue type, so it has no x-queue-type argument. An import adds the argument.
-func TestRestoreCanBeRepeatedForAQueueOlderThanTheDefaultType(t *testing.T) {
+func TestRestoreIsRepeatableEvenIfTheDefaultQueueTypeHasChanged(t *testing.T) {
 	onOneNode(t, func(t *testing.T, c *Cluster, node restoreNode, s *Script) {
 		s.Must(&wire.QueueDeclare{Queue: "q", Durable: true})
 		node.must(t, "PUT", "/api/vhosts/%2F", `{"default_queue_type":"quorum"}`)
@@ -74,7 +74,7 @@ func TestRestoreCanBeRepeatedForAQueueOlderThanTheDefaultType(t *testing.T) {
 	})
 }
 
-func TestMessagesThatExpireDuringARestoreReachTheirStreamAndExpiredQueuesAreReported(t *testing.T) {
+func TestRestoreHandlesMessagesAndQueuesThatExpireWhileItRuns(t *testing.T) {
 	onOneNode(t, func(t *testing.T, c *Cluster, node restoreNode, s *Script) {
 		s.Must(&wire.QueueDeclare{Queue: "brief", Durable: true, Arguments: wire.Table{"x-expires": int32(500)}})
 		for i := range 8 { // enough queues for some to precede the stream in the backup

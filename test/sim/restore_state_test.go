@@ -135,7 +135,7 @@ func TestARestoreKeepsDeduplicationWindows(t *testing.T) {
 	})
 }
 
-func TestARestoredShovelContinuesAtItsOffsetAndCount(t *testing.T) {
+func TestRestoredShovelKeepsItsStreamOffsetAndForwardedMessageCount(t *testing.T) {
 	acrossRestores(t, func(t *testing.T, cluster *Cluster) {
 		c := shovelScript{cluster, t}
 		c.appendToStream(1, 3)
@@ -177,7 +177,7 @@ func TestARestoreKeepsTheCheckpointOfAFederationLink(t *testing.T) {
 	})
 }
 
-func TestOverdueMessagesAreRestoredInDueOrder(t *testing.T) {
+func TestOverdueScheduledMessagesAreRestoredInOrderOfDueTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inCluster(t, 1, func(c *Cluster) {
 			m, want := c.Machines[0], numbers(1, 5000)

@@ -278,7 +278,7 @@ func TestRestoreLoadsEachMessageOnceAcrossALeaderChangeAndAnInterruption(t *test
 	})
 }
 
-func TestRestoreWaitsForADiskAlarmAndWarnsOfALengthLimit(t *testing.T) {
+func TestRestorePausesDuringADiskAlarmAndWarnsIfMaxLengthIsExceeded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inCluster(t, 1, func(c *Cluster) {
 			node, file := restoreNode{m: c.Machines[0]}, numberedBackup(t, backup.KindQueue, `{"x-max-length":2,"x-queue-type":"quorum"}`, 3)

@@ -109,7 +109,7 @@ func TestANonDurableQueueIsBrowsedThroughAnotherNode(t *testing.T) {
 	})
 }
 
-func TestUnselectedMessagesAreNotMarkedRedeliveredAfterACleanStop(t *testing.T) {
+func TestFilteredOutMessagesAreNotMarkedRedeliveredAfterACleanStop(t *testing.T) {
 	for name, stop := range map[string]func(c *Cluster) []*Machine{
 		"leader":    func(c *Cluster) []*Machine { return []*Machine{c.Machines[c.Leads("q")]} },
 		"all nodes": func(c *Cluster) []*Machine { return c.Machines },

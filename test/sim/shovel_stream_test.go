@@ -72,7 +72,7 @@ func TestShovelRemembersItsSourceStreamOffset(t *testing.T) {
 	}
 }
 
-func TestAShovelFromAStreamWaitsForItsDestinationAndCountsExactly(t *testing.T) {
+func TestStreamShovelWaitsForItsDestinationAndStopsAtItsMessageLimit(t *testing.T) {
 	directed(t, func(t *testing.T, cluster *Cluster) {
 		c := shovelScript{cluster, t}
 		c.appendToStream(1, 1)

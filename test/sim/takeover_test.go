@@ -28,7 +28,7 @@ func TestDeliveriesResumeAfterASilentFailure(t *testing.T) {
 
 // n1 returns from a long partition and becomes leader again. At that time, the consumer on n3 has unacknowledged messages. The meta group
 // once declared n3 dead, during an earlier partition.
-func TestReturningLeaderWaitsForEveryNode(t *testing.T) {
+func TestReelectedLeaderWaitsForConsumersOnANodeOnceDeclaredDead(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		heal := c.Isolate(2)
 		time.Sleep(20 * time.Second)
@@ -52,7 +52,7 @@ func TestReturningLeaderWaitsForEveryNode(t *testing.T) {
 }
 
 // Gossip recovers from a partition more slowly than Raft. In this test, gossip is entirely down when the leader changes.
-func TestTakeoverDoesNotTrustGossip(t *testing.T) {
+func TestFailoverCausesNoRedeliveriesEvenIfGossipIsDown(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 1)
 		one, other := c.Connect("one", c.Machines[0]), c.Connect("other", c.Machines[2])

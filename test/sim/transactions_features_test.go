@@ -81,7 +81,7 @@ func TestDeduplicationSchedulingAndQuotasApplyToPreparedMessages(t *testing.T) {
 	})
 }
 
-func TestAnAbortedTransactionRecordsNoIDAndSchedulesNothing(t *testing.T) {
+func TestAbortedTransactionLeavesNoDeduplicationIDOrScheduledMessage(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		m := c.Machines[2]
 		c.Connect("setup", c.Machines[0]).Must(
@@ -102,7 +102,7 @@ func TestAnAbortedTransactionRecordsNoIDAndSchedulesNothing(t *testing.T) {
 	})
 }
 
-func TestTransactionsSettleForEveryKindOfConsumer(t *testing.T) {
+func TestTransactionalAcksWorkForEveryKindOfConsumer(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "ballast", 0)
 		m := c.Machines[2]

@@ -96,7 +96,7 @@ func TestATransactionIsAllOrNothing(t *testing.T) {
 
 // Each round kills one node at a different point in a commit. The rounds rotate through the coordinator, the leader of the primary group,
 // and the leader of another participating group. The last round kills all nodes.
-func TestTransfersWithNodesKilledDuringTheCommit(t *testing.T) {
+func TestTransactionsStayAtomicWhenNodesAreKilledDuringCommit(t *testing.T) {
 	moments := []time.Duration{5, 15, 25, 35, 45, 55, 65, 75}
 	if testing.Short() {
 		moments = []time.Duration{35}

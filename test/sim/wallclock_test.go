@@ -109,7 +109,7 @@ func TestClockJumpDoesNotExpireMQTTState(t *testing.T) {
 	}
 }
 
-func TestANodeStartsWithAWrongClock(t *testing.T) {
+func TestNodeStartingWithAWrongClockLosesNoMessages(t *testing.T) {
 	for name, test := range map[string]struct{ stop, start int }{
 		"while the others run": {1, 1}, "while another is down": {2, 1}, "with all others": {3, 3}, "with only one other": {3, 2},
 	} {

@@ -59,7 +59,7 @@ func checkValue(t *testing.T, value string) {
 	}
 }
 
-func TestValuesDoNotChangeTheStructureOfQueries(t *testing.T) {
+func TestSubstitutedValuesCannotChangeQueryStructure(t *testing.T) {
 	for _, value := range awkwardValues {
 		checkValue(t, value)
 	}

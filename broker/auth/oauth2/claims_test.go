@@ -19,7 +19,7 @@ func (p *provider) logIn(t *testing.T, b *Backend, change jwt.MapClaims) (auth.A
 	return b.Authenticate(t.Context(), auth.Credentials{Password: p.sign(t, jwt.SigningMethodEdDSA, "ed", p.keys["ed"], change)})
 }
 
-func TestClockSkewIsToleratedForNotBeforeOnly(t *testing.T) {
+func TestClockSkewIsToleratedForTokenStartButNotForExpiry(t *testing.T) {
 	p := newProvider(t)
 	synctest.Test(t, func(t *testing.T) {
 		b := backend(t, p.config())

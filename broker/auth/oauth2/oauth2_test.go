@@ -486,7 +486,7 @@ func TestB19TokensAreRenewed(t *testing.T) {
 	})
 }
 
-func TestPatterns(t *testing.T) {
+func TestWildcardPatternMatching(t *testing.T) {
 	for _, tt := range []struct {
 		pattern, subject string
 		want             bool

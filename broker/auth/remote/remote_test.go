@@ -173,7 +173,7 @@ func TestInvalidServiceURLsAreRejected(t *testing.T) {
 	}
 }
 
-func TestTheServiceGetsTheMQTTClientID(t *testing.T) {
+func TestHTTPAuthRequestsIncludeTheMQTTClientID(t *testing.T) {
 	s := &service{answers: map[string]string{"/user": "allow", "/vhost": "allow", "/resource": "allow", "/topic": "allow"}}
 	device := anna
 	device.ClientID, device.VHost = "d&1", "v"

@@ -7,7 +7,7 @@ import (
 )
 
 // Random acknowledgements are compared with a plain list.
-func TestListFollowsModel(t *testing.T) {
+func TestListMatchesAModelUnderRandomAcks(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	var u List[int]
 	var model []uint64

@@ -110,7 +110,7 @@ func TestNewConnectionWaitsWhileAllAreBusy(t *testing.T) {
 	}
 }
 
-func TestWithheldBodyDoesNotLockOutOtherClients(t *testing.T) {
+func TestStalledRequestBodyDoesNotLockOutOtherClients(t *testing.T) {
 	for name, handler := range map[string]http.HandlerFunc{
 		"is read":    func(_ http.ResponseWriter, r *http.Request) { io.Copy(io.Discard, r.Body) },
 		"is ignored": func(http.ResponseWriter, *http.Request) {},

@@ -89,7 +89,7 @@ func TestIgnoredSectionsAreReported(t *testing.T) {
 	wantNotes(t, report.Warnings, "contains no definitions")
 }
 
-func TestReportsAreBounded(t *testing.T) {
+func TestImportReportListsALimitedNumberOfFailures(t *testing.T) {
 	report := importInto(t, "", `{"queues":[1`+strings.Repeat(",1", maxImportNotes)+`]}`)
 	if len(report.Failed) != maxImportNotes || report.FailedCount != maxImportNotes+1 {
 		t.Errorf("%d of %d failures are listed", len(report.Failed), report.FailedCount)

@@ -100,7 +100,7 @@ func (slowHeads) Column(_ context.Context, c observe.Column) map[uint64]leader.C
 
 // An older node requests only the changes since a given position. This version sends all values instead, so its response must set Whole.
 // Follow-up rounds for the remaining head messages must not set Whole.
-func TestColumnIsServedToAnOlderNode(t *testing.T) {
+func TestSortColumnValuesCanBeSentToAnOlderNode(t *testing.T) {
 	respond := func(since releasedPositions) releasedResponse {
 		r := Responder{Node: "new", Observer: slowHeads{}, Logger: slog.Default()}
 		req := releasedRequest{About: "column", Name: HeadColumn, Since: map[string]releasedPositions{"new": since}}
@@ -115,7 +115,7 @@ func TestColumnIsServedToAnOlderNode(t *testing.T) {
 }
 
 // An older node lists a queue in the Again field if its head message is unread or its averages are changing.
-func TestColumnIsReadFromAnOlderNode(t *testing.T) {
+func TestSortColumnValuesCanBeReadFromAnOlderNode(t *testing.T) {
 	c := Client{Logger: slog.Default(), Broadcast: func(_ context.Context, raw []byte) [][]byte {
 		changes, values := releasedChanges{Whole: true, Position: 99, Again: []queue.ID{8}}, releasedValues{[]uint64{7}, []float64{70}}
 		if since, ok := decoded[releasedRequest](t, raw).Since["old"]; ok {

@@ -79,7 +79,7 @@ func TestUIStaysWithinItsSizeLimit(t *testing.T) {
 	}
 }
 
-func TestOnlyCommentLinesAreBlanked(t *testing.T) {
+func TestCommentStrippingRemovesOnlyWholeLineComments(t *testing.T) {
 	const code = "get(\"http://a\"); // why\n/** @type {A} */ (a).b(); /* c */\n"
 	if got := string(blankComments([]byte("// one\n  /** two\n   * three **/\n" + code))); got != "\n\n\n"+code {
 		t.Errorf("got %q", got)

@@ -108,7 +108,7 @@ func TestQ3GlobalPrefetch(t *testing.T) {
 }
 
 // A single consumer can use the whole global prefetch limit. Changing the limit takes effect immediately (compatibility row Q3).
-func TestQ3GlobalPrefetchOfOneConsumer(t *testing.T) {
+func TestQ3OneConsumerCanUseTheWholeGlobalPrefetch(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
 	fill(c, 1, "q", 0, 50)
@@ -128,7 +128,7 @@ func TestQ3GlobalPrefetchOfOneConsumer(t *testing.T) {
 
 // Under a global prefetch limit, a queue delivers to its consumers in order, round-robin and without requeues. Each acknowledgement allows
 // another delivery, even while older messages remain unacknowledged (compatibility row Q3).
-func TestQ3GlobalPrefetchOfOneQueue(t *testing.T) {
+func TestQ3ConsumersOfOneQueueShareTheGlobalPrefetch(t *testing.T) {
 	b, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
 	c.Send(1, &wire.BasicQos{PrefetchCount: 3, Global: true})

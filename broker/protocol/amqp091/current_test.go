@@ -9,7 +9,7 @@ import (
 )
 
 // A lagging node catches up before rejecting an operation. The client may already have seen a declaration or deletion on another node.
-func TestLaggingNodeCatchesUpBeforeRejecting(t *testing.T) {
+func TestLaggingNodeCatchesUpBeforeRejectingARequest(t *testing.T) {
 	b, c := open(t)
 	apply := func(list ...topology.Command) {
 		t.Helper()

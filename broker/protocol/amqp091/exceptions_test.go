@@ -153,7 +153,7 @@ func TestExceptions(t *testing.T) {
 }
 
 // The close method identifies the method that failed (compatibility row A3).
-func TestA3CloseNamesTheMethod(t *testing.T) {
+func TestA3ChannelCloseIdentifiesTheFailedMethod(t *testing.T) {
 	_, c := open(t)
 	c.Send(1, &wire.QueueDeclare{Queue: "r", Passive: true})
 	if m := c.ExpectChannelClose(1, 404, "NOT_FOUND - no queue 'r' in vhost '/'"); m.ClassID != 50 || m.MethodID != 10 {

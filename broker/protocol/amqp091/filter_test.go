@@ -40,7 +40,7 @@ func TestInvalidFilterArgumentsAreRefused(t *testing.T) {
 	}
 }
 
-func TestASelectorErrorSurvivesALongQueueName(t *testing.T) {
+func TestLongQueueNameDoesNotTruncateTheSelectorError(t *testing.T) {
 	_, c := open(t)
 	name := strings.Repeat("q", 255)
 	c.Declare(1, &wire.QueueDeclare{Queue: name})

@@ -110,7 +110,7 @@ func TestA11Heartbeats(t *testing.T) {
 
 // Heartbeats alone keep a connection open, even if they are late (compatibility row A11). Heartbeats from py-amqp are late because its
 // ticks are irregular and it restarts its timer one tick after sending.
-func TestA11HeartbeatsKeepAlive(t *testing.T) {
+func TestA11HeartbeatsAloneKeepAConnectionOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := coretest.New(t)
 		ln, _, stop := servePipes(t, amqptest.NewConfig(b))
@@ -177,7 +177,7 @@ func TestB5RefusedLogin(t *testing.T) {
 }
 
 // The refusal must still be sent if a busy node delays it beyond the end of the login penalty.
-func TestLoginRefusalIsSentEvenIfThePenaltyHasElapsed(t *testing.T) {
+func TestLoginRefusalIsSentEvenAfterTheFailedLoginDelayHasElapsed(t *testing.T) {
 	_, address := start(t, func(c *amqptest.Config) { c.LoginPenalty = time.Nanosecond })
 	guess(amqptest.Dial(t, address))
 }

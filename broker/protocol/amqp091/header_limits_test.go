@@ -27,7 +27,7 @@ func getHeaders(c *amqptest.Client, queue string) wire.Table {
 	return p.Headers
 }
 
-func TestFullHeaderTableGetsDeliveryCountsAndCanBeRepublished(t *testing.T) {
+func TestMessageAtTheHeaderLimitCanBeRedeliveredAndRepublished(t *testing.T) {
 	b, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-queue-type": "quorum"}})
 	c.Publish(1, &wire.BasicPublish{RoutingKey: "q"}, wire.Properties{Headers: mostHeaders()}, "m")
@@ -48,7 +48,7 @@ func TestFullHeaderTableGetsDeliveryCountsAndCanBeRepublished(t *testing.T) {
 		"but the cluster is at level 1: finish upgrading all nodes, then try again")
 }
 
-func TestAFullHeaderTableGetsItsStreamOffset(t *testing.T) {
+func TestMessageAtTheHeaderLimitStillGetsAStreamOffsetHeader(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "s", Durable: true, Arguments: wire.Table{"x-queue-type": "stream"}})
 	c.Send(1, &wire.BasicQos{PrefetchCount: 1})

@@ -81,7 +81,7 @@ func selectConfirms(c *amqptest.Client) {
 	amqptest.Expect[*wire.ConfirmSelectOk](c, 1)
 }
 
-func TestAPublishIsRoutedWithEveryAcknowledgedBinding(t *testing.T) {
+func TestRoutingUsesEveryBindingConfirmedBeforeThePublish(t *testing.T) {
 	for _, mode := range []string{"confirms", "transaction", "neither"} {
 		t.Run(mode, func(t *testing.T) {
 			b, c, _ := openWithLease(t)
@@ -142,7 +142,7 @@ func TestPermissionRevocationAppliesOnALaggingNode(t *testing.T) {
 	}
 }
 
-func TestAnOfflineNodeNacksPublishes(t *testing.T) {
+func TestNodeWithoutAMetadataLeaseNacksPublishes(t *testing.T) {
 	b, c, l := openWithLease(t)
 	define(t, b, boundQueue("q")...)
 	selectConfirms(c)
@@ -157,7 +157,7 @@ func TestAnOfflineNodeNacksPublishes(t *testing.T) {
 	}
 }
 
-func TestOfflineNodeRefusesRequestsThatNeedCurrentDefinitions(t *testing.T) {
+func TestRequestsNeedingCurrentDefinitionsFailWithoutAMetadataLease(t *testing.T) {
 	for _, m := range []wire.Method{
 		&wire.QueueDeclare{Queue: "q"},
 		&wire.QueueDeclare{Queue: "q", Passive: true},
@@ -183,7 +183,7 @@ func TestOfflineNodeRefusesRequestsThatNeedCurrentDefinitions(t *testing.T) {
 }
 
 // Operations that do not need up-to-date definitions keep working without a majority.
-func TestAnOfflineNodeStillServesItsQueues(t *testing.T) {
+func TestNodeWithoutAMetadataLeaseStillServesExistingQueues(t *testing.T) {
 	b, c, l := openWithLease(t)
 	define(t, b, boundQueue("q")...)
 	l.offline.Store(true)

@@ -106,7 +106,7 @@ func TestH3ConsumerLimitAndDefaultPrefetch(t *testing.T) {
 
 // A publisher that never waits for confirms uses no more memory than the connection's read buffer (compatibility row
 // G15).
-func TestG15PublisherThatNeverWaits(t *testing.T) {
+func TestG15PublisherThatIgnoresConfirmsUsesBoundedMemory(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
 		c.Send(1, &wire.ConfirmSelect{})

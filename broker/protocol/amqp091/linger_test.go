@@ -70,7 +70,7 @@ func speakHTTP(c *amqptest.Client, _ *core.Broker) {
 	io.ReadFull(c.Conn, make([]byte, len(wire.ProtocolHeader)))
 }
 
-func TestInputAfterACloseIsDiscardedWithinLimits(t *testing.T) {
+func TestClosedConnectionDiscardsInputUpToATimeAndByteLimit(t *testing.T) {
 	tests := []struct {
 		name  string
 		end   func(c *amqptest.Client, l *core.Broker)
@@ -166,7 +166,7 @@ func TestInputIsDiscardedWhileCloseOkIsUnread(t *testing.T) {
 	})
 }
 
-func TestNoResetAfterCloseOk(t *testing.T) {
+func TestWritingAfterCloseOkDoesNotCauseATCPReset(t *testing.T) {
 	ca := tlstest.NewCA(t)
 	l, _, address, plain := serveTLS(t, ca, tlsfiles.NoClientCerts)
 	for name, address := range map[string]string{"TLS": address, "TCP": plain} {

@@ -29,7 +29,7 @@ func withGlobalPrefetch(t *testing.T, f func(t *testing.T, c *amqptest.Client, u
 
 // A no-ack consumer waits while the global prefetch is used up, and its messages stay in the queue (compatibility row
 // Q3).
-func TestQ3GlobalPrefetchHoldsBackNoAckConsumers(t *testing.T) {
+func TestQ3NoAckConsumersWaitWhileGlobalPrefetchIsExhausted(t *testing.T) {
 	openers := map[string]func(c *amqptest.Client){
 		"ack":    func(c *amqptest.Client) { c.Send(1, &wire.BasicAck{DeliveryTag: 1}) },
 		"reject": func(c *amqptest.Client) { c.Send(1, &wire.BasicReject{DeliveryTag: 1}) },

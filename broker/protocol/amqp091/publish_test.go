@@ -159,7 +159,7 @@ func TestPartialMessagesAreBoundedAcrossConnections(t *testing.T) {
 }
 
 // Properties and bodies of any size are delivered unchanged (compatibility row G5).
-func TestG5ContentIsKept(t *testing.T) {
+func TestG5PropertiesAndBodyAreDeliveredUnchanged(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q", Exclusive: true})
 	c.Consume(1, &wire.BasicConsume{Queue: "q", NoAck: true})

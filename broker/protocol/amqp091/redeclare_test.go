@@ -30,7 +30,7 @@ func TestE2RelaxedRedeclaration(t *testing.T) {
 }
 
 // With ReviseQueues, a declaration updates the existing queue (compatibility row E2).
-func TestE2ADeclarationChangesAQueue(t *testing.T) {
+func TestE2RedeclarationCanBeConfiguredToUpdateQueueArguments(t *testing.T) {
 	const refused = "PRECONDITION_FAILED - inequivalent arg 'x-max-length' for queue 'q' in vhost '/': received '9' but current is '5'"
 	for _, revise := range []bool{false, true} {
 		b, c := open(t, func(c *amqptest.Config) { c.ReviseQueues = revise })

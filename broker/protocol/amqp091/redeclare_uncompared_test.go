@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-func TestE2UncomparedArgumentChangesOnlyIfDeclarationsUpdateQueues(t *testing.T) {
+func TestE2RedeclaringChangesConsumerTimeoutOnlyIfUpdatesAreEnabled(t *testing.T) {
 	for _, mode := range []struct {
 		revise, relaxed bool
 		want            int32

@@ -92,7 +92,7 @@ func TestShovelRequeuesDoNotCountAsFailedDeliveries(t *testing.T) {
 	})
 }
 
-func TestWhichClosedChannelsCountAsFailedDeliveries(t *testing.T) {
+func TestChannelCloseReasonDeterminesWhetherADeliveryCountsAsFailed(t *testing.T) {
 	for name, row := range map[string]struct {
 		end  func(*amqptest.Client)
 		want uint32

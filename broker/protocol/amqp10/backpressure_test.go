@@ -152,7 +152,7 @@ func TestHandleOrChannelCanBeReusedWhileDetachOrEndIsPending(t *testing.T) {
 	})
 }
 
-func TestCloseFlushesHeldMessagesOfEveryUnblockedLink(t *testing.T) {
+func TestClosePublishesBufferedMessagesOfEveryUnblockedLink(t *testing.T) {
 	for _, ending := range []wire10.Performative{&wire10.End{}, &wire10.Close{}} {
 		run(t, func(t *testing.T, r *rig) {
 			r.fillBuffer("stuck")
@@ -177,7 +177,7 @@ func TestCloseFlushesHeldMessagesOfEveryUnblockedLink(t *testing.T) {
 	}
 }
 
-func TestClosingWaitsWhileARateQuotaAdmitsMessages(t *testing.T) {
+func TestCloseWaitsUntilRateLimitedMessagesArePublished(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.coreCfg.Quotas = quota.NewLimiter()
 		r.coreCfg.Quotas.Set(guestTenant, map[string]int64{topology.MaxPublishRate: 1})

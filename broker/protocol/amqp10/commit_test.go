@@ -100,7 +100,7 @@ func inTransaction(t *wire10.Transfer, txn []byte) *wire10.Transfer {
 	return t
 }
 
-func TestRollbackDiscardsHeldMessages(t *testing.T) {
+func TestRollbackDiscardsMessagesBlockedByAnAlarm(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		j, clear := r.jmsDuringAlarm(t)
 		txn := j.Declare(0)
@@ -115,7 +115,7 @@ func TestRollbackDiscardsHeldMessages(t *testing.T) {
 	})
 }
 
-func TestCommitFailsIfItsHeldMessageIsDropped(t *testing.T) {
+func TestCommitFailsIfALinkDetachesWhileItsMessageIsBlocked(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		j, _ := r.jmsDuringAlarm(t)
 		r.Put("/", "q", "a")

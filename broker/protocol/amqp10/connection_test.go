@@ -22,7 +22,7 @@ func TestSASLIsRequired(t *testing.T) {
 	})
 }
 
-func TestARefusedLoginOrVirtualHostIsDelayed(t *testing.T) {
+func TestLoginAndVHostRefusalsAreDelayed(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c, began := amqp10test.New(t, r.dial()), time.Now()
 		if got := c.TryLogin("guest", "wrong"); got != wire10.SASLAuth || time.Since(began) < 3*time.Second {
@@ -60,7 +60,7 @@ func TestOpenAnnouncesLimitsAndCapabilities(t *testing.T) {
 	})
 }
 
-func TestARefusedOpenHasAReason(t *testing.T) {
+func TestRefusedOpenFrameGetsACloseWithTheReason(t *testing.T) {
 	for want, test := range map[string]struct {
 		open  wire10.Open
 		level uint64

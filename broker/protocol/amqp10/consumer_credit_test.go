@@ -3,7 +3,7 @@ package amqp10_test
 import "testing"
 
 // Deliveries that exceed the lowered credit must be requeued. Holding them would exhaust the link's byte credit and stall the drain.
-func TestCreditLoweredDuringADrainReturnsTheMessages(t *testing.T) {
+func TestLoweringCreditDuringADrainRequeuesUnsentMessages(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.coreCfg.DeliveryWindow = 1
 		q := r.spyOnQueues()

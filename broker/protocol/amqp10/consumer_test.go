@@ -103,7 +103,7 @@ func (q *spyQueues) Deliver(ds []leader.Delivery) {
 	q.Deliveries.Deliver(ds)
 }
 
-func TestConsumerCreditCountsAgainstTheDeliveryCount(t *testing.T) {
+func TestLinkCreditIsRelativeToTheReceiversDeliveryCount(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.fillQueue("a b c d e f")
 		c, reply := r.attachConsumer()
@@ -186,7 +186,7 @@ func TestNewFlowSupersedesAPendingDrain(t *testing.T) {
 	})
 }
 
-func TestLoweredCreditReturnsMessagesUnchanged(t *testing.T) {
+func TestLoweringCreditRequeuesUnsentMessagesWithoutRedeliveredFlag(t *testing.T) {
 	for _, mode := range []wire10.SenderSettleMode{wire10.SenderUnsettled, wire10.SenderSettled} {
 		for _, waiting := range []string{"in flight from the leader", "behind the session window"} {
 			run(t, func(t *testing.T, r *rig) {
@@ -323,7 +323,7 @@ func TestConsumerOutcomes(t *testing.T) {
 	}
 }
 
-func TestModifiedAnnotatesAndDelays(t *testing.T) {
+func TestModifiedOutcomeAddsAnnotationsAndDelaysRedelivery(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.fillQueue("a")
 		c, _ := r.attachConsumer()
@@ -442,7 +442,7 @@ func TestMessageAboveTheReceiversLimitStaysInTheQueue(t *testing.T) {
 	})
 }
 
-func TestExpiredLeaseClearsFirstAcquirer(t *testing.T) {
+func TestDeliveryAfterLeaseExpiryIsNotMarkedFirstAcquirer(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		q := r.spyOnQueues()
 		q.lease = new(leader.Lease)

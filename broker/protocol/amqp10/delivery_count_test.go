@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-func TestQuorumQueuesAnnotateEveryRequeue(t *testing.T) {
+func TestQuorumQueueIncrementsXDeliveryCountOnEveryRequeue(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.fillQueue("a")
 		c, _ := r.attachConsumer()

@@ -131,7 +131,7 @@ func TestJMSTemporaryTopicBelongsToItsConnection(t *testing.T) {
 	})
 }
 
-func TestJMSRefusedSourcesDeclareNothing(t *testing.T) {
+func TestRefusedJMSConsumerCreatesNoQueue(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		j := r.jms("a")
 		wantCondition(t, j.Consume(0, "k", amqp10test.JMSSource("q", "a =", "queue")), wire10.InvalidField)

@@ -51,7 +51,7 @@ func TestPresettledMessageStaysQueuedUntilItsLastFrame(t *testing.T) {
 	})
 }
 
-func TestADispositionIsAnsweredForTheLinksThatApplyIt(t *testing.T) {
+func TestDispositionThatFailsOnOneLinkIsStillConfirmedForOthers(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.fillQueue("b")
 		r.declareStreamS()

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-func TestManagementRequestsRenewTheirCredit(t *testing.T) {
+func TestManagementLinkCreditIsReplenished(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c := r.connect()
 		m := c.AttachManagement(0, 1)
@@ -99,7 +99,7 @@ func nextEnding(c *amqp10test.Client) string {
 	}
 }
 
-func TestTheResponseLinkDrains(t *testing.T) {
+func TestManagementResponseLinkSupportsDrain(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c := r.connect()
 		c.AttachManagement(0, 1).Do("GET", "/queues/q", nil)

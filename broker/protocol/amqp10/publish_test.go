@@ -229,7 +229,7 @@ func (r *rig) connectDuringAlarm() (c *amqp10test.Client, clear func()) {
 	return c, sync.OnceFunc(func() { close(alarm.cleared) })
 }
 
-func TestAnAlarmStallsOnlyItsLink(t *testing.T) {
+func TestAlarmBlocksOnlyLinksToAffectedQueues(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.cfg.LinkCredit = 8
 		c, clear := r.connectDuringAlarm()
@@ -252,7 +252,7 @@ func TestAnAlarmStallsOnlyItsLink(t *testing.T) {
 	})
 }
 
-func TestHeldBytesCloseTheSessionWindow(t *testing.T) {
+func TestSessionWindowClosesWhenTooManyBytesAreBuffered(t *testing.T) {
 	for _, violate := range []bool{false, true} {
 		run(t, func(t *testing.T, r *rig) {
 			r.coreCfg.MaxMessageBytes = 32 << 10
@@ -276,7 +276,7 @@ func TestHeldBytesCloseTheSessionWindow(t *testing.T) {
 	}
 }
 
-func TestTooManyHeldBytesStopTheReader(t *testing.T) {
+func TestReadingPausesWhenBlockedLinksBufferTooManyBytes(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.coreCfg.MaxMessageBytes = 1000
 		c, clear := r.connectDuringAlarm()
@@ -293,7 +293,7 @@ func TestTooManyHeldBytesStopTheReader(t *testing.T) {
 	})
 }
 
-func TestClosingPublishesHeldPresettledMessagesAndReleasesOthers(t *testing.T) {
+func TestBlockedMessagesArePublishedOnCloseOnlyIfPresettled(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c, clear := r.connectDuringAlarm()
 		id := c.Publish(0, amqp10test.Data("x"))

@@ -43,7 +43,7 @@ func TestPrefetchedJMSMessagesCountAsRedeliveredButNotFailed(t *testing.T) {
 	})
 }
 
-func TestConsumerTimeoutDetachesIfAReleaseWouldRepeatOrReorder(t *testing.T) {
+func TestTimedOutConsumerIsDetachedIfRequeuingWouldLoopOrReorder(t *testing.T) {
 	for _, name := range []string{"JMS", "groups", "backlog", "second timeout"} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(t *testing.T, r *rig) {
@@ -75,7 +75,7 @@ func TestConsumerTimeoutDetachesIfAReleaseWouldRepeatOrReorder(t *testing.T) {
 	}
 }
 
-func TestAbortedCommitIsNotAFailedDeliveryAndKeepsGroupOrder(t *testing.T) {
+func TestAbortedCommitRequeuesInOrderWithoutCountingAFailure(t *testing.T) {
 	for _, arguments := range []topology.Arguments{nil, {"x-group-key": "routing-key"}} {
 		run(t, func(t *testing.T, r *rig) {
 			r.fillWith(arguments)

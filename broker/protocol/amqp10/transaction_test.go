@@ -48,7 +48,7 @@ func TestCommitFailsIfItSettlesARequeuedDelivery(t *testing.T) {
 	}
 }
 
-func TestDeliveryCannotChangeItsTransaction(t *testing.T) {
+func TestAllFramesOfADeliveryMustUseTheSameTransaction(t *testing.T) {
 	for _, name := range []string{"joins", "leaves"} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(t *testing.T, r *rig) {

@@ -19,7 +19,7 @@ import (
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 
-func TestFiltersMatchExactly(t *testing.T) {
+func TestTopicFiltersUseMQTTRatherThanAMQPMatchingRules(t *testing.T) {
 	topics := []string{"a/b", "a.b", "a.b/c", "a/b/c", "a/*", "$SYS/c", "/c", "a"}
 	for filter, want := range map[string]string{
 		"a/b": "a/b", "a.b": "a.b", "+/c": "a.b/c /c", "a/*": "a/*", "a/#": "a/b a/b/c a/* a", "+": "a.b a",
@@ -94,7 +94,7 @@ func TestPropertiesAliasesAndSizeLimit(t *testing.T) {
 	})
 }
 
-func TestWindow(t *testing.T) {
+func TestClientReceiveMaximumLimitsInFlightDeliveries(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c := r.subscriber(v5, packet.Connect{ClientID: "c", Properties: number(packet.ReceiveMaximum, 2)}, "a", 2)
 		r.publish(mc.Publish(1, "a", "1", 2), mc.Publish(1, "a", "2", 1), mc.Publish(1, "a", "3", 2), mc.Publish(1, "a", "4", 1))
@@ -183,7 +183,7 @@ func TestSessionExpiry(t *testing.T) {
 	})
 }
 
-func TestImportedQueuesResumeAsASession(t *testing.T) {
+func TestClientResumesItsSessionFromImportedRabbitMQQueues(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		for name, key := range map[string]string{"mqtt-subscription-cqos0": "zero.*", "mqtt-subscription-cqos1": "one.#"} {
 			r.apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: name, Durable: true, Arguments: topology.Arguments{"x-expires": int64(1000000)}}},
@@ -223,7 +223,7 @@ func TestSharedSubscription(t *testing.T) {
 	})
 }
 
-func TestFeedBindingsWidenAndLinger(t *testing.T) {
+func TestQoS0BindingsAreMergedIntoWildcardsAndRemovedAfterADelay(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		var clients []*client
 		for i := range 2 * widenWordAt {

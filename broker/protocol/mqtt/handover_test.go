@@ -32,7 +32,7 @@ func (r *rig) refusedHandover() *client {
 	return c
 }
 
-func TestARefusedHandoverKeepsAMessageGroupInOrder(t *testing.T) {
+func TestSharedMessagesStayOrderedWhenTheSessionQueueRefusesOne(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c := r.refusedHandover()
 		r.publish(mc.Publish(1, "t", "2", 2))

@@ -50,7 +50,7 @@ func TestOfflineQoS0MessagesSurviveALeaderChange(t *testing.T) {
 	})
 }
 
-func TestTakeoverIsNotAFailedDeliveryAndSkipsUnmatchedMessages(t *testing.T) {
+func TestSessionTakeoverAndUnmatchedMessagesDoNotCountAsFailures(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c, name := r.subscriber(v5, mc.Persistent("c"), "a/b", 1), mqttstate.QueueName("c")
 		r.publish(mc.Publish(1, "a.b", "matches only the binding", 1))
@@ -64,7 +64,7 @@ func TestTakeoverIsNotAFailedDeliveryAndSkipsUnmatchedMessages(t *testing.T) {
 	})
 }
 
-func TestOversizedMessagesOutsideAQueueAreCounted(t *testing.T) {
+func TestOversizedQoS0DeliveriesAreCountedAsUnsent(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.coreCfg.Stats = new(stats.Node)
 		p, large := mc.Clean("c"), strings.Repeat("x", 200)
@@ -79,7 +79,7 @@ func TestOversizedMessagesOutsideAQueueAreCounted(t *testing.T) {
 	})
 }
 
-func TestTakeoverWhileJoiningLeavesNoSharedQueue(t *testing.T) {
+func TestSessionTakeoverDuringSharedSubscribeLeavesNoOrphanedQueue(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.OnApply = func(ctx context.Context, c topology.Command) (err error) {
 			if _, ok := c.(topology.DeclareQueue); ok {

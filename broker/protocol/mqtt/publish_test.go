@@ -60,7 +60,7 @@ func TestPublishFailureReturnsAReasonCodeOrDisconnects(t *testing.T) {
 	})
 }
 
-func TestResentQoS2MessageKeepsItsStamp(t *testing.T) {
+func TestResentQoS2MessageKeepsItsProducerSequenceNumber(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		var stamps []string
 		r.OnPublish = func(_ context.Context, m *queue.Message) error {

@@ -91,7 +91,7 @@ func TestWriterKeepsTheOrderOfSmallAndLargeItems(t *testing.T) {
 	})
 }
 
-func TestAClientThatDoesNotReadStallsAndThenFails(t *testing.T) {
+func TestBlockedWriteIsReportedAsStalledAndThenTimesOut(t *testing.T) {
 	withConn(t, func(t *testing.T, ctx context.Context, c *conn, _ net.Conn) {
 		c.out.Send([]byte("response"), socket.MaxPending+1)
 		time.AfterFunc(time.Second, func() {

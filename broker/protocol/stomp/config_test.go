@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestValidateNamesTheKey(t *testing.T) {
+func TestValidationErrorIncludesTheConfigKey(t *testing.T) {
 	if err := DefaultConfig().Validate(); err != nil {
 		t.Fatalf("the defaults are invalid: %v", err)
 	}

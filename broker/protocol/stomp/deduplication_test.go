@@ -8,7 +8,7 @@ import (
 )
 
 // On a SEND, x-cache-ttl and x-deduplication-header are message headers, not queue arguments.
-func TestDeduplicationHeadersDeclareAWindow(t *testing.T) {
+func TestHeadersConfigureDeduplicationOnTheDeclaredQueue(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		const headers = "|x-message-deduplication:true|x-cache-size:5|x-cache-ttl:1000|x-deduplication-header:17"
 		r.connect().send("SUBSCRIBE|id:1|destination:subscribed"+headers, "SEND|destination:sent"+headers)

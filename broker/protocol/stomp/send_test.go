@@ -48,7 +48,7 @@ func TestErrorIsSentAfterEarlierReceiptsAndSuppressesLaterOnes(t *testing.T) {
 	})
 }
 
-func TestDisconnectReceiptCoversEarlierSends(t *testing.T) {
+func TestDisconnectReceiptIsSentOnlyIfEarlierSendsWereCommitted(t *testing.T) {
 	for outcome, want := range map[string]string{
 		"committed": "RECEIPT|receipt-id:bye", "refused": "ERROR|message:Message refused", "unknown": "ERROR|message:Not committed|receipt-id:bye",
 	} {
@@ -136,7 +136,7 @@ func TestAlarmBlocksSendButNotDeliveries(t *testing.T) {
 	})
 }
 
-func TestCommitSettlesOnlyAfterItsMessagesAreCommitted(t *testing.T) {
+func TestTransactionAppliesAcksOnlyAfterItsPublishesAreConfirmed(t *testing.T) {
 	for _, outcome := range []error{nil, errFull} {
 		run(t, func(t *testing.T, r *rig) {
 			settled := make(chan struct{})
@@ -171,7 +171,7 @@ func TestCommitSettlesOnlyAfterItsMessagesAreCommitted(t *testing.T) {
 	}
 }
 
-func TestCommitOfASettledMessagePublishesNothing(t *testing.T) {
+func TestTransactionWithADuplicateAckPublishesNothing(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		a := r.connect()
 		a.send("SUBSCRIBE|id:1|destination:in|ack:client", "SEND|destination:in")

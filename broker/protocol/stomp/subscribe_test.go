@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/listener"
 )
 
-func TestReceiptOfSubscribePrecedesItsMessages(t *testing.T) {
+func TestSubscribeReceiptIsSentBeforeTheFirstMessage(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		a := r.connect()
 		a.send("SEND|destination:q", "SUBSCRIBE|id:1|destination:q|receipt:r")

@@ -44,7 +44,7 @@ func TestCommands(t *testing.T) {
 
 // Until a user approves the subscription, a presence probe gets the reply "unsubscribed". That reply would make the gateway delete the
 // user's queue.
-func TestUserWhoHasNotApprovedIsAskedAgainInsteadOfProbed(t *testing.T) {
+func TestUnapprovedSubscriptionIsRequestedAgainAfterReconnect(t *testing.T) {
 	run(t, func(r *rig) {
 		s := r.connect()
 		s.say("admin@example.org", "gw", "bind amq.direct "+alice+" k")

@@ -69,7 +69,7 @@ func (memoryAlarm) Blocked([]queue.ID) (string, <-chan struct{}, bool) {
 	return "low on memory", nil, true
 }
 
-func TestAlarmRefusesPublishesAndDeliveriesContinue(t *testing.T) {
+func TestPublishesAreRefusedDuringAnAlarmButDeliveriesContinue(t *testing.T) {
 	run(t, func(r *rig) {
 		r.coreCfg.Alarms = memoryAlarm{}
 		s := r.online()

@@ -164,7 +164,7 @@ func TestABounceRequeuesTheRestOfAMessageGroup(t *testing.T) {
 	})
 }
 
-func TestOtherQueuesAreNotSubscriptions(t *testing.T) {
+func TestGatewayDoesNotTreatAnOrdinaryQueueAsASubscription(t *testing.T) {
 	run(t, func(r *rig) {
 		const admin = "admin@example.org"
 		r.declare(alice, "amq.fanout", "")
@@ -182,7 +182,7 @@ func TestOtherQueuesAreNotSubscriptions(t *testing.T) {
 	})
 }
 
-func TestSubscriptionsNeedTheAllowListAndPermissions(t *testing.T) {
+func TestSubscriberMustBeOnTheAllowListAndHavePermissions(t *testing.T) {
 	run(t, func(r *rig) {
 		r.Allow(".*", ".*", `^(amq\.fanout|alice@.*)$`)
 		s := r.connect()

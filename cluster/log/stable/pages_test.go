@@ -52,7 +52,7 @@ func churn(tb testing.TB, rounds, maxValue int, check func(path string)) {
 	}
 }
 
-func TestIntactPageTreesPass(t *testing.T) {
+func TestPageCheckAcceptsAnIntactDatabase(t *testing.T) {
 	for _, maxValue := range []int{10, 1000, 10_000} {
 		churn(t, 150, maxValue, func(path string) {
 			if err := CheckPages(path); err != nil {

@@ -16,7 +16,7 @@ func transactions(t *testing.T, s *Store) (id int) {
 	return id
 }
 
-func TestVoteIsOneWrite(t *testing.T) {
+func TestVoteTermAndCandidateAreStoredAtomically(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "stable.db")
 	s := open(t, path)
 	term, candidate := []byte("LastVoteTerm"), []byte("LastVoteCand")

@@ -141,7 +141,7 @@ func TestWriteBlocksWhileBufferIsFull(t *testing.T) {
 }
 
 // As with TCP, writes must not fail while reads still block. gRPC would consider such a connection healthy and retry it in a busy loop.
-func TestWritesFailNoSoonerThanReads(t *testing.T) {
+func TestWritesSucceedUntilThePeersCloseArrives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
 		n.Latency("b", "a", 30*time.Millisecond)

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestRefuseFaultAffectsOnlyOneDirection(t *testing.T) {
+func TestInjectedConnectionRefusalAffectsOnlyOneDirection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
 		near, far := connect(t, n)

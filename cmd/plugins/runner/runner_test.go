@@ -131,7 +131,7 @@ func TestCommandsApplyAtOnceAndPersist(t *testing.T) {
 	})
 }
 
-func TestAListenerSettingOpensNoDefaultPort(t *testing.T) {
+func TestConfiguringAListenerDoesNotAlsoOpenTheDefaultPort(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.cfg.Configured = map[string]string{plugins.WebMQTT: "a key"}
 		f.restart()
@@ -188,7 +188,7 @@ func TestPluginFailureAbortsStartupOnlyIfPluginIsRequired(t *testing.T) {
 	})
 }
 
-func TestSuspensionCoversPluginsThatAreEnabledLater(t *testing.T) {
+func TestPluginEnabledWhileListenersAreSuspendedOpensNoPort(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.restart()
 		f.must(errors.Join(f.enable(plugins.STOMP), f.Suspend(), f.enable(plugins.MQTT)))
@@ -198,7 +198,7 @@ func TestSuspensionCoversPluginsThatAreEnabledLater(t *testing.T) {
 	})
 }
 
-func TestStartAppliesOfflineChangesMadeAfterOpen(t *testing.T) {
+func TestPluginChangesSavedDuringStartupTakeEffect(t *testing.T) {
 	run(t, func(f *fixture) {
 		var err error
 		f.Runner, err = Open(f.cfg)

@@ -136,7 +136,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-func TestTruncatedHistoryIsReadAndFails(t *testing.T) {
+func TestTruncatedHistoryIsReadableButFailsTheCheck(t *testing.T) {
 	var file bytes.Buffer
 	rec := NewRecorder(&file)
 	rec.Record(Event{Type: Start, Detail: "the replay command"})
@@ -155,7 +155,7 @@ func TestTruncatedHistoryIsReadAndFails(t *testing.T) {
 	}
 }
 
-func TestGapsCountFromTheFaultAndOnlyForTheMajority(t *testing.T) {
+func TestDowntimeIsMeasuredFromFaultStartAndOnlyOnTheMajoritySide(t *testing.T) {
 	events := []Event{
 		declare("majority", Rules{Measured: true, PublisherNode: 1, ConsumerNode: 2}),
 		declare("victim", Rules{Measured: true, PublisherNode: 3, ConsumerNode: 3}),

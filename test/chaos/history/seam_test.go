@@ -95,7 +95,7 @@ func runSeamCases(t *testing.T, tests []seamCase) {
 	}
 }
 
-func TestSeamCheckOfDeliveries(t *testing.T) {
+func TestMessageLossCheckerHandlesDeliveries(t *testing.T) {
 	runSeamCases(t, []seamCase{
 		{"an accepted message", none, nil, func(s *seamScript) {
 			s.publish(1)
@@ -114,7 +114,7 @@ func TestSeamCheckOfDeliveries(t *testing.T) {
 	})
 }
 
-func TestSeamCheckOfLimitsAndTTLs(t *testing.T) {
+func TestMessageLossCheckerHandlesLengthLimitsAndTTLs(t *testing.T) {
 	runSeamCases(t, []seamCase{
 		{"a length limit may drop", limited, nil, dropOne},
 		{"reject-publish may not drop", Settings{MaxLength: 1, Overflow: "reject-publish"}, both, dropOne},
@@ -172,7 +172,7 @@ func TestSeamCheckOfLimitsAndTTLs(t *testing.T) {
 	})
 }
 
-func TestSeamCheckOfOperatorActions(t *testing.T) {
+func TestMessageLossCheckerHandlesOperatorActions(t *testing.T) {
 	runSeamCases(t, []seamCase{
 		{"a purge explains only as many messages as it removed", none, []Kind{Lost}, func(s *seamScript) {
 			s.publish(1)
@@ -226,7 +226,7 @@ func TestSeamCheckOfOperatorActions(t *testing.T) {
 	})
 }
 
-func TestSeamCheckOfDeadLettersAndFailedDeliveries(t *testing.T) {
+func TestMessageLossCheckerHandlesDeadLettersAndFailedDeliveries(t *testing.T) {
 	runSeamCases(t, []seamCase{
 		{"a dead letter without a cause", Settings{DeadLetterTo: "b"}, []Kind{Unexpected}, func(s *seamScript) {
 			s.publish(1)
@@ -272,7 +272,7 @@ func TestSeamCheckOfDeadLettersAndFailedDeliveries(t *testing.T) {
 	})
 }
 
-func TestSeamCheckOfAudits(t *testing.T) {
+func TestMessageLossCheckerDetectsStuckQueuesAndWrongCounters(t *testing.T) {
 	runSeamCases(t, []seamCase{
 		{"a queue that cannot be drained", none, []Kind{Stuck}, func(s *seamScript) {
 			s.publish(1).Outcome = Unknown
@@ -284,7 +284,7 @@ func TestSeamCheckOfAudits(t *testing.T) {
 	})
 }
 
-func TestSeamHistoryWithoutAuditsOrDeliveriesFails(t *testing.T) {
+func TestMessageLossCheckerRejectsAHistoryWithoutAuditsOrDeliveries(t *testing.T) {
 	var s seamScript
 	s.nextRound(Settings{})
 	configured := len(s.events)

@@ -72,7 +72,7 @@ func TestMethodText(t *testing.T) {
 	}
 }
 
-func TestOnlyDeltaLinesMayDiffer(t *testing.T) {
+func TestTranscriptsMustDifferExactlyAsTheScenarioDeclares(t *testing.T) {
 	sc := Scenario{Name: "A1/x", Run: func(*S) {}, Source: "somewhere", Delta: `
 		- b
 		+ x`}

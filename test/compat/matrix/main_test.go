@@ -47,7 +47,7 @@ func TestEveryDeliberateDifferenceIsDocumented(t *testing.T) {
 }
 
 // Every required row appears on the page as tested.
-func TestRequiredRowsAreListedAsTested(t *testing.T) {
+func TestRequiredCompatibilityRowsAreListedAsTested(t *testing.T) {
 	byRow, _ := coverages()
 	for _, s := range scenarios.Sections() {
 		for _, r := range s.Rows {
@@ -58,7 +58,7 @@ func TestRequiredRowsAreListedAsTested(t *testing.T) {
 	}
 }
 
-func TestCellsListEachDirectoryAndSourceOnce(t *testing.T) {
+func TestCoverageTableListsEachDirectoryAndSourceOnce(t *testing.T) {
 	c := coverage{scenarios: 3, directories: []string{"b", "a", "b"}, sources: []int{10, 2, 10}}
 	if got, want := c.cells(), "3 | a, b | [2] [10]"; got != want {
 		t.Errorf("cells() = %q, want %q", got, want)

@@ -52,7 +52,7 @@ func TestScenariosAreWellFormed(t *testing.T) {
 }
 
 // Every required row needs a scenario. If Section.Compared is false, a test in another suite is enough.
-func TestEveryRequiredRowIsTested(t *testing.T) {
+func TestEveryRequiredCompatibilityRowIsTested(t *testing.T) {
 	shown, elsewhere := make(map[string]bool), Elsewhere()
 	for _, sc := range All() {
 		for _, id := range sc.Rows() {
@@ -107,7 +107,7 @@ func TestBehaviorKeptFromRabbitMQ3HasScenarios(t *testing.T) {
 }
 
 // Every test or proof cited by a compatibility row must exist.
-func TestTestsCitedByRowsExist(t *testing.T) {
+func TestCompatibilityTableCitesOnlyExistingTests(t *testing.T) {
 	root, err := cluster.Root()
 	if err != nil {
 		t.Fatal(err)

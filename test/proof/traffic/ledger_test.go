@@ -100,7 +100,7 @@ func TestLongestGapIncludesTheCurrentGap(t *testing.T) {
 	}
 }
 
-func TestBeyondCountsOnlyMessagesSentAfterDrawLine(t *testing.T) {
+func TestConfirmsForMessagesSentAfterACutoffAreCountedSeparately(t *testing.T) {
 	l := NewLedger()
 	s := l.begin()
 	early := l.sending(s)

@@ -20,7 +20,7 @@ type timerHost struct {
 func (h *timerHost) ScheduleBy(at time.Time) { h.loop.By(&h.timer, at) }
 
 // A dead letter skips an unresponsive target, but is queued for retry only after that target responds. Timers must still fire.
-func TestTimersRunAfterASilentTargetHasResponded(t *testing.T) {
+func TestTimersStillFireAfterAnUnresponsiveTargetRecovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := &timerHost{loop: loop.New(nil, nil)}
 		ctx, cancel := context.WithTimeout(host.loop.Start(t.Context()), time.Second)

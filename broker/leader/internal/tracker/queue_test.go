@@ -10,7 +10,7 @@ import (
 )
 
 // highestSeen gives the same result as a full scan. Its memory use is proportional to the number of unacknowledged messages.
-func TestHighestSeen(t *testing.T) {
+func TestHighestSeenSequenceNumberMatchesAFullScan(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	q := &Queue{env: new(Env), settings: new(queue.Settings), deliveries: deliveries{unacked: make(unackedMap)}}
 	by := new(Holder)
@@ -91,14 +91,14 @@ func TestUnackedMapShrinks(t *testing.T) {
 			t.Errorf("%d is no longer unacknowledged", n-seq)
 		}
 	}
-	q.Mark.above = nil // TestHighestSeen covers its size
+	q.Mark.above = nil // TestHighestSeenSequenceNumberMatchesAFullScan covers its size
 	if kept := int64(heap()) - int64(before); kept > 1<<20 {
 		t.Errorf("%d kB are kept for ten messages", kept>>10)
 	}
 	runtime.KeepAlive(q)
 }
 
-func TestUnackedAfterReturnsTheLowestNumbersInOrder(t *testing.T) {
+func TestUnackedMessagesAreListedInOrderAfterAGivenSequenceNumber(t *testing.T) {
 	for _, n := range []uint64{0, 1, unackedSortLimit - 1, unackedSortLimit, unackedSortLimit + 1, 5 * unackedSortLimit} {
 		out := make(map[uint64]unackedMessage)
 		for seq := range n {
@@ -117,7 +117,7 @@ func TestUnackedAfterReturnsTheLowestNumbersInOrder(t *testing.T) {
 		}
 	}
 }
-func TestKeysOrderByPriorityThenNumber(t *testing.T) {
+func TestKeysAreOrderedByPriorityThenSequenceNumber(t *testing.T) {
 	q := &Queue{}
 	q.maxPriority = 255
 	order := []Key{q.key(1, 255), q.key(1<<seqBits-1, 255), q.key(2, 1), q.key(1, 0), q.key(7, 0)}

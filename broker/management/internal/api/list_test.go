@@ -6,7 +6,7 @@ import (
 )
 
 // Selecting nested columns must not modify the object's maps, which may be shared with the broker.
-func TestNestedColumnsDoNotModifyTheObject(t *testing.T) {
+func TestSelectingNestedColumnsDoesNotModifyTheSourceObject(t *testing.T) {
 	one := struct {
 		Definition map[string]any `json:"definition"`
 	}{map[string]any{"a": 1, "b": 2}}

@@ -74,7 +74,7 @@ func FuzzUnmatchedPathHasNoParameters(f *testing.F) {
 	})
 }
 
-func TestRouteWithoutChecksIsNotRegistered(t *testing.T) {
+func TestRouteWithoutAuthorizationChecksCannotBeRegistered(t *testing.T) {
 	for want, x := range map[string]Route{
 		"no tag":                {Match: "GET /api/things"},
 		"no virtual host check": {Match: "GET /api/things/{vhost}", Tag: Monitoring},

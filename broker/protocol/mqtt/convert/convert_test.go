@@ -27,7 +27,7 @@ func encode(t testing.TB, m Message) *queue.Message {
 
 func decode(s *queue.Message) Message { return (&Decoder{Converter: converter}).Decode(s) }
 
-func TestKeys(t *testing.T) {
+func TestTopicsAreConvertedToRoutingAndBindingKeys(t *testing.T) {
 	for _, tc := range []struct{ filter, routing, binding string }{
 		{"a/+/#", "a.*.#", "a.*.#"},
 		{"/a/", ".a.", ".a."},
@@ -50,7 +50,7 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-func TestMQTTMessageKeepsItsFormAndGetsAMQPProperties(t *testing.T) {
+func TestMQTTMessageRoundTripsAndIsStoredWithAMQPProperties(t *testing.T) {
 	m := Message{
 		Topic: "a.b/c", QoS: 2, Retain: true, Payload: []byte("x"), ClientID: "c", ExpiresAt: now.Add(time.Minute),
 		Direct: Direct{Queue: 7, SubscriptionID: 300},
@@ -72,7 +72,7 @@ func TestMQTTMessageKeepsItsFormAndGetsAMQPProperties(t *testing.T) {
 	}
 }
 
-func TestDeadLetteredMessageFollowsItsNewKeyAndDoesNotExpire(t *testing.T) {
+func TestDeadLetterGetsItsTopicFromTheNewRoutingKeyAndHasNoExpiry(t *testing.T) {
 	s := encode(t, Message{Topic: "a/b", QoS: 1, ExpiresAt: now})
 	s.RoutingKey, s.Properties = "dead.x", encode(t, Message{Topic: "a"}).Properties
 	if got := decode(s); got.Topic != "dead/x" || got.QoS != 1 || !got.ExpiresAt.IsZero() {

@@ -100,7 +100,7 @@ func TestOnlyTheLeaderPublishes(t *testing.T) {
 	})
 }
 
-func TestFailedWillIsRetriedWithSameStampWithoutDelayingOthers(t *testing.T) {
+func TestWillMessageRetriesAreIdempotentAndDoNotDelayOtherWills(t *testing.T) {
 	withJanitor(t, func(f *fixture) {
 		f.release("/", "slow", errPending)
 		f.release("/", "failing", errors.New("no leader"))

@@ -55,7 +55,7 @@ func TestReaderContinuesAfterAnInvalidStanza(t *testing.T) {
 	}
 }
 
-func TestReaderEndsTheStream(t *testing.T) {
+func TestMalformedOrRestrictedXMLCausesAStreamError(t *testing.T) {
 	for input, want := range map[string]string{
 		`<!DOCTYPE a [<!ENTITY b "c">]>`: "restricted-xml",
 		`<message><!-- a --></message>`:  "restricted-xml",

@@ -25,7 +25,7 @@ func subject() []byte {
 	return (&wire10.Properties{Subject: wire10.AppendString(nil, "s")}).Append(nil)
 }
 
-func TestLegacyHeadersBecomeSections(t *testing.T) {
+func TestLegacyHeadersAreConvertedToAMQP10Sections(t *testing.T) {
 	m := forward.Message{Body: []byte("body"), Properties: encode(t, wire.Properties{AppID: "kept", Headers: wire.Table{legacyPrefix + "properties": string(subject())}})}
 	reassemble(&m)
 	stored := queue.Message{Properties: m.Properties, Body: m.Body}
@@ -45,7 +45,7 @@ func TestLegacyHeadersBecomeSections(t *testing.T) {
 	}
 }
 
-func TestEnvelopeCannotHideAUserID(t *testing.T) {
+func TestWrappedAMQP10MessageCannotBypassUserIDValidation(t *testing.T) {
 	inner := (&wire10.Properties{UserID: wire10.AppendBinary(nil, []byte("admin"))}).Append(nil)
 	if err := format10.OpenEnvelope(&queue.Message{Properties: encode(t, wire.Properties{}), Body: withData(inner, nil)}); !errors.Is(err, format10.ErrInvalidField) {
 		t.Errorf("got %v, want %v", err, format10.ErrInvalidField)

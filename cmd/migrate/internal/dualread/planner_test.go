@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestUndoRotationRestoresTheOrder(t *testing.T) {
+func TestMessageOrderIsRestoredAfterAnInterruptedQueueScan(t *testing.T) {
 	for interruptedAt := range 6 {
 		var queue []entry
 		for i, requeues := range []int64{2, 2, 1, 1, 1, 0, 0} {

@@ -41,7 +41,7 @@ func arguments(text string) map[string]any {
 	return map[string]any{"x-match": "all", "v": v}
 }
 
-func TestRecoverFindsTheTypesOfABinding(t *testing.T) {
+func TestBindingArgumentTypesAreRecoveredFromThePropertiesKey(t *testing.T) {
 	for _, b := range bindings {
 		if got, ok := Recover(arguments(b.json), b.key); !ok || !reflect.DeepEqual(got, wire.Table{"x-match": "all", "v": b.want}) {
 			t.Errorf("Recover(%s, %s) = %#v, %v, want %#v", b.json, b.key, got, ok, b.want)
@@ -52,7 +52,7 @@ func TestRecoverFindsTheTypesOfABinding(t *testing.T) {
 	}
 }
 
-func TestGuessReportsAmbiguousValues(t *testing.T) {
+func TestTypeInferenceReportsAmbiguousValues(t *testing.T) {
 	for text, want := range map[string]bool{`"a"`: true, `60000`: true, `-0.5`: true, `["undefined"]`: false, `{"a":2.15}`: false, `1577836800`: false} {
 		if _, certain := Guess(arguments(text)); certain != want {
 			t.Errorf("Guess(%s) is certain: %v, want %v", text, certain, want)

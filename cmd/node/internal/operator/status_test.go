@@ -2,7 +2,7 @@ package operator
 
 import "testing"
 
-func TestReachableReplacesWildcardHosts(t *testing.T) {
+func TestWildcardListenAddressIsReplacedWithAReachableHost(t *testing.T) {
 	for _, tc := range []struct{ listener, gossiped, registered, want string }{
 		{"[::]:5672", "10.0.0.2:7947", "[::]:7947", "10.0.0.2:5672"},
 		{"0.0.0.0:5672", "[fd00::2]:7947", "", "[fd00::2]:5672"},

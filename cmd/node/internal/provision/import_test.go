@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 )
 
-func TestWhichImportResultsStopTheNode(t *testing.T) {
+func TestOnlySeriousImportFailuresPreventStartup(t *testing.T) {
 	incomplete := func(accepted int, lostRestriction bool) error {
 		return &definitions.ImportError{ImportReport: definitions.ImportReport{FailedCount: 1, Accepted: accepted, LostRestriction: lostRestriction}}
 	}
