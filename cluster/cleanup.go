@@ -73,7 +73,8 @@ func (d *Definitions) AwaitExchangeCleanup(ctx context.Context, vhost, name stri
 
 func (d *Definitions) awaitCleanup(ctx context.Context, kind, name string, pending func() bool) error {
 	for pause := firstCleanupPause; ; pause = min(2*pause, lastCleanupPause) {
-		// Give each round a deadline. If there is no majority, the declaration then fails as quickly as any other definition change.
+		// The probes and the read barrier of one round share this deadline. Without a majority, the declaration then fails as quickly as
+		// any other definition change.
 		deadline := time.Now().Add(metadataTimeout * 9 / 10)
 		if !pending() {
 			return nil

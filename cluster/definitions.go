@@ -323,7 +323,7 @@ func (d *Definitions) emptiest(groups []uint64) (best uint64) {
 	return best
 }
 
-// sealTimeout is the time limit for sealing a queue. A client's delete request has 5 s, and needs the rest to remove the definition.
+// sealTimeout is the time limit for sealing a queue. It leaves part of a delete request's 5 s timeout for removing the definition.
 const sealTimeout = 3 * time.Second
 
 // Delete deletes a queue and its definition. It first seals the queue on the leader, so that the if-unused and if-empty conditions stay
@@ -333,7 +333,7 @@ func (d *Definitions) Delete(ctx context.Context, q topology.Queue, ifUnused, if
 	defer cancel()
 	ready, err := d.cfg.Edge.Seal(sealing, q.ID, ifUnused, ifEmpty)
 	switch {
-	case errors.Is(err, leader.ErrUnavailable) && !ifUnused && !ifEmpty && ctx.Err() == nil: // the group will drop the queue after electing a leader
+	case errors.Is(err, leader.ErrUnavailable) && !ifUnused && !ifEmpty && ctx.Err() == nil: // delete the definition anyway; the group drops the queue once it has a leader
 	case errors.Is(err, leader.ErrNoQueue): // no messages: the queue was not created yet, or its node is gone
 	case errors.Is(err, leader.ErrInUse):
 		return 0, topology.QueueInUse(&q)

@@ -140,7 +140,7 @@ func (g *Groups) lead(ctx context.Context, r *group.Group, info meta.GroupInfo) 
 	defer cancel()
 	s := r.Status()
 	if !same(s.Replicas, info.Target) || len(s.Learners) > 0 {
-		// This node's copy of the target may be stale. An earlier leader may already have moved the group toward a newer target.
+		// Refresh the target before moving toward it. With a stale target, this node could undo an earlier leader's move to a newer one.
 		if err := g.meta.Current(ctx); err != nil {
 			return err
 		}

@@ -50,8 +50,8 @@ func (l *Liveness) Dead(serverID string) {
 	l.dead[serverID] = epoch
 }
 
-// Up records that serverID is responding again, and undoes an earlier call to Dead. After a node restart, Dead may have attributed the old
-// process's exit to the new process.
+// Up records that serverID is responding again, and undoes an earlier call to Dead. That call may have been wrong: Dead marks whichever
+// process is in the membership list, and after a quick restart that may already be the new process.
 func (l *Liveness) Up(serverID string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -72,8 +72,8 @@ func (l *Liveness) Left(e leader.EdgeID) {
 // recoveryTime is the time allowed for all links to recover from a partition. It is measured from the first link's recovery.
 const recoveryTime = 5 * time.Second
 
-// Stable reports whether no link has come up recently. A new link suggests that a partition is healing, so an unresponsive
-// node may be about to respond.
+// Stable returns false if a link has come up recently. A new link suggests that a partition is healing, so it is too early to give up on
+// the nodes that are still unresponsive.
 func (l *Liveness) Stable() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

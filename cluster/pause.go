@@ -8,7 +8,7 @@ import (
 )
 
 // pauseQueue pauses or resumes a queue and waits until the queue's leader has applied the change. It waits even if the definition is
-// already up to date. The call may be a retry after a timeout, so the leader may still lack the change.
+// already up to date, because an earlier call may have updated the definition and timed out before the leader applied the change.
 func (d *Definitions) pauseQueue(ctx context.Context, c topology.PauseQueue) (r topology.Result, err error) {
 	d.View(func(t *topology.Topology) { err = t.RequirePausing() })
 	if err != nil {

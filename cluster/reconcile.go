@@ -23,8 +23,8 @@ const (
 	// reconcileSoon is the short interval between full passes. It applies while any queue differs from its definition, or is being created
 	// or deleted. Deletions and settings changes reported to the reconciler are handled immediately.
 	reconcileSoon = 5 * time.Second
-	// reconcileEvery is the normal interval between full passes, which are only a safety net. An idle group skips them, because their cost
-	// grows with the number of queues.
+	// reconcileEvery is the normal interval between full passes, which compare every queue with its definition. They are only a safety net
+	// and are expensive with many queues, so an idle group skips them.
 	reconcileEvery = 5 * time.Minute
 	// reconcileAtOnce is the maximum number of concurrent queue changes. The engine batches concurrent changes into a few log entries. This
 	// lets the reconciler keep up when clients delete many queues.
@@ -153,8 +153,8 @@ func (r *reconciler) pass(ctx context.Context) error {
 }
 
 // unseal reopens queues whose deletion has failed. It runs a read barrier first, because a timed-out deletion may have committed after all.
-// Reopening such a queue would lose confirmed messages. One risk remains: the deletion could still be uncommitted in a meta leader's log
-// and commit after the barrier.
+// If reopened, such a queue would confirm new messages and then lose them when it is dropped. One risk remains: the deletion could still be
+// uncommitted in a meta leader's log and commit after the barrier.
 func (r *reconciler) unseal(ctx context.Context, queues []queue.ID) error {
 	if len(queues) == 0 {
 		return nil

@@ -16,8 +16,8 @@ import (
 // works even if the group's leader has not seen the new definition yet. Second, the leader's reconciler applies any missed updates. Every
 // update carries a revision, and the highest revision wins.
 
-// configure sends a queue's current settings to its group. It succeeds if the queue has been deleted in the meantime, because the settings
-// change came first and was valid.
+// configure sends a queue's current settings to its group. A queue that has been deleted in the meantime is not an error, because the
+// caller's change to the definition succeeded before the deletion.
 func (d *Definitions) configure(ctx context.Context, q *topology.Queue) error {
 	c, defined := currentSettings(d.cfg.Meta, q.ID)
 	if !defined {
@@ -42,15 +42,15 @@ func currentSettings(m Meta, id queue.ID) (c queue.Revise, defined bool) {
 	return c, defined
 }
 
-// configureCurrent runs a read barrier and then configures the queues. Revisions alone do not protect against stale local definitions.
-// Suppose that a policy was set and then removed, and neither change reached the group. A lagging node would still send the policy, and its
-// revision would win.
+// configureCurrent runs a read barrier and then configures the queues. The barrier is needed although updates carry revisions. Suppose that
+// a policy was set and then removed, and neither change reached the group. A node that has seen only the first change would send the
+// removed policy, and the group would accept it as the newest revision.
 func (r *reconciler) configureCurrent(ctx context.Context, queues map[queue.ID]queue.Settings) error {
 	if len(queues) == 0 {
 		return nil
 	}
-	// Never send a revision below the queue's current revision. After the barrier, the definitions are current and must win. But their
-	// revision can be lower if a forced recovery has shortened the meta group's log.
+	// A forced recovery can shorten the meta group's log, leaving the current definitions with a lower revision than a queue already has.
+	// The queue would ignore such an update, so use the queue's own revision as a minimum.
 	floors := make(map[queue.ID]uint64, len(queues))
 	r.log.Locked(func(s *queue.State) {
 		for id := range queues {

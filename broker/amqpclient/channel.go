@@ -18,7 +18,7 @@ type Channel struct {
 
 	in incoming // used only by the reader
 
-	mu        sync.Mutex // taken before the outbox's lock, so that no frame follows channel.close
+	mu        sync.Mutex // held while a frame is added to the outbox, so that no frame can be added after channel.close
 	err       error
 	reply     chan<- reply // nil unless a call is waiting
 	consumers map[string]*Consumer
@@ -109,7 +109,7 @@ func (ch *Channel) roundTrip(ctx context.Context, request wire.Method) (reply, e
 		return reply{}, err
 	}
 	ch.conn.StartFlush()
-	// After an error, ch.calling stays locked, so that a later call cannot receive this call's late reply.
+	// The error cases leave ch.calling locked on purpose. The reply may still arrive, and a later call would mistake it for its own.
 	select {
 	case r := <-replies:
 		<-ch.calling
@@ -145,7 +145,7 @@ func (ch *Channel) Close(ctx context.Context) error {
 func (ch *Channel) startClose(reason error) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	// The error is ignored: sendLocked fails only on a closing or stuck connection, and then the channel ends anyway.
+	// The error is ignored: sendLocked fails only if the connection is closing or stuck, and the channel ends with the connection.
 	_ = ch.sendLocked(&wire.ChannelClose{ReplyCode: wire.ReplySuccess, ReplyText: "OK"})
 	ch.endLocked(reason)
 	ch.conn.StartFlush()
@@ -155,7 +155,7 @@ func (ch *Channel) closedByServer(m *wire.ChannelClose) error {
 	reason := &Error{Code: m.ReplyCode, Text: m.ReplyText}
 	ch.mu.Lock()
 	if ch.err == ErrClosed {
-		ch.err = reason // the server rejected an earlier method while the client was closing the channel
+		ch.err = reason // the client was already closing the channel; make Close report that the server rejected an earlier method
 	}
 	ch.endLocked(reason)
 	ch.mu.Unlock()
@@ -163,7 +163,7 @@ func (ch *Channel) closedByServer(m *wire.ChannelClose) error {
 	ch.conn.StartFlush()
 	ch.release()
 	if err == ErrClosed {
-		return reason // Conn.Close is in progress, and must report this error instead of success
+		return reason // Conn.Close is in progress; make it report the server's channel error instead of success
 	}
 	return err
 }

@@ -21,7 +21,7 @@ const closeTimeout = 3 * time.Second
 // Conn is an open connection. Its methods are safe for concurrent use.
 type Conn struct {
 	// Constant after the handshake.
-	socket         net.Conn // raw socket; unlike a TLS connection, it never blocks in Close
+	socket         net.Conn // raw socket, kept for closing: Close on a TLS connection can block
 	stream         net.Conn // the socket, or TLS on top of it
 	properties     wire.Table
 	frameMax       uint32

@@ -28,8 +28,8 @@ const deliveryOverhead = 128
 
 // Consumer receives the deliveries of one basic.consume.
 //
-// The connection stops reading while its inboxes hold backlogBytesMax bytes of deliveries, so replies and confirms stop arriving too. To
-// avoid a deadlock, the goroutine that takes the deliveries must not wait for a reply or a confirm.
+// The goroutine that takes the deliveries must not wait for a reply or a confirm, or it can deadlock. The connection stops reading from the
+// socket while backlogBytesMax bytes of deliveries wait to be taken, so the reply or confirm might never arrive.
 type Consumer struct {
 	*Inbox[Delivery]
 	ch    *Channel
@@ -96,7 +96,8 @@ func (ch *Channel) deliver(tag string, d Delivery) error {
 	case k != nil:
 		k.put(d, deliveryOverhead+len(d.Exchange)+len(d.RoutingKey)+len(d.Properties)+len(d.Body))
 	default:
-		// The consumer is canceled, so requeue the delivery. If it were just dropped, a later multiple ack would acknowledge it.
+		// The consumer is canceled, so requeue the delivery. If the client only dropped it, a later basic.ack with the multiple flag would
+		// acknowledge a message that was never processed.
 		defer ch.conn.StartFlush()
 		return ch.sendLocked(&wire.BasicReject{DeliveryTag: d.Tag, Requeue: true})
 	}

@@ -34,7 +34,7 @@ type LocalRequest struct {
 	Name        string
 	VHost       string
 	User        string // "" means the internal identity, which has full access to VHost only
-	HasPassword bool   // the client logs in during the handshake
+	HasPassword bool   // the URI has a password, which the client sends during the handshake
 	TrustUserID bool
 }
 

@@ -129,7 +129,7 @@ func (l *link) handshake(u URI, name string, attach *wire10.Attach) (*wire10.Att
 		return nil, err
 	}
 	open, err := roundTrip[*wire10.Open](l, nil)
-	if errors.Is(err, io.EOF) { // Warren and RabbitMQ refuse a connection without giving a reason
+	if errors.Is(err, io.EOF) { // Warren and RabbitMQ refuse a connection without giving a reason, so list the likely causes
 		return nil, fmt.Errorf("%w after the login; check the virtual host's name, the user's access to it, and the connection limits", err)
 	} else if err != nil {
 		return nil, err
@@ -141,7 +141,7 @@ func (l *link) handshake(u URI, name string, attach *wire10.Attach) (*wire10.Att
 	information, _ := open.Properties.Get("information")
 	l.hasStreams = hasStreams(product, information)
 	if !l.hasStreams && attach.Role == wire10.Receiver {
-		attach.Source.Filter = nil // drop the stream offset, which other brokers may reject
+		attach.Source.Filter = nil // the filter holds the stream offset, which a broker without streams may reject
 	}
 	l.frameMax = int(min(frameMax, open.MaxFrameSize))
 	if open.IdleTimeout > 0 {
@@ -168,7 +168,8 @@ func (l *link) handshake(u URI, name string, attach *wire10.Attach) (*wire10.Att
 	return reply, nil
 }
 
-// expectHeader checks the protocol header. Its errors omit the received bytes, which could leak data from a non-AMQP service.
+// expectHeader checks the protocol header. Its errors omit the received bytes: if the URI points to a non-AMQP service, they would expose
+// that service's data.
 func expectHeader(in io.Reader, want string) error {
 	got := make([]byte, len(want))
 	_, err := io.ReadFull(in, got)

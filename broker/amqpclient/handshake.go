@@ -60,7 +60,7 @@ func (c *Conn) handshake(l Login) error {
 		return protocolError("the server's frame_max %d is below the minimum of %d", tune.FrameMax, wire.FrameMinSize)
 	}
 	c.channelMax = min(cmp.Or(l.ChannelMax, math.MaxUint16), cmp.Or(tune.ChannelMax, math.MaxUint16))
-	// Servers do not split a content header, even if it exceeds frame_max.
+	// Accept frames larger than the negotiated frame_max, because servers send a content header in one frame whatever its size.
 	c.frames.SetPayloadMax(frameMaxLimit)
 	proposed := time.Duration(tune.Heartbeat) * time.Second
 	heartbeat := min(cmp.Or(l.Heartbeat, proposed), cmp.Or(proposed, l.Heartbeat))

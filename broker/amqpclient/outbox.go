@@ -14,8 +14,8 @@ const (
 	flushBytes = 64 << 10 // buffer size that triggers an automatic flush
 	// publishBytesMax is the buffer size at which Publish blocks. Each channel can overshoot it by one message.
 	publishBytesMax = 1 << 20
-	// methodBytesMax limits the total size of buffered method frames, because sending a method never blocks. If the server keeps sending
-	// but stops reading, the connection fails at this limit.
+	// methodBytesMax limits the total size of buffered method frames. Sending a method never blocks, so the buffer keeps growing if the
+	// server keeps sending but stops reading. At this limit, the connection fails.
 	methodBytesMax = 16 << 20
 )
 

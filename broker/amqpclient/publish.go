@@ -123,8 +123,8 @@ func (c *confirms) hashHeaders(properties []byte) (sum uint64) {
 }
 
 // returned handles a basic.return by marking the matching publish as unroutable. basic.return has no sequence number, so publishes are
-// matched by content. If several match, all are marked: treating a routed message as unroutable causes a duplicate, but the opposite
-// mistake loses a message.
+// matched by content. If several match, all are marked. Marking a routed message at worst makes the caller publish a duplicate, whereas
+// failing to mark the unroutable one would lose it.
 func (c *confirms) returned(m *Message) {
 	if c.inbox == nil {
 		return

@@ -77,7 +77,7 @@ func (c *Conn) dispatch(f wire.Frame) error {
 	ch := c.channels[f.Channel]
 	c.mu.Unlock()
 	if ch == nil {
-		return nil // when both sides close a channel at once, frames arrive after the first close-ok
+		return nil // not an error: if both sides close a channel at once, frames still arrive after the channel is removed
 	}
 	return ch.handle(f)
 }

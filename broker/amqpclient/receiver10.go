@@ -109,9 +109,9 @@ func (r *Receiver) handle(p wire10.Performative, payload []byte) error {
 	return nil
 }
 
-// reclaim handles deliveries that the server has settled (taken back) while the caller still holds them. The server would send them again
-// as duplicates, so the receiver stops. It drains the link instead of aborting the connection, because an abort would count as a failed
-// delivery.
+// reclaim handles deliveries that the server has settled (taken back) while the caller still holds them. The receiver must stop, or it
+// would receive the same messages a second time. It stops by draining the link, because aborting the connection would make the server count
+// a failed delivery.
 func (r *Receiver) reclaim(first, last uint32) {
 	for id, awaited := range r.unsettled {
 		if awaited && id-first <= last-first {
@@ -176,7 +176,7 @@ func (r *Receiver) Receive(ctx context.Context) ([]Transfer, error) {
 	case r.reclaimed:
 		return nil, errReclaimed
 	case r.err != nil && !r.noAck:
-		return nil, r.err // the server requeues the deliveries in the inbox
+		return nil, r.err // do not return the deliveries in the inbox: the link has failed, so the server requeues them
 	case len(r.inbox) == 0:
 		return nil, ErrCanceled
 	}
@@ -226,8 +226,8 @@ func (r *Receiver) settleLocked(ids []uint32, outcome wire10.DeliveryState) {
 	r.grantLocked()
 }
 
-// Cancel starts to drain the link and does not wait. The server's response to the drain marks the end of the deliveries. Revoking the
-// credit would get no such response.
+// Cancel starts to drain the link and does not wait. It uses a drain because the server's response marks the end of the deliveries. If
+// Cancel only revoked the credit, it would get no response and could not tell which delivery is the last.
 func (r *Receiver) Cancel() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -247,7 +247,7 @@ func (r *Receiver) drainLocked() {
 // received all outcomes.
 func (r *Receiver) Close(ctx context.Context) error {
 	r.mu.Lock()
-	if r.drained() { // release only after a drain, or the server would redeliver the messages at once
+	if r.drained() { // until the link is drained, the server could send released messages straight back to this receiver
 		r.settleLocked(slices.Collect(maps.Keys(r.unsettled)), wire10.Released{})
 	}
 	r.draining = true

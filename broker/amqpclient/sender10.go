@@ -19,8 +19,8 @@ type Settlement struct {
 
 // Sender sends to an AMQP 1.0 address on a connection of its own. Only one goroutine may call Send at a time.
 //
-// The "released" outcome is ambiguous: either the message is unroutable, or the target was deleted and a detach will follow. To rule out a
-// deletion, Sender attaches a second link, the probe, to the same target. It reports the outcome only after the probe has attached.
+// The "released" outcome is ambiguous: either the message is unroutable, or the target was deleted and a detach will follow. Before it
+// reports this outcome, Sender attaches a second link (the probe) to the target. A successful attach shows that the target still exists.
 type Sender struct {
 	*link
 	attach         wire10.Attach
@@ -30,7 +30,7 @@ type Sender struct {
 	sent              uint64
 	unsettled         map[uint32]uint64 // sequence numbers by delivery ID
 	settlements       []Settlement
-	released, probing []Settlement // "released" outcomes awaiting the next probe (released) or the current probe (probing)
+	released, probing []Settlement // "released" outcomes held until a probe link attaches; probing awaits the current probe, released the next
 	probes            int
 	probeAttached     bool // the server has accepted the current probe
 	blocked           bool
@@ -175,7 +175,7 @@ func (s *Sender) disposition(d *wire10.Disposition) {
 			s.settlements = append(s.settlements, Settlement{seq, d.State})
 		}
 	}
-	// The range may be far larger than the number of unsettled deliveries, and may wrap around.
+	// The range of delivery IDs may be huge and may wrap around. Iterate over the range or over s.unsettled, whichever is smaller.
 	span := d.Last.Or(d.First) - d.First
 	switch {
 	case int32(span) < 0:

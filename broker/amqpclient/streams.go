@@ -2,8 +2,8 @@ package amqpclient
 
 import "strings"
 
-// hasStreams reports whether the server is RabbitMQ or Warren. Operators can change the server property "product", so hasStreams also
-// checks "information".
+// hasStreams reports whether the server supports stream queues, that is, whether it is RabbitMQ or Warren. Operators can change the server
+// property "product", so hasStreams also checks "information".
 func hasStreams(product, information any) bool {
 	name, _ := product.(string)
 	about, _ := information.(string)

@@ -98,7 +98,7 @@ func (o *tlsOptions) config(base *tls.Config, host string) (*tls.Config, error) 
 		cfg.ServerName = ""
 	}
 	if !cfg.InsecureSkipVerify && (cfg.ServerName == "" || o.chainMax > 0) {
-		cfg.InsecureSkipVerify = true // crypto/tls has no option to limit the chain length or to skip only the name check
+		cfg.InsecureSkipVerify = true // verify with verifyChain instead: crypto/tls cannot limit the chain length or skip only the name check
 		cfg.VerifyConnection = func(s tls.ConnectionState) error { return o.verifyChain(cfg, s.PeerCertificates) }
 	}
 	return cfg, nil

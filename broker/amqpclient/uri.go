@@ -28,7 +28,7 @@ type URI struct {
 	secure     bool
 	host, port string // "" if not given
 	vhost      string // "" if not given
-	path       string // the vhost as written, because tools compare the reported URI with the configured URI
+	path       string // the vhost as written, for printing; tools expect the reported URI to match the configured one
 	user       string
 	// Secrets are pointers, so that fmt prints only their addresses. This matters for a URI in an unexported field, where fmt does not call
 	// Format.
@@ -61,7 +61,7 @@ func parseURI(s string, amqp10 bool) (u URI, err error) {
 	if scheme = strings.ToLower(scheme); !ok || (scheme != "amqp" && scheme != "amqps") {
 		return u, errors.New("it must start with amqp:// or amqps://")
 	}
-	// An @ after the authority means the password has an unescaped / or ?, so part of it would parse as the vhost.
+	// Reject an @ after the first / or ?. It means the password has an unescaped / or ?, so part of the password would parse as the vhost.
 	end := strings.IndexAny(rest, "/?")
 	parsed, err := url.Parse(s)
 	if err != nil || strings.Contains(s, "#") || (end >= 0 && strings.Contains(rest[end:], "@")) {
@@ -104,7 +104,7 @@ func (u *URI) parseQuery(query string) error {
 			continue
 		}
 		key, escaped, _ := strings.Cut(pair, "=")
-		value, err := url.PathUnescape(escaped) // a + is not a space in RabbitMQ's URIs
+		value, err := url.PathUnescape(escaped) // not QueryUnescape, because a + does not stand for a space in RabbitMQ's URIs
 		if err != nil {
 			return errors.New("a query parameter has an invalid percent-encoding")
 		}

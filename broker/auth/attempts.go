@@ -43,8 +43,8 @@ func (a *Attempts) Count(protocol string, peer net.Addr, user string, ok bool) {
 		a.protocols, a.sources = make(map[Source]Tally), make(map[Source]Tally)
 	}
 	add(a.protocols, Source{Protocol: protocol}, ok)
-	// Truncate the name and make it valid UTF-8 before counting. Otherwise two names could map to the same Prometheus label and produce
-	// duplicate series. The name is also copied, because it may share memory with the password.
+	// Count by the name's Prometheus label, which is truncated and valid UTF-8. Two raw names can have the same label, and counting them
+	// separately would produce duplicate series. Clone the name, because it may share a buffer with the password and keep it in memory.
 	user = strings.ToValidUTF8(user[:min(len(user), userNameMax)], "\uFFFD")
 	source := Source{protocol, (Credentials{Peer: peer}).Address(), strings.Clone(user)}
 	if !a.Sources || (source.Address == "" && user == "") {

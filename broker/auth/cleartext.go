@@ -24,7 +24,7 @@ const (
 )
 
 // WarnOfCleartext wraps the transport of an authentication backend. The wrapper logs a warning when a request crosses the network without
-// TLS. It also checks discovered URLs and redirects.
+// TLS. It sees every request, so it also covers URLs that come from metadata discovery or from a redirect.
 func WarnOfCleartext(next http.RoundTripper, logger *slog.Logger) http.RoundTripper {
 	t := &cleartextTransport{next: next, logger: logger}
 	t.warned.Max = cleartextHostsMax

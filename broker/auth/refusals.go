@@ -37,8 +37,8 @@ func (r *Refusals) Log(to *slog.Logger, text string, args ...any) {
 	}
 }
 
-// count records a refusal and returns the number of suppressed refusals. The result ok is true if this refusal should be logged, and last
-// is true if it reaches the rate limit.
+// count records a refusal and reports in ok whether to log it. left is the number of refusals suppressed since the previous log line. last
+// is true for the final refusal that the rate limit allows to be logged in this window.
 func (r *Refusals) count(now time.Time) (left int, last, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -14,7 +14,7 @@ func expand(expression, user, vhost, clientID string) string {
 	if !strings.Contains(expression, "{") {
 		return expression
 	}
-	if clientID == "" { // not an MQTT client; replacing {client_id} with "" could widen the pattern
+	if clientID == "" { // not an MQTT client; leave {client_id} unexpanded, because replacing it with "" could allow more routing keys
 		return FillExpression(expression, "{username}", user, "{vhost}", vhost)
 	}
 	return FillExpression(expression, "{username}", user, "{vhost}", vhost, "{client_id}", clientID)

@@ -16,8 +16,9 @@ type verified struct {
 	salt  [32]byte
 	right Memory[[sha256.Size]byte, struct{}]
 
-	// Only one PBKDF2 hash is computed at a time, so a brute-force attack uses at most one CPU core. Each login first takes one of the
-	// byName locks, selected by user name. The attempts against one account queue on that lock and delay few other accounts.
+	// Only the holder of the hashing lock computes a PBKDF2 hash, so a brute-force attack uses at most one CPU core. A login first takes
+	// the byName lock that its user name maps to. A flood of attempts against one account therefore queues on that byName lock, and delays
+	// only the few accounts that share it.
 	hashing fifoLock
 	byName  [64]fifoLock
 	names   maphash.Seed

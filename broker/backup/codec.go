@@ -9,13 +9,14 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// maxListItems limits the length of a list. Items grow when decoded, so the record size limit alone would allow huge allocations.
+// maxListItems limits the length of a list. A decoded item takes more memory than its encoding, so a record within the size limit could
+// still cause a huge allocation.
 const maxListItems = 1 << 20
 
 // coder encodes or decodes the fields of a record. Each record lists its fields once for both directions, so encoding
 // and decoding cannot diverge. Encoding never modifies the record.
 type coder struct {
-	buf      []byte // the output so far, or the remaining input
+	buf      []byte // when encoding, the output so far; when decoding, the remaining input
 	rest     []byte // when encoding: the record's last field, kept out of buf to avoid a copy
 	version  uint32
 	decoding bool
@@ -116,7 +117,7 @@ func (c *coder) fixed(v []byte) {
 func (c *coder) text(v *string) {
 	if !c.decoding {
 		c.buf = append(binary.AppendUvarint(c.buf, uint64(len(*v))), *v...)
-	} else if b := c.take(); *v != string(b) { // reuse an equal string: messages often repeat the exchange and key
+	} else if b := c.take(); *v != string(b) { // allocate only if the string has changed: consecutive messages often have the same exchange and key
 		*v = string(b)
 	}
 }

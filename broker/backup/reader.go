@@ -91,7 +91,7 @@ func (r *Reader) decode() (Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t == typeHeader || t == typeRetained || t == typeWindow || t == typeCheckpoint { // these records would otherwise point into a reused buffer
+	if t == typeHeader || t == typeRetained || t == typeWindow || t == typeCheckpoint { // the caller may keep these records, so their byte slices must not point into the reused read buffer
 		data = bytes.Clone(data)
 	}
 	r.coder = coder{buf: data, version: r.Version(), decoding: true}

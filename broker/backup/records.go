@@ -41,7 +41,7 @@ type Header struct {
 	Created       time.Time
 	Cluster       string // name of the source cluster
 	WarrenVersion string // version of the node that wrote the backup
-	Level         uint64 // level of the source cluster; a restore may need at least this level
+	Level         uint64 // cluster level (version) of the source; restoring may require a cluster with at least this level
 	VHost         string // if set, the backup has the messages of only this virtual host
 	Queue         string // if set, the backup has the messages of only this queue
 	// EstimatedMessages and EstimatedBytes predict Totals.Messages and Totals.BodyBytes, for progress reports.
@@ -110,7 +110,7 @@ type State uint8
 const (
 	Queued       State = iota + 1 // ready or unacknowledged
 	Scheduled                     // not due yet
-	DeadLettered                  // waiting to be confirmed by its dead-letter targets, or to leave a delayed exchange
+	DeadLettered                  // waiting for its dead-letter targets to confirm it, or for a delayed exchange to forward it
 )
 
 // Message is a message of the preceding Queue.

@@ -19,7 +19,7 @@ type Writer struct {
 	blocks   *blockWriter
 	sequence sequence
 	coder    coder
-	err      error // the first error; a backup that lost a record must not get a trailer
+	err      error // the first error; it prevents writing the trailer, which would make an incomplete backup look complete
 }
 
 // NewWriter starts a backup in format version 1. The Writer buffers its output.

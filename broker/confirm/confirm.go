@@ -10,8 +10,8 @@ import (
 var (
 	// ErrRefused is the outcome of a publish that a queue rejected.
 	ErrRefused = errors.New("the queue rejected the message because it is full or being deleted")
-	// ErrLost means that the node of a transient queue went down before it confirmed the publish. For a message routed to several queues,
-	// any other error takes precedence.
+	// ErrLost means that the node of a transient queue went down before it confirmed the publish. If the message also failed in another
+	// queue with a different error, the publisher gets that error instead.
 	ErrLost = errors.New("the queue's node went down before it confirmed the message")
 )
 
@@ -65,7 +65,7 @@ type parts struct {
 // Confirmed records the outcome of one or more publishes from the same batch.
 func (p *parts) Confirmed(tags []uint64, err error) {
 	if err != nil {
-		failed := err // taking &err instead would allocate on every call, not only on failures
+		failed := err // copy err: taking its address would move it to the heap on every call, even a successful one
 		if errors.Is(err, ErrLost) {
 			p.failed.CompareAndSwap(nil, &failed)
 		} else {

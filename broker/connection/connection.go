@@ -34,7 +34,8 @@ type (
 	Subscription  = core.Subscription
 )
 
-// ProxyProtocol is convertible to listener.ProxyProtocol. It is not an alias, because the released API of cmd/node uses this type.
+// ProxyProtocol is convertible to listener.ProxyProtocol. The released API of cmd/node uses this type, so turning it into an alias would
+// change that API.
 type ProxyProtocol listener.ProxyProtocol
 
 // CheckBinding checks the permissions for a binding.

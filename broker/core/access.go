@@ -42,7 +42,7 @@ func CheckBinding(id *auth.Identity, view func(func(*topology.Topology)), b *top
 		return err
 	}
 	if b.Source == "" || (b.ToExchange && b.Destination == "") {
-		return nil // package topology rejects the default exchange with its own error
+		return nil // skip the other checks: package topology will reject a binding of the default exchange with its own error
 	}
 	source := auth.Resource{VHost: b.VHost, Name: b.Source, Exchange: true}
 	if err := id.CheckAccess(auth.Read, source); err != nil {
@@ -85,8 +85,8 @@ func (c *Client) stopExpiry() {
 	}
 }
 
-// writableExchanges caches write permissions until the next read from the socket. Publishes that arrive together
-// cost one check, and a revoked permission still takes effect at once.
+// writableExchanges caches write permissions, so that publishes that arrive in one socket read share one check per exchange. The next read
+// resets the cache, so a publish sent after a permission was revoked is always refused.
 type writableExchanges struct {
 	at     time.Time
 	valid  bool // set if the "last" field names a writable exchange

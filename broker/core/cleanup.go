@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// cleanupTimeout limits a declare's wait for the removal of an old queue or exchange with the same name. The removal may follow a node
-	// failure, so the timeout exceeds the cluster's failure detection time.
+	// cleanupTimeout limits a declare's wait for the removal of an old queue or exchange with the same name. After a node failure, the
+	// removal starts only once the failure is detected, so the timeout must exceed the cluster's failure detection time.
 	cleanupTimeout = 30 * time.Second
 	// deletionPause is the time between attempts to declare a queue that is being deleted.
 	deletionPause = 30 * time.Millisecond
@@ -36,20 +36,20 @@ func mayBeRemoved(err error, began time.Time) bool {
 	return (errors.Is(err, leader.ErrDying) || errors.Is(err, leader.ErrUnavailable)) && time.Since(began) < cleanupTimeout
 }
 
-// stillLeased reports whether this node holds the metadata lease. It waits for the lease, but not beyond the timeout of the failed declare
-// attempt. The check prevents retries on a node that has just lost contact with the majority.
+// stillLeased reports whether this node holds the metadata lease. A failed declare checks it before retrying, because a retry is futile on
+// a node that has lost contact with the majority. It waits for the lease, but not beyond the failed attempt's timeout.
 func (c *Client) stillLeased(ctx context.Context, attempt time.Time) bool {
 	ctx, cancel := context.WithDeadline(ctx, attempt.Add(c.cfg.CallTimeout*9/10))
 	defer cancel()
 	return c.cfg.Lease.Await(ctx, time.Now()) == nil
 }
 
-// awaitDeletion delays a declare while the queue is being deleted, and reports whether to retry. The retry creates a new queue. A declare
-// races with a deletion when the only client of an auto-delete queue reconnects.
+// awaitDeletion pauses a declare that found its queue being deleted, and reports whether to retry. Once the deletion is complete, the retry
+// creates a new queue. This race occurs when the only client of an auto-delete queue reconnects.
 func (c *Client) awaitDeletion(ctx context.Context) bool {
 	Sleep(ctx, deletionPause)
 	if ctx.Err() == nil {
-		c.readBarrier(ctx) // best effort: the metadata lease already covers all acknowledged changes
+		c.readBarrier(ctx) // a failure is tolerated: the metadata lease already guarantees that this node has all acknowledged changes
 	}
 	return ctx.Err() == nil
 }

@@ -33,7 +33,7 @@ type Conn interface {
 	// Disconnect sends the reason to the client and cancels the context of the client's goroutine. It may be called
 	// repeatedly, from any goroutine, after Client.Start. It must not block.
 	Disconnect(reason *Error)
-	// Status is called on any goroutine after Client.Start.
+	// Status returns the connection's current state. It may be called on any goroutine after Client.Start.
 	Status() Status
 }
 
@@ -62,7 +62,7 @@ type Client struct {
 	counted       bool        // included in Broker.open
 	mover         bool        // the client is a shovel, a federation link or a migration
 	ownsQueues    bool        // the client has declared an exclusive queue
-	receivedAt    time.Time   // arrival time of the latest data; the current request was sent earlier
+	receivedAt    time.Time   // when data last arrived; an upper bound on the time at which the client sent the current request
 	leaseTimedOut time.Time   // when a publish last gave up waiting for the lease
 	tallied       []*Session  // sessions with statistics that Flush has yet to report
 	settling      []*Consumer // consumers with buffered settlements
@@ -245,8 +245,8 @@ func (c *Client) listSessions() []*Session {
 	return slices.Clone(c.sessions)
 }
 
-// DeleteExclusiveQueues deletes the client's exclusive queues without waiting for Close. The client can then redeclare them as soon as it
-// sees the connection close. If the deletion fails, the broker retries in the background.
+// DeleteExclusiveQueues deletes the client's exclusive queues ahead of Close, so that they are gone when the client sees the connection
+// close, and can be redeclared at once. If the deletion fails, the broker retries in the background.
 func (c *Client) DeleteExclusiveQueues() {
 	if !c.ownsQueues {
 		return

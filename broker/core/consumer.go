@@ -199,7 +199,7 @@ func (k *Consumer) Close(outcome leader.Answer) Subscription {
 	k.events.Unlock()
 	k.mu.Lock()
 	if k.unacked.Len() == 0 && outcome == leader.Fail {
-		outcome = leader.Interrupt // the client has no unacknowledged message, so do not count in-flight deliveries as failed
+		outcome = leader.Interrupt // the client holds no message that could have crashed it, so do not count in-flight deliveries as failed
 	}
 	k.unacked, k.annotations = unacked.List[Consumer]{}, nil
 	if k.timer != nil {

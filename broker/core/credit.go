@@ -22,8 +22,8 @@ func (k *Consumer) Drain(done func(unused int, ready uint64)) {
 		k.notify(func() {
 			k.mu.Lock()
 			k.granted -= ev.Unused
-			// Drain again if the leader ran out of credit and then received more credit. For example, this node refunds credit when it
-			// discards messages.
+			// If the leader used up its credit, the queue may still have messages. Drain again if this node has granted more credit in the
+			// meantime, for example as a refund for discarded messages.
 			again := ev.Unused == 0 && k.credit > 0 && k.granted > 0
 			unused := max(k.credit, 0)
 			if !again {
@@ -70,8 +70,8 @@ func (k *Consumer) spendCredit(deliveries int) {
 	k.granted -= deliveries
 }
 
-// syncCredit forwards the consumer's credit to the leader, up to the MaxUnacked limit. It holds k.mu while sending. Otherwise a drain
-// request could overtake credit already counted in k.granted.
+// syncCredit forwards the consumer's credit to the leader, up to the MaxUnacked limit. It holds k.mu while sending, so that credit counted
+// in k.granted always reaches the leader before a later drain request does.
 func (k *Consumer) syncCredit() {
 	k.mu.Lock()
 	defer k.mu.Unlock()

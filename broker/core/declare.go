@@ -68,7 +68,7 @@ func (s *Session) DeclareQueue(ctx context.Context, spec QueueSpec) (QueueInfo, 
 		}
 		if errors.Is(err, leader.ErrNoQueue) && q.ID != missed && c.readBarrier(ctx) {
 			missed = q.ID
-			continue // the queue was deleted, but the local definitions were stale
+			continue // stale local definitions listed a deleted queue; retry now that they are current
 		}
 		if !mayBeRemoved(err, began) || !c.stillLeased(ctx, attempt) || !c.awaitDeletion(ctx) {
 			return info, aboutQueue(q.VHost, q.Name, err)
@@ -76,9 +76,9 @@ func (s *Session) DeclareQueue(ctx context.Context, spec QueueSpec) (QueueInfo, 
 	}
 }
 
-// redeclareNeedsLeader reports whether a redeclare must contact the queue's leader even if no counts are needed. Only the leader knows
-// whether an auto-delete or expiring queue is being deleted. A newly created deduplicating queue accepts duplicates until its leader has
-// the queue's settings, and contacting the leader supplies these settings.
+// redeclareNeedsLeader reports whether a redeclare must contact the queue's leader even if no counts are needed. For an auto-delete or
+// expiring queue, only the leader knows whether the queue is being deleted. For a deduplicating queue, the request gives the leader the
+// queue's settings. The leader of a new queue may not have them yet, and would accept duplicates until it does.
 func (c *Client) redeclareNeedsLeader(q *topology.Queue) bool {
 	s := c.settings(q)
 	return q.AutoDelete || s.Expires.Set || s.Deduplication.Enabled()
@@ -87,9 +87,9 @@ func (c *Client) redeclareNeedsLeader(q *topology.Queue) bool {
 // countTimeout limits the wait for a queue's counts. It is longer than a typical leader failover.
 const countTimeout = 3 * time.Second
 
-// fillCounts gets an existing queue's counts from its leader. As in RabbitMQ, a leaderless queue reports 0 instead of an error, so that
-// applications can still start. Transient and expiring queues do return the error. A transient queue is lost with its node, and an expiring
-// queue needs its leader to reset the expiry.
+// fillCounts gets an existing queue's counts from its leader. If the leader is unavailable, it reports counts of 0 and no error, as
+// RabbitMQ does, so that applications can still start. It does return the error for a transient queue, which may have been lost with its
+// node, and for an expiring queue, whose expiry the declare has failed to reset.
 func (s *Session) fillCounts(ctx context.Context, info *QueueInfo) (err error) {
 	c, q := s.c, info.Queue
 	both, cancel := context.WithTimeout(ctx, CatchUpTimeout+countTimeout)
@@ -165,7 +165,7 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 		if existing != nil {
 			command = topology.ReviseQueue{Queue: *q}
 		}
-		c.ownsQueues = c.ownsQueues || q.Exclusive // set beforehand, because a failed command may still take effect
+		c.ownsQueues = c.ownsQueues || q.Exclusive // set before apply: a command that returns an error may still create the queue, which Close must delete
 		result, err := c.apply(ctx, command)
 		// Another client may have created or deleted the queue in the meantime.
 		raced := (errors.Is(err, topology.ErrNotFound) && existing != nil) || (errors.Is(err, topology.ErrPreconditionFailed) && existing == nil)

@@ -17,8 +17,8 @@ func (c *Client) view(read func(*topology.Topology) error) (err error) {
 }
 
 // lookup calls read with the definitions. If read fails and stale definitions could be the cause, lookup retries after a read barrier. The
-// metadata lease is not enough, because it covers only acknowledged changes. A client can learn of an unacknowledged change, for example
-// when a queue's leader reports a deletion.
+// metadata lease alone guarantees only that this node has every acknowledged change. A client can act on a change that is not acknowledged
+// yet, for example after a queue's leader has reported the queue's deletion.
 func (c *Client) lookup(ctx context.Context, read func(*topology.Topology) error) error {
 	err := c.view(read)
 	if !dependsOnDefinitions(err) {
@@ -27,7 +27,7 @@ func (c *Client) lookup(ctx context.Context, read func(*topology.Topology) error
 	if err := c.RequireLease(ctx); err != nil {
 		return err
 	}
-	c.readBarrier(ctx) // best effort: the metadata lease already covers all acknowledged changes
+	c.readBarrier(ctx) // a failure is tolerated: the metadata lease already guarantees that this node has all acknowledged changes
 	if err = c.view(read); !dependsOnDefinitions(err) {
 		return err
 	}
@@ -49,8 +49,7 @@ func (c *Client) readBarrier(ctx context.Context) bool {
 	return err == nil
 }
 
-// findQueue looks up a queue for the client. Another client's exclusive queue is accessible only
-// to an administrator's request.
+// findQueue looks up a queue for the client. It refuses another client's exclusive queue, except in a Request made by an administrator.
 func (c *Client) findQueue(ctx context.Context, name string) (q *topology.Queue, err error) {
 	err = c.lookup(ctx, func(t *topology.Topology) (err error) {
 		if q = t.Queue(c.Info.VHost, name); q == nil || c.request == nil || !c.request.Administrator {

@@ -9,8 +9,8 @@ import (
 // discardUnselected returns the deliveries that match the consumer's filter. It skips the other deliveries and refunds their credit. See
 // ConsumeOptions.DiscardUnselected. The caller holds k.events.
 //
-// To count skipped messages, the queue needs a settlement for every delivery, even from a NoAck consumer. A NoAck client sends no acks, so
-// its matching messages are acknowledged here.
+// The queue counts skipped messages by their settlements, so with this option it expects every delivery to be settled, even by a NoAck
+// consumer. A NoAck client sends no acks, so discardUnselected acknowledges the matching messages on its behalf.
 func (k *Consumer) discardUnselected(ds []leader.Delivery) (selected []leader.Delivery) {
 	var discarded, acknowledged []queue.Range
 	var bytes int64

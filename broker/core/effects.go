@@ -14,7 +14,7 @@ import (
 
 const (
 	// CatchUpTimeout limits an operation's wait for the session's earlier publishes and requeues. It is shorter than the default
-	// CallTimeout, so that one leaderless queue does not make other queues unusable.
+	// CallTimeout, so that a publish stuck on a leaderless queue does not make the session's operations on other queues time out.
 	CatchUpTimeout = time.Second
 	// catchUpTargetTimeout replaces CatchUpTimeout if the session has published or settled messages on the queue being inspected. It is
 	// long enough to wait out a leader election.

@@ -61,7 +61,7 @@ func (c *Client) checkNewExchange(x *topology.Exchange) error {
 }
 
 // CheckExchange is a passive declare: it fails unless the exchange exists. For a built-in exchange, it succeeds even if the cluster has no
-// majority. Built-in exchanges always exist, and clients use them for health checks.
+// majority, because clients use this call as a health check. Stale definitions do no harm here, since built-in exchanges always exist.
 func (s *Session) CheckExchange(ctx context.Context, name string) error {
 	c, builtIn := s.c, strings.HasPrefix(name, "amq.")
 	await := c.RequireLease
@@ -71,7 +71,7 @@ func (s *Session) CheckExchange(ctx context.Context, name string) error {
 	if err := await(ctx); err != nil {
 		return err
 	}
-	if name = topology.CleanName(name); name != "" { // package topology rejects the default exchange with its own error
+	if name = topology.CleanName(name); name != "" { // skip the checks for the default exchange, which FindExchange rejects below with its own error
 		if err := c.identity.CheckAnyAccess(c.exchangeResource(name)); err != nil {
 			return err
 		}

@@ -110,8 +110,8 @@ func (k *Subscriber) applyBrowse() error {
 	return nil
 }
 
-// applyStreamFilter validates x-stream-filter. As in RabbitMQ, x-stream-match-unfiltered alone has no effect. Values of the wrong type are
-// rejected. RabbitMQ ignores such values, so its consumers receive unexpected messages.
+// applyStreamFilter validates x-stream-filter. As in RabbitMQ, x-stream-match-unfiltered alone has no effect. Unlike RabbitMQ, it rejects
+// values of the wrong type, because ignoring them would deliver messages that the consumer meant to filter out.
 func (k *Subscriber) applyStreamFilter() error {
 	value, ok := k.Arguments[streamFilter]
 	if !ok {

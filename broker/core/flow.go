@@ -102,7 +102,7 @@ type flowState struct {
 	since      time.Time // when the cause began
 	logged     bool
 	outputFull bool
-	awaited    map[*Session]uint64 // total publishes at the last sample, for sessions with unconfirmed publishes
+	awaited    map[*Session]uint64 // for each session that had unconfirmed publishes at the last sample, how many publishes it had sent by then
 }
 
 func (m *flowMonitor) run(ctx context.Context) {
@@ -180,8 +180,8 @@ func (s *flowState) sample(c *Client, interval time.Duration) {
 	}
 }
 
-// stalls detects two kinds of stalls since the previous sample. The result unconfirmed means that a publish is still unconfirmed. The
-// result unread means that the client is still not reading its responses, so the broker has paused its own reads.
+// stalls detects stalls that have lasted since the previous sample. unconfirmed is true if a publish sent before that sample still has no
+// confirm. unread is true if, at both samples, the broker had paused its reads because the client was not reading its responses.
 func (s *flowState) stalls(c *Client) (unconfirmed, unread bool) {
 	var awaited map[*Session]uint64
 	for _, session := range c.listSessions() {

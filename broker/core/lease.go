@@ -16,8 +16,8 @@ func (standalone) Await(context.Context, time.Time) error              { return 
 func (standalone) AwaitUnlessOffline(context.Context, time.Time) error { return nil }
 func (standalone) AwaitVisible(context.Context) error                  { return nil }
 
-// backlogTime is the period after a lease timeout during which publishes fail without waiting for the lease. These publishes have already
-// waited in the socket buffer, behind the publish that timed out.
+// backlogTime is how long further publishes fail immediately after one has timed out waiting for the lease. They were queued behind it in
+// the socket buffer, so they have already waited and do not get a new timeout each.
 const backlogTime = 250 * time.Millisecond
 
 // RequireLease waits for the metadata lease. Call it before an operation that needs current definitions or permissions.
@@ -25,8 +25,8 @@ func (c *Client) RequireLease(ctx context.Context) error {
 	return c.awaitLease(ctx, c.cfg.Lease.Await)
 }
 
-// preferLease is like RequireLease, but falls back to this node's definitions and permissions if there is no majority. Operations that only
-// use a queue call it, so that queues can still be drained.
+// preferLease is like RequireLease, but falls back to this node's definitions and permissions if there is no majority. It is for operations
+// that use a queue without changing definitions, so that consumers can drain queues while the meta group is unavailable.
 func (c *Client) preferLease(ctx context.Context) error {
 	return c.awaitLease(ctx, c.cfg.Lease.AwaitUnlessOffline)
 }

@@ -54,8 +54,9 @@ func (k *Consumer) Modify(tag uint64, outcome leader.Answer, annotations queue.A
 	return nil
 }
 
-// limitAnnotations bounds the memory of uncommitted annotations, because one outcome can annotate a million deliveries. It waits for the
-// consumer's settlements to commit whenever the consumer or its client has sent another queue.MaxQueueAnnotationBytes.
+// limitAnnotations bounds the memory held by uncommitted annotations, which could be huge because a client can annotate a million
+// deliveries with one outcome. Each time the consumer or its client has sent queue.MaxQueueAnnotationBytes of annotations, limitAnnotations
+// waits for the consumer's settlements to commit.
 func (k *Consumer) limitAnnotations(size int) error {
 	c := k.session.c
 	if max(c.annotationBytes, k.annotationBytes)+size > queue.MaxQueueAnnotationBytes {

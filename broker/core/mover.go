@@ -6,9 +6,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// A mover is a client that moves messages between queues: a shovel, a federation link or a migration. A mover removes the original after
-// the confirm, so the published message becomes the only copy. Such a message is never dropped as a duplicate, and its x-deliver-at header
-// is not applied again.
+// A mover is a client that moves messages between queues: a shovel, a federation link or a migration. It removes the original after the
+// confirm, so dropping the published copy would lose the message. A mover's messages therefore have two exemptions: they are never dropped
+// as duplicates, and their x-deliver-at header is not applied again.
 //
 // The broker recognizes a mover by its connection, not by a message header. A header would stay on the message, so a consumer that
 // republished the message would get the same exemptions. Being a mover needs no permission, because any publisher gets the same result by
@@ -21,7 +21,7 @@ func (i *Info) isMover() bool {
 	if i.ClientProperties["product"] == "Warren" {
 		return link || name == "warrenctl migrate"
 	}
-	// RabbitMQ's AMQP 1.0 shovel does not name its connections, but sets a property that is meant only for shovels.
+	// RabbitMQ's AMQP 1.0 shovel does not name its connections. Recognize it by "ignore-maintenance", a property meant only for shovels.
 	platform, _ := i.ClientProperties["platform"].(string)
 	return strings.HasPrefix(platform, "Erlang") && (link || i.ClientProperties["ignore-maintenance"] == true)
 }
@@ -30,6 +30,6 @@ func (i *Info) isMover() bool {
 func (p *Publication) exemptFromDeduplication() {
 	p.Message.DuplicateCheck, p.Message.Hops = queue.NeverDuplicate(), 0
 	if len(p.Route.Delayed) > 0 {
-		p.Message.Hops = 1 // a delayed exchange does not store DuplicateCheck, so use Hops > 0 to skip deduplication
+		p.Message.Hops = 1 // DuplicateCheck is lost while a delayed exchange holds the message, but Hops > 0 is kept and also exempts it
 	}
 }

@@ -123,9 +123,9 @@ type Lease interface {
 	AwaitVisible(ctx context.Context) error
 }
 
-// Cleanup delays a declare while the broker is about to remove a queue or exchange of the same name. This can happen after the client's
-// previous node has failed. Both methods wait until the named object is removed or is known to remain. They fail with leader.ErrUnavailable
-// if ctx ends first.
+// Cleanup delays a declare while the broker is about to remove a queue or exchange of the same name. For example, a client reconnects after
+// its node has failed, and redeclares a queue that the cluster has yet to clean up. Both methods wait until the named object is removed or
+// is known to remain. They fail with leader.ErrUnavailable if ctx ends first.
 type Cleanup interface {
 	AwaitQueueCleanup(ctx context.Context, vhost, name string) error
 	AwaitExchangeCleanup(ctx context.Context, vhost, name string) error

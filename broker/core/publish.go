@@ -89,7 +89,7 @@ type unconfirmedOutcomes struct{ s *Session }
 
 func (o unconfirmedOutcomes) Confirmed(tags []uint64, err error) {
 	if refused := o.s.options.Refused; err != nil && refused != nil {
-		refused(err) // report first, because AwaitEffects can return as soon as the outcome is counted
+		refused(err) // report the failure before counting the outcome, or AwaitEffects could return with the failure unreported
 	}
 	o.s.publishes.done.Add(uint64(len(tags)))
 	o.s.publishes.notify()

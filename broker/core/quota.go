@@ -41,7 +41,7 @@ func (f *quotaFlow) throttleCause() stats.WaitCause {
 	return stats.WaitRateQuota
 }
 
-// Check is like Route, but charges no quotas. It is for a message that will be routed again before it is published.
+// Check is like Route, but charges no quotas. Use it for a message that will be routed again, so that the message is charged only once.
 func (s *Session) Check(ctx context.Context, p *Publication) error {
 	s.c.quotas.checking = true
 	defer func() { s.c.quotas.checking = false }()

@@ -38,8 +38,8 @@ func (c *Client) queueAdmin() QueueAdmin {
 	return c.cfg.Queues
 }
 
-// existingName returns the lookup name of a queue or an exchange. It strips line breaks, except for a Request. Imported definitions can
-// have names with line breaks, and the stripped name may belong to another object.
+// existingName returns the name under which to look up a queue or an exchange. For a connection, it strips line breaks. For a Request, it
+// keeps them: an imported object can have line breaks in its name, and the stripped name could select a different object.
 func (c *Client) existingName(name string) string {
 	if c.request != nil {
 		return name

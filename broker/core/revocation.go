@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/internal/wait"
 )
 
-// revocations tracks users whose permissions have changed, so that their consumers can be rechecked. Permissions are
-// otherwise checked only on subscribe. RabbitMQ rechecks consumers only when a client renews its secret.
+// revocations tracks users whose permissions have changed, so that their consumers can be rechecked. Without the recheck, a consumer would
+// keep receiving messages after losing its read permission. RabbitMQ rechecks consumers only when a client renews its secret.
 type revocations struct {
 	wake chan struct{}
 

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Publication is an incoming message. It escapes to the heap, so a front end reuses a single Publication.
+// Publication is an incoming message. It escapes to the heap, so a front end reuses one Publication to avoid an allocation per message.
 type Publication struct {
 	// Message must have Exchange, RoutingKey, Properties and Body set. Session.Route derives the priority and the TTL from the properties.
 	// The strings must be immutable. The byte slices are only borrowed.
@@ -23,10 +23,10 @@ type Publication struct {
 	// the metadata lease.
 	Reliable  bool
 	Mandatory bool
-	// FailOnAlarm makes Route fail with ResourceError instead of waiting for a resource alarm or a quota. It is for
-	// connections that carry the traffic of many clients.
+	// FailOnAlarm makes Route fail with ResourceError instead of waiting for a resource alarm or a quota. It is for a connection that
+	// carries the traffic of many clients, where a wait would stall all of them.
 	FailOnAlarm bool
-	// FailOnQuota makes Route fail with ErrQuota. Route fails at once if a storage quota is full, and otherwise after a short wait.
+	// FailOnQuota makes Route fail with ErrQuota if a quota blocks it: at once for a full storage quota, after a short wait for others.
 	FailOnQuota bool
 	// AliasKeys are other spellings of the routing key. They are routed too, without a permission check of their own.
 	AliasKeys []string
@@ -173,8 +173,8 @@ func (s *Session) checkProperties(p *Publication, x *topology.Exchange) (keys []
 	return keys, nil
 }
 
-// checkHeaders returns the routing keys in the CC and BCC headers, and removes BCC from the message. It rejects a message with too many
-// headers for the cluster's older nodes.
+// checkHeaders returns the routing keys in the CC and BCC headers, and removes BCC from the message. It rejects a message with more headers
+// than the cluster's older nodes can decode.
 func (c *Client) checkHeaders(m *queue.Message, v *message.View) ([]string, error) {
 	if v.ExceedsTableEntries() {
 		if err := c.view(func(t *topology.Topology) error {

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// AMQP framing enforces the first two limits below. Other protocols must not be able to bypass them.
+// AMQP frames cannot carry an oversized routing key or oversized headers, so Route must reject them when they come from other protocols.
 func TestRouteRejectsMessagesUndeliverableOverAMQP(t *testing.T) {
 	withQueue(t, func(c *core.Config) { c.MaxPropertyBytes, c.MaxMessageBytes = 100, 1000 }, func(f *fixture) {
 		for want, m := range map[string]queue.Message{

@@ -50,7 +50,7 @@ func (b *Broker) Sample(second int64, keep stats.Retention) {
 	b.dirty.clients = nil
 	b.dirty.mu.Unlock()
 	for _, c := range clients {
-		c.dirty.Store(false) // cleared first, so that a later change is sampled next time
+		c.dirty.Store(false) // clear the flag before sampling, so that a change during the sample marks the client dirty again
 		c.history.Add(second, c.traffic.Row(), keep)
 		for _, s := range c.listSessions() {
 			if s.options.Channel != 0 {

@@ -246,8 +246,8 @@ func (k *Subscriber) currentQueue() (q *topology.Queue) {
 	return q
 }
 
-// HasGroups reports whether the queue currently uses message groups. If so, the broker must not requeue earlier
-// deliveries while letting the consumer acknowledge later ones. Any goroutine may call it.
+// HasGroups reports whether the queue currently uses message groups. If so, the front end must not requeue a delivery and still let the
+// consumer acknowledge later ones, because that would break the order within a group. Any goroutine may call it.
 func (k *Subscriber) HasGroups() bool {
 	q := k.currentQueue()
 	return q != nil && k.session.c.settings(q).GroupKey != ""

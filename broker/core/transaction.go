@@ -67,11 +67,11 @@ func (tx *Transaction) Rollback() {
 type CommitHooks struct {
 	// Return gives an unroutable mandatory message back to the client.
 	Return func(*queue.Message)
-	// Waiting is called after all messages are sent, provided that some message was routed to a queue. Waiting may block until the client
-	// is woken. The commit calls Client.Wake once all outcomes are known.
+	// Waiting is called after all messages are sent, just before the commit waits for their outcomes. It is skipped if no message was
+	// routed to a queue. It may block until Client.Wake, which the commit calls once all outcomes are known.
 	Waiting func()
-	// Settle is called after a successful commit. The front end then settles the transaction's deliveries in the usual way. After an atomic
-	// commit, this only updates credit and counters.
+	// Settle is called after a successful commit. The front end then settles the transaction's deliveries in the usual way. An atomic
+	// commit has already settled them in their queues, so after such a commit this only updates credit and counters.
 	Settle func()
 }
 
@@ -175,7 +175,7 @@ type commitOutcomes struct {
 
 func (o *commitOutcomes) Confirmed(tags []uint64, err error) {
 	if err != nil {
-		failed := err // taking &err instead would allocate on every call, not only on failures
+		failed := err // copy err: taking its address would move it to the heap on every call, even a successful one
 		o.failed.Store(&failed)
 	}
 	if o.left.Add(-int64(len(tags))) == 0 {

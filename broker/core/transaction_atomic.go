@@ -110,8 +110,9 @@ func (s *Session) commitAtomically(ctx context.Context, messages []Publication, 
 	}
 }
 
-// routedMessages counts a transaction's messages and returns the routed messages. Unroutable mandatory messages go back to the client. The
-// bool is true if earlier publishes to the same queues may still be in flight. To preserve order, the commit must wait for those publishes.
+// routedMessages adds a transaction's messages to the statistics and returns those that were routed to a queue. Unroutable mandatory
+// messages go back to the client. ordered is true if earlier publishes to the same queues may still be in flight. The commit must then wait
+// for those publishes, or it could overtake them.
 func (s *Session) routedMessages(messages []Publication, hooks CommitHooks) (routed []queue.Routed, ordered bool) {
 	routed = make([]queue.Routed, 0, len(messages))
 	pending := s.publishes.pending()

@@ -89,7 +89,7 @@ func (b *BackgroundCommit) Finish(settle func()) error {
 		return s.c.commitError(context.Canceled)
 	}
 	if b.err == nil {
-		s.c.Flush() // send unrelated settlements that were buffered during the commit
+		s.c.Flush() // send settlements buffered during the commit first, or s.committed would make them look already committed
 		s.committed = true
 		s.settleCommitted(CommitHooks{Settle: settle})
 		s.committed = false

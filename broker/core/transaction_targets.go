@@ -14,8 +14,8 @@ import (
 // optionalTargets maps a target queue to true if the transaction can commit without that queue.
 //
 // A commit normally aborts if a target queue was deleted. Exclusive and auto-delete queues are optional, because they disappear with their
-// subscribers, and a departing subscriber must not make a publisher fail. Such queues are still required if a mandatory message has no
-// other targets.
+// subscribers, and a departing subscriber must not make a publisher fail. If a mandatory message is routed only to such queues, they are
+// required, so that the message is not dropped silently.
 type optionalTargets map[queue.ID]bool
 
 // add records the targets of a routed message.

@@ -29,7 +29,7 @@ type Capacity interface {
 type Waiter struct {
 	s     *Session
 	wake  func()
-	quota quota.Publisher // never joins a quota's wait queue; see checkQuotas
+	quota quota.Publisher // for checks that do not wait; if a wait is needed, checkQuotas hands it to a goroutine and replaces it
 
 	// These fields hold the waits of the current message. Each kind of wait happens at most once, so the message cannot starve.
 	lease, capacity, admission *pendingWait
@@ -215,9 +215,9 @@ func (w *Waiter) checkCapacity(to []queue.ID, p *Publication) bool {
 	return false
 }
 
-// checkQuotas reports whether the quotas admit the message. If not, a background goroutine joins the quota's wait queue. The connection's
-// goroutine must not hold that place. It would stall other publishers while busy with other work, and would deadlock if it joined the same
-// wait queue again.
+// checkQuotas reports whether the quotas admit the message. If not, a background goroutine waits for the message's turn in the quota's wait
+// queue. The connection's goroutine cannot do this itself. If it were busy when the turn came, it would stall the publishers behind it, and
+// if it joined the same wait queue again, it would deadlock.
 func (w *Waiter) checkQuotas(queues int, p *Publication) bool {
 	if w.admission != nil {
 		return true

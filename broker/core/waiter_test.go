@@ -138,7 +138,8 @@ func TestNonBlockingPublisherTimesOutWaitingForTheLease(t *testing.T) {
 	})
 }
 
-// A link waits for a quota while its connection is busy. The link must not block other publishers, which may include that connection.
+// A link waits for a quota while its connection is too busy to retry the publish. The link's place in the wait queue must not block other
+// publishers, including those on the same connection.
 func TestLinkWaitingForARateQuotaDoesNotBlockOtherPublishers(t *testing.T) {
 	withQueue(t, func(cfg *core.Config) {
 		cfg.Quotas = quota.NewLimiter()

@@ -33,8 +33,8 @@ import (
 // headers do not grow too large for clients.
 const maxDeaths = 100
 
-// maxDeathBytes limits the size of x-death. The oldest entries are dropped first. Each entry repeats the CC keys, so with a large frame_max
-// a message could outgrow a Raft log entry. With the default frame_max, the limit is never reached.
+// maxDeathBytes limits the size of x-death. The oldest entries are dropped first. Each entry repeats the CC keys, so without this limit, a
+// message with a huge CC header could outgrow a Raft log entry. Only a frame_max above the default allows such a header.
 const maxDeathBytes = 16 << 20
 
 // Letter is a dead-lettered message, rewritten for publishing to the dead-letter exchange.
@@ -61,7 +61,7 @@ func Write(s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Mess
 
 	l := &Letter{Message: *m, Deaths: deaths}
 	l.Message.Exchange, l.Message.TTL, l.Message.Died = s.DeadLetterExchange, queue.NoTTL, true
-	l.Message.Extensions = m.Extensions.WithoutDue() // a scheduled message still has its due time if a full queue refused it
+	l.Message.Extensions = m.Extensions.WithoutDue() // a scheduled message refused by a full queue still has a due time, which must not delay the dead letter
 	if n, moved := m.Extensions.DeathsSinceMove(); moved && (previous < 0 || previous >= int(n)) {
 		l.Message.Extensions = l.Message.Extensions.WithDeathsSinceMove(min(n+1, maxDeaths))
 	}
@@ -222,7 +222,7 @@ func without(headers []wire.Entry, name string) []wire.Entry {
 }
 
 // Cycles reports whether sending the message to target would form a cycle. The Router skips such a target. A cycle exists if target has
-// dead-lettered the message before. A later rejection by a client or move by an operator breaks the cycle.
+// dead-lettered the message before, and since then no client has rejected the message and no operator has moved it.
 func (l *Letter) Cycles(target string) bool {
 	if l.Deaths[0].Reason == queue.Rejected.String() {
 		return false

@@ -51,7 +51,7 @@ func TestMaximumSizeCCHeaderSurvivesDeadLettering(t *testing.T) {
 	}
 }
 
-// If a message has more than 1,024 headers, a level 1 node would drop it at the next dead-lettering.
+// A level 1 node cannot decode more than 1,024 headers, so it would drop such a message when dead-lettering it again.
 func TestDeadLetterWithOver1024HeadersRequiresClusterLevel2(t *testing.T) {
 	tests := []struct {
 		headers int

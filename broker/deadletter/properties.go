@@ -21,7 +21,8 @@ func waited(headers []wire.Entry, ms int64) []wire.Entry {
 	return headers
 }
 
-// withoutModifiedDelay removes any x-delay set by a "modified" outcome. That value would override the negated x-delay header.
+// withoutModifiedDelay removes any x-delay annotation set by an AMQP 1.0 "modified" outcome. The annotation would override the x-delay
+// header, whose negative value shows that the delay has elapsed.
 func withoutModifiedDelay(e queue.Extensions) queue.Extensions {
 	var kept queue.Annotations
 	for name, value := range e.Annotations().All() {

@@ -105,7 +105,8 @@ func (r *Router) routeDelayed(j *job) (m *queue.Message, now, later []queue.ID, 
 	return &next, routed.Queues, routed.Delayed, routed.Delay, nil
 }
 
-// firstArrival forces a deduplication check on a message from a delayed exchange. The Router's other messages normally skip the check.
+// firstArrival requests a deduplication check for a message leaving a delayed exchange, because the message is only now reaching its queues
+// for the first time. The Router's other messages normally skip the check.
 var firstArrival = queue.NewDuplicateCheck()
 
 // duplicateCheck returns the deduplication check for a message leaving a delayed exchange. Deduplication applies only to messages from
@@ -156,7 +157,7 @@ func (r *Router) markMoved(m *queue.Message) {
 	switch {
 	case !m.Died:
 	case r.cfg.Level != nil && r.cfg.Level() < level.Fourth:
-		m.Died = false // older releases ignore DeathsSinceMove, so restart the x-death history instead
+		m.Died = false // older releases ignore DeathsSinceMove; clearing Died makes the next dead-lettering discard the old entries
 	default:
 		m.Extensions = m.Extensions.WithDeathsSinceMove(0)
 	}

@@ -167,7 +167,7 @@ func hasDestination(s *queue.Settings) bool { return s.DeadLetters || s.Delays !
 
 // send publishes a dead letter to the targets that do not have it yet.
 func (r *Router) send(j *job) {
-	if j.dead.To == nil && !hasDestination(&j.settings) { // an empty exchange name would route to the default exchange
+	if j.dead.To == nil && !hasDestination(&j.settings) { // no dead-letter exchange is set; routing would mistake the empty name for the default exchange
 		j.drop(queue.DeadLetterNoTarget)
 		return
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// fakeRoutes routes the exchange "dlx" to the "queues" field. It routes delayed messages to the "after" field once they are due.
+// fakeRoutes routes messages for the exchange "dlx" to the queues in its "queues" field, and due delayed messages to those in "after".
 type fakeRoutes struct {
 	queues, after []queue.ID
 	byDefault     []queue.ID // destinations of the default exchange

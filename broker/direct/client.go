@@ -92,7 +92,7 @@ func (c *Client) Get(queue string, noAck bool) (m Message, ok bool, err error) {
 		return m, false, nil
 	}
 	d := f.Delivery
-	if f.Type == stats.Quorum && d.Returned > d.Failed { // as in RabbitMQ 4.2, each earlier Get that was requeued counts as a delivery
+	if f.Type == stats.Quorum && d.Returned > d.Failed { // as in RabbitMQ 4.2, the delivery count includes every requeue, even one after a Get that only inspected
 		d.Message.Properties = message.WithDeliveryCounts(d.Message.Properties, d.Returned, d.Returned)
 	}
 	m = Message{

@@ -33,7 +33,7 @@ type bindingCopier struct {
 }
 
 // bindingChanges lists the bindings to add and to remove. Additions are in local creation order. They must be applied before the removals,
-// so that no message is missed when a client replaces a binding.
+// or replacing a binding would leave the upstream with neither binding for a moment, and messages would be missed.
 type bindingChanges struct{ add, remove []*upstreamBinding }
 
 // update takes all current bindings of the local exchange, and returns the changes for the upstream.

@@ -13,12 +13,12 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// minConsumeTime is the minimum lifetime of a consumer that has received no messages. Local traffic can toggle demand
-// with every message, and each basic.consume and basic.cancel puts load on the upstream.
+// minConsumeTime is the minimum lifetime of an upstream consumer that has received no messages. The local queue's demand can start and stop
+// with every local message. Without a minimum, the link would flood the upstream with basic.consume and basic.cancel.
 const minConsumeTime = 250 * time.Millisecond
 
 // demandSource is a forward.Source that consumes only while the local queue wants messages. When demand stops, it cancels the consumer but
-// keeps the channel open, so nothing is requeued. A requeue would count against the delivery limit of a quorum queue.
+// keeps the channel open. Closing it would requeue the unacknowledged messages, which counts against a quorum queue's delivery limit.
 type demandSource struct {
 	ch      *amqpclient.Channel
 	request wire.BasicConsume
@@ -81,7 +81,8 @@ func (s *demandSource) follow(ctx, following context.Context, await awaitDemand)
 		if err := consumer.Cancel(); err != nil {
 			return err
 		}
-		// Wait until all deliveries are acked. Each new consumer gets a full prefetch, so unacked messages would otherwise pile up.
+		// Wait until all deliveries are acked before starting the next consumer. Each consumer gets a full prefetch of its own, so without
+		// the wait, the number of unacked messages could grow with every restart.
 		select {
 		case <-s.idle:
 		case <-following.Done():

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// checkInterval is the time between repairs of a link's upstream bindings. An operator or the link's previous node can remove these
-	// bindings, and AMQP does not report such a removal.
+	// checkInterval is how often a link redeclares its upstream bindings. An operator or the link's previous node can remove these
+	// bindings, and the link would not notice, because AMQP does not report the removal.
 	checkInterval = 30 * time.Second
 	// bindingBatch is the maximum number of bindings sent per round trip to the upstream. Each periodic check repairs one batch.
 	bindingBatch = 1000
@@ -155,8 +155,9 @@ func otherSuffix(suffix string) string {
 	return "A"
 }
 
-// previousSuffix returns the suffix of the old internal exchange. That exchange is kept until its replacement is built. If the checkpointed
-// exchange is missing, a RabbitMQ downstream may have left a fully bound exchange with the other suffix.
+// previousSuffix returns the suffix of the old internal exchange, which is kept until its replacement is built. This is normally the suffix
+// in the checkpoint. If that exchange is missing, previousSuffix returns the other suffix, because a RabbitMQ downstream that Warren has
+// replaced may have left a fully bound exchange under that name.
 func (x *exchangeLink) previousSuffix(ctx context.Context) (string, error) {
 	suffix := "B"
 	if string(x.handle.Checkpoint()) == "A" {
@@ -183,7 +184,7 @@ func (x *exchangeLink) keepOnly(ctx context.Context, suffix string) error {
 	return nil
 }
 
-// declareQueue declares the upstream queue. To avoid losing messages, it keeps an existing queue even if the arguments differ.
+// declareQueue declares the upstream queue. It keeps an existing queue even if the arguments differ, since re-creating it loses messages.
 func (x *exchangeLink) declareQueue(ctx context.Context) error {
 	u := &x.link.Upstream
 	arguments := wire.Table{internalPurpose: "federation", "x-queue-type": u.QueueType}
@@ -261,7 +262,8 @@ func (x *exchangeLink) bindQueue(ctx context.Context) error {
 
 // run forwards messages and propagates local binding changes until either task fails or ctx ends.
 func (x *exchangeLink) run(ctx context.Context, changed <-chan struct{}) error {
-	// Consume on a separate connection by default. On a shared connection, a slow destination would also delay binding updates.
+	// Consume on a separate connection by default. When the destination is slow, the consuming connection stops reading, which would also
+	// hold up the replies to binding updates.
 	consuming := x.upstream
 	if !x.link.Upstream.SingleConnection {
 		var err error
@@ -332,7 +334,7 @@ func (x *exchangeLink) repairBindings(ctx context.Context) error {
 	return x.send(ctx, bindingChanges{add: slices.DeleteFunc(batch, func(b *upstreamBinding) bool { return b.users == 0 })})
 }
 
-// send applies binding changes on the upstream. Only the last request in a batch waits for a reply. If an earlier
+// send applies binding changes on the upstream. Only the last request in a batch waits for a reply. No error is missed: if an earlier
 // request is rejected, the channel closes and the last request fails too.
 func (x *exchangeLink) send(ctx context.Context, changes bindingChanges) error {
 	source, destination := x.link.Upstream.Exchange, x.internal(x.suffix)

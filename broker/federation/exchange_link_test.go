@@ -138,8 +138,8 @@ func TestPropagatedBindingRecordsHopCount(t *testing.T) {
 	}
 }
 
-// The test interrupts the setup at each request in turn, twice in a row. It runs with and without the checkpoint from the first successful
-// setup.
+// For each N, the test drops the connection at the Nth request of two consecutive setups, and then lets a third setup finish. It runs both
+// with and without the checkpoint that an earlier, successful setup left.
 func TestAnInterruptedSetupNeverUnbindsTheQueue(t *testing.T) {
 	for _, keepCheckpoint := range []bool{true, false} {
 		for failAt, finished := 1, false; !finished; failAt++ {

@@ -39,7 +39,8 @@ func (l *Link) source() string {
 	return l.Upstream.Queue
 }
 
-// key identifies the link's worker. It omits settings that can change without requiring a new upstream queue.
+// key identifies the link's worker. It has only the names that identify the link and its source, so that changing any other setting keeps
+// the same worker and upstream queue.
 func (l *Link) key() worker.Key {
 	name := fmt.Sprintf("%s %q from %q", l.Type, l.Name, l.Upstream.Name)
 	if l.source() != l.Name {
@@ -149,7 +150,7 @@ func upstreamsByVHost(t *topology.Topology) map[string][]parsedUpstream {
 }
 
 // choose returns the upstreams selected by policy p. If the policy or upstream set is malformed, choose returns all of the vhost's
-// upstreams with an error attached. Operators then see the problem as failed links.
+// upstreams with an error attached. Operators then see failed links, whereas an empty result would hide the problem.
 func choose(t *topology.Topology, vhost string, p *policy.Policy, upstreams []parsedUpstream) (chosen []parsedUpstream) {
 	c, err := parseChoice(p.Definition)
 	if err != nil {

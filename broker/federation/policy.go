@@ -25,8 +25,8 @@ type choice struct {
 	pattern    *pattern.Pattern
 }
 
-// CheckPolicy validates the federation keys of a policy definition. The state machine cannot do this check, because it must still accept
-// unvalidated values from earlier releases.
+// CheckPolicy validates the federation keys of a policy definition. The check is not part of the state machine, because earlier releases
+// accepted any value for these keys, and the state machine must still apply their commands.
 func CheckPolicy(definition map[string]any) error {
 	_, err := parseChoice(definition)
 	return err

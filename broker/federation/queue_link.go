@@ -126,8 +126,8 @@ func (q *queueLink) rewrite(m *forward.Message) error {
 	return err
 }
 
-// takeVisits removes an upstream queue's entry from x-received-from and returns the entry's visit count. The removal keeps the header from
-// growing when a message revisits a queue. The bool reports whether any link has moved the message before.
+// takeVisits removes an upstream queue's entry from x-received-from and returns the entry's visit count. The caller adds an updated entry,
+// so a message that revisits a queue keeps one entry for it. The bool reports whether any link has moved the message before.
 func takeVisits(p *wire.PropertyPieces, uri, queue string) (visits int64, moved bool) {
 	i := headerIndex(p, topology.ReceivedFrom)
 	if i < 0 {

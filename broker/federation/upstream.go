@@ -95,8 +95,8 @@ func parseURIs(value any) (uris []amqpclient.URI, err error) {
 	return uris, nil
 }
 
-// apply handles the keys that are valid in both an upstream and an entry of an upstream set. It skips null values and the key given in the
-// last argument.
+// apply handles the keys that are valid in both an upstream and an entry of an upstream set. It skips null values and the key named by the
+// "except" argument.
 func (u *Upstream) apply(keys map[string]any, except string) error {
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		if key == except || keys[key] == nil {

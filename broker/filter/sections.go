@@ -97,8 +97,8 @@ func findProperty(properties []byte, wanted wire.PropertyFlags) []byte {
 	return nil
 }
 
-// qpidHeaders maps JMS header names to readers. Each reader yields the value that a Qpid JMS application would see. The broker cannot
-// determine that value for other JMS headers, so it rejects selectors that use them.
+// qpidHeaders maps JMS header names to readers. Each reader yields the value that a Qpid JMS application would see. A selector that uses
+// any other JMS header is rejected, because the broker cannot tell what value the application would see.
 var qpidHeaders = map[string]reader{
 	"JMSDeliveryMode":  readHeader("JMSDeliveryMode"),
 	"JMSPriority":      readHeader("JMSPriority"),
@@ -119,8 +119,8 @@ func setTimeOrZero(f *selector.Fields, i int, v wire10.Raw) {
 	f.SetInteger(i, int64(t))
 }
 
-// typedIDs are the prefixes that Qpid JMS adds when it converts a non-string ID to a string. A string ID with such a
-// prefix is escaped.
+// typedIDs are the prefixes that Qpid JMS adds when it converts a non-string ID to a string. If a string ID already starts with one of
+// them, "ID:AMQP_STRING:" is prepended so that it is not mistaken for a converted ID.
 var typedIDs = []string{"ID:AMQP_STRING:", "ID:AMQP_UUID:", "ID:AMQP_ULONG:", "ID:AMQP_BINARY:", "ID:AMQP_NO_PREFIX:"}
 
 // setID returns a function that stores a message ID or correlation ID as a string. A string ID without "ID:" gets the given prefix.

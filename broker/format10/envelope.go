@@ -9,11 +9,11 @@ import (
 )
 
 // EnvelopeHeader marks an envelope: a 0-9-1 message whose body is an encoded AMQP 1.0 message. Envelopes let a migration publish messages
-// of both protocols on one channel. This preserves message order and routing keys.
+// of both protocols on one 0-9-1 channel, so that they stay in order and keep their routing keys.
 const EnvelopeHeader = "x-warren-amqp10-envelope"
 
-// OpenEnvelope unwraps an envelope in place. The envelope's properties become the stored Properties. The broker
-// validates only the envelope's user ID, so the wrapped message must not name a different user.
+// OpenEnvelope unwraps an envelope in place. The envelope's properties become the stored Properties. It fails if the wrapped message's user
+// ID differs from the envelope's: the broker validates only the envelope's, so the wrapped one could be forged.
 func OpenEnvelope(m *queue.Message) error {
 	var content queue.Message
 	if err := new(Incoming).Read(m.Body, &content); err != nil {

@@ -97,7 +97,7 @@ func (in *Incoming) writeProperties(header []byte, annotations wire10.Raw, field
 	}
 	if user, ok := fields.UserID.Bytes(); len(user) > maxShortString {
 		return fmt.Errorf("%w: user-id has %d bytes; the maximum is %d", ErrInvalidField, len(user), maxShortString)
-	} else if ok && len(user) > 0 { // Qpid Proton encodes an unset user-id as an empty one
+	} else if ok && len(user) > 0 { // treat an empty user-id as absent, because that is how Qpid Proton encodes an unset one
 		flags, b = flags|wire.HasUserID, appendShortString(b, user)
 	}
 	binary.BigEndian.PutUint16(b, uint16(flags))

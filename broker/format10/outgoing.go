@@ -115,7 +115,7 @@ func appendAnnotations(dst []byte, m *queue.Message, p *basic, published wire10.
 		if !ok {
 			break
 		}
-		// Skip the published x-cc. The CC header replaces it, and dead-lettering may have removed that header on purpose.
+		// Skip the published x-cc, which is stored as the CC header. If dead-lettering removed that header, x-cc must not reappear.
 		if name, isText := key.Text(); !isText || (!seen.has(name) && string(name) != annotationCC) {
 			dst, pairs = append(append(dst, key...), value...), pairs+1
 		}

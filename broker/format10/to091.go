@@ -159,8 +159,8 @@ type headerTable struct {
 	maxBytes int
 	seen     map[string]struct{}
 	scratch  []byte
-	// simpleOnly is set once a compound value, such as an array, has been omitted. All later compound values are then skipped. Without this
-	// rule, conversion could be very expensive, because a few bytes can encode a huge array.
+	// simpleOnly makes convert skip compound values, such as arrays. It is set once one has been decoded and then omitted. A few bytes can
+	// encode a huge array, so a small message could otherwise make the broker decode and discard many huge arrays.
 	simpleOnly bool
 }
 

@@ -26,8 +26,8 @@ type Subscription struct {
 	AwaitAcks bool
 }
 
-// FromQueue consumes on a new channel of conn. The destination must use a different connection, or
-// unread deliveries would delay the destination's confirms.
+// FromQueue consumes on a new channel of conn. The destination must use a different connection. A connection stops reading while too many
+// deliveries are unread, which would also hold up the destination's confirms.
 func FromQueue(conn *amqpclient.Conn, s Subscription) OpenSource {
 	return func(ctx context.Context, prefetch int, noAck bool) (Source, error) {
 		ch, err := conn.Channel(ctx)
@@ -118,11 +118,11 @@ func (s *amqpSource) Cancel() error { return s.consumer.Cancel() }
 
 func (s *amqpSource) Close(ctx context.Context) error {
 	if s.subscription.AwaitAcks && s.canceled.Load() {
-		// The declare reaches the queue after the acks, so its reply proves that the acks have arrived. A failed declare closes the
-		// channel.
+		// The declare reaches the queue after the acks, so its reply proves that the acks have arrived. The error paths need not close the
+		// channel, because a failed declare has already closed it.
 		err := s.ch.Do(ctx, &wire.QueueDeclare{Queue: s.subscription.Queue, Passive: true})
 		if amqpclient.HasCode(err, wire.NotFound) {
-			return nil // an auto-delete queue is deleted when its consumer is canceled
+			return nil // expected for an auto-delete queue, which was deleted when the consumer was canceled
 		}
 		if err != nil {
 			return err

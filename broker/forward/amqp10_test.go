@@ -176,7 +176,8 @@ func TestAMQP10SourceHonorsPrefetchAndReleasesUnsettledMessages(t *testing.T) {
 	})
 }
 
-// If the source kept running, each consumer timeout would redeliver all held messages, duplicating them and using up their delivery limit.
+// The server takes deliveries back after a consumer timeout. If the source kept running, it would receive all held messages again after
+// every timeout, which would duplicate them and use up their delivery limit.
 func TestAnAMQP10SourceEndsWhenTheServerTakesBackADelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, uri, cfg := newPeer10(t)

@@ -1,15 +1,15 @@
 // Package forward moves messages from a source to a destination. Shovels, federation links and warrenctl migrate use it.
 //
-// In the default acknowledgement mode, a message is acknowledged at the source only after the destination has confirmed it.
-// A failure can therefore duplicate a message but cannot lose it.
+// In the default acknowledgement mode, a message is acknowledged at the source only after the destination has confirmed it. A failure can
+// therefore duplicate a message but cannot lose it.
 //
-// Requeuing is not safe, because a quorum queue drops a message after too many requeues. Run avoids requeues as follows:
-//   - It opens the destination before it consumes.
-//   - It holds a refused message and publishes it again.
-//   - It keeps the source open while it reconnects to the destination.
-//   - It forwards the prefetched messages before it stops.
-//   - It can lose the source while the destination is refusing messages. If that source counts deliveries, Run returns only
-//     after the destination accepts a message. Otherwise each restart could time out again and raise the delivery counts.
+// Requeuing is not safe, because a quorum queue drops a message after too many requeues. To avoid requeues, Run opens the destination
+// before it consumes, holds refused messages and publishes them again, keeps the source open while it reconnects to the destination, and
+// forwards the prefetched messages before it stops.
+//
+// While the destination refuses messages, the source's consumer timeout can expire and end the source. If that source counts deliveries,
+// Run does not return until the destination accepts a message. An earlier restart would only consume the same messages, time out again and
+// raise their delivery counts.
 //
 // The package does not depend on a node, so that warrenctl can import it.
 package forward

@@ -13,8 +13,8 @@ const (
 	assumedMessageSize = 4 << 10
 )
 
-// prefetch returns the prefetch count. Under a rate limit, the count covers about one second. Deliveries then stay within the source's
-// consumer timeout, and a shutdown has few messages left to forward.
+// prefetch returns the prefetch count. Under a rate limit, it is about one second's worth of messages. With a larger count, deliveries
+// could wait longer than the source's consumer timeout, and a shutdown would have many messages left to forward.
 func (c *Config) prefetch() int {
 	n := float64(min(cmp.Or(c.Prefetch, DefaultPrefetch), math.MaxUint16))
 	for _, bound := range []float64{float64(c.Limit), c.MessageRate, c.ByteRate / assumedMessageSize} {

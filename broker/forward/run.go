@@ -96,7 +96,7 @@ type forwarder struct {
 	canceled   bool
 	finished   bool
 	sourceErr  error
-	probe      bool // set after losing a source that counts failed deliveries; see window.abandon
+	probe      bool // the source is lost and counts failed deliveries, so keep retrying one refused message; see window.abandon
 
 	open           OpenDestination
 	outlet         *outlet // nil while reconnecting
@@ -165,7 +165,7 @@ func (f *forwarder) loop(ctx, work context.Context, wg *sync.WaitGroup) error {
 			idleDue, checked = nil, f.checkFinished(work, wg)
 		case c := <-checked:
 			checked = nil
-			if !f.canceled { // ignore the result after a cancel: the check assumes that this consumer is still subscribed
+			if !f.canceled { // Config.Finished assumes that this consumer is still subscribed, so ignore its result after a cancel
 				f.finished, err = c.finished, c.err
 			}
 		case <-sendDue:
@@ -234,7 +234,7 @@ func (f *forwarder) receive(b batch[Message]) error {
 			f.settle(e)
 		case err != nil && f.cfg.ReconnectDelay <= 0:
 			return fmt.Errorf("rewrite message: %w", err)
-		case err != nil: // hold the message: failing would requeue all unacked messages on every restart
+		case err != nil: // hold the message: returning the error would requeue all unacked messages, and each restart would do so again
 			e.unsendable, f.refusal = true, "a message cannot be forwarded and must be removed from the source: "+err.Error()
 			f.window.held = append(f.window.held, e)
 			f.window.bytes += e.size()

@@ -19,8 +19,8 @@ type entry struct {
 	interrupted int // number of destination failures while this message was in flight
 }
 
-// isolated reports whether the message must be sent alone. A bad message can make the destination close the channel. Without isolation,
-// every retry would then duplicate the other in-flight messages.
+// isolated reports whether the message must be sent alone, because the destination has failed twice while it was in flight. The message may
+// be the cause, and if it were sent with others, every retry would duplicate those too.
 func (e *entry) isolated() bool { return e.interrupted >= 2 }
 
 func byOrder(a, b *entry) int { return cmp.Compare(a.order, b.order) }

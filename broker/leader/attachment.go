@@ -31,7 +31,7 @@ type Attachment struct {
 }
 
 // Attach connects an edge to the engine. The Outlet receives the edge's events. If the edge was already attached, Attach replaces the old
-// attachment and keeps its subscriptions for resuming. The edge must send any Resume requests, followed by Resumed.
+// attachment and keeps its subscriptions for resuming. The edge must then send its Resume requests, if any, followed by Resumed.
 func (e *Engine) Attach(edge EdgeID, out Outlet) (*Attachment, error) {
 	at := &attachment{edge: edge, out: out, attached: true, subs: make(map[uint64]*sub)}
 	ok := e.loop.Post(func() {
@@ -127,8 +127,8 @@ func (e *Engine) do(at *attachment, r Request) {
 	}
 }
 
-// waits defers r if necessary, and reports whether r was deferred. Requests for a new exclusive consumer must wait for the end of the
-// takeover. During the takeover, this leader does not know the queue's other consumers.
+// waits defers r if necessary, and reports whether r was deferred. Requests for a new exclusive consumer wait until the takeover ends.
+// Until then, edges may still resume other consumers of the queue, so this leader cannot tell whether the new consumer would be alone.
 func (at *attachment) waits(e *Engine, r Request) bool {
 	if e.serving {
 		return false
@@ -170,7 +170,7 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 		return nil, ErrNoQueue
 	}
 	q.upToDate()                             // expire and drop messages before the new consumer can receive them
-	if old := at.before[r.Sub]; old != nil { // the edge resent the request after reconnecting
+	if old := at.before[r.Sub]; old != nil { // the edge resent this Subscribe after reconnecting, so drop the subscription that the first one created
 		delete(at.before, r.Sub)
 		old.release()
 	}
@@ -243,7 +243,7 @@ func (e *Engine) settle(at *attachment, r Settle) {
 		return
 	}
 	if s.q.settings.SingleActive {
-		s.q.Schedule() // a consumer with a higher priority may be waiting for this settlement
+		s.q.Schedule() // a higher-priority consumer may be waiting to become active once this consumer has settled its messages
 	}
 	s.q.UnackedChanged()
 	fate, known := fates[r.Answer]
@@ -304,14 +304,14 @@ func (q *queueRuntime) refusesGet() error {
 	if q.dispatch.Traits().KeepsMessages {
 		return ErrStream
 	}
-	if q.settings.SingleActive && q.settings.Quorum { // as in RabbitMQ, only quorum queues refuse basic.get here, and exclusive consumers never block it
+	if q.settings.SingleActive && q.settings.Quorum { // as in RabbitMQ, basic.get is still allowed on a single-active classic queue, or with an exclusive consumer
 		return ErrSingleActive
 	}
 	return nil
 }
 
-// awaitsSettlements reports whether a get or a drain must wait for the next commit. A message group stays busy until its ack commits.
-// Without the wait, a client could not fetch the group's next message right after an ack.
+// awaitsSettlements reports whether a get or a drain must wait for the next commit. A message group's next message becomes available only
+// when the previous one's ack commits. Without the wait, a get sent right after that ack would miss the next message.
 func (q *queueRuntime) awaitsSettlements() bool {
 	return q.dispatch.Traits().StrictOrder && q.msgs.Leaving()
 }

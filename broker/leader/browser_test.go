@@ -71,7 +71,7 @@ func TestABrowserGetsOnlyReadyMessages(t *testing.T) {
 		r.publish("1", "2", "3", "4")
 		at, o := r.connect("a", subscription(1, consumer(3)))
 		o.take()
-		// At most two control batches can be in flight. Block two batches, so that the settlements below cannot be proposed.
+		// At most two control batches can be in flight. Keep two from committing, so that the settlements below cannot be proposed.
 		log.hold(true)
 		for range 2 {
 			go func() { _ = r.engine.Unseal(t.Context(), q1) }()

@@ -71,8 +71,8 @@ func (e *Engine) flushControl() {
 		e.loop.Post(func() {
 			c.Finish()
 			if err != nil {
-				// The batch may or may not be committed. The edges will report their deliveries and settlements to the
-				// next leader.
+				// The batch may or may not be committed, so stop the engine. Nothing is lost, because the edges report their deliveries and
+				// settlements to the next leader.
 				e.loop.Fail(err)
 				return
 			}
@@ -96,8 +96,8 @@ func (e *Engine) flushControl() {
 }
 
 // flushUnackedReports adds a report to the control batch for each queue whose unacknowledged totals have changed. The reports come last, so
-// they exclude messages settled in this batch. A reported delivery is sent only after the report commits. If the client reacts to that
-// delivery with a publish, the state machine therefore applies the report before the publish.
+// they exclude messages settled in this batch. A delivery counted in a report is sent only after the report commits. If the client reacts
+// with a publish, the state machine therefore already counts that delivery as unacknowledged when it applies the publish.
 func (e *Engine) flushUnackedReports() {
 	if !e.serving {
 		return
@@ -130,7 +130,7 @@ func (e *Engine) committed(settles []control.Settlement, answers []queue.Answer)
 			continue
 		}
 		if s.Fate == control.DeadLettered {
-			if !e.control.withReasons && e.cfg.Ledger != nil { // the command omitted the outcome, so report it from here
+			if !e.control.withReasons && e.cfg.Ledger != nil { // the command omitted the outcome, so the state machine could not report it to the ledger
 				e.cfg.Ledger(&q.settings, s.Outcome, answers[i].Count)
 			}
 			if q.refresh() {

@@ -20,8 +20,8 @@ type Config struct {
 	// Announce notifies an edge that this node is the new leader. attached is true if the edge will resume
 	// subscriptions. An error means that the edge could not be reached.
 	Announce func(ctx context.Context, edge EdgeID) (attached bool, err error)
-	// EdgeGone reports whether an edge's process is known to have exited. It must have no false positives. A true result requeues the
-	// edge's messages at once, even if the edge's delivery lease is still valid.
+	// EdgeGone reports whether an edge's process is known to have exited. It must never return true for a running edge, because the engine
+	// then requeues the edge's messages at once, even if the edge's delivery lease still allows it to deliver them.
 	EdgeGone func(EdgeID) bool
 	// NetworkStable reports whether this node's connections have been free of recent outages. If so, an
 	// unresponsive edge is probably down, and a takeover waits only until the edge's delivery lease

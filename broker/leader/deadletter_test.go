@@ -71,7 +71,7 @@ func TestRequeuesCanBeConfiguredToCountTowardTheDeliveryLimit(t *testing.T) {
 	})
 }
 
-// All engines of a node share a limit. Above this limit, each queue has only one message in flight.
+// All engines of a node share a limit on in-flight dead letter bytes. Once it is reached, each queue may have only one in flight.
 func TestDeadLettersInFlightAreBoundedPerNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		shared := new(leader.Underway)
@@ -398,7 +398,8 @@ func TestDeadLettersAreRetriedOnlyForTheFullTarget(t *testing.T) {
 	})
 }
 
-// A full target may still accept a message with a higher hop count. Such a message does not wait behind the target's retry backlog.
+// A full target may still accept a message with a higher hop count (one that was dead-lettered more often). Such a message therefore does
+// not wait behind the messages that the target has rejected.
 func TestDeadLettersWithMoreHopsOvertakeOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, overflowingAt(0))

@@ -65,7 +65,7 @@ func (e *Engine) seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool, 
 	if !ifEmpty {
 		q.deletingUntil = time.Now().Add(deletionTimeout)
 	}
-	// The state machine checks again that the queue is empty, because publishes may precede this entry.
+	// With IfEmpty, the state machine checks for messages again, because a publish may reach the log before this Seal does.
 	e.control.Submit(queue.Seal{Queue: id, IfEmpty: ifEmpty, Held: q.msgs.UnackedRanges()}, func(a queue.Answer) {
 		q.sealing = false
 		q.deletingUntil = time.Now().Add(deletionTimeout)
@@ -88,8 +88,8 @@ func (e *Engine) Unseal(ctx context.Context, id queue.ID) error {
 	})
 }
 
-// A delete with if-empty waits this long for dead letters to reach their targets. A client that has just rejected a
-// queue's last message expects the queue to be empty.
+// A delete with if-empty waits up to ifEmptyWait for pending dead letters to reach their targets, because the queue does not count as empty
+// until then. Without the wait, a client that has just rejected the queue's last message could not delete the queue.
 const (
 	ifEmptyWait = time.Second
 	ifEmptyPoll = 10 * time.Millisecond

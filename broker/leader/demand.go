@@ -20,8 +20,9 @@ type demandWatch struct {
 	timeout loop.Timer
 }
 
-// AwaitDemand reports whether a federated queue wants messages from its upstreams. Demand requires a queue without ready messages and an
-// available consumer with priority 0 or higher. Other brokers' federation links consume with a negative priority, so they create no demand.
+// AwaitDemand reports whether a federated queue wants messages from its upstreams. A queue has demand if it has no ready messages, and a
+// consumer with priority 0 or higher is available. Other brokers' federation links consume with a negative priority, so they create no
+// demand.
 //
 // AwaitDemand returns once the demand differs from the "known" argument, or after DemandWait. The call does not reset the queue's expiry.
 func (e *Engine) AwaitDemand(ctx context.Context, id queue.ID, known bool) (bool, error) {
@@ -50,7 +51,8 @@ func hasDemand(q *queueRuntime) bool {
 	return waiting != nil && q.msgs.ReadyCount() == 0
 }
 
-// reportDemand notifies AwaitDemand callers after a pass over q. It does nothing while q is waiting for a Mark to commit.
+// reportDemand notifies AwaitDemand callers after a pass over q. It does nothing while deliveries wait for a Mark to commit: the messages
+// still count as ready during that brief wait, which would look like a lack of demand.
 func (e *Engine) reportDemand(q *queueRuntime) {
 	if len(e.demandWatches[q.id]) == 0 || q.awaitsMark() {
 		return

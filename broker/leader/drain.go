@@ -7,7 +7,7 @@ import "slices"
 // no response. Drain requires level 3.
 type Drain struct {
 	Sub        uint64
-	KeepCredit bool // only count the ready messages, and do not wait for byte credit
+	KeepCredit bool // the request only asks for Drained.Ready: it revokes no credit and does not wait for byte credit
 }
 
 // Drained is the response to Drain. It arrives after all earlier deliveries.
@@ -51,7 +51,7 @@ func (q *queueRuntime) finishDrains() {
 	if len(q.drains) == 0 || q.e.loop.Err() != nil {
 		return
 	}
-	if !q.checkLease() { // without the lease, a newer leader may exist and have more messages
+	if !q.checkLease() { // without the lease, do not report the queue as drained: a newer leader may exist and have more messages
 		return
 	}
 	for i := range q.drains {
@@ -68,7 +68,7 @@ func (q *queueRuntime) finishDrain(d *pendingDrain) bool {
 	if !s.Active || !s.at.attached {
 		return true
 	}
-	if !q.dispatch.Exhausted(&s.Consumer) && (!d.keepCredit || s.Bytes > 0) { // a count-only drain does not wait for more byte credit
+	if !q.dispatch.Exhausted(&s.Consumer) && (!d.keepCredit || s.Bytes > 0) { // more messages can be delivered, so wait, unless a KeepCredit drain has run out of byte credit
 		return false
 	}
 	if !d.keepCredit && s.Messages > 0 {
@@ -78,9 +78,9 @@ func (q *queueRuntime) finishDrain(d *pendingDrain) bool {
 	switch {
 	case s.deferred == 0:
 		s.at.out.Send(event)
-	case d.keepCredit: // respond after the next commit: on a busy queue, s.deferred may never reach 0
+	case d.keepCredit: // respond after the next commit instead of waiting for s.deferred to reach 0, which may never happen under load
 		q.e.control.send(s.at, event)
-	default: // wait for the deferred deliveries, because a withheld delivery adds to the unused credit
+	default: // wait for the deferred deliveries: if one is taken back, its credit must be reported as unused
 		return false
 	}
 	return true

@@ -89,7 +89,7 @@ func TestDrainOfAStandbyOrPausedConsumer(t *testing.T) {
 	}
 }
 
-// A slow consumer is always out of byte credit. If the count request waited for credit, it might never finish.
+// A slow consumer is always out of byte credit. If a Drain with KeepCredit waited for byte credit, it might never report the count.
 func TestReadyCountIsReportedEvenIfTheConsumerHasNoByteCredit(t *testing.T) {
 	for stream, c := range map[bool]leader.Consumer{false: consumer(5), true: reader(5, from(leader.FromFirst))} {
 		synctest.Test(t, func(t *testing.T) {

@@ -65,7 +65,7 @@ func New(cfg Config) *Engine {
 	e.txs = txn.Manager{Loop: e.loop, Log: cfg.Log, Store: e.store, Batch: batch, Host: txHost{e}, Peers: cfg.TxPeers}
 	e.stats = statistics{log: cfg.Log, queues: e.queues}
 	if cfg.VHosts != nil {
-		cfg.Log.Locked(e.writes.begin) // done here rather than in Run, because Publish may be called first
+		cfg.Log.Locked(e.writes.begin) // record the baseline now: Publish may be called before Run, and those messages must be counted
 	}
 	if cfg.Ledger != nil {
 		cfg.Log.Locked(func(s *queue.State) { s.ObserveLedgers(cfg.Term, cfg.Ledger) })
@@ -140,8 +140,8 @@ func (e *Engine) work() {
 // Applied tells the engine which queues an applied entry touched. It never blocks.
 func (e *Engine) Applied(touched []queue.ID) { e.loop.Touch(touched) }
 
-// touched schedules a queue after an applied entry has changed it. A queue without runtime state has no consumers, so touched creates that
-// state only if the queue has work of its own.
+// touched schedules a queue after an applied entry has changed it. If the queue has no runtime state, it has no consumers either, so
+// touched creates the state only if there is other work to do, such as enforcing a TTL.
 func (e *Engine) touched(id queue.ID) {
 	e.stats.lengths.changed(id)
 	q := e.queues[id]
@@ -179,7 +179,7 @@ func busy(sq *queue.Queue) bool {
 // forget drops the runtime state of a deleted queue and cancels its consumers.
 func (e *Engine) forget(q *queueRuntime) {
 	delete(e.queues, q.id)
-	delete(e.lastAtStart, q.id) // the entry is stale, because this leader may have delivered later messages
+	delete(e.lastAtStart, q.id) // if the queue reappears, this entry would wrongly imply that no later message was ever delivered
 	delete(e.dirty, q.id)
 	q.msgs.Close()
 	e.loop.Cancel(&q.timer)

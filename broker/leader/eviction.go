@@ -46,9 +46,9 @@ func (e *Engine) watch(at *attachment) {
 	w.check.Do()
 }
 
-// evict requeues an unresponsive edge's messages. Its single active consumers lose their role to other consumers. The edge's subscriptions
-// stay registered a while longer, so that a short outage does not delete an auto-delete queue or displace an exclusive consumer. The edge
-// must reattach to resume its subscriptions.
+// evict requeues an unresponsive edge's messages, and replaces any single active consumer on that edge. The edge's subscriptions stay
+// registered a while longer, so that a short outage does not delete an auto-delete queue or displace an exclusive consumer. The edge must
+// reattach to resume its subscriptions.
 func (e *Engine) evict(at *attachment) {
 	requeued := 0
 	for _, subs := range []map[uint64]*sub{at.before, at.subs} {

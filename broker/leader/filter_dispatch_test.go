@@ -115,7 +115,8 @@ func TestDisjointFiltersReadEachMessageOnce(t *testing.T) {
 	})
 }
 
-// Many filtered consumers share one scan budget, so each needs several passes for a batch. No message may be dropped meanwhile.
+// Many filtered consumers share one scan budget, so each needs several passes to examine a batch of new messages. The queue must not drop a
+// message that a waiting consumer has yet to examine.
 func TestLaggingFilterScanLosesNoMessages(t *testing.T) {
 	for name, settings := range map[string]queue.Settings{
 		"length limit": {MaxLength: limit(1)},

@@ -71,7 +71,7 @@ func (e *Engine) HeadColumn(ctx context.Context, limit time.Duration, include fu
 	for i, f := range all {
 		if i > 0 && ctx.Err() != nil {
 			c.Unread = append(c.Unread, f.queue)
-		} else if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // errors are ignored, as in Heads
+		} else if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // ignore a read error: either the message was just settled, or its delivery will report the error
 			if v := value(m.Properties); v != 0 {
 				c.Values = append(c.Values, Value{f.queue, v})
 			}

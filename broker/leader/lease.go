@@ -52,7 +52,7 @@ func (l *Lease) Expired(now time.Time) bool {
 	if l.revoked.Load() {
 		return true
 	}
-	// The wall clock is checked too, because the monotonic clock stops while a machine is suspended.
+	// Check the wall clock too. The monotonic clock stops while a machine is suspended, so it could make an expired lease look valid.
 	if until := l.until.Load(); until != nil && now.Before(*until) && now.UnixNano() < until.UnixNano() {
 		return false
 	}

@@ -18,7 +18,7 @@ type lengths struct {
 	touched map[queue.ID]struct{} // queues that changed since the last update
 	of      map[queue.ID]counted  // omits empty queues
 	vhosts  map[string]Length
-	settled atomic.Pointer[map[string]Length] // cached vhosts result of Changed; nil if outdated
+	settled atomic.Pointer[map[string]Length] // cached per-vhost counts, which Engine.Changed returns; nil if outdated
 
 	oldest      int64        // the lowest nonzero counted.oldest, or 0
 	oldestQueue queue.ID     // the queue with the oldest message

@@ -36,8 +36,9 @@ func (e *Engine) Resign(ctx context.Context) error {
 	})
 }
 
-// LowerMarks commits the delivery position of each queue that has delivered out of order. It returns after the commit and does not stop
-// deliveries. It is called before the node stops, because a leadership transfer may be impossible.
+// LowerMarks commits the delivery position of each queue that has delivered out of order, so that the next leader flags fewer undelivered
+// messages as redelivered. It returns after the commit and does not stop deliveries. It is called before the node stops, because Resign
+// runs only if a leadership transfer is possible.
 func (e *Engine) LowerMarks(ctx context.Context) error {
 	return e.exec(ctx, func(done func()) {
 		e.lowerMarks(func(q *queueRuntime) bool { return q.msgs.Mark.Overtaken() }, done)

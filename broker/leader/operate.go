@@ -15,8 +15,8 @@ const MaxOperated = 1000
 // movesAhead limits the messages that one Operation has in flight. dlx.MaxBytesInFlight also applies.
 const movesAhead = 64
 
-// Destination is the target of an operator's move. Set one of Queue, Exchange and Back. The message is routed like a publish, and is
-// otherwise unchanged. The zero Destination means the message's normal target. Moving a delayed message there skips its delay.
+// Destination is the target of an operator's move. Set at most one of Queue, Exchange and Back. The message is routed like a publish, and
+// is otherwise unchanged. The zero Destination sends the message to its normal target right away, so a delayed message skips its delay.
 type Destination struct {
 	Queue    string // a queue in the same virtual host
 	Exchange string // an exchange; if HasKey is set, Key is used instead of the message's routing key

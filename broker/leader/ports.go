@@ -29,8 +29,8 @@ var (
 	ErrNotEmpty = errors.New("queue not empty")
 )
 
-// ErrFilterWithGroups is returned for a consumer filter on a queue with message groups. A message that matched no filter
-// would block all later messages with the same key.
+// ErrFilterWithGroups is returned for a consumer filter on a queue with message groups. The combination is refused because a message that
+// matched no filter would never be delivered, and would block all later messages with the same key.
 var ErrFilterWithGroups = errors.New("x-filter cannot be used on a queue with message groups")
 
 // EdgeID identifies a node that accepts client connections. The ID changes when the node restarts.

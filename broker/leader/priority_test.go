@@ -20,7 +20,7 @@ func TestPrioritiesAreStrictAndInOrder(t *testing.T) {
 		r.send(withPriority("6", 2), withPriority("7", 3))
 		o.take()
 		request(t, at, settle(1, 1, leader.Requeue, 4, 4), settle(1, 2, leader.Unseen, 2, 2), leader.Credit{Sub: 1, Messages: 10})
-		// Message 1 is flagged as redelivered too. When a delivery is lost in transit, a priority queue flags all earlier messages.
+		// Message 1 is flagged as redelivered too: once message 2 is settled as Unseen, a priority queue flags all messages up to 2.
 		want(t, "requeued messages keep their priority", o.take(), "settled 2", "1:4*", "1:7", "1:6", "1:2*", "1:5", "1:1*")
 	})
 }

@@ -119,8 +119,8 @@ func TestResignReturnsWhenContextIsCanceled(t *testing.T) {
 	})
 }
 
-// The command to lower the mark may commit after Resign has timed out. While that command is in flight, deliveries must not use the old
-// reservation. The next leader would not flag such messages as redelivered.
+// The command to lower the mark may still commit after Resign has timed out, so nothing may be delivered while it is in flight. A message
+// delivered under the old mark could end up above the new one, and the next leader would not flag it as redelivered.
 func TestDeliveriesAfterAbortedResignationWaitForHighWaterMarkCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}

@@ -7,8 +7,8 @@ import (
 )
 
 // buffers reports whether r was buffered, which happens while the edge is resuming. Buffered requests are applied together, so the engine
-// never delivers, drops or selects an active consumer based on partial state. The buffer is bounded by the edge's number of subscriptions
-// and deliveries.
+// never delivers a message, drops one or elects an active consumer while it knows only some of the edge's subscriptions. The buffer is
+// bounded by the edge's number of subscriptions and deliveries.
 func (at *attachment) buffers(r Request) bool {
 	_, begins := r.(Resume)
 	if _, ends := r.(Resumed); ends || (!begins && at.resuming == nil) {
@@ -74,7 +74,8 @@ func (e *Engine) resume(at *attachment, r Resume) {
 
 // resumed applies the buffered requests. It ends any subscription that the edge did not resume.
 func (e *Engine) resumed(at *attachment) {
-	// Resume requests still list messages with a settlement in flight. The edge must not claim or settle these messages again.
+	// A Resume request lists a message as held even if its settlement is already in flight. Mark these messages as taken first, so that
+	// they are not assigned to the edge again and settled twice.
 	for _, s := range e.control.Uncommitted() {
 		if q := e.queues[s.Queue]; q != nil {
 			q.msgs.IndexSettlement(&s)

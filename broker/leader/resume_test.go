@@ -110,7 +110,8 @@ func TestDuplicateAckReducesTheQueueSizeOnlyOnce(t *testing.T) {
 	})
 }
 
-// An abandoned auto-delete queue must be reported as unused, because queue.declare blocks until the queue is deleted.
+// An auto-delete queue that has lost its last consumer must be reported as unused, which triggers its deletion. Without the report,
+// queue.declare would keep waiting for that deletion.
 func TestQueueIsReportedUnusedWhenItsOnlyResumedConsumerWasCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{})

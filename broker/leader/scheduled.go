@@ -93,7 +93,7 @@ func (e *Engine) ChangeScheduled(ctx context.Context, id queue.ID, c ScheduleCha
 	if err != nil {
 		return ScheduleChanged{}, err
 	}
-	c.Numbers.Last = min(c.Numbers.Last, source.Last) // exclude messages already rescheduled, which may have new numbers
+	c.Numbers.Last = min(c.Numbers.Last, source.Last) // rescheduling can give a message a new, higher number; cap the range so that it is not matched again
 	c.Due = min(max(c.Due, e.cfg.Clock.Now().UnixMilli()), queue.MaxDue)
 	s := schedule.Search{Source: *source, Limit: MaxOperated, KeepCopies: source.Delayed && !c.Cancel}
 	rest, err := s.Run(c.MessageID, c.Numbers)
@@ -133,7 +133,7 @@ func (e *Engine) redelay(ctx context.Context, id queue.ID, numbers []uint64, cop
 		c := queue.Copies{Queue: id}
 		for i, seq := range numbers {
 			if !q.msgs.Taken(seq) {
-				q.msgs.BeginReplace(seq) // hide the original; otherwise a cancellation could succeed without removing the copy
+				q.msgs.BeginReplace(seq) // hide the original, or a concurrent cancel could remove it and report success while the copy survives
 				copies[i].TTL = max(e.cfg.Clock.Until(due), 0)
 				b.Add([]queue.ID{id}, &copies[i])
 				c.Numbers = append(c.Numbers, seq)

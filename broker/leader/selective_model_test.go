@@ -170,7 +170,7 @@ func (o *oracle) step() {
 	case n < 80 && len(held) > 0:
 		o.settle(c, held[o.rng.IntN(len(held))], leader.Requeue)
 	case n < 84 && len(held) > 0:
-		o.exact = o.exact && !o.filters // unfiltered consumers see the redelivered flag on out-of-order messages
+		o.exact = o.exact && !o.filters // the message is now resent out of order, which may flag it as redelivered for an unfiltered consumer
 		o.settle(c, held[len(held)-1], leader.Unseen)
 	case n < 84 || o.holding:
 	case n < 87 && c != nil:

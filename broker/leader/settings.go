@@ -41,8 +41,8 @@ type settingsCheck struct {
 
 func (c *settingsCheck) pending() bool { return c.verified != nil }
 
-// withholds reports whether deliveries must wait until the settings are verified. Skipping only the expired messages is not enough: if the
-// TTL turns out to have been removed, they would be delivered out of order.
+// withholds reports whether all deliveries must wait until the settings are verified. If only the seemingly expired messages waited, and
+// the TTL turned out to have been removed, those messages would be delivered after newer ones.
 func (c *settingsCheck) withholds(s *queue.Settings) bool {
 	return c.pending() && s.MessageTTL.Set && time.Now().Before(c.deadline)
 }

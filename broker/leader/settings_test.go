@@ -134,7 +134,7 @@ func (l *heldLog) release() {
 	})
 }
 
-// The old settings dead-letter the message and the new settings keep it, so it must not be lost during the change.
+// The old settings would dead-letter the message, and the new ones would keep it. A mix of the two during the change must not drop it.
 func TestRemovingTTLAndDeadLetterExchangeTogetherLosesNoMessages(t *testing.T) {
 	for name, expiresFirst := range map[string]bool{"expiry before the change": true, "expiry during the change": false} {
 		synctest.Test(t, func(t *testing.T) {

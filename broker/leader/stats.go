@@ -217,8 +217,8 @@ func (e *Engine) These(ctx context.Context, ids []queue.ID) ([]Figures, error) {
 	})
 }
 
-// inspect runs the read callback on the engine's goroutine with the state locked. It first brings the queues listed in exact up to date.
-// The callback may still run after ctx has ended, so it must not write to the caller's variables.
+// inspect runs the read callback on the engine's goroutine with the state locked. It first calls upToDate for the queues in the "exact"
+// argument. The callback may still run after ctx has ended and inspect has returned, so it must not write to the caller's variables.
 func inspect[T any](ctx context.Context, e *Engine, exact []queue.ID, read func(*queue.State) T) (seen T, err error) {
 	found := make(chan T, 1)
 	now := func() {

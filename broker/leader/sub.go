@@ -17,7 +17,7 @@ type sub struct {
 	q        *queueRuntime
 	list     []Delivery // deliveries collected for the next Deliveries event
 	deferred int        // the number of delivery events that are waiting for a commit
-	fresh    bool       // subscribed during the takeover, so a resumed exclusive consumer takes precedence
+	fresh    bool       // subscribed during the takeover; it is canceled if a conflicting exclusive consumer resumes later
 }
 
 func newSub(at *attachment, id uint64, q *queueRuntime, c Consumer, active bool) *sub {
@@ -138,9 +138,9 @@ func (s *sub) count(list []Delivery, event, noAckEvent stats.Event, noAck bool) 
 	}
 }
 
-// awaitsCommit reports whether deliveries to s must wait for a commit. No-ack deliveries wait for their settlement to commit, which
-// guarantees at-most-once delivery. In a reject-publish queue, deliveries wait for the unacknowledged totals to commit, so that later
-// publishes see the freed capacity. A delivery also waits behind any earlier waiting delivery.
+// awaitsCommit reports whether deliveries to s must wait for a commit. A no-ack delivery waits until its removal is committed, so that a
+// new leader cannot deliver it again. In a reject-publish queue, deliveries wait for the unacknowledged totals to commit, so that later
+// publishes see the freed capacity. To keep the order, a delivery also waits behind any earlier waiting delivery.
 func (s *sub) awaitsCommit() bool {
 	return s.NoAck || s.q.msgs.ReportsUnacked() || s.deferred > 0 || s.q.dispatch.AwaitsCommit()
 }
@@ -185,7 +185,8 @@ func (s *sub) sendDeferred(event Event) {
 	}
 }
 
-// takeBack makes an unsent message ready again after the Raft lease is lost. Another leader may have delivered the message.
+// takeBack makes a message ready again instead of sending it. It is called when the Raft lease is lost, because another leader may already
+// have delivered the message to a different consumer.
 func (s *sub) takeBack(seq uint64) {
 	s.q.msgs.Settle(&s.Holder, seq, control.Unseen)
 	s.q.ScheduleIn(leaseRetry)

@@ -60,8 +60,8 @@ func (e *Engine) limitTakeover() {
 	e.loop.At(&check, began.Add(takeoverPoll))
 }
 
-// startBusyQueues starts the queues that may have work even without consumers. It also fills in lastAtStart. Messages published after this
-// point need no redelivered flag: an earlier leader may have reserved their numbers, but cannot have delivered them.
+// startBusyQueues starts the queues that may have work even without consumers. It also records each queue's last sequence number in
+// lastAtStart. Later messages need no redelivered flag even if an earlier leader's mark covers them, because that leader never saw them.
 func (e *Engine) startBusyQueues() {
 	var list []*queueRuntime
 	e.cfg.Log.Locked(func(s *queue.State) {

@@ -124,7 +124,7 @@ func TestSubscriptionsAreReleasedIfEdgeDoesNotReattach(t *testing.T) {
 	})
 }
 
-// A detached edge gets no messages. No-ack deliveries to it would be lost, and other consumers can take the remaining messages.
+// A detached edge gets no deliveries. No-ack deliveries to it would be lost, and other messages should go to a connected consumer.
 func TestDetachedEdgeGetsNoDeliveries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -234,8 +234,8 @@ func TestDuplicateRequeueIsCountedAsOneFailureAcrossALeaderChange(t *testing.T) 
 	}
 }
 
-// One edge has requeued a message but got no confirmation, and a second edge now holds that message. Both report it to the next leader. The
-// second edge keeps the message even though it resumes last.
+// One edge has requeued a message but got no confirmation, and a second edge now holds that message. Both tell the next leader that they
+// hold it. The first edge's delivery is stale, so the second edge keeps the message even though it resumes last.
 func TestResumingAStaleDeliveryDoesNotClaimTheMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})

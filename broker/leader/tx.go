@@ -63,7 +63,7 @@ func (e *Engine) Transact(ctx context.Context, r TxRequest) (queue.TxResult, err
 		}
 	}
 	return call(ctx, e, func(done func(queue.TxResult, error)) {
-		if len(r.Command.Settlements) > 0 { // the holder of each message is unknown until the takeover ends
+		if len(r.Command.Settlements) > 0 { // settling requires knowing which consumer holds each message, so wait until the takeover ends
 			e.afterTakeover(func() { e.transact(r, done) })
 			return
 		}

@@ -62,7 +62,7 @@ func (q *queueRuntime) declared() error {
 	switch {
 	case time.Now().Before(q.deletingUntil), expires && q.deleting():
 		return ErrDying
-	case expires && !q.e.cfg.Log.Leased(): // another node may be leading, and could expire the queue despite this declare
+	case expires && !q.e.cfg.Log.Leased(): // another node may be leading; it would not see this declare and could still expire the queue
 		return ErrUnavailable
 	}
 	q.used = time.Now()

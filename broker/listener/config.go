@@ -21,8 +21,8 @@ type Config struct {
 	// MaxHandshakes limits the number of pending logins (default 1,000). Further clients wait.
 	MaxHandshakes int
 	// MaxHandshakesPerAddress limits pending logins per address. Further clients are refused. A negative value disables the limit. The
-	// default is MaxHandshakes + MaxHandshakes/8 + 1. The margin covers clients in a failed-login penalty, so that a reconnect storm from
-	// one address can still use every handshake slot.
+	// default is MaxHandshakes + MaxHandshakes/8 + 1. Clients in a failed-login penalty count toward this limit without holding a handshake
+	// slot. The margin allows for them, so that a reconnect storm from one address can still use every slot.
 	MaxHandshakesPerAddress int
 
 	Stats  *stats.Node  // nil: nothing is reported

@@ -32,9 +32,9 @@ type Conn struct {
 // LoginDeadline is the time by which the client must have logged in. The handler enforces it.
 func (c *Conn) LoginDeadline() time.Time { return c.AcceptedAt.Add(c.server.cfg.HandshakeTimeout) }
 
-// AwaitClient records that the login has advanced by one step and is now waiting for the client. A silent client may then be disconnected
-// to free its slot. Call AwaitClient once per step, not once per read. Otherwise a client could keep its slot by sending one byte at a
-// time.
+// AwaitClient records that the login has advanced by one step and is now waiting for the client. A client that then stays idle may be
+// disconnected to free its handshake slot. Each call restarts the idle time, so call it once per step and not once per read, or a client
+// could keep its slot by sending one byte at a time.
 func (c *Conn) AwaitClient() { c.slot.setTurn(clientTurn) }
 
 // AwaitServer records that the client is waiting for this node, for example during a call to an authentication backend. The client keeps

@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// handshakeLimiter limits the number of pending logins. Further clients wait in the kernel's accept queue instead of being refused, so a
-// reconnect storm is admitted as fast as logins complete. If clients are waiting and too few logins complete, the limiter evicts an idle
-// client. It picks that client from the address with the most slots.
+// handshakeLimiter limits the number of pending logins, each of which holds a slot. Further clients wait in the kernel's accept queue
+// instead of being refused, so a reconnect storm is admitted as fast as logins complete. If clients are waiting and too few logins
+// complete, the limiter evicts an idle client from the address that holds the most slots.
 type handshakeLimiter struct {
 	slots       chan struct{}
 	penalties   chan struct{} // semaphore for clients that have released their slot during a failed-login penalty
@@ -95,7 +95,7 @@ func (s *slot) setTurn(t turn) {
 }
 
 // trackedConn counts a client as idle only while the server is waiting in Read. During a reconnect storm, the server's TLS computation
-// between reads is slow. That time must not count as client idle time.
+// between reads is slow. If that time counted as idle, clients would be evicted for the server's own delay.
 type trackedConn struct {
 	net.Conn
 	slot *slot // nil after the TLS handshake
@@ -164,8 +164,8 @@ func (s *slot) free() {
 	})
 }
 
-// beginPenalty frees the slot during a failed-login penalty. If too many clients are already in a penalty, the client keeps its slot. This
-// bounds the rate of password guesses.
+// beginPenalty frees the slot during a failed-login penalty. If too many clients are already in a penalty, the client keeps its slot
+// instead. New logins then have to wait for penalties to end, which bounds the rate of password guesses.
 func (s *slot) beginPenalty() (end func()) {
 	select {
 	case s.limiter.penalties <- struct{}{}:
@@ -177,8 +177,10 @@ func (s *slot) beginPenalty() (end func()) {
 }
 
 // evictIdle tries to evict one client and returns the delay before the next attempt. It picks the longest-idle connection of the address
-// with the most slots. That connection must have been idle for l.idleTimeout. Idle clients must also outnumber recent logins, because
-// logins otherwise free enough slots. Unauthenticated clients cannot exploit this rule, since they cannot fake logins.
+// with the most slots. That connection must have been idle for l.idleTimeout.
+//
+// Nothing is evicted while recent successful logins are at least as many as the idle clients, because those logins free slots fast enough.
+// An attacker without credentials cannot use this rule to avoid eviction, since failed logins do not count.
 func (l *handshakeLimiter) evictIdle() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -86,7 +86,7 @@ func (o *WebSocketOptions) negotiate(r *http.Request, sharedPort bool) (u upgrad
 }
 
 func (u *upgrade) response(o *WebSocketOptions) []byte {
-	// Header names bypass Go's canonicalization, because some embedded clients compare them case-sensitively.
+	// Go would canonicalize "Sec-WebSocket" to "Sec-Websocket". Fill the map directly, because some embedded clients are case-sensitive.
 	h := http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}, "Sec-WebSocket-Accept": {u.acceptKey}}
 	if u.subprotocol != "" {
 		h["Sec-WebSocket-Protocol"] = []string{u.subprotocol}

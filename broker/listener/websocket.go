@@ -80,8 +80,8 @@ type hijacked struct {
 }
 
 const (
-	// maxWaitingUpgrades limits the number of hijacked connections waiting for a handshake slot. Hijacked connections do not count against
-	// the HTTP server's connection limit, so they cannot lock out other HTTP clients.
+	// maxWaitingUpgrades limits the number of hijacked connections waiting for a handshake slot. They need their own limit, because they
+	// are exempt from the HTTP server's connection limit. That exemption keeps them from locking out other HTTP clients.
 	maxWaitingUpgrades = 256
 	// maxRequestBytes limits the upgrade request on a dedicated port.
 	maxRequestBytes = 64 << 10

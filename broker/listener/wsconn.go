@@ -36,7 +36,7 @@ type wsConn struct {
 	readErr error
 
 	writeMu  sync.Mutex // held while a frame is written; taken before mu
-	writeErr error      // sticky write error; a failed write may have sent a partial frame
+	writeErr error      // the first write error; all later writes fail too, because a partial frame may have been sent
 
 	mu            sync.Mutex
 	readDeadline  time.Time // as set by the handler
@@ -77,8 +77,8 @@ func (c *wsConn) Read(p []byte) (int, error) {
 	return 0, c.readErr
 }
 
-// readRaw reads undecoded input. Only the time spent here counts as idle time. Backpressure can therefore pause the handler without
-// disconnecting the client.
+// readRaw reads undecoded input. Only the time spent here counts toward the idle timeout, so the client is not disconnected when
+// backpressure keeps the handler from reading.
 func (c *wsConn) readRaw(p []byte) (int, error) {
 	if len(c.early) > 0 {
 		n := copy(p, c.early)
@@ -169,7 +169,7 @@ func (c *wsConn) writeRaw(b []byte) {
 	}
 }
 
-// queuePong queues a pong for another goroutine to send, because the write may block for a long time.
+// queuePong queues a pong for another goroutine to send. The write may block for a long time, and must not hold up the reader.
 func (c *wsConn) queuePong(payload []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -168,7 +168,7 @@ func (s *backupAPI) startBackup(ctx context.Context, scope backupScope) (*starte
 	}
 	var d transfer.DefinitionsJSON
 	paused := s.pauses(scope)
-	if !paused { // read progress now: it must not be newer than the capture, and view would run too late
+	if !paused { // progress must not be newer than the capture; without a pause, view runs after the capture, so read it now
 		b.progress = s.readProgress(b, scope)
 	}
 	view := func(ctx context.Context) ([]*topology.Queue, error) {
@@ -200,8 +200,8 @@ func (s *backupAPI) startBackup(ctx context.Context, scope backupScope) (*starte
 
 func (s *backupAPI) pauses(scope backupScope) bool { return scope.queue == "" && s.cut != nil }
 
-// cutFunc returns the function that captures a scope. A single queue is captured without pausing clients, and the definitions are read
-// afterward. If the queue is deleted concurrently, the backup omits it instead of showing it as empty.
+// cutFunc returns the function that captures a scope. A single queue is captured without pausing clients. The definitions are read after
+// the capture, so that a queue deleted in the meantime is missing from them instead of appearing as an empty queue.
 func (s *backupAPI) cutFunc(scope backupScope) CutFunc {
 	if s.pauses(scope) {
 		return s.cut

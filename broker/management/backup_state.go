@@ -77,8 +77,8 @@ func (p *backupProgress) matchQueues(queues []*topology.Queue) {
 	}
 }
 
-// complete converts a captured record to its file format. It keeps only the stamps of unfinished QoS 2 flows, because only those flows can
-// repeat a publish.
+// complete converts a captured record to its file format. Of the producer stamps, which detect repeated publishes, it keeps only those of
+// unfinished MQTT QoS 2 flows. Only those flows can repeat a publish after a restore.
 func (p *backupProgress) complete(r backup.Record) backup.Record {
 	switch r := r.(type) {
 	case *backup.Window:

@@ -54,7 +54,7 @@ type channelDetails struct {
 	Deliveries      []any      `json:"deliveries"` // always empty
 }
 
-// DescribeChannel returns a channel's API representation. The argument named second is the time of the latest sample.
+// DescribeChannel returns a channel's API representation. The "second" parameter is the time of the latest sample, in seconds.
 func DescribeChannel(node string, i *core.ChannelInfo, second int64, r *stats.Ranges) Channel {
 	c := Channel{
 		Name: i.Name(), Number: i.Number, Node: node,

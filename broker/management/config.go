@@ -92,7 +92,7 @@ type Dialer interface {
 // Messages gives access to the stored messages of every queue.
 type Messages interface {
 	Schedules
-	// Browse reads messages without changing their state. MatchMessages decodes filter.
+	// Browse reads messages without changing their state. filter selects the messages, in the encoding that MatchMessages accepts.
 	Browse(ctx context.Context, id queue.ID, b leader.Browse, filter string) (leader.Sight, error)
 	// Operate deletes or moves messages. It skips unacknowledged ones.
 	Operate(ctx context.Context, id queue.ID, o leader.Operation) (leader.Operated, error)

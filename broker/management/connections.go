@@ -132,7 +132,7 @@ type minorCount struct {
 	MinorGCs int `json:"minor_gcs"`
 }
 
-// DescribeConnection returns a connection's API representation. The argument named second is the time of the latest sample.
+// DescribeConnection returns a connection's API representation. The "second" parameter is the time of the latest sample, in seconds.
 func DescribeConnection(node string, i *core.Info, second int64, r *stats.Ranges) Connection {
 	c := Connection{
 		Name: i.Name, UserProvidedName: i.ClientName(), Node: node, VHost: i.VHost, User: i.User, WhoPerformed: i.User,
@@ -212,7 +212,7 @@ func (s *clientAPI) findConnection(r *http.Request, p api.Params) (c Connection,
 		return c, err
 	}
 	list := nodequery.Collect[Connection](r.Context(), s.peers, nodequery.Request{Kind: nodequery.Connections, Name: p["name"], Ranges: sampling})
-	i := slices.IndexFunc(list, func(c Connection) bool { return c.Name == p["name"] }) // older versions ignore the name filter
+	i := slices.IndexFunc(list, func(c Connection) bool { return c.Name == p["name"] }) // filter again here, because nodes with an older version ignore the name in the request
 	if i < 0 {
 		return c, api.ErrMissing
 	}
@@ -297,7 +297,7 @@ func SuiteParts(id uint16) (exchange, cipher, hash string) {
 	end := max(0, strings.LastIndexByte(rest, '_'))
 	cipher, hash = rest[:end], strings.TrimPrefix(rest[end:], "_")
 	if strings.HasSuffix(cipher, "_gcm") || strings.HasSuffix(cipher, "_poly1305") {
-		hash = "aead" // the cipher authenticates the data itself
+		hash = "aead" // these ciphers have built-in authentication, so Erlang reports "aead" instead of a hash
 	}
 	return exchange, cipher, hash
 }

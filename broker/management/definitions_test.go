@@ -138,7 +138,7 @@ func TestRealRabbitMQ4DefinitionsRoundTrip(t *testing.T) {
 	}
 	w = newWorld(t)
 	w.steps([]step{
-		// rabbitmqctl omits internal exchanges but exports their bindings. RabbitMQ rejects that file too.
+		// rabbitmqctl omits internal exchanges but exports their bindings, so the import fails, as it does in RabbitMQ.
 		{"POST /api/definitions " + string(ctls), 400, "no exchange 'dead'"},
 		{`PUT /api/exchanges/prod%2Forders/dead {"type":"fanout","durable":true,"internal":true}`, 201, ""},
 		{"POST /api/definitions " + string(ctls), 204, ""},

@@ -81,7 +81,7 @@ func (s *Server) Handler(f Front) http.Handler {
 }
 
 // needsPreflight reports whether a browser sends a CORS preflight before this cross-origin request. Such a request is safe from CSRF even
-// if the allowed origin is "*". With "*", the preflight response forbids the browser to send cached credentials.
+// if the allowed origin is "*", because a preflight response with "*" forbids the browser to send cached credentials.
 func needsPreflight(r *http.Request) bool {
 	kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	return r.Method != http.MethodPost || (err == nil && kind == "application/json")

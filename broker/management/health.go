@@ -240,8 +240,8 @@ func (s *healthAPI) replicated(vhost string, match func(*topology.Queue, Place) 
 	return list
 }
 
-// visibleQueues returns the queues in virtual hosts accessible to the caller, and reports whether any other queues were hidden. A health
-// check must fail even if all affected queues are hidden.
+// visibleQueues returns the queues in virtual hosts accessible to the caller. hidden is true if it left out any others, so that a health
+// check can still fail when the caller may not see any of the affected queues.
 func visibleQueues(r *http.Request, all []affectedQueue) (visible []affectedQueue, hidden bool) {
 	allowed := make(map[string]bool) // cached, because an access check can query an external backend
 	visible = slices.DeleteFunc(all, func(q affectedQueue) bool {
@@ -288,8 +288,8 @@ func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api
 	return healthy(w)
 }
 
-// leaderless fails if any queue selected by the URL path has no leader. If a queue has no replica on this node, the check requires only
-// that a majority of its replicas is online.
+// leaderless fails if any queue selected by the URL path has no leader. This node cannot observe the leader of a queue without a local
+// replica, so such a queue passes if a majority of its replicas is online.
 func (s *healthAPI) leaderless(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	names, err := pattern.Compile(p["pattern"])
 	if err != nil {
@@ -298,7 +298,8 @@ func (s *healthAPI) leaderless(w http.ResponseWriter, r *http.Request, p api.Par
 	list := s.replicated(p["vhost"], func(_ *topology.Queue, place Place) bool {
 		return place.Leader == "" || len(place.Online) <= len(place.Members)/2
 	})
-	// Match the pattern only against queues that the caller may see. Otherwise the status code would reveal other queues' names.
+	// Match the pattern only against queues that the caller may see. A hidden leaderless queue fails the check whatever its name. If its
+	// name mattered, the caller could discover the name by trying patterns.
 	list, hidden := visibleQueues(r, list)
 	list = slices.DeleteFunc(list, func(q affectedQueue) bool { return !names.Match(q.Name) })
 	if len(list) > 0 || hidden {

@@ -307,7 +307,7 @@ func FuzzDefinitions(f *testing.F) {
 			t.Fatalf("the import stopped: %v", err)
 		}
 		state := exportedEntries(t, w)
-		if _ = take(w, file); !maps.Equal(state, exportedEntries(t, w)) { // the first import already returned the same error, if any
+		if _ = take(w, file); !maps.Equal(state, exportedEntries(t, w)) { // only the resulting state matters here; the import's error was checked the first time
 			t.Fatalf("a second import changed\n%v\nto\n%v", state, exportedEntries(t, w))
 		}
 		_, own := w.do("GET /api/definitions")

@@ -107,8 +107,8 @@ func (s *Server) Operator() http.Handler {
 	})
 }
 
-// CaughtUp reports whether this node is a caught-up voter in all of its assigned queue groups. It returns false while any group has no
-// leader. Restarting or replacing the next node would then be unsafe, because that node may hold the group's last copy.
+// CaughtUp reports whether this node is a caught-up voter in all of its assigned queue groups, which a rolling restart or replacement waits
+// for. It also returns false while any group has no leader, because the next node to go down may hold that group's last copy.
 func (s *Server) CaughtUp(ctx context.Context) bool { return s.queueGroups.caughtUp(ctx) }
 
 // Monitors wraps h so that it requires the monitoring tag.

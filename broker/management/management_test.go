@@ -104,8 +104,8 @@ func newWorld(t testing.TB) *world {
 	return w
 }
 
-// View takes an exclusive lock, so that a nested View always deadlocks in tests. On a real node, a nested View deadlocks only if a writer
-// is waiting.
+// View takes an exclusive lock, so that tests catch every nested View as a deadlock. On a real node, the same bug deadlocks only if a
+// writer happens to be waiting.
 func (w *world) View(look func(*topology.Topology)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -243,7 +243,7 @@ func (w *world) Operate(_ context.Context, id queue.ID, o leader.Operation) (lea
 func (w *world) Self() string        { return "n1" }
 func (w *world) Groups() []GroupPlan { return w.groups }
 func (w *world) Names() []string {
-	w.mu.RLock() // a real node takes this lock too
+	w.mu.RLock() // lock as a real node does, so that tests catch a call from inside View
 	defer w.mu.RUnlock()
 	return []string{"n1", "n2"}
 }

@@ -105,7 +105,7 @@ func TestProtectedUsersAreNotChangedOverHTTP(t *testing.T) {
 	})
 }
 
-// A script may send null because a variable is unset. That must not clear the user's password.
+// A script may send null as the password or its hash because a variable is unset. That must not clear the user's password.
 func TestNullDoesNotClearAPassword(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("u", "")

@@ -32,8 +32,8 @@ func (a queueName) compare(b queueName) int {
 	return strings.Compare(a.name, b.name)
 }
 
-// names returns the queues to list, sorted by virtual host and name. It detects changes by checking the last queue ID and the queue count.
-// Creating a queue increases the ID, and deleting a queue decreases the count.
+// names returns the queues to list, sorted by virtual host and name. It reuses the cached list while the last queue ID and the queue count
+// are unchanged. That detects every change: a new queue raises the last ID, and a deletion without a new queue lowers the count.
 func (x *queueIndex) names(t *topology.Topology) []queueName {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -41,7 +41,7 @@ func (x *queueIndex) names(t *topology.Topology) []queueName {
 	if x.list != nil && count == x.count && lastID == x.lastID {
 		return x.list
 	}
-	if lastID < x.lastID || uint64(lastID-x.lastID) > uint64(count) { // most queues are new, so rebuild the index
+	if lastID < x.lastID || uint64(lastID-x.lastID) > uint64(count) { // the IDs went backward, or there are more new IDs to look up than queues, so rebuild the index
 		x.list, x.count, x.lastID = allNames(t), count, lastID
 		return x.list
 	}

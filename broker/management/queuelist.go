@@ -33,7 +33,7 @@ func (s *queueAPI) listQueues(w http.ResponseWriter, r *http.Request, p api.Para
 	if _, isStatistic := nodequery.LookupColumn(sort, &sampling); !isStatistic || (shown.statistics && sort != nodequery.HeadColumn) {
 		return api.ReplyList(w, r, s.describeQueues(ctx, s.queueNames(ctx, p), shown))
 	}
-	names, err := s.sortedQueueNames(ctx, sort, s.defs.Visible(ctx, p), sampling) // sort the names, because the response items may lack the sort column
+	names, err := s.sortedQueueNames(ctx, sort, s.defs.Visible(ctx, p), sampling) // sort before building the response items, because they may not include the sort column
 	if err != nil {
 		return err
 	}
@@ -90,8 +90,9 @@ type listOptions struct {
 	heads    func(queues int) bool
 }
 
-// readsHeads reports whether to read the timestamp of each queue's head message. If the request lists columns, the timestamp column must be
-// among them. Otherwise the list must fit on one page, and the caller must not be an event stream.
+// readsHeads reports whether to read the timestamp of each queue's head message, which can cost a disk read per queue. A request with a
+// "columns" parameter gets the timestamp only if it names that column. A request without the parameter gets it if the list fits on one page
+// and the caller is not an event stream.
 func readsHeads(r *http.Request, queues int) bool {
 	columns := r.URL.Query().Get("columns")
 	if columns == "" {
@@ -203,7 +204,7 @@ func (j *queueJSON) setStats(q *observe.Queue, r *stats.Ranges, now time.Time) {
 	}
 	f.messageGroupsJSON = showMessageGroups(q.GroupStats)
 	f.Messages["disk_writes"], f.Messages["disk_writes_details"] = f.Messages["publish"], f.Messages["publish_details"]
-	if j.Leader == "" { // an unreplicated queue, held in memory
+	if j.Leader == "" { // a transient queue has no Raft leader and is held in memory, so it reports no disk writes
 		f.Messages["disk_writes"], f.Messages["disk_writes_details"] = 0, detail(stats.QueueSchema, &emptyQueueStats(r).Sampled, r, stats.Publishes)
 		resident := q.Resident()
 		f.InMemory, f.InMemoryReady, f.InMemoryOut, f.InMemorySize = resident.Ready+resident.Unacked, resident.Ready, resident.Unacked, resident.Bytes

@@ -378,7 +378,7 @@ func (s *queueAPI) pauseQueue(paused bool) api.Handler {
 		ctx, cancel := context.WithTimeout(r.Context(), s.timeout)
 		defer cancel()
 		result, err := s.defs.Apply(ctx, topology.PauseQueue{VHost: q.VHost, Name: q.Name, Paused: paused})
-		if len(result.Changes) > 0 { // the change is stored even if the queue's leader has not responded
+		if len(result.Changes) > 0 { // audit despite an error: the change is stored even if the queue's leader has not responded
 			s.audit.Record(r, event, "vhost", q.VHost, "queue", q.Name)
 		}
 		if err != nil {

@@ -85,7 +85,7 @@ func (s *queueAPI) sortedQueueNames(ctx context.Context, column string, vhosts [
 		return snap.sorted, nil
 	}
 	var err error
-	if isStatistic && !cached { // a cached snapshot's values are reused, even though the set of queues has changed
+	if isStatistic && !cached { // query the nodes only on a cache miss; if just the set of queues has changed, re-sort with the cached values
 		if !snap.column.Partial() {
 			snap.column = nodequery.Column{}
 		}

@@ -22,7 +22,8 @@ func (w *ledWorld) list(path string) (names []listed) {
 	return names
 }
 
-// A node spends one second per query reading head messages. Further queries read the remaining heads, even if other queues are busy.
+// A node reads head messages for at most one second per query. Further queries must continue with the unread heads, even if the heads of
+// queues earlier in the log keep changing.
 func TestSortByHeadTimestampOnASlowDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLedWorld(t)

@@ -290,7 +290,7 @@ func TestSortCacheIsKeyedByVHosts(t *testing.T) {
 	}
 }
 
-// A canceled request's list may be incomplete: node responses may be missing, and a regexp filter stops matching.
+// A canceled request's list may be incomplete, because node responses may be missing and a regexp filter matches nothing after a cancel.
 func TestCanceledRequestNeitherReturnsNorCachesAPartialList(t *testing.T) {
 	w := newWorld(t)
 	declare(t, w, "q")

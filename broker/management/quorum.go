@@ -71,8 +71,8 @@ func (g *groupJSON) awaits(node string) bool {
 	return slices.ContainsFunc(g.Replicas, func(r groupReplicaJSON) bool { return r.Node == node && !r.follows() })
 }
 
-// awaitsNewReplica reports whether node must wait for g to be fully replicated before counting as caught up. It applies only to nodes
-// without a replica of g. A replica move for load balancing does not make g under-replicated.
+// awaitsNewReplica reports whether node, which has no replica of g, must wait for g to be fully replicated before counting as caught up. It
+// is false if node already has a replica, or if g has all its voters and a replica is only moving to node for load balancing.
 func (g *groupJSON) awaitsNewReplica(node string, plan GroupPlan, h Health) bool {
 	if g.lists(node) {
 		return false
@@ -80,8 +80,9 @@ func (g *groupJSON) awaitsNewReplica(node string, plan GroupPlan, h Health) bool
 	if slices.Contains(plan.Target, node) {
 		return g.liveVoters() < plan.Size
 	}
-	// The node may still be assigned a replica, because only a few groups get new replicas at a time. A new node may be replacing a lost
-	// node, so it waits for all under-replicated groups. A restarted node waits only if the cluster has no spare node for the replica.
+	// The node is not a target for g yet but may become one, because only a few groups get new replicas at a time. If g is
+	// under-replicated, a new node therefore waits, since it may be replacing a lost node. A restarted node waits only if the cluster is so
+	// small that every node needs a replica.
 	return len(plan.Replicas)-len(plan.Replaced) < plan.Size && (h.FirstStart || h.Members <= plan.Size)
 }
 

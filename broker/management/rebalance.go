@@ -78,7 +78,7 @@ type pendingMoveJSON struct {
 	Group  uint64 `json:"group"`
 	Queues int    `json:"queues"`
 	Leader string `json:"leader"` // "": none
-	Target string `json:"target"` // "" if no node is eligible to lead the group; waiting does not help then
+	Target string `json:"target"` // "" if no node is eligible to lead the group, in which case no transfer is pending
 	Reason string `json:"reason"`
 }
 

@@ -20,7 +20,7 @@ type replicaAPI struct {
 	placeOf  func(*topology.Queue) Place
 	nodes    api.NodeSet
 	replicas Replicas
-	closed   string // the reason for restricting the routes to the control socket, or ""
+	closed   string // if not "", the routes are restricted to the control socket, and this text gives the reason
 }
 
 func (s *replicaAPI) routes() []api.Route {

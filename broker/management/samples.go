@@ -64,7 +64,7 @@ func detail(s stats.Schema, f *stats.Figures, r *stats.Ranges, column int) detai
 	sampling := r[s[column].Family]
 	sum := 0.0
 	for i, v := range f.Samples[column] {
-		v = uint64(max(int64(v), 0)) // a sum over nodes can underflow if a node did not respond
+		v = uint64(max(int64(v), 0)) // clamp at 0: if a node did not respond, the sum over nodes can be negative and wrap around
 		d.Samples = append(d.Samples, sample{v, (sampling.Last - int64(i)*sampling.Step) * 1000})
 		sum += float64(v)
 	}

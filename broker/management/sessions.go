@@ -92,8 +92,8 @@ func describeSessionLink(l *core.LinkInfo) sessionLink {
 	return link
 }
 
-// filterJSON encodes part of a filter. Values that JSON cannot represent, such as NaN, become strings. Otherwise a client
-// could hide its session from the listing by making the encoding fail.
+// filterJSON encodes part of a filter. Values that JSON cannot represent, such as NaN, become strings. A session that fails to encode is
+// left out of the listing, so a client could otherwise hide its session by putting such a value in a filter.
 func filterJSON(v any) json.RawMessage {
 	b, err := json.Marshal(keyValueLists(v))
 	if err != nil {

@@ -118,9 +118,9 @@ var (
 
 // back returns the OAuth 2 redirect URI. The URI must point to this UI, so that no other site receives the authorization code.
 //
-// A requester can forge both the page argument and the Host header. Without an OAuth 2 client secret, forgery is harmless. The provider
-// redirects only to registered URIs, and issues a token only to the requester that started the login. With a client secret, the host must
-// be a loopback host or match this node's certificate.
+// A requester can forge both the page argument and the Host header. Without an OAuth 2 client secret, that is harmless: the provider
+// redirects only to registered URIs, and issues a token only to the requester that started the login. With a client secret, a forged URI
+// would make this node use its secret on another site's behalf, so the host must be loopback or match this node's certificate.
 func (l *Login) back(r *http.Request, page string, secret bool) (string, error) {
 	if l.Page != "" {
 		return url.JoinPath(l.Page, callback)

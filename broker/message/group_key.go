@@ -34,7 +34,8 @@ func AppendGroupKey(dst []byte, source queue.GroupKey, m *queue.Message) []byte 
 	return dst
 }
 
-// published returns m's properties as originally published. It ignores AMQP 1.0 "modified" outcomes, so that m's group never changes.
+// published returns m's properties as originally published. It ignores annotations added by AMQP 1.0 "modified" outcomes, because they
+// could change the group key and move m to another message group.
 func published(m *queue.Message) []byte {
 	if !format10.Is(m) {
 		return m.Properties
@@ -51,8 +52,8 @@ func encodedProperty(properties []byte, wanted wire.PropertyFlags) []byte {
 	return nil
 }
 
-// appendKeyValue converts an encoded header value to a group key and appends it to dst. An integer becomes decimal text, so that equal
-// numbers give equal keys. Client libraries use different integer widths, and STOMP and MQTT can send only text.
+// appendKeyValue converts an encoded header value to a group key and appends it to dst. An integer becomes decimal text, so that a number
+// gives the same key whether a client sends it as an integer of any width or, as STOMP and MQTT must, as text.
 func appendKeyValue(dst, value []byte) []byte {
 	var n int64
 	switch b := value[1:]; value[0] {

@@ -92,8 +92,8 @@ func replaceHeader(p *wire.PropertyPieces, name string, value []byte) {
 	p.SetHeader(name, value)
 }
 
-// setTimestamp sets the timestamp property in place. The properties must be valid. Only short strings follow the timestamp, so its offset
-// is computed from the end.
+// setTimestamp sets the timestamp property in place. The properties must be valid. It finds the timestamp's offset by subtracting the sizes
+// of the later properties, which are all short strings, from the total length.
 func setTimestamp(properties []byte, now time.Time) []byte {
 	flags, at := flagsOf(properties), len(properties)
 	for flag, value := range wire.PropertyValues(properties) {

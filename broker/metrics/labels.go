@@ -7,9 +7,9 @@ import (
 	"unicode/utf8"
 )
 
-// repairLabels makes label values valid UTF-8, because Warren's first release could store invalid names. Each invalid byte becomes U+FFFD.
-// That can make distinct values collide, and Prometheus rejects duplicate series. In colliding values, the invalid byte is therefore also
-// appended in hexadecimal.
+// repairLabels makes label values valid UTF-8, because Warren's first release could store invalid names. Each run of invalid bytes becomes
+// U+FFFD. If two different values would then be equal, their invalid bytes are also written in hexadecimal, because Prometheus rejects
+// duplicate series.
 func repairLabels(values iter.Seq[*string]) {
 	var suspect []*string
 	first, ambiguous := make(map[string]string), make(map[string]bool) // both are keyed by the repaired value

@@ -142,8 +142,8 @@ const (
 	helpConsumers = "Number of queue consumers."
 )
 
-// traffic adds per-vhost counters for bytes sent to and received from clients. There is no node-wide counter, because deleting a virtual
-// host would make it decrease.
+// traffic adds per-vhost counters for bytes sent to and received from clients. It adds no node-wide sum, because deleting a virtual host
+// would decrease the sum, which Prometheus would read as a counter reset.
 func (f *Families) traffic(s *stats.Node) {
 	s.VHosts.All(func(vhost string, v *stats.VHost) {
 		f.Counter("rabbitmq_connection_incoming_bytes_total", "Bytes received from clients.", v.Traffic.ReceivedBytes.Load(), "vhost", vhost)

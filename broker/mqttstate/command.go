@@ -38,8 +38,9 @@ type Open struct {
 	Will       *Will
 }
 
-// Update changes a connected session, applying removals before additions. It is idempotent. A failed Update changes nothing, with one
-// exception. If Leave lists a shared subscription with no members, that subscription's queue is deleted even on ErrFenced.
+// Update changes a connected session, applying removals before additions. It is idempotent. A failed Update leaves the session unchanged.
+// If it fails with ErrFenced, it still deletes the queue of each shared subscription in Leave that has no members, because no later command
+// would clean up that queue.
 type Update struct {
 	Key
 	Generation uint64
@@ -48,8 +49,8 @@ type Update struct {
 	Release    []Delivery // QoS 2 deliveries for which the client has sent PUBREC
 	Pin        []Pinned
 	Complete   []Delivery // deliveries to remove from Session.Released and Session.Pinned; their acks are committed
-	// CompleteBelow removes leftover deliveries, which occur if a connection fails between an acknowledgement and Complete. It removes
-	// every delivery with a lower Seq or a different Queue. It is ignored if its Queue is 0.
+	// CompleteBelow removes from Session.Released and Session.Pinned every delivery with a lower Seq or a different Queue. Such entries are
+	// left behind if a connection fails after acknowledging a message but before sending Complete. It is ignored if its Queue is 0.
 	CompleteBelow Delivery
 	Join          []Share // shared subscriptions to join; joining again replaces the options
 	Leave         []Share // shared subscriptions to leave; only Name and Filter are used
@@ -86,9 +87,9 @@ type Retain struct {
 	Generation uint64
 }
 
-// Claim assigns a QoS 2 message of a shared subscription to a session. The first claim wins, and later ones return
-// the same Handover. The caller publishes the message to the winner's queue with the Handover's stamp, acknowledges
-// it in the shared queue, and submits Unclaim when that acknowledgement is committed.
+// Claim assigns a QoS 2 message of a shared subscription to a session. The first claim wins, and later ones return the same Handover. The
+// caller publishes the message to the winner's queue with the Handover's stamp, so that a repeated publish is dropped as a duplicate. It
+// then acknowledges the message in the shared queue, and submits Unclaim when that acknowledgement is committed.
 type Claim struct {
 	Key
 	Generation   uint64
@@ -105,8 +106,8 @@ type Unclaim struct {
 // Abandon disconnects a process's sessions after the process has exited or was declared dead.
 type Abandon struct{ Process Process }
 
-// Expire queues due will messages for publishing. It also removes expired sessions and expired retained messages. One command handles at
-// most 1024 items.
+// Expire adds the will messages that are due to the list of wills to publish. It also removes expired sessions and expired retained
+// messages. One command handles at most 1024 items.
 type Expire struct{}
 
 // WillsPublished removes pending wills by their IDs.

@@ -7,10 +7,13 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Queues detect duplicates by stamp: a producer ID and a number. A restored session must recognize messages received before the backup. But
-// it must not reuse a stamp issued after the backup: a surviving queue would drop the new message as a duplicate. The restored session
-// therefore gets a new producer ID, which keeps only the first half of the original ID. Stamps of QoS flows from the backup use only that
-// half, and have the restoredNumber bit set in their number.
+// Queues detect duplicates by stamp: a producer ID and a number. A restored session needs two kinds of stamps.
+//
+// New messages use a new producer ID. With the original ID, they could repeat a stamp issued after the backup, and a surviving queue would
+// drop them as duplicates. The new ID keeps the first half (sharedProducerBytes) of the original.
+//
+// Unfinished QoS flows from the backup need the same stamp after every restore, so that a retransmission is recognized. Their stamps use
+// only the shared half of the ID, and have the restoredNumber bit set in their number.
 const (
 	sharedProducerBytes = 8
 	restoredNumber      = 1 << 63

@@ -13,8 +13,8 @@ type RestoreRetained struct {
 	Overwrite bool // replace the topic's existing retained message if it differs
 }
 
-// RestoreSession creates a disconnected session from a backup. It needs cluster level 3. Queues deduplicate by producer ID and message
-// number, so the session gets a new producer ID. With the old ID, its new messages could be dropped as duplicates.
+// RestoreSession creates a disconnected session from a backup. It needs cluster level 3. The session gets a new producer ID. With the old
+// ID, it could reuse message numbers issued after the backup, and queues would drop its new messages as duplicates.
 type RestoreSession struct {
 	Key
 	User         string

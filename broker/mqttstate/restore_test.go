@@ -47,7 +47,7 @@ func TestRestoredSessionIsResumableAndOverwritesOnlyOnRequest(t *testing.T) {
 	m.refuse(r, ErrInvalid)
 }
 
-// This test is like TestReplicasAgree, but includes the restore commands. It is separate so that the other test keeps its checksum.
+// This test is like TestReplicasAgree, but includes the restore commands. Adding them there would change that test's fixed checksum.
 func TestReplicasAgreeOnRestores(t *testing.T) {
 	rng, a, b := rand.New(rand.NewPCG(1, 2)), New(), New()
 	for step := range 1000 {

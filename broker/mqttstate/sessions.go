@@ -58,7 +58,7 @@ func (o Open) validate(c *change) error {
 func (c *change) checkSessionLimits(old *Session, will *Will) error {
 	count := int64(c.sessions.Len() + c.wills.Len())
 	if old != nil && (old.Will == nil || !c.HasPendingWill(old.Key)) {
-		count = 0 // a reconnect is exempt, unless it would give the client more than one pending will
+		count = 0 // a reconnect adds no session, so skip the limit, as long as it cannot add a second pending will for this client
 	}
 	if count >= c.Limits.Sessions {
 		return fmt.Errorf("%w: the cluster has %d sessions and pending wills; delete unused sessions", ErrLimit, count)
@@ -154,7 +154,7 @@ func (c *change) disconnect(s *Session) {
 // advance handles a disconnected session's deadlines. If the will delay has elapsed, it queues the will message for publishing. If the
 // session has expired, advance ends it and returns true.
 func (c *change) advance(s *Session) (ended bool) {
-	// A zero interval is always due, even if this batch's time is earlier than the session's disconnect time.
+	// A zero interval is always due, even if clock differences between nodes put this batch's time before the disconnect time.
 	due := func(seconds uint32) bool { return seconds == 0 || !c.Now.Before(after(s.Disconnected, seconds)) }
 	if s.Expiry != NeverExpires && due(s.Expiry) {
 		c.end(s)

@@ -85,8 +85,9 @@ func (cl Claim) apply(c *change) (Result, error) {
 }
 
 // nextStamp returns the deduplication stamp for a new claim. The stamp's Floor is the number of the producer's oldest open claim, and
-// queues discard messages with lower numbers. Dropping the oldest claim at maxClaims would raise Floor and could lose the claimed message.
-// nextStamp therefore switches to a new producer ID before that limit. The switch also prevents a leaked claim from pinning Floor forever.
+// queues discard that producer's messages with lower numbers. If a claim were dropped at maxClaims, Floor would pass it, and its message
+// could be discarded while still on its way. nextStamp therefore switches to a new producer ID after maxClaims claims, which leaves the old
+// ID's Floor where it is. The switch also prevents a leaked claim from holding Floor back forever.
 func (c *change) nextStamp(sh *share) queue.Stamp {
 	if sh.producer == (queue.ProducerID{}) || sh.issued >= maxClaims {
 		sh.producer, sh.issued = c.newProducer(), 0

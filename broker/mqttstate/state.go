@@ -76,7 +76,8 @@ func (c *change) nextSerial() uint64 {
 	return c.serial
 }
 
-// newProducer returns an unused producer ID. The ID also differs from any ID in log entries lost in a forced recovery.
+// newProducer returns an unused producer ID. It mixes in the batch's random seed, so the ID also differs from those issued by log entries
+// that were lost in a forced recovery.
 func (c *change) newProducer() queue.ProducerID {
 	sum := sha256.Sum256(binary.BigEndian.AppendUint64(c.Seed[:], c.nextSerial()))
 	return queue.ProducerID(sum[:])

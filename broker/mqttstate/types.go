@@ -15,7 +15,7 @@ import (
 const (
 	// NeverExpires is a special expiry interval that keeps a session until it is explicitly removed.
 	NeverExpires uint32 = math.MaxUint32
-	// MaxClientIDLength is the maximum length of a client ID. With a longer ID, QueueName would return an invalid name.
+	// MaxClientIDLength is the maximum length of a client ID. With a longer ID, the result of QueueName would be too long for a queue.
 	MaxClientIDLength = maxQueueName - len("mqtt-subscription-qos1")
 	// MaxMessageBytes limits the Size of a retained message or will message. Each message must fit in one meta group command.
 	MaxMessageBytes = 1_000_000
@@ -177,7 +177,7 @@ type Session struct {
 	Expiry       uint32    // Session Expiry Interval in seconds
 	Disconnected time.Time // zero while connected
 	Will         *Will
-	HasQueue     bool       // whether the queue was created; if so, a missing queue means that the subscriptions are lost
+	HasQueue     bool       // the session's queue was created; if it is missing now, it was deleted, and the subscriptions are lost with it
 	NextNumber   uint64     // the next inbound publish number
 	Inbound      []Inbound  // sorted by packet ID
 	Released     []Delivery // sorted list of outbound QoS 2 messages acknowledged with PUBREC

@@ -19,8 +19,8 @@ func (c *change) dropWill(s *Session) {
 	c.modify(s, func() { s.Will = nil })
 }
 
-// releaseWill moves the session's will message, if any, to the pending list. If the retain flag is set, the message is retained
-// immediately. Retaining it at publish time could overwrite a newer retained message from the reconnected client.
+// releaseWill moves the session's will message, if any, to the pending list. If the retain flag is set, the message is retained now and not
+// when it is published. By then, the client may have reconnected and retained a newer message, which the will would overwrite.
 func (c *change) releaseWill(s *Session) {
 	if s.Will == nil {
 		return

@@ -2,8 +2,8 @@ package observe
 
 import "github.com/warrenmq/warren/broker/leader"
 
-// leadership tracks the message counts of the groups led by this node. It prevents a leader change from being counted as publishing or
-// consuming activity.
+// leadership tracks the message counts of the groups led by this node. Gaining or losing a group changes this node's totals, and the counts
+// are used to keep that change from looking like publishing or consuming activity.
 type leadership struct {
 	groups map[uint64]led // groups led at the last poll
 }

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// The caller waits for a running query even if the context is canceled. Returning early would be a data race.
+// The caller waits for a running query even if the context is canceled. The query writes to the caller's variables, so returning early
+// would be a data race.
 func TestCallerWaitsForARunningQueryEvenIfItsContextIsCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := New(Config{})

@@ -210,7 +210,7 @@ func (r *Recorder) note(group uint64, f *leader.Figures, second int64, keep stat
 	q.Add(second, f.Row(), keep)
 }
 
-// baselineRow reconstructs a queue's initial sample row. It excludes the events and publishes seen by this leader.
+// baselineRow reconstructs the sample row that a queue had before this leader saw any activity on it, so that rates have a starting point.
 func baselineRow(f *leader.Figures) []uint64 {
 	e := &f.Events
 	came := f.Ready + f.Unacked + e[stats.Ack] + e[stats.DeliverNoAck] + e[stats.GetNoAck]
@@ -245,7 +245,7 @@ func (r *Recorder) sweep() {
 	if r.cfg.HasVHost == nil {
 		return
 	}
-	// Drop the counters of deleted virtual hosts. Queues briefly outlive their virtual host and may have re-created its counters.
+	// Drop the counters of deleted virtual hosts again. Queues briefly outlive their virtual host, and may have re-created its counters.
 	var names []string
 	r.cfg.Stats.VHosts.All(func(name string, _ *stats.VHost) { names = append(names, name) })
 	for _, name := range names {

@@ -79,8 +79,8 @@ func bindingDelta(c *topology.Change, exchange string) int {
 // Wanted implements events.Publisher.
 func (e *Events) Wanted() bool { return e.wanted.Load() }
 
-// Publish implements events.Publisher. An event larger than a frame is shortened, not dropped. Otherwise a client could suppress its own
-// events by sending large arguments or client properties.
+// Publish implements events.Publisher. An event larger than a frame is shortened. If it were dropped instead, a client could hide its
+// actions from the event exchange by sending large arguments or client properties.
 func (e *Events) Publish(key string, fields events.Fields) {
 	if !e.Wanted() {
 		return

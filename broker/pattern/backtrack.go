@@ -31,7 +31,7 @@ func (t *tree) searchBounded(name string) (matched, finished bool) {
 	for at := 0; at <= len(name) && !matched && m.steps <= MaxSteps; at++ {
 		matched = m.match(t.root, at, accept)
 	}
-	finished = m.steps <= MaxSteps // submatches fail beyond the limit, so a negative lookaround may wrongly succeed
+	finished = m.steps <= MaxSteps // past the limit every submatch fails, which can make a negative lookaround succeed, so discard any match
 	return matched && finished, finished
 }
 

@@ -58,7 +58,7 @@ func writeNode(b *strings.Builder, n *node) bool {
 	return true
 }
 
-// goQuantifier formats a quantifier in Go syntax. Lazy and greedy quantifiers match the same names, so it does not distinguish them.
+// goQuantifier formats a quantifier in Go syntax. It ignores laziness, which affects only the extent of a match, not whether one exists.
 func goQuantifier(least, most int) string {
 	if most == unbounded {
 		return fmt.Sprintf("{%d,}", least)

@@ -18,9 +18,9 @@ import (
 // MaxSteps bounds the work of the backtracking matcher for one name.
 const MaxSteps = 50_000
 
-// Without these limits, matching a client's expression against thousands of queue names could take seconds. maxBytes limits the length of
-// the expression. maxSize limits its compiled size, with repetitions expanded. To allow long lists of plain names, TooLarge also accepts a
-// compiled size of up to twice the expression's length.
+// These limits keep a client's expression from taking seconds to match against thousands of queue names. maxBytes limits the length of the
+// expression. maxSize limits its compiled size, with repetitions expanded. So that a long list of plain names (a|b|c) stays valid, TooLarge
+// lets the compiled size exceed maxSize if it is at most twice the expression's length.
 const (
 	maxSize  = 2000
 	maxBytes = 16 << 10

@@ -118,7 +118,7 @@ func (t *tree) matcher() func(name string) bool {
 		ascii := isASCII(name)
 		switch {
 		case t.wordEdges && !ascii, t.lineEdges && strings.Contains(name, "\n"):
-			return t.search(name) // Go's anchors differ from PCRE's for these names
+			return t.search(name) // use the backtracking matcher, because Go's anchors differ from PCRE's for these names
 		case ascii:
 			return re.MatchString(name)
 		default:

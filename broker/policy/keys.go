@@ -10,9 +10,9 @@ type key struct {
 	operator bool   // also allowed in operator policies
 	level    uint64 // minimum cluster level for this key; 0 if every level supports it
 	// noClassic, noQuorum and noStream mark the queue types that do not support this key. As in RabbitMQ, a policy containing the key does
-	// not apply to those types, although a queue argument can still set the value. For example, a catch-all delivery-limit policy skips
-	// classic queues. Otherwise it would make them drop requeued messages. Unlike RabbitMQ, Warren replicates classic queues, so they
-	// support target-group-size.
+	// not apply to those types at all, although a queue argument can still set the value. For example, a catch-all delivery-limit policy
+	// skips classic queues, so they do not start dropping requeued messages. target-group-size is not marked noClassic, because Warren,
+	// unlike RabbitMQ, replicates classic queues.
 	noClassic, noQuorum, noStream bool
 	check                         func(any) string // returns RabbitMQ's error text, or "" if the value is valid
 }
@@ -64,7 +64,8 @@ var keys = map[string]key{
 	"delayed-retry-min":    {operator: true, check: retryDelay("minimum")},
 	"delayed-retry-max":    {operator: true, check: retryDelay("maximum")},
 
-	// This key is specific to Warren. All queue types support it, so adding it never changes which queues a policy matches.
+	// This key is specific to Warren. A policy skips the queue types that do not support one of its keys, so all types support this one,
+	// and adding it to a policy never changes which queues match.
 	deliveryCountSemantics: {operator: true, level: level.Second, check: countSemantics},
 
 	groupKey:         groupKeyKey,

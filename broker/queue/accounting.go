@@ -10,7 +10,7 @@ type LedgerObserver func(settings *Settings, c Counter, n uint64)
 type accounting struct {
 	enabled bool // the state has reached level 4
 
-	// The observer is local to a replica, and not part of the state.
+	// The observer is local to this replica and is not part of the replicated state.
 	observer LedgerObserver
 	term     uint64
 }

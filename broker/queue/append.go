@@ -90,7 +90,8 @@ func (q *Queue) extra(l *load, i, j uint32) *extra {
 // unconfigured reports whether the queue has no settings yet. This happens if a publish creates the queue before its settings arrive.
 func (q *Queue) unconfigured() bool { return q.settings == Settings{} }
 
-// exceeded reports whether (have - held + more) exceeds the limit. The arguments are the stored, unacknowledged and incoming amounts.
+// exceeded reports whether the stored amount (have), minus its unacknowledged part (held), plus the incoming amount (more) exceeds the
+// limit.
 func (l Limit) exceeded(have, held, more uint64) bool {
 	n, ok := l.get()
 	ready := have - min(held, have)
@@ -101,8 +102,8 @@ func (l Limit) exceeded(have, held, more uint64) bool {
 type waiting struct{ messages, bytes uint64 }
 
 const (
-	// deadLetterGrace is the delay before pending dead letters count toward their source queue's limits. As in RabbitMQ, dead letters must
-	// not use the source queue's capacity while the target queues are accepting them.
+	// deadLetterGrace is the delay before pending dead letters count toward their source queue's limits. Target queues that are keeping up
+	// accept dead letters within this time. As in RabbitMQ, dead letters then use none of the source queue's capacity.
 	deadLetterGrace = int64(time.Second)
 	// A drop-head queue normally accepts every publish. However, its pending dead letters pile up if the target queues are full. It rejects
 	// publishes once that backlog reaches both the queue's length limit and the corresponding minimum below.
@@ -110,9 +111,10 @@ const (
 	deadLetterBytesFloor = 64 << 20
 )
 
-// allowForHops discounts the dead letter backlog w for an arriving message. A hop is one earlier dead-lettering of that message. For each
-// hop, the backlog is reduced by the queue's length limit. This growing allowance prevents a deadlock between full queues that dead-letter
-// to each other. The hop count is capped, so the backlog stays bounded even in a long chain of queues.
+// allowForHops returns the part of the dead letter backlog w that counts against an arriving message. Two full queues that dead-letter to
+// each other would deadlock if each refused the other's dead letters. So for each time that the message has been dead-lettered (a hop),
+// allowForHops subtracts the queue's length limit, or the floor if that is higher. The hop count is capped, so the backlog stays bounded
+// even in a long chain of queues.
 func (w waiting) allowForHops(s *Settings, hops uint8) waiting {
 	messages, _ := s.MaxLength.get()
 	bytes, _ := s.MaxLengthBytes.get()
@@ -194,8 +196,8 @@ func (q *Queue) publishEach(m moment, l *load, out *outcome) {
 }
 
 // refuse rejects a message. Under reject-publish-dlx, it also dead-letters the message, unless pending dead letters already fill the queue.
-// It reports whether to confirm the message anyway. A confirm is needed if the message came from another queue and was dead-lettered here.
-// Otherwise that queue would resend the message and create a second dead letter.
+// It returns true if the message came from another queue and was dead-lettered here. The caller must then confirm the message, because the
+// other queue would resend a nacked message and so create a second dead letter.
 func (q *Queue) refuse(m moment, l *load, i uint32) (safe bool) {
 	s, w, size := &q.settings, q.waiting(m), l.sizes.get(i)
 	full := w.messages > 0 && (s.MaxLength.exceeded(w.messages, 0, 1) || s.MaxLengthBytes.exceeded(w.bytes, 0, uint64(size)))

@@ -169,7 +169,7 @@ func (b *Builder) section(to []ID) uint32 {
 
 // joinable finds a section that has exactly the given queues and is the latest section for each of them.
 func (b *Builder) joinable(to []ID) (uint32, bool) {
-	if len(b.sections) == 1 { // skip the search, as b.latest is not built yet; a match is rare, and a new section is always safe
+	if len(b.sections) == 1 { // b.latest is not built yet, so start a new section; that is always safe, and a match would be rare
 		return 0, false
 	}
 	section, ok := b.latest[to[0]]

@@ -32,8 +32,8 @@ type encodedChunk struct {
 	count int
 }
 
-// Capture copies the queue's message index. The copy also includes the given dead letters, which left the queue while the backup was
-// starting.
+// Capture copies the queue's message index. The completed argument holds the dead letters that left the queue while the backup was
+// starting. The copy includes them as if they were still pending.
 func (q *Queue) Capture(completed []DeadLetter) *Capture {
 	c := &Capture{
 		NextSeq: q.next, Mark: max(q.mark, q.RestoreProgress().delivered), Bytes: q.bytes + q.deadBytes + q.ScheduledBytes(),

@@ -29,7 +29,7 @@ type capturedDeduplication struct {
 
 // captureDeduplication captures the deduplication state. Window entries are shared with the queue, not copied.
 func (q *Queue) captureDeduplication() (c capturedDeduplication) {
-	if q.windows != nil && !q.unconfigured() { // an unconfigured queue's IDs are only provisional; see ownWindow
+	if q.windows != nil && !q.unconfigured() { // an unconfigured queue records IDs only in case Configure enables deduplication
 		for _, w := range q.windows.list {
 			c.windows = slices.AppendSeq(c.windows, w.newestFirst())
 		}

@@ -127,9 +127,10 @@ type Purge struct {
 	Keep    []Range
 }
 
-// Mark sets a queue's delivery mark: messages up to Seq may have been delivered. A leader raises the mark before delivering past it. If
-// Term is set, the command lowers the mark instead. It then asserts that the leader of that term stopped without delivering anything after
-// Seq. The lowering is ignored if the log entry has a different term, because another leader may have delivered messages in between.
+// Mark sets a queue's delivery mark: messages up to Seq may have been delivered. A leader raises the mark before delivering past it.
+//
+// A Mark with Term set lowers the mark, because the leader of that term stopped without delivering anything after Seq. That Mark is ignored
+// if its log entry has a different term, since another leader may have delivered messages in between.
 type Mark struct {
 	Queue ID
 	Seq   uint64

@@ -430,8 +430,8 @@ func TestPrioritiesAreCapped(t *testing.T) {
 	}
 }
 
-// If the queue has a default priority, an explicit priority of 0 differs from an absent priority. Some clients always send 0, so a priority
-// of 0 alone must not enable priority ordering.
+// If the queue has a default priority, an explicit priority of 0 differs from an absent priority. Some clients send 0 with every message.
+// If all messages have priority 0, the queue must not enable priority ordering.
 func TestDefaultMessagePriority(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, Settings{Name: "q", MaxPriority: 31, DefaultPriority: 4}})

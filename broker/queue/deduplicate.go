@@ -120,8 +120,8 @@ func (a *arrival) identify(header string) bool {
 	return a.id.found
 }
 
-// readArrivals decodes the section's messages on first use. Dead-lettered and moved messages are exempt from deduplication. Such a message
-// is the only remaining copy, even if its ID has been seen before.
+// readArrivals decodes the section's messages on first use. Dead-lettered and moved messages are exempt from deduplication. Their IDs may
+// have been seen before, but dropping them as duplicates would lose the only remaining copy.
 func (l *load) readArrivals() []arrival {
 	if l.read().arrivals != nil {
 		return l.arrivals

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// ExchangeWindow requests a duplicate check on behalf of an exchange. Each target queue keeps its own deduplication window for the
-// exchange, and the exchange itself has no state. One log entry therefore both stores a message and records its ID.
+// ExchangeWindow requests a duplicate check on behalf of an exchange. The exchange itself has no state. Instead, each target queue keeps a
+// deduplication window for the exchange, so that one log entry can both store a message and record its ID.
 type ExchangeWindow struct {
 	Exchange uint64 // the exchange's serial number; nonzero and never reused
 	Settings Deduplication
@@ -44,9 +44,9 @@ func NewDuplicateCheck(windows ...ExchangeWindow) *DuplicateCheck {
 
 var neverDuplicate = new(DuplicateCheck)
 
-// NeverDuplicate returns a special check for messages moved from another queue. Deduplication neither drops nor records these messages. The
-// check is encoded as an explicit hop count, even if the count is 0. Every release exempts messages with a hop count, so the check works at
-// any cluster level.
+// NeverDuplicate returns a special check for messages moved from another queue. Deduplication neither drops nor records these messages.
+// Every release already exempts a message that has a hop count field. To work at any cluster level, this check is therefore encoded by
+// writing that field, even if the count is 0.
 func NeverDuplicate() *DuplicateCheck { return neverDuplicate }
 
 // isExtension reports whether a batch stores the check as extensionCheck. The receiver may be nil.

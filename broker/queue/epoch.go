@@ -12,8 +12,8 @@ const (
 	maxEpoch   = 1<<12 - 1
 )
 
-// enterEpoch advances a queue's sequence numbers to a new recovery epoch. It re-creates the queue if the recovery lost it. A later command
-// then supplies the settings.
+// enterEpoch advances a queue's sequence numbers to a new recovery epoch. If the recovery lost the queue, enterEpoch re-creates it without
+// settings, which a later command supplies.
 func (s *State) enterEpoch(c Renew) Answer {
 	q, _ := s.getOrCreate(c.Queue)
 	epoch := c.Life

@@ -16,7 +16,7 @@ type extra struct {
 
 // details holds the rarely used fields of extra.
 type details struct {
-	failed     column[uint32] // counts of failed or interrupted deliveries; see Queue.failures
+	failed     column[uint32] // counts failed deliveries in a quorum queue, and interrupted deliveries in other queues
 	ttls       column[uint64] // TTL in nanoseconds, plus 1; 0 means no TTL
 	priorities column[uint16] // encoded by Message.encodedPriority
 	sizes      column[uint32] // body sizes, kept when the run's total is not precise enough

@@ -12,7 +12,8 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the files in testdata")
 
-// Logs and snapshots on disk must stay readable. If this test fails, add a new version instead of running -update.
+// Logs and snapshots on disk must stay readable. If this test fails, add a new encoding version instead of rewriting the golden files with
+// -update.
 func TestEncodingsOfVersion1DoNotChange(t *testing.T) {
 	batches := seedBatches()
 	for _, c := range []struct {

@@ -29,8 +29,8 @@ type Message struct {
 	Properties           []byte // AMQP property flags and list, as on the wire
 	Body                 []byte
 	Extensions           Extensions // requires cluster level 2
-	// Stamp, if set, lets each queue detect duplicates. It requires level 2. A message read from the log never has a stamp. This prevents
-	// dead-lettered, moved or replayed copies from being dropped as duplicates.
+	// Stamp, if set, lets each queue detect duplicates. It requires level 2. It is omitted when a message is read from the log, because a
+	// dead-lettered, moved or replayed copy that kept the stamp could be dropped as a duplicate.
 	Stamp *Stamp
 	// DuplicateCheck is set during routing and requires level 3. Like Stamp, it is omitted when a message is read from the log.
 	DuplicateCheck *DuplicateCheck

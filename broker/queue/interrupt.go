@@ -17,7 +17,7 @@ func (Interrupt) Level() uint64 { return level.Fourth }
 func (s *State) interrupt(c Interrupt) Answer {
 	s.level = max(s.level, c.Level())
 	return s.on(c.Queue, func(q *Queue) (n uint64) {
-		exception := !q.settings.Quorum // a non-quorum queue must record that this is not a failure; see Queue.failures
+		exception := !q.settings.Quorum // a non-quorum queue counts every requeue as a failure unless it is recorded as an exception
 		for _, r := range q.tx.unlocked(c.Ranges) {
 			q.runsIn(r, func(c *chunk, i int, first, last uint64) { n += c.requeue(i, first, last, exception) })
 		}

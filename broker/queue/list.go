@@ -85,9 +85,9 @@ func (l *list) push(r run, x *extra) {
 	l.owned.add(x, r.bytes)
 }
 
-// extend appends a run. It merges the run into the last run if the two are contiguous and have equal attributes. It never merges with a run
-// from an earlier log entry. A replica restored from a snapshot may represent that run differently, so merging would make the replicas
-// diverge.
+// extend appends a run. It merges the run into the last run if the two are from the same log entry, are contiguous and have equal
+// attributes. Merging with an earlier entry's run could make replicas diverge, because a replica restored from a snapshot may represent
+// that run differently.
 func (l *list) extend(r run, x *extra) {
 	if n := len(l.chunks); n > 0 {
 		c := l.at(n - 1)
@@ -139,8 +139,8 @@ func (l *list) settle(r Range, total *removed) {
 	l.messages -= total.messages - messages
 }
 
-// removeChunks drops empty chunks. It closes the gap by shifting the shorter side of the slice. Otherwise, if one message at the head
-// stayed unacknowledged, every removal would shift all later chunks.
+// removeChunks drops empty chunks and closes the gap by shifting the shorter side of the slice. An unacknowledged message at the head keeps
+// the first chunk alive, so gaps then open near the front. Shifting the later chunks would move almost the whole list each time.
 func (l *list) removeChunks(from, to int) {
 	if c := l.chunks[to-1]; cap(c.runs) <= spareRuns {
 		c.extras = nil

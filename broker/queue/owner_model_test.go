@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// ownedSize returns the message size for an owner. The model uses one size per owner, so that size estimates based on a run's average are
-// exact.
+// ownedSize returns the size of every message that the model publishes for an owner. The queue estimates a message's size from its run's
+// average. A run has only one owner, so using one size per owner makes those estimates exact.
 func ownedSize(o Owner) int { return 7 * int(o) }
 
 // drawOwner assigns an owner to some messages, once the group's level supports owners.

@@ -239,7 +239,7 @@ func (m *rawMessage) parse(b []byte) (ok bool) {
 	return !r.bad
 }
 
-// keys reads routing keys. Each takes at least one byte, so the batch size bounds the count.
+// keys reads a count and that many routing keys. Each key takes at least one byte, so a count above the remaining length is malformed.
 func (r *reader) keys() []string {
 	n := r.uvarint()
 	if n == 0 || n > uint64(len(r.b)) {

@@ -8,7 +8,7 @@ import (
 )
 
 // RestoreDeduplication loads part of a queue's deduplication state from a backup. It continues a Restore, returns the same statuses, and
-// counts as one message in RestoreProgress. It is applied after all messages. Otherwise an interrupted restore could leave IDs without
+// counts as one message in RestoreProgress. It must follow all messages. If it came first, an interrupted restore could leave IDs without
 // their messages, and the queue would drop retries of those messages as duplicates.
 type RestoreDeduplication struct {
 	Queue        ID

@@ -12,7 +12,7 @@ import (
 // An index by due time would take 50% more memory. Instead, each page tracks its earliest due message, so a search can skip most pages.
 type schedule struct {
 	pages    []schedulePage // no page is empty
-	last     uint64         // the last number assigned; kept even while the schedule is empty, to prevent reuse
+	last     uint64         // the last number assigned; kept even while the schedule is empty, so that numbers are never reused
 	messages uint64
 	bytes    uint64 // total body size
 	owners   *list  // scheduled messages with an Owner, ordered by number; nil when empty
@@ -211,6 +211,6 @@ func (q *Queue) appendUnless(m moment, l *load, i, j uint32, skip func(place uin
 	}
 }
 
-// defersDueTimes reports whether the queue belongs to a delayed message exchange. Such a queue leaves due times to the destination queues.
-// A message therefore waits for both its x-delay and its due time.
+// defersDueTimes reports whether the queue belongs to a delayed message exchange. Such a queue holds a message only for its x-delay. The
+// destination queues then hold the message until its due time.
 func (q *Queue) defersDueTimes() bool { return q.settings.Delays != "" }

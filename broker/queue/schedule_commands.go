@@ -184,7 +184,7 @@ func (c Copies) replace(q *Queue, m moment, l *load, remove func(number uint64, 
 	l.open(c.messages.batch, section)
 	defer l.open(nil, nil) // drop the reference to the batch, so that its memory can be freed
 	l.read()
-	found := make([]bool, len(c.Numbers)) // remove before appending, or c.Numbers could match a newly appended copy
+	found := make([]bool, len(c.Numbers)) // remove all originals before appending any copy, since a copy's new number could be in c.Numbers
 	for i, number := range c.Numbers {
 		found[i] = remove(number, l.sizes.get(uint32(i)))
 		if found[i] {

@@ -18,8 +18,8 @@ type Settings struct {
 	// delivery limit only if the delivery failed.
 	Quorum bool
 
-	// Counting selects which requeues count toward a quorum queue's delivery limit. Only the leader reads this setting,
-	// because the log records whether each requeue was a failure.
+	// Counting selects which requeues count toward a quorum queue's delivery limit. Apply does not read it. The leader uses it to decide
+	// whether to log each requeue as a failure.
 	Counting Counting
 
 	MessageTTL     Limit // milliseconds
@@ -28,7 +28,8 @@ type Settings struct {
 	MaxLengthBytes Limit // total body size of ready messages
 	Overflow       Overflow
 
-	// DeadLetters is set if the queue has a dead-letter exchange. The flag is needed because "" is a valid exchange name.
+	// DeadLetters is set if the queue has a dead-letter exchange. An empty DeadLetterExchange cannot mean "none", because "" names the
+	// default exchange.
 	DeadLetters        bool
 	DeadLetterExchange string
 	// HasDeadLetterKey is set if DeadLetterKey replaces the original routing key. The replacement may be "".

@@ -17,7 +17,7 @@ import (
 type State struct {
 	queues   map[ID]*Queue
 	sessions map[uint64]progress // by incarnation
-	level    uint64              // the level enabled in the log
+	level    uint64              // the cluster level that this group's log has enabled
 	totals   Totals              // sums over all queues
 	holding  holding
 	trial    trial
@@ -46,7 +46,8 @@ type refusal struct {
 	sealed   []ID
 }
 
-// refusalsKept is the number of recent batches whose rejections are kept. It is larger than an edge's limit on in-flight batches.
+// refusalsKept is the number of recent batches whose rejections are kept. It exceeds an edge's limit on in-flight batches, so it covers
+// every batch that an edge may resend.
 const refusalsKept = 64
 
 // refusedOf returns the rejections recorded for an earlier batch.
@@ -219,7 +220,7 @@ func (s *State) publish(m moment, c Publish) Answer {
 				s.touch(q)
 			}
 		}
-		if s.load.owners != nil { // owners require level 3, but have no section flag for c.Level to check
+		if s.load.owners != nil { // owners require level 3; c.Level misses them because no section flag marks them
 			s.level = max(s.level, level.Third)
 		}
 		if len(out.refused) > before && len(c.Sections[i].Queues) > 1 { // several queues may have refused the same message; list it once
@@ -269,7 +270,7 @@ func (s *State) settle(m moment, q *Queue, c Settle) uint64 {
 	var total removed
 	why := c.Kind.reason()
 	died := q.died
-	if why != 0 { // skip transaction-locked messages; acks ignore locks so that Settling can remove lost messages
+	if why != 0 { // skip messages locked by a transaction; plain removals ignore locks, so that lost messages can be removed
 		c.Ranges = q.tx.unlocked(c.Ranges)
 	}
 	for _, r := range c.Ranges {

@@ -18,8 +18,8 @@ func (s TxStep) aborts() bool {
 	return loses || s == TxAbort
 }
 
-// countLostPart updates the ledger when a prepared part is lost. The part's messages count as both stored and discarded. The loss must be
-// visible, because the transaction may already have committed on the primary. An ordinary abort is not counted.
+// countLostPart counts the messages of a lost prepared part in the ledger, as both stored and discarded. The transaction may already have
+// committed on the primary, so the ledger must show that committed messages may be missing. An ordinary abort is not counted.
 func (s *State) countLostPart(m moment, c Tx) {
 	as, loses := c.Step.lossCounter()
 	p := s.txs.prepared[c.ID]

@@ -368,8 +368,8 @@ func TestReplicasAgreeOnTransactions(t *testing.T) {
 	})
 }
 
-// otherCommand generates a non-transactional level 1 command. It supplies no body sizes, because the state may skip messages that a
-// transaction has locked.
+// otherCommand generates a non-transactional level 1 command. A Settle gets UnknownBytes, because a precomputed size would be wrong if the
+// state skipped messages that a transaction has locked.
 func (s *script) otherCommand() Command {
 	for {
 		switch c := s.command().(type) {

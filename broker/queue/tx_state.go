@@ -15,8 +15,8 @@ type transactions struct {
 	// coordinators has one entry for each node incarnation that ever sent a transaction, like State.sessions.
 	coordinators map[uint64]*coordinator
 	prepared     map[TxID]*PreparedPart
-	// decisions maps each committed transaction to its participants. The entry is kept until every participant has applied its part. A
-	// participant that finds no entry aborts its part.
+	// decisions maps each committed transaction to its participants. An entry must stay until every participant has applied its part,
+	// because a participant that finds no entry assumes that the transaction aborted.
 	decisions map[TxID][]TxTarget
 	holds     map[ID]*txHold // reservations of the prepared parts, by queue; kept even if the queue is deleted
 }

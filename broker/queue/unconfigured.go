@@ -10,8 +10,8 @@ import (
 // unsafe for a moved or dead-lettered message: if the queue was deleted, the only copy would be lost. From level 4, the group therefore
 // refuses such a message, and the source queue routes it again.
 
-// refusesMoved reports whether q refuses a section's moved messages. It returns false if another target queue of the section is known to
-// exist. A refusal would make the source resend the messages, and that other queue would store them twice.
+// refusesMoved reports whether q must refuse a section's moved messages because q may have been deleted. It returns false if another target
+// of the section is known to exist. A refusal would make the source resend the messages, and that other target would store them twice.
 func (s *State) refusesMoved(q *Queue, section *Section) bool {
 	if q.settings.Name != "" || s.level < level.Fourth {
 		return false

@@ -107,7 +107,7 @@ func TestMessageHeaderOverridesDeduplicationTTL(t *testing.T) {
 	p.expect("long short plain", "short")
 	p.now = p.now.Add(time.Minute)
 	p.expect("long plain", "plain")
-	p.now = p.now.Add(59 * time.Second) // "plain" was recorded twice; the newer record must outlive the older
+	p.now = p.now.Add(59 * time.Second) // "plain" was recorded twice; removing its expired record must not remove the newer one
 	p.expect("long plain", "long")
 }
 

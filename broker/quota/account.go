@@ -33,7 +33,7 @@ func (a *account) setLimits(l limits, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for k := range rates {
-		if l[k] != a.limits[k] { // clear a negative token balance, which could take very long to repay at the new rate
+		if l[k] != a.limits[k] { // reset the bucket, because a token debt from the old rate could take very long to repay at the new one
 			a.buckets[k] = bucket{share: float64(max(l[k], 0)), filledAt: now}
 		}
 	}

@@ -20,8 +20,8 @@ type Limiter struct {
 	accounts map[Tenant]*account
 	own      Report
 	peers    map[string]peerReport
-	// groups holds the latest storage report for each replicated group, regardless of which leader sent it. A report is kept while its
-	// group has no leader. A failover therefore neither undercounts nor double-counts the group's bytes.
+	// groups holds the latest storage report for each replicated group. A report is kept while its group has no leader, and the next
+	// leader's report replaces it. A failover therefore neither undercounts nor double-counts the group's bytes.
 	groups map[uint64]map[Tenant]uint64
 }
 

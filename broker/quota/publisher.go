@@ -5,7 +5,7 @@ import "time"
 // Publisher checks one connection's publishes against the quotas. It is not safe for concurrent use. The zero value has no quotas.
 type Publisher struct {
 	limiter *Limiter
-	tenants [2]Tenant // user and vhost; the user is first so that a throttled user cannot block the vhost's waiters
+	tenants [2]Tenant // user, then vhost; in this order, a throttled user's publish does not hold up others in the vhost
 
 	version  uint64
 	accounts [2]*account // nil for a tenant without quotas

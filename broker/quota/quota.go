@@ -97,10 +97,10 @@ func newCause(t Tenant, k kind, limit int64, full bool) *Cause {
 
 // Report holds a node's measurements for one Interval. It is immutable.
 type Report struct {
-	// Demand has the tenants with recent publishes under a rate quota.
+	// Demand has an entry for each tenant that has a rate quota and has published recently.
 	Demand map[Tenant]Demand
-	// Stored holds the stored bytes by queue group and tenant. It covers only groups led by this node and tenants with a storage quota. The
-	// node's non-durable queues appear under LocalGroup.
+	// Stored holds the stored bytes by queue group and tenant, for the groups that this node leads. Tenants without a storage quota are
+	// omitted. The node's non-durable queues appear under LocalGroup.
 	Stored map[uint64]map[Tenant]uint64
 }
 

@@ -13,8 +13,7 @@ const (
 	minWait = 10 * time.Millisecond
 	// maxWait caps the wait for tokens, so that a very large deficit cannot overflow a time.Duration.
 	maxWait = time.Minute
-	// saturation is a fraction of a node's share of a rate quota. A node that uses at least this fraction is assumed to need a larger
-	// share.
+	// saturation is the fraction of its share of a rate quota that a node must use before it is assumed to need a larger share.
 	saturation = 0.9
 	// negligible is the threshold below which a rate is reported as 0.
 	negligible = 0.01
@@ -27,7 +26,8 @@ type bucket struct {
 	tokens   float64
 	filledAt time.Time
 
-	// Demand is measured as the number of refill tokens that did not overflow the bucket. Repaying debt therefore counts as demand.
+	// Demand is measured as the number of refill tokens that fit into the bucket, since those tokens replace ones that were spent. This
+	// includes tokens that repay debt.
 	offered, absorbed float64 // refill tokens generated, and tokens actually added, since the last measurement
 	demand            RateDemand
 }

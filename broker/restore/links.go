@@ -49,9 +49,9 @@ func shovelsOf(t *topology.Topology) map[workerstate.Key]topology.Parameter {
 	return shovels
 }
 
-// Checkpoints returns the checkpoints of one virtual host. An empty name selects all virtual hosts. Call Checkpoints before capturing the
-// queues. Otherwise a checkpoint could cover messages missing from the destination queue's backup, and the restored shovel would skip those
-// messages.
+// Checkpoints returns the checkpoints of one virtual host, or of all if the name is empty. Call it before capturing the queues. A
+// checkpoint read afterward could count messages as forwarded that are missing from the destination queue's backup, and the restored shovel
+// would skip those messages.
 func (l *Links) Checkpoints(vhost string) (list []*backup.Checkpoint) {
 	l.Workers.Read(func(s *workerstate.State) {
 		for r := range s.Records() {
@@ -86,7 +86,7 @@ func exportShovel(t *topology.Topology, cluster string, p topology.Parameter, c 
 		}
 		return identity
 	})
-	if err == nil { // a malformed shovel must not prevent a backup, so the error is reported at restore time
+	if err == nil { // a malformed shovel must not fail the backup, so leave the error for the restore to report
 		c.Data = data
 	}
 }

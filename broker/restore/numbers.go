@@ -10,8 +10,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Clients see sequence numbers as stream offsets and as MQTT packet IDs. If an MQTT session's queue has already held messages, the client
-// has seen that queue's numbers. The queue therefore keeps its own numbering and ignores the numbers in the backup.
+// A restore preserves sequence numbers where clients see them: as stream offsets and as MQTT packet IDs. The exception is an MQTT session's
+// queue that has already held messages in this cluster. Its client has seen that queue's own numbers, so the queue keeps its numbering and
+// ignores the numbers in the backup.
 
 const renumberedWarning = "it has had other messages, so the restored ones have new MQTT packet IDs, and those that were in flight are delivered again; " +
 	"to keep the IDs, delete the queue and restore it with --overwrite"
@@ -27,7 +28,8 @@ func (s *Service) nextSeq(want Queue, have leader.RestoreStatus, backup uint64) 
 		return want.NextSeq
 	}
 	unused := have.NextSeq <= 1 && have.Stored == 0
-	// Below level 4, the leader may not report Numbered, so assume it is set. A wrong guess is harmless once the restore has begun.
+	// Below level 4, the leader may not report Numbered, so assume it is set. A wrong guess is harmless, because the restore's first
+	// command has already decided whether the queue keeps the backup's numbers.
 	if unused || (have.Backup == backup && (have.Numbered || s.requireLevel(level.Fourth) != nil)) {
 		return want.SessionNextSeq
 	}

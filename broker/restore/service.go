@@ -55,7 +55,7 @@ type Service struct {
 func (s *Service) Check(ctx context.Context, r Request) (Report, error) {
 	report, err := s.each(ctx, r, func(want Queue) (Status, error) {
 		switch q, err := s.findReplicated(want); {
-		case errors.Is(err, errOtherType): // report the conflict here, because exported definitions omit exclusive queues
+		case errors.Is(err, errOtherType): // the client cannot always find this conflict itself, since exported definitions omit exclusive queues
 			return Status{State: Occupied, Reason: otherType}, nil
 		case err != nil:
 			return Status{State: Missing}, nil
@@ -110,7 +110,7 @@ func (s *Service) Begin(ctx context.Context, r Request) (Report, error) {
 		if err != nil {
 			return Status{}, err
 		}
-		if want.Paused && !want.Exchange { // pause the queue before completing its restore, because a retry skips completed queues
+		if want.Paused && !want.Exchange { // pause first, since s.begin may complete the restore, and a retry skips completed queues
 			if _, err := s.Definitions.Apply(ctx, topology.PauseQueue{VHost: q.VHost, Name: q.Name, Paused: true}); err != nil {
 				return Status{}, err
 			}

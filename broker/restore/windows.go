@@ -18,7 +18,7 @@ type windowMapper struct {
 
 // partOf converts a backed-up window for this cluster. It returns the zero value if the cluster has no matching window.
 func (m *windowMapper) partOf(w *backup.Window) queue.WindowPart {
-	if w.ExchangeSerial != 0 && w.Exchange == "" { // a leftover window that the source cluster was about to remove
+	if w.ExchangeSerial != 0 && w.Exchange == "" { // a leftover window, whose exchange no longer deduplicated in the source cluster
 		return queue.WindowPart{}
 	}
 	part := queue.WindowPart{Entries: w.Entries}

@@ -14,7 +14,8 @@ const (
 	maxCachedQueues = 16 << 10 // total queue IDs across all cached routes
 )
 
-// admitEvery is the number of cache misses per insertion. Frequent routes are still cached quickly, and one-off keys cost little.
+// admitEvery makes the cache store only one in this many missed routes. Frequent routes are still cached soon, and one-off keys rarely pay
+// for an insertion.
 const admitEvery = 4
 
 // Cache caches the routes of one channel, so that a repeated route costs one lookup and no lock. A result stays valid

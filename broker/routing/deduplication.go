@@ -8,8 +8,8 @@ import (
 )
 
 // A deduplicating exchange does not drop messages itself. Instead, each downstream queue keeps a deduplication window for that exchange and
-// checks messages against the window. Routing visits deduplicating exchanges last, so a queue skips the check if an ordinary path also
-// reaches it. If several deduplicating paths reach a queue, only the first path's exchanges apply.
+// checks messages against the window. If several paths reach a queue, only the exchanges on the first path apply. Routing visits
+// deduplicating exchanges last, so a queue that an ordinary path also reaches runs no check.
 
 // checkFor returns the duplicate check to use when all of a message's routes pass through x. It returns nil if x does not deduplicate.
 func checkFor(x *topology.Exchange) *queue.DuplicateCheck {

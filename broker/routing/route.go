@@ -76,7 +76,7 @@ type dependence uint8
 const (
 	onHeaders dependence = 1 << iota
 	onProperties
-	onQueueNames // the set of queue names; the default exchange's generation does not track changes to it
+	onQueueNames // which queues exist; uncacheable, since the default exchange's generation does not change with them
 	onChance     // randomness or leader placement
 )
 

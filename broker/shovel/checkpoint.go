@@ -46,8 +46,8 @@ func (d *Definition) loadCheckpoint(stored []byte) (c checkpoint, err error) {
 	if c.Position.Source != d.sourceFingerprint() {
 		c.Position = position{}
 	}
-	// Keep the remaining count if the source is a stream. Reading does not shorten a stream, so a new measurement of its length would
-	// include messages already forwarded.
+	// A changed parameter normally resets the remaining count. Keep the count if it came from the length of a stream. Reading does not
+	// shorten a stream, so measuring it again would count the messages already forwarded.
 	continuesStream := c.QueueLength && d.deleteAfter == queueLength && c.Position.State == atOffset
 	if c.Revision != d.revision && !continuesStream {
 		c.Remaining = nil

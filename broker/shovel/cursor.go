@@ -24,7 +24,7 @@ var errStreamReplaced = errors.New("the stream is not the one that the shovel re
 type subscription struct {
 	forward.Source
 	origin   origin.Origin
-	reported bool // whether the source broker reported origin, which shows if the source is a stream
+	reported bool // whether the source broker reported an origin; the origin says whether the source is a stream
 	isStream bool // whether the source is known to be a stream; an offset header alone is no proof
 }
 
@@ -101,7 +101,7 @@ func (c *cursor) open(ctx context.Context, prefetch int, noAck bool) (_ forward.
 		*at = position{Source: at.Source, State: inQueue}
 		return c.Source, nil
 	case !c.reported && at.Stream != "":
-		at.Stream = "" // a source on an older release reports no stream identity; rely on the last message's digest
+		at.Stream = "" // an older release reports no stream identity, so recognize the stream by the last message's digest
 	case c.reported && (at.State == inQueue || (at.Stream != "" && at.Stream != c.origin.Stream)):
 		c.logger.Warn("shovel's source was replaced by a new stream; reading it from its beginning")
 		*at = at.rewound()
@@ -161,7 +161,7 @@ func (c *cursor) receiveFirst(ctx context.Context) ([]forward.Message, error) {
 			"saved_offset", at.Next, "offset", offset)
 	case offset != at.Next-1 || digest != at.Digest:
 		return nil, c.rewind()
-	case c.isStream: // skip the duplicate only in a stream; a queue could hold a new, identical message
+	case c.isStream: // skip the last forwarded message, which was read again; in a queue, it could be a new, identical message
 		if err == nil && !c.noAck {
 			err = c.Source.Ack([]uint64{messages[0].Tag})
 		}

@@ -72,7 +72,7 @@ func (d *Definition) configuredStart() any {
 }
 
 // sourceFingerprint summarizes the source settings. A changed fingerprint invalidates the saved position. Host names are left out, because
-// every node of a cluster serves the same stream. The saved stream identity reveals a switch to a different stream.
+// every node of a cluster serves the same stream. If a new host serves a different stream, the saved stream identity reveals that.
 func (d *Definition) sourceFingerprint() string {
 	e := &d.source
 	if d.hasTemporaryQueue() {
@@ -102,7 +102,7 @@ func locate(m *forward.Message) (offset int64, digest uint64, ok bool) {
 		value, _ := view.Header(streamOffset)
 		offset, ok = topology.Integer(value)
 	}
-	if !ok || offset+1 <= 0 { // reject invalid offsets: in an ordinary queue, the header comes from the publisher
+	if !ok || offset+1 <= 0 { // reject negative or overflowing offsets, since a publisher to an ordinary queue can set this header
 		return 0, 0, false
 	}
 	return offset, uint64(len(content)+1)<<32 | uint64(crc32.ChecksumIEEE(content)), true

@@ -26,8 +26,9 @@ const (
 // progress saves a shovel's checkpoints and implements src-delete-after.
 //
 // The checkpoint lags behind the acknowledgements, so a failure makes a shovel move too many messages rather than too few. With
-// src-delete-after=queue-length, a shovel must not leave messages behind. It therefore counts an acknowledgement only after the source has
-// made it durable. The count might never reach its target, so this kind of shovel also finishes when the queue is empty.
+// src-delete-after=queue-length, a shovel must not leave messages behind, so it counts an acknowledgement only after the source has made it
+// durable. After a failure, the saved count can therefore exceed the messages left. To avoid waiting forever, this kind of shovel also
+// finishes when the queue is empty.
 type progress struct {
 	*attempt
 	cursor *cursor
@@ -40,8 +41,8 @@ type progress struct {
 	emptyAcked int64     // ack count at emptySince
 }
 
-// loadProgress reads the checkpoint. On a shovel's first start, it saves the current time. Without that time, the shovel would miss stream
-// messages published while the source or destination is unreachable.
+// loadProgress reads the checkpoint. On a shovel's first start, it saves the current time as the point from which to read a stream. The
+// shovel then also gets the messages published before it first manages to connect to the source and the destination.
 func loadProgress(ctx context.Context, a *attempt) (*progress, error) {
 	saved, err := a.loadCheckpoint(a.handle.Checkpoint())
 	if err != nil {
@@ -121,7 +122,8 @@ func (p *progress) save(ctx context.Context, acked int64) error {
 
 func (p *progress) savePeriodically(ctx context.Context, prefetch int64) {
 	for ctx.Err() == nil {
-		// One prefetch window of acks may still be in transit. Earlier acks have arrived, or the source would have stopped delivering.
+		// Count only the acks that have certainly reached the source, which is all but the last prefetch window. If more were still in
+		// transit, the source would have stopped delivering.
 		acked, wait := max(0, p.acked()-prefetch), ackDurableAfter
 		if p.deleteAfter != queueLength {
 			wait = countSaveInterval
@@ -144,8 +146,9 @@ func (p *progress) warnIfUnsaved(ctx context.Context, err error) {
 	}
 }
 
-// queueIsEmpty reports whether the source queue has nothing more to deliver. If the queue has another consumer, the queue must first stay
-// empty for a while. That consumer may belong to a failed attempt, whose deliveries will be requeued.
+// queueIsEmpty reports whether the source queue has nothing more to deliver. A second consumer may be left over from a failed attempt, and
+// its deliveries are requeued when the source removes it. If the queue has a second consumer, it must therefore stay empty for
+// staleConsumerTimeout.
 func (p *progress) queueIsEmpty(ctx context.Context) (bool, error) {
 	queue, err := forward.EnsureQueue(ctx, p.conn, p.queue, false, nil)
 	if err != nil {

@@ -83,7 +83,7 @@ func (t *Filters[V]) Match(topic string, visit func(V)) {
 func (n *filterNode[V]) match(topic string, wildcards bool, visit func(V)) {
 	level, rest, more := strings.Cut(topic, "/")
 	var next [2]*filterNode[V]
-	if level != "+" && level != "#" { // a topic from another protocol may contain a literal + or #
+	if level != "+" && level != "#" { // another protocol's topic may contain a literal + or #, which must not be looked up as a filter level
 		next[0] = n.children[level]
 	}
 	if wildcards {

@@ -68,7 +68,8 @@ func TestValidation(t *testing.T) {
 	}
 }
 
-// checkTrees checks Filters and Topics against the Match function. It adds each absent word and removes each present word.
+// checkTrees checks Filters and Topics against the Match function. Each word toggles an entry in the indexes: it is added if absent, and
+// removed if present.
 func checkTrees(t *testing.T, words []string) {
 	var filters Filters[string]
 	var topics Topics[string]

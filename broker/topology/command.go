@@ -91,8 +91,8 @@ type DropTransient struct {
 	BeforeEpoch uint64
 }
 
-// DropVolatile removes each non-durable exchange with a serial number <= Through, along with its bindings. The command is used once no node
-// has been running continuously since those exchanges were declared.
+// DropVolatile removes each non-durable exchange with a serial number <= Through, along with its bindings. The command is used when every
+// node has stopped at least once since those exchanges were declared.
 type DropVolatile struct{ Through uint64 }
 
 // Bind adds a binding, unless it already exists.

@@ -9,8 +9,8 @@ import (
 )
 
 // Below cluster level 3, deduplication arguments are stored but ignored. An upgrade must not make an existing queue or exchange start
-// dropping messages. Each declaration therefore records whether the cluster had reached level 3. For an object declared below level 3, only
-// a policy can enable deduplication. This is safe because older policies could not contain deduplication keys.
+// dropping messages, so each declaration records whether the cluster had reached level 3. For an object declared below level 3, only a
+// policy can enable deduplication. That policy must have been set after the upgrade, since older policies could not contain these keys.
 
 // Deduplication returns the effective settings of a queue's own deduplication window.
 func (t *Topology) Deduplication(q *Queue) queue.Deduplication {
@@ -50,8 +50,8 @@ func (x *Exchange) asksForDeduplication() bool {
 	return on || x.RoutingType() == Deduplicating
 }
 
-// exchangeDeduplication computes Exchange.Deduplication. A policy cannot enable deduplication on an ordinary exchange. Queue policies often
-// have apply-to=all, so they would enable it by accident.
+// exchangeDeduplication computes Exchange.Deduplication. A policy cannot enable deduplication on an ordinary exchange. If it could, a
+// policy meant for queues would often enable it on exchanges by accident, through apply-to=all.
 func (v *vhost) exchangeDeduplication(x *Exchange) queue.Deduplication {
 	if !x.asksForDeduplication() {
 		return queue.Deduplication{}
@@ -80,8 +80,8 @@ func (t *Topology) DeduplicatingExchanges() map[uint64]bool {
 	return serials
 }
 
-// checkDeduplication validates the deduplication arguments of a new queue or exchange. It skips a declaration that does not request
-// deduplication. Earlier cluster levels accepted any value, and such a declaration must keep working after an upgrade.
+// checkDeduplication validates the deduplication arguments of a new queue or exchange, but only if the declaration requests deduplication.
+// Earlier cluster levels accepted any values, so a declaration with invalid but unused values must keep working after an upgrade.
 func checkDeduplication(args Arguments, byType bool, r resource, at uint64) error {
 	_, named := args[policy.MessageDeduplication]
 	on, source := policy.DeduplicationSwitch(args, nil, nil)

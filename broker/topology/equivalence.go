@@ -22,7 +22,8 @@ var typeArguments = map[string][]string{
 }
 
 // comparedArguments lists the arguments that must match when q is redeclared at the given cluster level. Unlike RabbitMQ, Warren lets
-// classic and quorum queues use each other's arguments. An argument of the other type is compared only if q was created with it.
+// classic and quorum queues use each other's arguments. An argument borrowed from the other queue type is compared only if q was created
+// with it.
 func comparedArguments(q *Queue, at uint64) []string {
 	lacks := func(name string) bool {
 		_, has := q.Arguments[name]

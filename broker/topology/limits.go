@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Limits holds the cluster-wide limits (compatibility row K9). Zero means unlimited. As in RabbitMQ, the limits are configured per node.
-// The receiving node attaches its limit to each declaration, so every replica reaches the same decision.
+// Limits holds the cluster-wide limits (compatibility row K9). Zero means unlimited. As in RabbitMQ, the limits are configured per node, so
+// nodes can disagree. The node that receives a declaration attaches its own limit to the command, and every replica applies that limit.
 type Limits struct {
 	VHosts    uint64 // vhost_max
 	Queues    uint64 // cluster_queue_limit

@@ -25,7 +25,7 @@ func (l *Log) oldest() (entries []liveEntry) {
 		size += uint64(len(l.batches[index])) + entryBytes
 		return size < want
 	})
-	if size < want { // settled messages take most of the memory, so sweep instead of spilling
+	if size < want { // few entries are live, so settled messages must take most of the memory; sweep instead of spilling
 		l.sweep()
 		return nil
 	}

@@ -126,8 +126,8 @@ func (l *Log) admit() {
 	l.scheduleRecheck()
 }
 
-// scheduleRecheck sets a timer to retry the waiting publishes. The log postpones a sweep that would free little memory. Without the timer,
-// that sweep might never run and the publishes would wait forever. The caller holds the proposing mutex.
+// scheduleRecheck sets a timer to retry the waiting publishes. They may need a sweep that was postponed because it would free little
+// memory. If no further proposal arrived to trigger that sweep, they would wait forever. The caller holds the proposing mutex.
 func (l *Log) scheduleRecheck() {
 	l.mu.Lock()
 	settled, rested := l.settled, l.rested
@@ -202,7 +202,7 @@ func (l *Log) apply(batch []byte, commands []queue.Command) ([]queue.Answer, []q
 	answers, touched := l.state.Apply(queue.Entry{Index: l.index, AppendedAt: l.Clock.Now(), Commands: commands})
 	carried := queue.CarriedMessages(commands)
 	l.live += carried
-	l.settled += carried // assume one dead copy per carried message: the old copy, or the new one if not stored
+	l.settled += carried // assume that each carried message leaves garbage: the copy it replaces, or itself if not stored
 	if carried > 0 || stored(commands, answers) {
 		l.batches[l.index] = batch
 		l.kept += uint64(len(batch)) + entryBytes
@@ -253,11 +253,11 @@ func (l *Log) count(c queue.Command, a queue.Answer) {
 			l.moved += c.Bytes
 		}
 	case queue.Tx:
-		l.settled += 1 + a.Count // add 1 because Count omits prepared messages dropped by an abort
+		l.settled += 1 + a.Count // Count omits the prepared messages that an abort drops; add 1 so that a sweep can still be triggered
 	case queue.Purge, queue.DeadLettered, queue.CancelScheduled, queue.DropDeadLetters, queue.DropScheduled:
 		l.settled += a.Count
 	case queue.Forget:
-		l.settled += a.Count + 1 // add 1 because Count omits the queue's pending dead letters
+		l.settled += a.Count + 1 // Count omits the queue's pending dead letters; add 1 so that a sweep can still be triggered
 	}
 }
 
@@ -300,8 +300,8 @@ func (l *Log) Encoded(ref queue.Ref) ([]byte, error) {
 	return nil, fmt.Errorf("transient queues: no entry %d", ref.Index)
 }
 
-// HasRoom reports whether a transaction may add a batch now. Publishes queue up for memory, but transactions only retry. To keep the
-// publishes from starving it, a transaction may exceed the limit by limit/stepParts.
+// HasRoom reports whether a transaction may add a batch now. Waiting publishes take memory as soon as it is freed, so a transaction, which
+// only retries, could starve. A transaction may therefore exceed the limit by limit/stepParts.
 func (l *Log) HasRoom(bytes int) bool { return l.fits(1, bytes) }
 
 // Locked calls f with the state locked, so that no batch is applied concurrently.

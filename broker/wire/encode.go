@@ -16,7 +16,8 @@ func appendShort(dst []byte, v uint16) []byte    { return binary.BigEndian.Appen
 func appendLong(dst []byte, v uint32) []byte     { return binary.BigEndian.AppendUint32(dst, v) }
 func appendLonglong(dst []byte, v uint64) []byte { return binary.BigEndian.AppendUint64(dst, v) }
 
-// appendShortstr appends s, truncated to 255 bytes. Names are validated on input, but an overlong name must not crash the node.
+// appendShortstr appends s, truncated to 255 bytes. Input validation should rule out longer strings, but one that slips through must not
+// crash the node.
 func appendShortstr(dst []byte, s string) []byte {
 	s = s[:min(len(s), shortStringMax)]
 	dst = append(dst, byte(len(s)))

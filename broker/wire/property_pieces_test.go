@@ -6,7 +6,7 @@ import (
 )
 
 func TestHeadersAreEditedInPlace(t *testing.T) {
-	raw := append([]byte{0xb1, 0x80, 1, 't'}, // content type, headers, delivery mode, expiration, message id
+	raw := append([]byte{0xb1, 0x80, 1, 't'}, // the flags select content type, headers, delivery mode, expiration and message id
 		0, 0, 0, 16, 1, 'z', 'S', 0, 0, 0, 1, 'x', 1, 'b', 't', 7, 1, 'a', 'V', 0, 'V')
 	raw[7] = byte(len(raw) - 8)
 	raw = append(raw, 2, 2, '4', '2', 2, 'i', 'd')
@@ -27,7 +27,7 @@ func TestHeadersAreEditedInPlace(t *testing.T) {
 }
 
 func TestReplyToIsEditedInPlace(t *testing.T) {
-	raw := []byte{0x07, 0x80, 1, 'c', 1, 'r', 1, '9', 1, 'i'} // correlation id, reply-to, expiration, message id
+	raw := []byte{0x07, 0x80, 1, 'c', 1, 'r', 1, '9', 1, 'i'} // the flags select correlation id, reply-to, expiration and message id
 	p, err := SplitProperties(raw)
 	if err != nil {
 		t.Fatal(err)

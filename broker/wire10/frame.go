@@ -144,8 +144,8 @@ type Decoder struct {
 	elements    int
 }
 
-// Elements returns the number of list, map and array elements copied by the last successful Decode. Each decoded element takes more memory
-// than its encoding.
+// Elements returns the number of list, map and array elements copied by the last successful Decode. Use it to estimate memory use, which
+// the frame size understates because a decoded element is larger than its encoding.
 func (d *Decoder) Elements() int { return d.elements }
 
 // Decode decodes one frame body with a new Decoder.

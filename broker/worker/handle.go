@@ -43,7 +43,8 @@ func (h *Handle) Running() {
 	}
 }
 
-// CleanedUp suppresses the warning about a deleted worker's Spec.Leftovers. Call it if those resources are gone or still needed.
+// CleanedUp suppresses the warning that a deleted worker left resources on another broker (Spec.Leftovers). Call it if those resources were
+// removed, or are kept on purpose because they are still needed.
 func (h *Handle) CleanedUp() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

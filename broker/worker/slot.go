@@ -116,7 +116,7 @@ func (sl *slot) try(ctx context.Context, r *run) (ranFor time.Duration, err erro
 	h.running = func() { sl.setRunning(h) }
 	var record workerstate.Record
 	sl.s.cfg.Store.Read(func(s *workerstate.State) { record, _ = s.Record(r.Key) })
-	if record.Owner != r.assignment { // the checkpoint now belongs to a new assignment, so just wait to be stopped
+	if record.Owner != r.assignment { // the worker was reassigned, so do not use its checkpoint; wait for the supervisor to stop this run
 		<-ctx.Done()
 		return 0, context.Cause(ctx)
 	}
@@ -234,7 +234,7 @@ func (sl *slot) report() Report {
 	sl.mu.Lock()
 	attempt, earlier := sl.attempt, sl.forwarded
 	r := Report{Key: sl.defined.Key, Generation: sl.assignment.Generation, State: sl.state, Reason: sl.reason, Since: sl.since, Failures: sl.failures}
-	sl.mu.Unlock() // avoid deadlock: Stats may need a provider lock, and the holder may be in Running, waiting for sl.mu
+	sl.mu.Unlock() // unlock before Stats, which may need a provider lock whose holder waits for sl.mu in Handle.Running
 	if attempt != nil {
 		r.Stats = attempt.Stats()
 	}

@@ -24,7 +24,7 @@ type Stats struct {
 	Forwarded uint64         // messages forwarded by this attempt; in a Report or Status, by all attempts on the current node
 	Pending   uint64         // messages received but not yet settled
 	Blocked   string         // "", "flow" or "blocked"
-	Failure   string         // reason for reconnecting within an attempt; if set, the worker is shown as Failed
+	Failure   string         // why the worker is reconnecting without ending its attempt; if set, the worker is shown as Failed
 	Details   map[string]any // additional status fields that change at run time; sent between nodes as JSON
 }
 
@@ -139,7 +139,7 @@ func (s *Supervisor) status(d *defined, r *workerstate.Record, reports map[uint6
 		status.Reason = reasonHandover
 	case !reported:
 		status.Reason = reasonNoReport
-	case report.State != Paused: // ignore a Paused report: the worker was resumed, but its node does not know yet
+	case report.State != Paused: // a Paused report is stale here: the worker was resumed, but its node does not know yet
 		status.State, status.Reason = report.State, report.Reason
 	}
 	return status

@@ -133,8 +133,8 @@ func (s *Supervisor) verify() bool {
 // reconcile starts and stops workers to match the assignments and the definitions. It reports whether any worker
 // should run on this node.
 func (s *Supervisor) reconcile() (active bool) {
-	// This first read only decides whether the lease is needed. A lease check covers only later reads, so read everything again after
-	// s.verify. Read the definitions last, so that they are at least as new as the assignments.
+	// This first read only decides whether to check the lease. The lease vouches only for data read after the check, so the assignments and
+	// definitions are read again below. The definitions are read last, so that they are at least as new as the assignments.
 	records := s.ownRecords()
 	workers, _ := s.catalog.current()
 	for key, r := range records {
@@ -188,8 +188,8 @@ func (s *Supervisor) ownRecords() map[Key]workerstate.Record {
 	return records
 }
 
-// stopCause returns the reason to stop a slot's worker, or nil if the worker may continue. The record r is zero if the stored record no
-// longer lists this process.
+// stopCause returns the reason to stop a slot's worker, or nil if the worker may continue. If the worker's stored record no longer lists
+// this process, the caller passes a zero r.
 func (s *Supervisor) stopCause(slot *slot, r *workerstate.Record, d *defined, owned bool) error {
 	run := slot.run
 	switch {
@@ -307,7 +307,8 @@ func (s *Supervisor) Restart(ctx context.Context, key Key) error {
 	case d.Pause != topology.NotPaused:
 		return ErrNotRunnable
 	}
-	// The command is refused only if the worker has no assignment yet. Ignore that case, because the worker will start soon anyway.
+	// Ignore whether the command was accepted. It is refused only if the worker has no assignment yet, and such a worker will start soon
+	// anyway.
 	_, err := s.cfg.Store.Apply(ctx, []workerstate.Command{{Action: workerstate.Restart, Key: key}})
 	return err
 }

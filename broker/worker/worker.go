@@ -57,7 +57,7 @@ type Provider interface {
 	// shovel or federation upstream exists.
 	Specs(t *topology.Topology) []Spec
 	// Run makes one attempt to run a worker. It returns on failure or when ctx ends. The error is shown to operators and must contain no
-	// secrets. After ctx ends, Run must return within 20 s, or within 2 s if the cause is ErrFenced or ErrShutdown.
+	// secrets. After ctx ends, Run must return within 20 s, or within 2 s if context.Cause(ctx) is ErrFenced or ErrShutdown.
 	Run(ctx context.Context, spec Spec, h *Handle) error
 }
 

@@ -2,8 +2,8 @@
 // and a checkpoint. The package is part of the meta group's state machine, and uses no clocks, goroutines or I/O.
 //
 // Every assignment has a generation number that is unique in the cluster. When a worker is reassigned, the previous assignment moves to
-// Record.Stopping. The new owner starts only when that list is empty. Only the owner and the processes on that list can save a checkpoint,
-// so the new owner always starts from the latest checkpoint.
+// Record.Stopping. Only the owner and the processes on that list can save a checkpoint. The new owner starts only when the list is empty,
+// so no earlier owner can replace the checkpoint that it starts from.
 package workerstate
 
 import (
@@ -19,8 +19,8 @@ import (
 // MaxCheckpointBytes is the size limit of a checkpoint.
 const MaxCheckpointBytes = 1 << 10
 
-// FenceAfter is the maximum time that a process may run its workers without the metadata lease. The value must be the same on all nodes,
-// because the meta group's leader relies on it.
+// FenceAfter is the maximum time that a process may run its workers without the metadata lease. It must be the same on all nodes, because
+// the meta group's leader uses it to decide when an unreachable process must have stopped its workers.
 const FenceAfter = 5 * time.Second
 
 // Kind is the type of a worker.

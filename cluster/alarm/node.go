@@ -17,13 +17,13 @@ import (
 const (
 	// measureEvery is how often a node measures its memory and disk.
 	measureEvery = time.Second
-	// fastestFill is the assumed maximum growth rate of memory use, in bytes per second. A node makes extra memory checks if it could run
-	// out of memory within a second at this rate. Otherwise it could be killed before the next regular measurement.
+	// fastestFill is the assumed maximum growth rate of memory use, in bytes per second. If memory could run out within a second at this
+	// rate, the node could be killed before its next regular measurement, so it makes extra memory checks.
 	fastestFill = 2 << 30
 	// minMemoryCheckInterval is the minimum interval between the extra memory checks.
 	minMemoryCheckInterval = 20 * time.Millisecond
-	// reportTTL is the lifetime of another node's alarm report. Nodes repeat their reports at least once a second, and a link counts as
-	// broken after three seconds of silence.
+	// reportTTL is the lifetime of another node's alarm report. Nodes repeat their reports at least once a second. The TTL exceeds the
+	// three seconds of silence after which a link counts as broken, so a report does not expire while the link is up.
 	reportTTL = 4 * time.Second
 )
 
@@ -160,8 +160,8 @@ func nextMemoryCheck(s Status) <-chan time.Time {
 	return time.After(max(time.Duration(free)*time.Second/fastestFill, minMemoryCheckInterval))
 }
 
-// poll measures the resources once and drops expired reports. It also wakes blocked publishers, because a queue
-// may have a new leader.
+// poll measures the resources once and drops expired reports. It also wakes blocked publishers, because their queue may have a new leader
+// on a node without an alarm.
 func (a *Alarms) poll() {
 	used, total, memoryErr := a.cfg.Resources.Memory()
 	size := diskTotal(a.cfg.Resources)

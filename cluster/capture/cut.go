@@ -56,8 +56,8 @@ func (s *Service) Cut(ctx context.Context, expected []*topology.Queue, view func
 	return c, nil
 }
 
-// cutter takes a consistent cut, retrying on failure. All groups take part, because any group may hold dead letters from a deleted queue. A
-// group is skipped only if it is leaderless and absent from cutter.needed.
+// cutter takes a consistent cut, retrying on failure. Even groups without selected queues take part, because they may still hold a deleted
+// queue's dead letters that are bound for a selected queue. A group is skipped only if it is leaderless and absent from cutter.needed.
 type cutter struct {
 	service    *Service
 	view       func(context.Context) ([]*topology.Queue, error)
@@ -116,7 +116,7 @@ func (a *attempt) run(ctx context.Context) error {
 	if err := a.start(ctx); err != nil {
 		return err
 	}
-	timeout := time.AfterFunc(stepTimeout, a.capture.cancel) // give up, because the leaders' pauses will have expired
+	timeout := time.AfterFunc(stepTimeout, a.capture.cancel) // abort the attempt after stepTimeout, because the leaders' pauses have expired by then
 	err := a.finishTransactions()
 	if err == nil {
 		err = a.cut(ctx)
@@ -162,7 +162,7 @@ func (a *attempt) finishTransactions() error {
 	if len(states.decided()) == 0 {
 		return a.check(states)
 	}
-	for { // poll again: a group's earlier reply may predate its prepare for a transaction that is now decided
+	for { // poll at least once more: a group may have replied before it prepared a transaction that is now decided
 		states, err = a.step(pb.BackupStep_INSPECT, nil)
 		if err == nil {
 			err = a.check(states)

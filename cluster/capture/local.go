@@ -137,7 +137,7 @@ func (src *localSource) cut() (messages, bytes uint64, err error) {
 		src.copies, err = src.capture.Cut()
 		src.cutAt = time.Now()
 	}
-	if src.ctx.Err() != nil { // the capture was released, so the copies may lack dead letters
+	if src.ctx.Err() != nil { // a released capture stops recording dead letters, so the copies may lack some
 		return 0, 0, context.Cause(src.ctx)
 	}
 	messages, bytes = src.size()

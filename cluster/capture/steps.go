@@ -83,7 +83,7 @@ func leaderBarrier(ctx context.Context, g *group.Group, step *pb.BackupStep, for
 	if step.GetKind() == pb.BackupStep_CUT {
 		g.Pauses().Resume(step.Backup)
 	}
-	if err == nil && forFollower { // append another barrier: its entry carries the new commit index to the follower
+	if err == nil && forFollower { // a follower learns that index is committed only from a later append, so append another barrier now
 		_, err = g.ReadIndex(ctx, false)
 	}
 	return &pb.BackupReadIndexReply{Index: index, SupportsSteps: true}, err

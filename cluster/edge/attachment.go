@@ -33,7 +33,7 @@ type attachment struct {
 	number         uint64          // sequence number of the last settlement
 	unsettled      []leader.Settle // uncommitted settlements, sent or unsent, in sequence order
 	rests          bool            // whether acknowledgements are being held back for batching; see settleRest
-	returns        bool            // whether a requeue or rejection is unsent; another consumer may be waiting for that message
+	returns        bool            // a requeue or rejection is unsent; this skips settleRest, as another consumer may be waiting for the message
 	link           *consumeLink
 	pendingCancels map[uint64]struct{} // ended subscriptions, kept until the engine confirms their cancellation
 	term           uint64              // highest term seen from a leader
@@ -53,8 +53,9 @@ type consumeLink struct {
 	pings  []time.Time   // send times of the unanswered pings; guarded by attachment.mu
 }
 
-// settleRest is the time spent collecting new acknowledgements after a batch of them commits. Each commit costs a write and a sync on every
-// replica, and delays publishes. Urgent requests are sent immediately, as is the first acknowledgement after an idle period.
+// settleRest is how long the edge holds back new acknowledgements after a batch of them commits. Larger batches need fewer commits, each of
+// which costs a write and a sync on every replica and delays publishes. Urgent requests are sent immediately, as is the first
+// acknowledgement after an idle period.
 const settleRest = 20 * time.Millisecond
 
 func (l *consumeLink) fail() { l.once.Do(func() { close(l.broken) }) }
@@ -200,7 +201,7 @@ func (a *attachment) resumption() []leader.Request {
 		case s.state == subscribing:
 			after = append(after, s.startRequest())
 			continue
-		case s.state == getting: // retry Get after Resume has requeued any message taken by the first Get
+		case s.state == getting: // resend Get after the Resume, which requeues any message that the unanswered Get took
 			after = append(after, s.startRequest())
 		case s.state == cancelling:
 			after = append(after, leader.Cancel{Sub: id})

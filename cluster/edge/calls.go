@@ -37,8 +37,8 @@ func fromCounts(r *pb.CallReply) leader.Counts {
 	}
 }
 
-// Purge drops a queue's ready messages and returns their number. If a response is lost, the number omits the messages purged by that
-// attempt. Purge does not treat this as an error: the queue was purged, and an error would close an AMQP client's connection.
+// Purge drops a queue's ready messages and returns their number. If a response is lost, Purge retries, and the number omits the messages
+// purged by the first attempt. Purge still succeeds, because the queue was purged and an error would close an AMQP client's connection.
 func (e *Edge) Purge(ctx context.Context, id queue.ID) (uint64, error) {
 	r, interrupted, err := e.callCounting(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Purge{Purge: true}})
 	if interrupted && err == nil {

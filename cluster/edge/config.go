@@ -23,7 +23,8 @@ type Target struct {
 	Epoch uint64 // epoch of the process on Home that holds the queue
 	// Moves and Hops give dead letters from transient queues their own publishing sessions. Forwarding a dead letter frees memory, so it
 	// must not queue up behind publishes that are waiting for memory. Moves is set for a destination on this node. Hops is set for a remote
-	// destination, and counts how often the message has been dead-lettered. A remote node without free memory rejects the message.
+	// destination, and counts how often the message has been dead-lettered. A remote node without free memory rejects the message instead
+	// of making it wait.
 	Moves bool
 	Hops  uint8
 }

@@ -87,8 +87,8 @@ func (a *attachment) connectRemote(ctx context.Context, node string) (*consumeLi
 			m, err := stream.Recv()
 			if err != nil {
 				if status.Code(err) == codes.Unavailable {
-					// The connection broke, so the leader may assume that this process has exited. The leader could then redeliver the
-					// messages before the lease expires. Stop relying on the lease now.
+					// Revoke the lease now instead of letting it expire. The leader may take the broken connection to mean that this
+					// process has exited, and would then redeliver its messages without waiting for the lease.
 					lease.Revoke()
 				}
 				return

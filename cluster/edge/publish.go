@@ -25,8 +25,8 @@ func (e *Edge) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r c
 	if err := m.Validate(); err != nil {
 		return err
 	}
-	// Confirm a moved or dead-lettered message only if it was stored. The source queue drops the message after a confirm, but reroutes the
-	// message after a nack.
+	// A moved or dead-lettered message must be confirmed only if it was stored, because a confirm makes the source queue drop its copy.
+	// After a nack, the source queue routes the message again.
 	r.MustStore = r.MustStore || m.Passed || m.DuplicateCheck == queue.NeverDuplicate()
 	if len(to) == 1 {
 		t, ok := e.target(to[0])
@@ -47,7 +47,7 @@ func (e *Edge) publishToSeveral(ctx context.Context, to []queue.ID, m *queue.Mes
 		moved = &movedMessage{receipt: r, deletions: &e.deletions, queues: uint64(len(to))}
 		r.Confirms = moved
 	}
-	r.MustStore = false // movedMessage checks instead that at least one queue stores the message
+	r.MustStore = false // no single queue must store the message; movedMessage checks that at least one does
 	targets := make([]Target, 0, 16)
 	targetOf := make([]int, 0, 64) // for each queue, an index into targets, or -1 if the queue was deleted
 	for _, id := range to {

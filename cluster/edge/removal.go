@@ -9,7 +9,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// pingTimeout is shorter than tryTimeout, so that the caller gets a reply even if a ping times out.
+// pingTimeout limits the leader's ping to a consumer's node during a Removal call. It is shorter than tryTimeout, so that the caller gets a
+// reply even if the ping times out.
 const pingTimeout = time.Second
 
 // Removal asks a queue's leader whether the queue is about to be removed. The result's Abandoned field is set only if autoDelete is true.

@@ -95,7 +95,8 @@ func (r *restorer) attempt(ctx context.Context, t Target) (retry bool, err error
 		return true, err
 	}
 	defer link.close()
-	// Close the link if the leader changes. A silently failed leader leaves the connection open, so a send could block.
+	// Close the link if the leader changes. The old leader may have failed without closing the connection, and a send to it would stay
+	// blocked.
 	watching, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer repeat(watching, followEvery, func() {

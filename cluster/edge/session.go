@@ -69,7 +69,7 @@ func newSession(e *Edge, t Target) *session {
 	if t.Moves {
 		id.Incarnation = ^id.Incarnation
 	}
-	id.Incarnation ^= uint64(t.Hops) << 56 // use the top byte to avoid colliding with another epoch's session ID
+	id.Incarnation ^= uint64(t.Hops) << 56 // give each hop count its own ID; the top byte keeps it distinct from the IDs of other epochs
 	return &session{e: e, target: t, id: id, budget: budget{limit: e.cfg.UnconfirmedBytes}, wake: make(chan struct{}, 1)}
 }
 
@@ -208,7 +208,7 @@ func (s *session) waitForWork(ctx context.Context) bool {
 		s.mu.Lock()
 		work := s.busy()
 		if !work {
-			s.link, s.disconnectedAt = idleLink, time.Time{} // s.add wakes the session only if it has a link
+			s.link, s.disconnectedAt = idleLink, time.Time{} // use a placeholder link, because s.add does not wake a session whose link is nil
 		}
 		s.mu.Unlock()
 		if work {
@@ -250,7 +250,7 @@ func (s *session) use(ctx context.Context, link *publishLink) bool {
 		s.mu.Lock()
 		s.link = nil
 		if s.disconnectedAt.IsZero() || time.Since(began) >= s.e.cfg.PublishTimeout {
-			s.disconnectedAt = time.Now() // start the publish timeout now; time spent waiting for a connected leader does not count
+			s.disconnectedAt = time.Now() // start the publish timeout; restart it after a long-lived link, whose connected time must not count
 		}
 		s.mu.Unlock()
 	}()

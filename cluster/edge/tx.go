@@ -74,8 +74,8 @@ func (e *Edge) commitWithRetries(ctx context.Context, messages []queue.Routed, h
 		case !ok, abort.Reason == queue.TxQueueDeleted && publishesTo(messages, abort.Queue):
 			return err
 		case abort.Reason == queue.TxQueueDeleted && (len(messages) == 0 || heldUntilDeleted(ctx, held, abort.Queue)):
-			// Settlements for a deleted queue have no effect, so retry without them. If the transaction also publishes, the retry must not
-			// duplicate work: no other consumer may have received the same messages before the deletion.
+			// Settlements for a deleted queue have no effect, so retry without them. If the transaction also publishes, heldUntilDeleted
+			// must confirm that no other consumer received the messages being settled. That consumer could have published the same results.
 			held = slices.DeleteFunc(slices.Clone(held), func(h heldDelivery) bool { return h.Queue == abort.Queue })
 			continue
 		case abort.Reason == queue.TxQueueDeleting && time.Since(began) < deletionTimeout:
@@ -152,7 +152,8 @@ func (e *Edge) beginPart(ctx context.Context, step queue.TxStep, id queue.TxID, 
 	return e.step(ctx, p.target, leader.TxRequest{Command: c, Messages: p.messages})
 }
 
-// prepare prepares a participant's part. Any failure is a definite abort, because the primary is then never asked to commit.
+// prepare prepares a participant's part. Any failure, even a lost response, means that the transaction is aborted, because the coordinator
+// then never asks the primary to commit.
 func (e *Edge) prepare(ctx context.Context, id queue.TxID, p, primary *txPart) error {
 	result, err := e.beginPart(ctx, queue.TxPrepare, id, p, []queue.TxTarget{primary.target.tx()})
 	switch {

@@ -16,7 +16,7 @@ type heldDelivery struct {
 }
 
 // heldDeliveries adds the requeue counts to a transaction's settlements. It omits stream settlements, which only free memory. It fails if a
-// subscription no longer holds a message. In that case, the message was redelivered and the redelivery is already settled.
+// subscription no longer holds a message, which happens when the message was redelivered and that later delivery was settled.
 func heldDeliveries(settlements []Settlement) (held []heldDelivery, err error) {
 	for _, t := range settlements {
 		if s := t.Subscription.s; !s.reads() {
@@ -125,8 +125,8 @@ func (e *Edge) locate(id queue.ID) (Target, bool) {
 	return t, ok && !e.homeGone(t)
 }
 
-// split divides a transaction into parts, with the primary's part first. It fails if a destination queue was deleted after routing.
-// Otherwise the commit would settle the consumed messages without storing the published messages.
+// split divides a transaction into parts, with the primary's part first. It fails if a destination queue was deleted after routing, because
+// committing would then settle the consumed messages without storing the published messages.
 func (e *Edge) split(messages []queue.Routed, held []heldDelivery) ([]*txPart, error) {
 	var parts txParts
 	for _, h := range held {

@@ -114,7 +114,8 @@ func (e *Edge) keepPrepared(ctx context.Context, t Target, id queue.TxID) {
 	}
 }
 
-// Resolve implements leader.TxPeers. A commit decision stored in a transient log is lost if that log's node fails.
+// Resolve implements leader.TxPeers. If the primary was a transient log whose node is gone, any commit decision is lost, and Resolve
+// reports the transaction as aborted.
 func (e *Edge) Resolve(ctx context.Context, primary queue.TxTarget, id queue.TxID) (committed bool, err error) {
 	abort := queue.Tx{Step: queue.TxAbort, ID: id, Refusal: queue.TxRefusal{Reason: queue.TxTimedOut}}
 	result, err := e.step(ctx, fromTxTarget(primary), leader.TxRequest{Command: abort})

@@ -36,7 +36,7 @@ func (g *Group) ReadIndex(ctx context.Context, forFollower bool) (uint64, error)
 		return 0, err
 	}
 	index := g.fsm.position()
-	if forFollower { // append another barrier: its entry carries the new commit index to the followers
+	if forFollower { // followers learn that index is committed only from a later append, so append another barrier now
 		return index, g.barrier(ctx)
 	}
 	return index, nil
@@ -91,9 +91,10 @@ func (g *Group) await(ctx context.Context, condition func() bool) error {
 
 // Capture copies a replica's queues for a backup, and keeps their messages readable until Release. It changes no replicated state.
 //
-// There are two modes. For a consistent cut across groups, pass no queues to StartCapture, then call Mark, Copy and UnchangedThrough.
-// Otherwise, pass the queues to StartCapture and call Cut. The second mode also records dead letters that leave those queues before Cut.
-// Their target queue may have been copied slightly earlier, so these dead letters could otherwise be missing from both copies.
+// For a consistent cut across groups, pass no queues to StartCapture, then call Mark, Copy and UnchangedThrough.
+//
+// To copy each group at its own time, pass the queues to StartCapture and call Cut. A dead letter could then reach a target queue that is
+// already copied, and leave a source queue that is not. To keep it in the backup, Capture records dead letters that leave before Cut.
 type Capture struct {
 	group *Group
 	hold  *log.Hold

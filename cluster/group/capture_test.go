@@ -16,7 +16,7 @@ func TestBackupOnAFollowerIncludesConcurrentlyForwardedDeadLetters(t *testing.T)
 		leader := awaitLeading(t, ps)
 		follower := without(ps, leader)[0]
 		catchUp := func() {
-			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond) // expires before Raft's periodic commit index update
+			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond) // shorter than Raft's periodic commit index update, so that the test cannot pass by waiting for it
 			defer cancel()
 			index, err := leader.group.ReadIndex(ctx, true)
 			if err = errors.Join(err, follower.group.AwaitApplied(ctx, index)); err != nil {

@@ -124,7 +124,8 @@ func TestNewGroupStartsDespiteEarlierLogCorruption(t *testing.T) {
 	})
 }
 
-// If both log data and the Raft hard state are lost, a group without entries is not necessarily new. It may have lost them all.
+// A node that has lost both log data and its Raft hard state must not treat a group without entries as new, because it may have lost all of
+// that group's entries.
 func TestReplicaThatMayHaveLostItsDataIsNotBootstrappedAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -218,7 +219,7 @@ func readAll(t *testing.T, p *process) {
 	}
 }
 
-// Corruption in an unapplied entry stops only this replica. The read error is hidden from hashicorp/raft, which would panic.
+// Corruption in an unapplied entry stops only this replica. The read error must not reach hashicorp/raft, because Raft would panic on it.
 func TestCorruptEntryIsNeverApplied(t *testing.T) {
 	for name, whose := range map[string]func(ps []*process, l *process) *process{
 		"follower": func(ps []*process, l *process) *process { return without(ps, l)[0] },

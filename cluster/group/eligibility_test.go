@@ -137,8 +137,8 @@ func TestForgottenMemberIsRemovedBeforeItsReplacementJoins(t *testing.T) {
 	})
 }
 
-// A replica move must not remove a live voter while the new replica set lacks a live majority. This can happen if a node dies after the set
-// was chosen.
+// A node may die after it was chosen for a group's new replica set, leaving that set without a live majority. The replica move must then
+// not remove a live voter.
 func TestVoterIsNotRemovedIfTheRemainingOnesWouldLackAMajority(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

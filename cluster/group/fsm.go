@@ -257,7 +257,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.halted != nil {
-		return nil, f.halted // Raft would label the snapshot with an index that was never applied
+		return nil, f.halted // refuse, because Raft would label the snapshot with an index that the halted state never applied
 	}
 	return &snapshot{fsm: f, frozen: f.state.Freeze(), last: f.last, at: f.growth.now()}, nil
 }

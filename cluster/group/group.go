@@ -68,7 +68,7 @@ type Group struct {
 	proposing sync.Mutex     // keeps the proposals channel in Raft submission order
 	stopping  bool           // whether new calls to Raft are refused
 	ended     bool           // whether the group is closed, so that new proposals cannot be queued
-	proposals chan *proposal // pointers keep the buffer small; on a leader, the whole buffer becomes resident
+	proposals chan *proposal // holds pointers to save memory, since a leader eventually touches every slot of the buffer
 	calls     sync.WaitGroup // calls to Raft that have not completed
 	closed    chan struct{}
 	pauses    Pauses
@@ -339,8 +339,8 @@ func (g *Group) lead(ctx context.Context) {
 
 // stop transfers leadership if this node has it, takes a final snapshot, and shuts Raft down.
 func (g *Group) stop() error {
-	// Disconnect the replica if pending Raft calls take too long. Without this timer, a call could block forever. It might be waiting for
-	// an unreadable entry, or for followers that still accept this node as leader.
+	// Disconnect the replica after responseTimeout, to make its pending Raft calls fail. A call could otherwise block forever, either on an
+	// unreadable entry or because the followers still accept this node as leader although it cannot commit.
 	defer time.AfterFunc(responseTimeout, func() {
 		g.isCutOff.Store(true)
 		g.closeTransport()

@@ -13,8 +13,8 @@ import (
 type growth struct {
 	limits SnapshotLimits
 	due    chan struct{} // signals that a snapshot is due
-	// cut truncates the log after each snapshot. It drops the entries up to index, except for entries needed by a follower that is
-	// receiving a snapshot. It always drops the entries up to atLeast. A value of 0 drops nothing.
+	// cut truncates the log after each snapshot. It drops the entries up to index, but keeps those needed by a follower that is receiving a
+	// snapshot. Entries up to atLeast are dropped even if a follower needs them. A value of 0 drops nothing.
 	cut func(index, atLeast uint64)
 
 	mu               sync.Mutex
@@ -79,8 +79,9 @@ func (g *growth) checkDue(empty bool) {
 // signal reports that a snapshot is due.
 func (g *growth) signal() { wait.Signal(g.due) }
 
-// scheduleIdleCheck sets a timer to snapshot and truncate the log if the group stays idle. Blocked publishers may be waiting for that disk
-// space. No timer is set if the log is too small for a snapshot to free anything. The caller holds mu.
+// scheduleIdleCheck sets a timer to snapshot and truncate the log if the group stays idle. The group may be idle because a disk alarm
+// blocks its publishers until that space is freed. No timer is set if the log is too small for a snapshot to free anything. The caller
+// holds mu.
 func (g *growth) scheduleIdleCheck() {
 	worth := g.end.bytes-g.last.bytes >= max(g.limits.Trailing, int64(g.size)) || g.logUnneeded()
 	if g.idleCheckPending || !worth {
@@ -91,8 +92,8 @@ func (g *growth) scheduleIdleCheck() {
 	time.AfterFunc(idleTime, func() { g.checkIdle(entries) })
 }
 
-// logUnneeded reports whether a lagging follower should catch up from a snapshot instead of the log. A snapshot is better if the group has
-// no messages and the snapshot is smaller than the log. The caller holds mu.
+// logUnneeded reports whether the log can be dropped because a lagging follower would do better to catch up from a snapshot. That is the
+// case if the group has no messages and the snapshot is smaller than the log. The caller holds mu.
 func (g *growth) logUnneeded() bool {
 	return g.empty && g.end.bytes-g.cleared >= max(g.limits.TrailingEmpty, int64(g.size))
 }

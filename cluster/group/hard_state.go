@@ -14,9 +14,9 @@ import (
 // VotesLost re-creates a replica's lost hard state (term and vote). A sole voter keeps running, because no other replica can lead. Any
 // other replica is discarded and resynchronized as if it were corrupt.
 //
-// The replica may later vote a second time in the same term, but this is safe. The replica is removed from the group before it rejoins, so
-// a majority of the other replicas have the removal entry. That majority rejects any candidate without the entry. The forgotten vote can
-// only have gone to such a candidate.
+// The replica may later vote a second time in the same term, but its forgotten vote cannot elect a second leader. The replica is removed
+// from the group before it rejoins, so a majority of the other replicas have the removal entry. The forgotten vote predates that entry, so
+// it went to a candidate without the entry, and the majority rejects any such candidate.
 func VotesLost(self string, stable raft.StableStore, entries Entries, snapshots raft.SnapshotStore) error {
 	term, servers, err := stored(entries, snapshots)
 	if err != nil && !errors.Is(err, log.ErrCorrupt) {

@@ -472,15 +472,15 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		if leader, ok := o.Data.(raft.LeaderObservation); ok && leader.LeaderID != "" {
 			g.elections.recordLeader(o.Raft.CurrentTerm(), time.Now())
 		}
-		return false // filter out every observation, because the observer's channel is nil
+		return false // this filter does all the work, so pass nothing on to the observer's nil channel
 	}))
 	g.entries.SetLive(g.fsm)
 	return g, nil
 }
 
 // clearUnusedGroup clears the corruption mark of a group that is new on this node. If the log cannot trace corruption to one group, it
-// marks all groups. However, a group without a stored term had no entries to lose. Without this step, such corruption on a majority of
-// nodes would keep every new group from starting.
+// marks all groups, including future ones. If that happened on a majority of nodes, no new group could ever start. Clearing the mark is
+// safe for a group without a stored term, because that group had no entries to lose.
 func (h *Host) clearUnusedGroup(id uint64, entries Entries, stable raft.StableStore) error {
 	if _, err := entries.LastIndex(); !errors.Is(err, log.ErrCorrupt) || (h.cfg.Forgot != nil && h.cfg.Forgot(id)) {
 		return nil // any other error surfaces when the log is used

@@ -76,7 +76,7 @@ func (g *Group) lose(ctx context.Context, index uint64) error {
 	if len(commands) == 0 {
 		return nil
 	}
-	// Report the loss first, because the removal may commit without this node ever seeing the result.
+	// Log the loss before proposing the removal. The removal may commit without this node seeing the result, and would then go unreported.
 	for _, attrs := range reports {
 		g.logger.Error("messages lost: their log entry is corrupt on every replica", append(attrs, "index", index)...)
 	}

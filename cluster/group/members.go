@@ -40,7 +40,7 @@ func (g *Group) rebalance(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-g.host.ctx.Done():
-			return // the host transfers all leadership as it stops
+			return // no need to rebalance, since a stopping host transfers the leadership of all its groups
 		case <-timer.C:
 		case requested = <-g.transferRequests:
 		}
@@ -85,8 +85,8 @@ func (g *Group) requestTransfer(to string) {
 }
 
 // transferCandidates returns the transfer targets for moving leadership toward the preferred node. Normally the only target is the
-// preferred node. If a direct transfer has timed out, the targets are the caught-up followers. The follower that takes over can then retry
-// the transfer.
+// preferred node. If a transfer to that node has timed out, this leader may not try it again yet (see transfers). The targets are then the
+// caught-up followers, because a new leader is free to try.
 func (g *Group) transferCandidates(preferred string) []string {
 	term := g.raft.CurrentTerm()
 	if g.transfers.mayTry(term, preferred) || g.transfers.refused(term, preferred) {
@@ -173,7 +173,7 @@ func (g *Group) Move(ctx context.Context, target, gone []string) error {
 	for _, id := range slices.Concat(s.Learners, silent, s.Replicas) {
 		switch {
 		case slices.Contains(target, id):
-		case id == g.host.cfg.Self: // the next leader removes this node
+		case id == g.host.cfg.Self: // transfer leadership instead of removing this node; the next leader will remove it
 			to := slices.DeleteFunc(slices.Clone(s.Replicas), func(id string) bool { return !slices.Contains(target, id) })
 			return errors.Join(ErrMoving, g.transfer(ctx, to...))
 		case slices.Contains(s.Replicas, id) && !g.hasMajorityWithout(id, &s):
@@ -200,9 +200,9 @@ type voterRemoval struct {
 	since time.Time
 }
 
-// hasMajorityWithout reports whether a majority of the voters other than id is responsive. Each response must be recent, and must be from
-// after id's removal became pending. A voter loses its vote as soon as the removal entry is appended. Without such a majority, the removal
-// would leave the group unable to elect a leader.
+// hasMajorityWithout reports whether a majority of the voters other than id is responsive. If not, removing id would leave the group unable
+// to elect a leader, because id loses its vote as soon as the removal entry is appended. A response counts only if it is recent and is from
+// after id's removal became pending.
 func (g *Group) hasMajorityWithout(id string, s *Status) bool {
 	if g.pendingRemoval.id != id || g.pendingRemoval.term != s.Term {
 		g.pendingRemoval = voterRemoval{id, s.Term, time.Now()}

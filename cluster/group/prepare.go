@@ -33,7 +33,7 @@ func (g *Group) prepare(snapshots raft.SnapshotStore, initial []string) error {
 	if err != nil {
 		return wrapCorruption(err)
 	}
-	g.fsm.awaitSettlement(max(settledBy, last)) // compacted messages may look unsettled until the whole log is replayed
+	g.fsm.awaitSettlement(max(settledBy, last)) // a message whose body was compacted may look unsettled until the whole log is replayed
 	taken, err := snapshots.List()
 	switch {
 	case err != nil:

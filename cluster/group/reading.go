@@ -21,11 +21,11 @@ type raftLog struct {
 	times entryTimes
 	raft  atomic.Pointer[raft.Raft] // nil while Raft starts
 	lost  atomic.Pointer[error]     // error that caused the replica's isolation
-	cut   sync.Once                 // makes readers wait until the replica is isolated, so that no peer gets the fake no-op
+	cut   sync.Once                 // makes readers wait until the replica is isolated, so that no peer gets the substitute no-op entry
 }
 
-// readPause is the delay after a failed read. Without it, Raft would retry in a busy loop during a leadership transfer, until the election
-// timeout.
+// readPause is the delay after a failed read. During a leadership transfer, Raft retries a failed read at once, so without the delay it
+// would spin until the election timeout.
 const readPause = 10 * time.Millisecond
 
 // GetLog reads an entry that Raft has not released.
@@ -102,7 +102,7 @@ func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 			g.isCutOff.Store(true)
 			g.closeTransport() // the substitute no-op must not reach another node
 			g.fsm.stop(err)
-			if leads { // a stuck leader's heartbeats would prevent a new election
+			if leads { // the leader was isolated so that another node can be elected; reopen it so that it rejoins
 				go g.host.reopen(g, "no file descriptor is available to read the log")
 			}
 			*entry = raft.Log{Index: index, Type: raft.LogNoop}

@@ -187,7 +187,7 @@ func (r *repairer) repair(ctx context.Context, record *log.CorruptRecord) error 
 		return found.waiting()
 	}
 	r.fail(record, errNoCopy)
-	if g.raft.State() != raft.Leader { // leave the loss to the leader, which found its own corrupt copy when asked for the entry
+	if g.raft.State() != raft.Leader { // only the leader removes lost messages; this node's request made it notice that its copy is corrupt too
 		return nil
 	}
 	return r.requestLoss(ctx, record)

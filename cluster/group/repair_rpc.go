@@ -37,7 +37,7 @@ func (s repairServer) Entry(request *pb.RepairEntryRequest, stream pb.Repair_Ent
 		return err
 	}
 	var e raft.Log
-	if entries.GetLog(request.Index, &e) != nil { // try GetLog first, because an entry still in the Raft log is never compacted
+	if entries.GetLog(request.Index, &e) != nil { // prefer GetLog, which returns the complete entry; Body may return a compacted one
 		e.Term, e.Data, err = entries.Body(request.Index)
 	}
 	corrupt := errors.Is(err, log.ErrCorrupt)
@@ -46,7 +46,8 @@ func (s repairServer) Entry(request *pb.RepairEntryRequest, stream pb.Repair_Ent
 	}
 	leader, _ := s.host.Leader(request.Group)
 	if errors.Is(err, raft.ErrLogNotFound) && leader == "" {
-		// If the log ends before the entry, report the copy as corrupt. An empty log is an exception: a snapshot may cover the entry.
+		// If the log ends before the entry, this node cannot supply the entry or a snapshot that covers it. Report that like a corrupt
+		// copy. An empty log proves nothing, because a snapshot may cover the entry.
 		last, err := entries.LastIndex()
 		if err != nil {
 			return err

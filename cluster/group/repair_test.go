@@ -36,7 +36,7 @@ func repairWorld(t *testing.T, w *world, ids ...string) (ps []*process, l *proce
 			b.Add([]queue.ID{theQueue}, &queue.Message{Body: markedBody(m), TTL: queue.NoTTL})
 		}
 		mustPropose(t, l, b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, n))
-		awaitEqual(t, ps) // write each entry separately: corruption in the last write is mistaken for a torn write
+		awaitEqual(t, ps) // give each entry its own write, since corruption anywhere in the last write looks like a torn write
 	}
 	awaitEqual(t, ps)
 	time.Sleep(time.Second)

@@ -114,7 +114,7 @@ func (h *Host) Discard(id uint64) error {
 	case gone:
 		return nil
 	case opening:
-		return errOpening // the caller must decide again later, because the replica may be wanted by then
+		return errOpening // do not queue the discard, because the replica may be wanted again by the time it is open
 	}
 	if !open {
 		empty, err := h.empty(id)
@@ -202,8 +202,8 @@ func (h *Host) beginDiscard(id uint64, only *Group, l *discardState) error {
 	return err
 }
 
-// isOnlyReplica reports whether this node has a group's only replica. If such a replica is corrupt, there are no peers to copy from and no
-// peers to harm. The node therefore keeps the data and tries to read it again at the next start.
+// isOnlyReplica reports whether this node has a group's only replica. Discarding such a replica for corruption would gain nothing, since
+// there are no peers to copy from and none that its vote could harm. The node keeps the data and tries to read it again at the next start.
 func (h *Host) isOnlyReplica(id uint64) bool {
 	return slices.Equal(h.cfg.Replicas(id), []string{h.cfg.Self})
 }
@@ -357,7 +357,7 @@ func (g *Group) removeReplica(serverID string) error {
 		g.logger.Warn("corrupt or discarded replica removed from its queue group", "node", serverID)
 		return nil
 	}
-	// The entry that removed the replica may not be committed yet.
+	// The replica is already absent from the latest configuration, but that configuration may not be committed yet, so wait for it.
 	if err := g.callRaft(func() raft.Future { return g.raft.Barrier(barrierTimeout) }); err != nil {
 		return fmt.Errorf("group %d: %w", g.id, err)
 	}

@@ -24,8 +24,8 @@ func (c configurationHook) StoreLogs(entries []*raft.Log) error {
 	return c.Entries.StoreLogs(entries)
 }
 
-// A node is forgotten only after Group.Members stops listing it as a voter. Both nodes may crash at any point during the shrink. Afterward,
-// the remaining replica must either work alone, or depend only on a node that has not been forgotten.
+// A group shrinks from two replicas to one, and both nodes may crash at any point. Afterward, the remaining replica must either work alone,
+// or depend only on a node that the cluster has not forgotten. A node is forgotten only after Group.Members stops listing it as a voter.
 func TestGroupRecoversFromCrashWhileShrinkingToOneReplica(t *testing.T) {
 	for _, step := range []string{"transferred", "removal not stored", "removal stored", "reported"} {
 		for _, both := range []bool{false, true} {

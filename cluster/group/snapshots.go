@@ -44,8 +44,8 @@ const (
 	// holdTime is the grace period for a follower that receives a snapshot and then stops responding. During this period, the leader keeps
 	// the entries that follow the snapshot.
 	holdTime = 30 * time.Second
-	// holdSlack is the number of extra entries to keep for a snapshot receiver. Raft counts retained entries from the end of the log, and
-	// the log may grow before Raft truncates it.
+	// holdSlack is the number of extra entries to keep for a snapshot receiver. Raft counts retained entries from the end of the log. If
+	// the log grows just before Raft truncates it, Raft therefore drops more old entries than intended.
 	holdSlack = 256
 )
 

@@ -36,7 +36,7 @@ func (g *Group) steppedDown() bool {
 // submit passes a batch to Raft, blocking while Raft's queue is full. If the transport steps down during that wait, submit returns so that
 // the caller can switch to the new leader. The caller holds g.proposing.
 func (g *Group) submit(batch []byte) raft.ApplyFuture {
-	if len(g.proposals) < maxAppendEntries/2 { // ApplyLog cannot block: proposals fill under half of Raft's queue, leaving the rest for barriers
+	if len(g.proposals) < maxAppendEntries/2 { // ApplyLog cannot block here: Raft's queue has room for these proposals and for any barriers
 		return g.raft.ApplyLog(raft.Log{Data: batch}, proposeTimeout)
 	}
 	var ended <-chan struct{}

@@ -113,9 +113,9 @@ func (w *compaction) write(ctx context.Context) error {
 		}
 	}
 	w.out.end = w.pos
-	w.out.lost = w.segs[0].lost // a segment with lost data is always compacted alone
+	w.out.lost = w.segs[0].lost // checking the first source is enough, since a segment with lost data is always compacted alone
 	w.out.left, w.out.sealed = w.out.lost, !w.out.lost
-	if w.out.sealed { // omit the footer if data was lost, so that every startup rescans the segment and finds the loss
+	if w.out.sealed { // a segment with lost data stays unsealed, so that every startup rescans it and finds the loss
 		record, trailer := w.out.footer(w.out.index, w.pos)
 		w.buf = append(append(w.buf, record...), trailer...)
 		w.pos += int64(len(record) + len(trailer))

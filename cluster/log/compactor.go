@@ -20,8 +20,8 @@ const (
 	compactMaxPause = 2 * time.Second // caps the pause derived from livenessShare, so that compaction keeps up with writes
 
 	// Normally, a segment is compacted when its live fraction is below mostlyDead. Compaction waits while the live data is still shrinking,
-	// because there may soon be nothing to copy. If less than half of the entire log is live, the threshold rises to somewhatDead and
-	// compaction does not wait.
+	// because there may soon be nothing to copy. If less than half of the entire log is live, freeing space is more urgent, so the
+	// threshold rises to somewhatDead and compaction does not wait.
 	mostlyDead     = 0.3
 	somewhatDead   = 0.85
 	shrinkingDelay = 3 * time.Second
@@ -69,7 +69,7 @@ func (r *compactor) run(ctx context.Context) error {
 			return nil
 		}
 		select {
-		case <-r.l.compactWake: // the coming pass covers this change
+		case <-r.l.compactWake: // consume any wakeup from the delay, because the coming pass covers that change too
 			again = time.After(compactRecheck)
 		default:
 		}

@@ -197,8 +197,8 @@ func TestCorruptionInCompactedSegmentsIsDetected(t *testing.T) {
 	})
 }
 
-// When the compactor finds corruption, it waits to mark the group corrupt until the other replicas can rebuild the local replica. All
-// intact entries stay readable during that wait.
+// When the compactor finds corruption, it marks the group corrupt only once the other replicas are able to rebuild the local replica. Until
+// then, all intact entries stay readable.
 func TestCompactorMarksAReplicaCorruptOnlyIfPeersCanRebuildIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := writeGroups(t, 150, 700)

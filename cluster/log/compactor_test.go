@@ -149,8 +149,8 @@ func (s *liveSet) check(g *log.Group, e *raft.Log) error {
 	return nil
 }
 
-// only removes all entries from the set except the given entries. The removed entries were truncated, so a real state machine would never
-// have applied them.
+// only keeps just the given entries in the set. The others were truncated from the log, so a real state machine would never have applied
+// them.
 func (s *liveSet) only(acked []*raft.Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -240,7 +240,7 @@ func TestRecoveredTailIsSyncedBeforeItIsServed(t *testing.T) {
 			r := open(t, disk, dir, small)
 			want := entries(1, 1, 8, 1, 3000)
 			wantLog(t, r, 1, want)
-			disk = disk.Crash() // Run was never called, so Open itself must have synced the entries
+			disk = disk.Crash() // Run was never called, so the entries survive this crash only if Open synced them
 			r.Close()
 			l = start(t, disk, dir, small)
 			wantLog(t, l.Log, 1, want)

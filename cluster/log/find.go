@@ -72,8 +72,8 @@ func (l *Log) loadRepaired(s *segment) (found, error) {
 	return load(l.fs, l.dir, s.number, s.generation)
 }
 
-// blank reports whether a segment was preallocated but never used. In a blank segment, the page after the header is all zeros. If the
-// header is all zeros too, blank returns false, because the disk has probably lost both pages.
+// blank reports whether a segment was preallocated but never used. A blank segment has a header, followed by a page of zeros. If the header
+// is all zeros too, the disk has probably lost both pages, so blank returns false.
 func (l *Log) blank(s *segment) bool {
 	zeros := func(from, to int64) bool {
 		return l.walk(s, from, min(to, s.size), func(_ File, b []byte, _ int64) error {
@@ -184,7 +184,7 @@ func load(fs FS, dir string, number uint64, generation uint32) (out found, err e
 		return found{}, err
 	}
 	out.scan.short = size < seg.allocated
-	if generation > 0 { // a compacted segment is fully synced before it is renamed
+	if generation > 0 { // a compacted segment is fully synced before it is renamed, so it cannot end in a torn write
 		out.scan.synced = max(out.scan.synced, out.scan.end)
 		if n := len(out.scan.items); n > 0 {
 			last := out.scan.items[n-1]

@@ -108,7 +108,7 @@ func (g *Group) GetLog(index uint64, entry *raft.Log) error {
 		*entry, _, err = g.log.fetch(p)
 		return err
 	})
-	if errors.Is(err, errCompacted) { // entries that Raft needs are never compacted
+	if errors.Is(err, errCompacted) { // compaction never removes an entry that Raft needs, so a missing one means corruption
 		err = g.log.reportCorruption(location{group: g, index: index}, fmt.Errorf("entry %d is missing: %w", index, ErrCorrupt))
 	}
 	return err

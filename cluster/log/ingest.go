@@ -33,8 +33,8 @@ func (g *Group) bodyAgain(index uint64, fetch fetchFunc) (e raft.Log, fromDisk b
 const epochShift = 32
 
 // body reads the newest ingested body for an index, and falls back to the Raft entry. Preferring the ingested body is safe: a Raft entry
-// with the same term has the same content, and an entry with another term was never committed. However, a Raft entry from a later recovery
-// epoch wins. In that case, the ingested body is left over from a snapshot that was never restored.
+// with the same term has the same content, and an entry with another term was never committed. The exception is a Raft entry from a later
+// recovery epoch. It takes precedence, because the ingested body is then left over from a snapshot that was never restored.
 func (g *Group) body(index uint64, fetch fetchFunc) (e raft.Log, fromDisk bool, err error) {
 	ingested, ingestedDisk, err := g.ingestedBody(index, fetch)
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
@@ -47,7 +47,7 @@ func (g *Group) body(index uint64, fetch fetchFunc) (e raft.Log, fromDisk bool, 
 		own, ownDisk, errOwn = fetch(p)
 	}
 	if errOwn != nil && !errors.Is(errOwn, raft.ErrLogNotFound) {
-		return raft.Log{}, false, errOwn // do not use the ingested body: the unreadable entry might override it
+		return raft.Log{}, false, errOwn // the unreadable Raft entry might be from a later recovery epoch, which would make the ingested body stale
 	}
 	if err == nil && (errOwn != nil || own.Term>>epochShift <= ingested.Term>>epochShift) {
 		return ingested, ingestedDisk, nil

@@ -251,7 +251,8 @@ func (v *view) survivors(segs []*segment, files []File) ([]survivor, error) {
 	}
 	oldest := slices.Concat(own[:min(1, len(own))], bodies[:min(1, len(bodies))]) // copy now, because filterLive overwrites its input
 	live := append(v.filterLive(own), v.filterLive(bodies)...)
-	// A Hold taken after this check is safe: it protects only live entries, and all live entries were just selected.
+	// A Hold taken after this check loses nothing. It promises only the entries that are still live, and this compaction copies all of
+	// those.
 	if slices.ContainsFunc(oldest, v.group.isHeld) {
 		return nil, errPinned
 	}

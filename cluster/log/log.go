@@ -169,7 +169,7 @@ func Open(fs FS, dir string, cfg Config) (*Log, error) {
 	corrupt := len(l.Corrupt())
 	l.stats.corruptions.Add(uint64(corrupt))
 	attrs := []any{"directory", dir, "segments", len(l.segments), "groups", len(l.Groups()), "duration", time.Since(began)}
-	if corrupt > 0 { // keep the word "corrupt" out of the log output after a clean start
+	if corrupt > 0 { // omit a zero count, so that searching the logs for "corrupt" does not match a clean start
 		attrs = append(attrs, "corrupt_groups", corrupt)
 	}
 	cfg.Logger.Info("Raft log opened", attrs...)
@@ -189,8 +189,8 @@ func (l *Log) Close() error {
 	return errors.Join(l.files.close(), l.lock.Close())
 }
 
-// Group returns the log of one group. An unknown group normally starts empty. If Damaged returns an error, however, an unknown group may
-// have lost all its entries. Such a group counts as corrupt until DropGroup is called.
+// Group returns the log of one group. An unknown group normally starts empty. If the log has unattributed corruption (see Damaged), a group
+// may be unknown only because all its entries were lost. An unknown group then counts as corrupt until DropGroup is called.
 func (l *Log) Group(id uint64) *Group {
 	l.mu.Lock()
 	defer l.mu.Unlock()

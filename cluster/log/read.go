@@ -211,9 +211,9 @@ func (s *segment) entryInto(buf []byte, f File, b []byte, offset int64, p locati
 	return h.entry(body), nil
 }
 
-// reportCorruption handles a read error at p. If the error is corruption and cannot be confined to one record, the group is marked corrupt.
-// However, the entry may have been removed or moved since the lookup. The group is then intact, and the result errGone tells the caller to
-// repeat the lookup.
+// reportCorruption handles a read error at p. If the entry was removed or moved since the lookup, the group is intact, and the result
+// errGone tells the caller to repeat the lookup. If the entry is still at p, and the error is corruption that cannot be confined to one
+// record, the group is marked corrupt.
 func (l *Log) reportCorruption(p location, err error) error {
 	if !errors.Is(err, ErrCorrupt) {
 		return err
@@ -237,9 +237,9 @@ func (l *Log) reportCorruption(p location, err error) error {
 }
 
 // reportBackgroundCorruption is like reportCorruption, but for the scrubber and the compactor. It marks the group corrupt only if the group
-// can run without this replica. Otherwise the replica keeps serving its intact entries, and compaction of the segment is postponed. Two
-// later events can still mark the group: a reader needs the corrupt entry, or the corruption is found again while the other replicas are
-// healthy.
+// can run without this replica. A replica that the group depends on keeps serving its intact entries, and compaction of the segment is
+// postponed. That group is marked later if a reader needs the corrupt entry, or if the corruption is found again while the other replicas
+// are healthy.
 func (l *Log) reportBackgroundCorruption(p location, err error) error {
 	if !errors.Is(err, ErrCorrupt) || p.group.check() != nil || l.cfg.Spare(p.group.id) {
 		return l.reportCorruption(p, err)

@@ -160,8 +160,8 @@ func (f *found) precedes(next *found) {
 
 // settleTail syncs the valid records of the last segment, zeroes the rest of the file, and prepares the segment for the writer.
 //
-// A corrupt or partly unreadable segment is left unchanged, because a write could fail or hide the corruption. The writer then starts a new
-// segment. The new segment's "begin" record holds the highest possible end offset of the old records.
+// If the segment is corrupt or partly unreadable, appending to it could fail or hide the corruption, so the writer starts a new segment.
+// The new segment's "begin" record holds the highest possible end offset of the old records.
 func (l *Log) settleTail(seg *segment, sc *scan, proven int64) error {
 	for _, part := range sc.readable(proven, sc.end) {
 		if err := l.rewrite(seg, part.from, part.to); err != nil {
@@ -190,8 +190,8 @@ func (l *Log) settleTail(seg *segment, sc *scan, proven int64) error {
 	return nil
 }
 
-// rewrite writes a range again and syncs it. The data may have been only in the page cache, for example after a failed
-// sync.
+// rewrite writes a range again and syncs it. The data may be only in the page cache. After a failed sync, the kernel may consider those
+// pages clean, so another sync alone would not write them.
 func (l *Log) rewrite(seg *segment, from, to int64) error {
 	return l.walk(seg, from, to, func(f File, b []byte, at int64) error {
 		return f.WriteV([][]byte{b}, at)
@@ -316,9 +316,9 @@ func (g *Group) replay(seg *segment, k kind, first, last uint64) {
 	g.appendedLocked(seg, first, last-first+1)
 }
 
-// markAllCorrupt handles lost records whose group is unknown. It marks every nonempty group corrupt. A dropped, empty group may also have
-// had new entries among the lost records. Group.replay marks such a group later, unless the group's next record starts at index 1 or is
-// another drop.
+// markAllCorrupt handles lost records whose group is unknown. It marks every nonempty group corrupt. A group that is empty because it was
+// dropped may have been re-created, with its first new entries among the lost records. Group.replay decides when it sees that group's next
+// record. It marks the group corrupt unless the record starts at index 1 or is another drop.
 func (l *Log) markAllCorrupt(err error) {
 	l.unattributed = errors.Join(l.unattributed, err)
 	for _, g := range l.groups {

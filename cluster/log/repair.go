@@ -11,7 +11,8 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// corruptRecordsMax limits a group's list of corrupt records. If the list is full, a record is left for a later read to rediscover.
+// corruptRecordsMax limits a group's list of corrupt records. A record found while the list is full is not added, but a later read finds it
+// again.
 const corruptRecordsMax = 1024
 
 var (
@@ -95,7 +96,7 @@ func (r *CorruptRecord) Restore(body []byte) error {
 
 // Replace durably overwrites the record with a differently compacted copy. The copy must contain all live messages. Replace returns
 // ErrCopyDiffers if the copy is larger than the record, or if Raft has not released the entry. A smaller copy is padded through the
-// Extensions field, which only Raft reads.
+// Extensions field. The padding is never seen, because only Raft reads that field, and Raft has released the entry.
 func (r *CorruptRecord) Replace(payload []byte) error {
 	h := r.head
 	if h.kind == 0 || len(payload) > int(h.bodyBytes) || (!r.at.ingested && r.at.index > r.at.group.view().released) {

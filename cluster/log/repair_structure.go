@@ -79,8 +79,8 @@ func (s *segment) structurePatches(f File, withFooter bool) (patches []patch, er
 	}
 }
 
-// footerPatches recomputes the footer from the records, and returns patches for the parts that differ on disk. If the recomputed footer
-// does not match the checksum in the stored footer's head, there are no patches.
+// footerPatches recomputes the footer from the records, and returns patches for the parts that differ on disk. It trusts the recomputed
+// footer only if it matches the checksum in the stored footer's head, and returns no patches if it does not.
 func (s *segment) footerPatches(f File, x index, end int64, stored head) (patches []patch, err error) {
 	record, trailer := s.footer(x, end)
 	if h, _ := parseHead(record, s.seed); h != stored {
@@ -128,8 +128,8 @@ func (s *scanner) hasBody(pos int64, h *head) bool {
 }
 
 // overwrite writes and syncs patches in order. The caller must have acquired the segment, which keeps the file from being reused. The
-// patches go through a separate file descriptor. The kernel reports a sync error only once per descriptor, so a shared descriptor could
-// hide an error from the log's writer.
+// patches go through their own file descriptor, because the kernel reports a sync error only once per descriptor. On a shared descriptor,
+// this sync could consume an error that the log's writer needs to see.
 func (l *Log) overwrite(seg *segment, patches ...patch) error {
 	seg.faulty.Store(true)
 	f, err := l.fs.Open(seg.name)

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// cacheAge is the minimum time that a newly written entry stays cached, unless the cache is full. Caught-up followers and consumers
-	// read the entry within this time. Without aging, a trickle of small entries would fill the cache for no benefit.
+	// cacheAge is the age after which a newly written entry is evicted from the cache. A full cache evicts it sooner. Caught-up followers
+	// and consumers read the entry within this time. Without aging, a trickle of small entries would fill the cache for no benefit.
 	cacheAge = 10 * time.Second
 	// cacheRest is the idle time after which the read-ahead cache is emptied.
 	cacheRest = 30 * time.Second
@@ -92,8 +92,8 @@ func (l *Log) run(ctx context.Context) error {
 			l.ahead.rest()
 			l.dropBuffers()
 		case <-tick.C:
-			// While the log is stopping, any blocked background goroutine counts as a stall. At other times, the compactor and the scrubber
-			// never count, and the preallocator counts only if the writer is waiting for it.
+			// A blocked goroutine counts as a stall only if something waits for it. Appends wait for the writer, which may wait for the
+			// preallocator. A stopping log waits for every goroutine, including the compactor and the scrubber.
 			stopping := ctx.Err() != nil
 			preallocStalled, compactStalled, scrubStalled := preallocating.Stalled(), compacting.Stalled(), scrubbing.Stalled()
 			writerStalled := writing.Stalled() || (preallocStalled && l.activity.awaitsSegment.Load())

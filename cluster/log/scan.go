@@ -200,8 +200,8 @@ func scanSegment(f File, seed uint32, size int64) (*scan, error) {
 }
 
 // checkUnreadableGap examines [pos, at), a range without intact records. It sets out.blind if unreadable pages in that range may hide
-// synced records. Readable zeros at pos prove that nothing is hidden. Records are contiguous, so a synced record would have overwritten
-// those zeros.
+// synced records. Records are contiguous, so the first hidden record would start at pos. Readable zeros at pos therefore prove that nothing
+// is hidden.
 func (s *scanner) checkUnreadableGap(out *scan, pos, at int64) error {
 	end := s.missed(pos, at)
 	if end == 0 {

@@ -52,7 +52,7 @@ func (f freeingFile) Close() error {
 	return errors.Join(err, f.File.Close())
 }
 
-// Freeing 64 MiB in one step would block all syncs on the disk for the duration of that step.
+// A removed segment must be freed in steps, because freeing 64 MiB at once would block all syncs on the disk until it finished.
 func TestDiskSpaceOfDeletedSegmentsIsFreedIncrementally(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &freeing{FS: memfs.New(1), removed: map[string]bool{}}

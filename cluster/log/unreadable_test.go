@@ -369,7 +369,8 @@ func TestCorruptSegmentIsEventuallyRemoved(t *testing.T) {
 	}
 }
 
-// Open reads the end of each sealed segment to get the footer. That read also covers the last entry before the footer.
+// Open reads the end of each sealed segment to get the footer, and that read also covers the last entry. A bad sector in that entry must
+// not make the footer count as unreadable.
 func TestUnreadableSectorBeforeAFooterAffectsOnlyItsGroup(t *testing.T) {
 	const size = 1200 // large enough to contain any 512-byte sector that starts in the entry's first half
 	w := writeGroups(t, 150, size)

@@ -129,8 +129,8 @@ func (w *writer) stage(ctx context.Context, r *request) error {
 		r.done <- err
 		return nil
 	case err != nil:
-		// A full disk is fatal right after a truncation. Until the replacement entries are stored, Raft assumes that the truncated entries
-		// still exist (raft.appendEntries).
+		// Even a full disk is fatal if these entries replace truncated ones. Until the replacements are stored, Raft assumes that the
+		// truncated entries still exist (raft.appendEntries), so it would continue with a wrong last index.
 		return err
 	}
 	if k != 0 {
@@ -156,7 +156,7 @@ func (w *writer) stage(ctx context.Context, r *request) error {
 }
 
 // replaces reports whether the request's entries may be replacements for truncated entries. It returns false if the whole log was deleted
-// and the new entries come after the deleted range. In that case, a snapshot covers the deleted range.
+// and the new entries come after the deleted range, because that deletion came from a snapshot and not from a conflict.
 func (r *request) replaces() bool {
 	t := r.group.tail
 	return r.kind == requestAppend && (t.released != t.last || r.logs[0].Index <= t.last)

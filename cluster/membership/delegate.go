@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// delegate implements memberlist's callbacks. Most of the callbacks run under memberlist's lock, so they use only the member table and the
-// logger.
+// delegate implements memberlist's callbacks. Most of them run under memberlist's lock, so calling back into memberlist could deadlock.
+// They use only the member table and the logger.
 type delegate struct {
 	table      *table
 	log        *throttledLog

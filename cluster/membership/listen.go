@@ -28,7 +28,7 @@ func (t *socketTransport) StreamCh() <-chan net.Conn { return t.streams }
 
 // Shutdown implements memberlist.Transport.
 func (t *socketTransport) Shutdown() error {
-	defer t.end() // deferred, because NetTransport.Shutdown blocks until all incoming connections are consumed
+	defer t.end() // keep admitting streams until NetTransport.Shutdown returns, since it waits for them to be consumed
 	return t.NetTransport.Shutdown()
 }
 

@@ -167,7 +167,7 @@ func (m *Meta) SetUserLimits(ctx context.Context, user string, limits map[string
 	var err error
 	m.View(func(t *topology.Topology) { err = t.RequireQuotas(limits) })
 	if err != nil {
-		return err // an older node would store the quota without enforcing it
+		return err // the cluster level is too low, and an older node would store the quota without enforcing it
 	}
 	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetUserLimits{
 		SetUserLimits: &pb.MetaUserLimits{User: user, Limits: limits}}})

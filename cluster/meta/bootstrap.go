@@ -159,7 +159,7 @@ func (m *Meta) candidacy(seen []*pb.MetaStatusResponse) ([]string, bool) {
 	})
 	var others []string
 	for _, s := range seen[:expect-1] {
-		if s.GetName() < m.cfg.Self.Name && !late { // defer to that node only for a while, since it may be configured only to join
+		if s.GetName() < m.cfg.Self.Name && !late { // let a node with a smaller name go first, but only for a while: it may be configured only to join
 			return nil, false
 		}
 		others = append(others, s.GetServerId())

@@ -196,7 +196,7 @@ func (l *bootstrapState) join(clusterID string) error {
 		return fmt.Errorf("this node belongs to cluster %s and cannot join cluster %s", have, clusterID)
 	}
 	next := &pb.MetaLedger{ClusterId: clusterID, Forming: l.stored.GetForming(), Level: l.stored.GetLevel(), Lost: l.stored.GetLost()}
-	if next.Lost { // after metadata loss, the node may join the wrong cluster, so only clearLost persists the ID
+	if next.Lost { // after metadata loss, this may be the wrong cluster, so keep the ID in memory until clearLost persists it
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.stored = next

@@ -32,7 +32,7 @@ func forSeeds(t *testing.T, f func(t *testing.T, c *simCluster, rng *rand.Rand))
 // No second cluster may form at any time.
 func TestExactlyOneClusterFormsUnderRandomFaults(t *testing.T) {
 	forSeeds(t, func(t *testing.T, c *simCluster, rng *rand.Rand) {
-		names := []string{"a", "b", "c", "d", "e"}[:3+rng.IntN(3)] // Bootstrap needs 3 nodes. With at most 5 nodes, any two sets of 3 overlap.
+		names := []string{"a", "b", "c", "d", "e"}[:3+rng.IntN(3)] // at most 5, since with 6 nodes two disjoint sets of 3 could each form a cluster
 		for _, name := range names {
 			c.add(name, nil)
 		}

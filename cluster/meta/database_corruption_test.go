@@ -10,7 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// bbolt walks the page tree in its own goroutine. A panic there cannot be recovered and would crash the process on every start.
+// A corrupt page tree must be detected before bbolt opens the file. bbolt walks the tree in its own goroutine, where a panic cannot be
+// recovered and would crash the process on every start.
 func TestACorruptPageTreeIsReportedWithoutACrash(t *testing.T) {
 	dir := t.TempDir()
 	stores, closer, err := OpenStores(dir)

@@ -148,7 +148,8 @@ func (f *fsm) notify(eff effects) {
 	}
 }
 
-// StoreConfiguration is called for each committed configuration entry. Without this method, such entries would not count as applied.
+// StoreConfiguration is called for each committed configuration entry. Raft does not pass these entries to Apply, so this method advances
+// the applied index for them.
 func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 	if f.halted != nil {
 		return
@@ -159,11 +160,11 @@ func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 	f.progress.reach(index)
 }
 
-// Snapshot encodes the state synchronously. The state holds no messages other than MQTT retained and Last Will messages, and their size is
-// limited.
+// Snapshot encodes the state synchronously, which is acceptable because the state is small. Its only messages are MQTT retained and Last
+// Will messages, and their size is limited.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.halted != nil {
-		return nil, f.halted // Raft would label the snapshot with an index that was never applied
+		return nil, f.halted // refuse, because Raft would label the snapshot with an index that the halted state never applied
 	}
 	f.mu.RLock()
 	defer f.mu.RUnlock()

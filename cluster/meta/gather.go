@@ -50,7 +50,7 @@ func (a *appender) gather(first appendRequest, expected forecast) (reqs []append
 		origin := next.batch.GetOrigin()
 		batches[origin]++
 		if batches[origin] >= maxSending || commands >= expected.commands {
-			expected = forecast{} // stop waiting: the sender is at its in-flight limit until this entry is committed
+			expected = forecast{} // stop waiting: enough commands have arrived, or this sender can send no more until the entry commits
 		}
 		var ok bool
 		if next, ok = a.next(expected.until); !ok {

@@ -13,8 +13,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// grants records the leases granted by the meta leader. It is only an optimization: without it, a node that is down would delay every
-// change by leaseBound.
+// grants records the leases granted by the meta leader. It is only an optimization. Without it, every change would have to assume that a
+// node that is down still holds a lease, and wait leaseBound for that lease to expire.
 type grants struct {
 	mu     sync.Mutex
 	term   uint64
@@ -31,8 +31,9 @@ func (g *grants) begin(term uint64) {
 	}
 }
 
-// record notes a node's lease request. Call it before reading the commit index for the response, so that the node cannot miss a change. The
-// index covers every change committed before the read. A later change finds the lease in grants.remaining and waits.
+// record notes a node's lease request. Call it before reading the commit index for the response, so that the node cannot miss a change. A
+// change committed before that read is covered by the index, which the node must apply. A change committed after it finds the lease in
+// grants.remaining and waits for the node.
 func (g *grants) record(term uint64, id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -77,8 +78,9 @@ func (m *Meta) leaderTerm() (*raft.Raft, uint64, error) {
 	return r, term, nil
 }
 
-// watchElections starts tracking lease grants as soon as this node is elected. Leases from earlier terms count as valid for leaseBound
-// after tracking starts. With an early start, that period is usually over before the first change.
+// watchElections starts tracking lease grants as soon as this node is elected. A new leader does not know the leases of earlier terms, so
+// it assumes that they are valid for leaseBound after tracking starts. Starting at once means that this period is usually over before the
+// first change has to wait for it.
 func (m *Meta) watchElections(ctx context.Context, r *raft.Raft) {
 	events := make(chan raft.Observation, 1)
 	observer := raft.NewObserver(events, false, func(o *raft.Observation) bool { return o.Data == raft.Leader })
@@ -97,7 +99,8 @@ func (m *Meta) watchElections(ctx context.Context, r *raft.Raft) {
 }
 
 // grantedLeases runs on the leader. It returns the maximum remaining time of the leases granted before index was committed. It need not
-// verify leadership, because leases from a newer leader are harmless. Their holders must apply the entry at index first.
+// verify leadership. A deposed leader would miss the leases granted by a newer leader, but a node can use such a lease only after it has
+// applied the entry at index.
 func (m *Meta) grantedLeases(index uint64) (*pb.MetaLeasesResponse, error) {
 	r, term, err := m.leaderTerm()
 	if err != nil {

@@ -21,9 +21,9 @@ func (t *leaderState) groups(ctx context.Context, v view) error {
 		return nil
 	}
 	if v.replacing() {
-		// A node has rejoined with an empty disk, and the groups still list its old ServerID. Balancing now would move intact replicas to
-		// the empty node instead of rebuilding the lost replicas. Also skip the groups of the old ServerID until it is forgotten. The
-		// rejoined node can then become their preferred leader.
+		// A node has rejoined with an empty disk, and the groups still list its old ServerID. Skip balancing, which would move intact
+		// replicas to the empty node instead of rebuilding the lost replicas. Also leave the old ServerID's groups unchanged until that ID
+		// is forgotten, so that the rejoined node can then become their preferred leader.
 		v.groups = slices.DeleteFunc(slices.Clone(v.groups), func(g GroupInfo) bool {
 			return slices.ContainsFunc(g.Target, func(id string) bool { return superseded(v.nodes, id) })
 		})
@@ -40,7 +40,8 @@ const (
 	moveTime = 10 * time.Minute
 	// movePollInterval is the interval for polling the progress of new replicas.
 	movePollInterval = time.Minute
-	// maxMoveRestarts is the maximum number of restarts that count as progress of a move. A move restarts when its target node does.
+	// maxMoveRestarts limits how many restarts of a move count as progress. A move starts over when its target node restarts. Without the
+	// limit, a move to a node that keeps crashing would never count as stuck.
 	maxMoveRestarts = 5
 )
 

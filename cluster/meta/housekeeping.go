@@ -188,8 +188,9 @@ func (t *leaderState) form(ctx context.Context) error {
 	return err
 }
 
-// transients deletes the transient queues of dead nodes. If the process is known to have exited, its clients are about to reconnect and
-// redeclare the queues. transients then skips the DropAfter delay, because publishing to an old queue blocks until the queue is deleted.
+// transients deletes the transient queues of dead nodes, normally after DropAfter. It skips that delay if the process is known to have
+// exited. The process's clients are about to reconnect and redeclare the queues, and a publish to an old queue blocks until the queue is
+// deleted.
 func (t *leaderState) transients(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {

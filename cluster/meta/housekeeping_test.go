@@ -57,7 +57,7 @@ func TestGroupsGainReplicasAsNodesJoin(t *testing.T) {
 			}
 		}
 		for id, n := range load {
-			if n < 4 || n > 16 { // the last node to join gets only the replicas that are not placed yet
+			if n < 4 || n > 16 { // allow a wide range, because the last node to join gets only the replicas that are not placed yet
 				t.Errorf("%s holds %d of 48 replicas", id, n)
 			}
 		}

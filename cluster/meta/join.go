@@ -158,8 +158,8 @@ func (m *Meta) joinThrough(ctx context.Context, req *pb.MetaJoinRequest, ids []s
 	return nil, err
 }
 
-// admit runs on the leader. It registers the joining node and adds it as a non-voter. The node becomes a voter only after catching up.
-// Otherwise a crash during the join could leave the group without a majority.
+// admit runs on the leader. It registers the joining node and adds it as a non-voter. The node becomes a voter only after catching up,
+// because a voter that crashed while joining could leave the group without a majority.
 func (m *Meta) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoinResponse, error) {
 	r, err := m.leads()
 	if err != nil {

@@ -44,8 +44,8 @@ func (m *Meta) Leave(ctx context.Context) error {
 		well = time.Now()
 		// A leader cannot remove itself, so wait until another node leads the meta group. Maintenance mode transfers the leadership.
 		if leader := m.Leader(); held == 0 && leader != "" && leader != m.cfg.Self.ID {
-			// Demote this node before removing it, because a removed node cannot rejoin after a crash. If it were still one of two voters,
-			// the other voter would never regain a majority.
+			// Demote this node before removing it. A removed node cannot rejoin after a crash, so if it crashed while still one of two
+			// voters, the other voter would never regain a majority.
 			if _, err := m.demoteSelf(ctx); err != nil {
 				return fmt.Errorf("%w: %w", ErrUnavailable, err)
 			}
@@ -89,11 +89,12 @@ func (m *Meta) moveReplicasAway(ctx context.Context) (held int, err error) {
 		placement.Hold(nodes, slices.DeleteFunc(slices.Clone(targets[i]), func(id string) bool { return slices.Contains(kept, id) }))
 	}
 	for i, g := range groups {
-		// Let a move to this node finish first. The new replica can become a voter before it appears in g.Replicas.
+		// Let a move to this node finish first. The new replica can become a voter before it appears in g.Replicas, so canceling the move
+		// could leave a voter here that Leave does not know about.
 		if !slices.Contains(g.Target, self) || !slices.Contains(g.Replicas, self) {
 			continue
 		}
-		// If this node was the preferred leader, the meta leader will choose another preferred leader.
+		// Keep g.Preferred even if it is this node, because the meta leader will then choose another preferred leader.
 		if err := m.retarget(ctx, g, targets[i], g.Preferred, false); err != nil && !errors.Is(err, errChanged) {
 			return 0, err
 		}

@@ -59,8 +59,8 @@ func twoNodes(t *testing.T, c *simCluster) (leaver, survivor *simNode, log *step
 	return leaver, survivor, log
 }
 
-// If the leaving node crashes before it is forgotten, restarting it must restore the cluster. A forgotten node cannot rejoin. So if the
-// forget command may have taken effect, the survivor must be able to continue alone.
+// The leaving node crashes during Leave. If it has not been forgotten yet, restarting it must restore the cluster. If it may have been
+// forgotten, the survivor must be able to continue alone, because a forgotten node cannot rejoin.
 func TestClusterRecoversFromCrashDuringLeave(t *testing.T) {
 	for point, name := range []string{"before demote", "after demote", "before forget", "after forget", "before remove", "after remove"} {
 		for _, both := range []bool{false, true} {

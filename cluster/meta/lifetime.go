@@ -11,7 +11,8 @@ import (
 // lifetimes must reach from the exchange's declaration to a running process.
 //
 // Definitions get increasing serial numbers. A process keeps an exchange alive if the exchange's number is greater than the process's
-// Node.Since. At registration, Node.Since is set to the latest serial number. Overlapping processes then all take their lowest Node.Since.
+// Node.Since. At registration, Node.Since is set to the latest serial number. Processes that run at the same time then all take the lowest
+// Node.Since among them, so a new process also keeps the older processes' exchanges alive.
 
 // overlap records that the processes were alive at the same time.
 func (s *state) overlap(processes []*pb.MetaProcess) {

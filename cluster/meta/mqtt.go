@@ -14,7 +14,7 @@ import (
 // expireRounds limits the Expire commands per housekeeping round, so that a mass expiry does not delay other work.
 const expireRounds = 8
 
-// errOvertaken is the result of an abandoned MQTT batch if a later batch from the same node was applied first.
+// errOvertaken rejects an MQTT batch that timed out and reached the log after a later batch from the same node.
 var errOvertaken = errors.New("a later MQTT batch of the same node was already applied")
 
 var errRestoreLevel = errors.New("restoring MQTT state requires cluster level 3; upgrade all nodes")

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// maxQueuedMQTT and maxQueuedMQTTBytes limit the send queue. A full queue still accepts Close and Abort commands, because there is at
-	// most one such command per connection.
+	// maxQueuedMQTT and maxQueuedMQTTBytes limit the send queue. A full queue still accepts Close and Abort commands, which must not be
+	// lost. The queue stays bounded, because there is at most one such command per connection.
 	maxQueuedMQTT      = 1 << 17
 	maxQueuedMQTTBytes = 64 << 20
 	// maxMQTTCommandBytes leaves room for the header of the batch.

@@ -71,8 +71,9 @@ func (b *barriers) run(ctx context.Context, pass func(context.Context) error) {
 	}
 }
 
-// Current is a read barrier, which makes a following View linearizable. It waits until this node has every change applied on any node
-// before the call. It writes nothing to the log. If the leader is unreachable, Current returns ErrUnavailable no later than the end of ctx.
+// Current is a read barrier, which makes a following View linearizable. If any node applied a change before the call, this node has applied
+// it too when Current returns. Current writes nothing to the log. If the leader is unreachable, it returns ErrUnavailable no later than the
+// end of ctx.
 func (m *Meta) Current(ctx context.Context) error {
 	b := m.barriers.join()
 	select {
@@ -115,9 +116,9 @@ func (m *Meta) catchUp(ctx context.Context) error {
 	return fmt.Errorf("%w: %w (%w)", ErrUnavailable, err, ctx.Err())
 }
 
-// leaseHolder returns this node's ID if the node may request a lease, and otherwise "". The node must be registered, because changes wait
-// only for registered nodes. It must also have applied the previous barrier's index. A lagging node, for example with a stalled disk,
-// cannot use a lease, and its lease would only delay changes.
+// leaseHolder returns this node's ID if the node may request a lease, and otherwise "". The node must be registered, because changes do not
+// wait for an unregistered node's lease. It must also have applied the previous barrier's index. A node that lags, for example because of a
+// stalled disk, could not use its lease, yet changes would still have to wait for it.
 func (m *Meta) leaseHolder() string {
 	if !m.registered() || m.fsm.progress.now() < m.barriers.index {
 		return ""
@@ -182,8 +183,8 @@ func (m *Meta) committedIndex(ctx context.Context) (uint64, error) {
 	return m.lastChange(index, &e), nil
 }
 
-// verifyTerm returns an error unless a majority of the voters is still in the given term. An election would have moved at least one of
-// those voters to a later term. So success proves that no newer leader was elected before the call.
+// verifyTerm returns an error unless a majority of the voters is still in the given term. An election also needs a majority, so it would
+// have moved at least one of those voters to a later term. Success therefore proves that no newer leader was elected before the call.
 func (m *Meta) verifyTerm(ctx context.Context, r *raft.Raft, term uint64) error {
 	conf := r.GetConfiguration()
 	if err := conf.Error(); err != nil {

@@ -19,9 +19,9 @@ type GroupLoad struct {
 // groups. It returns the new leaders of the reassigned groups and of all groups with selected queues. A group is omitted if no eligible
 // node can lead it.
 //
-// Each new leader is stored as the group's preferred leader, and the current leader then transfers the leadership. The exception is a group
-// with an ineligible preferred leader. The preference is kept, so that leadership moves back when that node is available again. The caller
-// must request the transfer for such a group.
+// Each new leader is stored as the group's preferred leader, which makes the current leader transfer the leadership. A group whose
+// preferred leader is ineligible keeps that preference, so that leadership moves back when the node is available again. Nothing triggers a
+// transfer for such a group, so the caller must request it.
 func (m *Meta) SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad, eligible func(serverID string) bool) (map[uint64]string, error) {
 	v := view{alive: m.living(), queues: make(map[uint64]int)}
 	m.fsm.view(func(s *state) {
@@ -135,9 +135,9 @@ func (p *leaderPlan) leadership(g GroupInfo) (placement.Leadership, bool) {
 	return l, true
 }
 
-// pin marks a group with selected queues as Chosen if automatic balancing (leaderState.even) would otherwise undo the plan. The two can
-// disagree, because automatic balancing ignores queue name patterns, groups with a non-default replica count, and the groups of unavailable
-// nodes.
+// pin marks a group with selected queues as Chosen if automatic balancing (leaderState.even) would otherwise undo the plan. Automatic
+// balancing can disagree with the plan because it ignores queue name patterns, groups with a non-default replica count, and the groups of
+// unavailable nodes.
 func (p *leaderPlan) pin() {
 	var (
 		infos  []*GroupInfo
@@ -160,7 +160,7 @@ func (p *leaderPlan) pin() {
 				infos[i].Chosen, groups[i].Chosen = true, true
 			}
 		}
-		if !groups[a].Chosen && !groups[b].Chosen { // this swap is harmless, so simulate it and examine the next swap
+		if !groups[a].Chosen && !groups[b].Chosen { // neither group has selected queues, so simulate the swap and examine the next one
 			groups[a].Preferred, groups[b].Preferred = groups[b].Preferred, groups[a].Preferred
 		}
 	}

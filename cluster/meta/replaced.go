@@ -28,9 +28,9 @@ func (r replacing) Restore(from io.ReadCloser) error {
 	return nil
 }
 
-// dropReplaced deletes the entries up to the newest snapshot, unless the log matches that snapshot (Raft paper, figure 13). hashicorp/raft
-// always keeps the trailing entries, even if they were never committed. As leader, this node would later send them to a lagging follower as
-// committed entries.
+// dropReplaced deletes the entries up to the newest snapshot, unless the log matches that snapshot (Raft paper, figure 13). When it
+// installs a snapshot, hashicorp/raft keeps the trailing entries even if they were never committed. If this node later became leader, it
+// would send them to a lagging follower as committed entries.
 //
 // If Raft has fallen back to an older snapshot, it still needs the log. dropReplaced detects this from the applied index and does nothing.
 func dropReplaced(st Stores, applied uint64) error {

@@ -8,8 +8,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// reinstate clears Node.Ended for a process that was declared dead but has come back. It does so by registering the process again. While
-// the flag is set, new queue leaders do not wait for the process.
+// reinstate clears Node.Ended for a process that was declared dead but has come back, by registering the process again. If the flag stayed
+// set, a new queue leader might not wait for the process to resume its consumers.
 func (t *leaderState) reinstate(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {

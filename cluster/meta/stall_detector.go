@@ -111,8 +111,8 @@ func (l monitoredLog) DeleteRange(first, last uint64) error {
 	return l.stalls.do(func() error { return l.LogStore.DeleteRange(first, last) })
 }
 
-// GetLog stops the process if an entry exists but cannot be read. Otherwise this node could remain the leader but send nothing to its
-// followers.
+// GetLog stops the process if an entry exists but cannot be read. If it only returned the error, this node could remain the leader while
+// unable to send entries to its followers.
 func (l monitoredLog) GetLog(index uint64, e *raft.Log) error {
 	err := l.LogStore.GetLog(index, e)
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {

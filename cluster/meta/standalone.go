@@ -39,7 +39,7 @@ func (m *Meta) StandAlone(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	// Use Raft's configuration instead of the state machine. After a restart, the state machine may not have applied any entry.
+	// Check membership in Raft's configuration, because a node restarted without a majority may not have applied any entry yet.
 	s := m.Status()
 	if !slices.Contains(slices.Concat(s.Voters, s.NonVoters), m.cfg.Self.ID) {
 		return fmt.Errorf("this node has not joined its cluster: %w", ErrNotFound)

@@ -100,7 +100,7 @@ func (s *state) apply(index uint64, e *pb.MetaEntry, source *eventSource) effect
 	s.applied = index
 	for _, b := range e.GetBatches() {
 		if slices.Contains(s.forgotten, b.GetOrigin()) {
-			continue // a forgotten node has no deduplication session, so this batch could be a duplicate
+			continue // skip the batch: a forgotten node has no deduplication session, so duplicates could not be detected
 		}
 		rec, ok := s.sessions.enter(b)
 		if !ok {

@@ -39,7 +39,7 @@ type remote struct {
 	applied  uint64
 	want     uint64
 	inFlight bool
-	silent   bool          // set from a query timeout until the next response; callers then wait only for the node's lease to expire
+	silent   bool          // whether a query timed out with no response since; if so, callers wait only until the node's lease expires
 	changed  chan struct{} // closed and replaced when a query completes
 }
 

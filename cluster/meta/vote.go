@@ -44,7 +44,8 @@ func (s atomicVotes) SetUint64(key []byte, value uint64) error {
 	return s.StableStore.SetUint64(key, value)
 }
 
-// convertBareCandidate converts a vote stored by an earlier release into a vote record. Call it before overwriting keyVoteTerm.
+// convertBareCandidate converts a vote stored by an earlier release into a vote record. Call it before overwriting keyVoteTerm, which holds
+// the only copy of that vote's term.
 func (s atomicVotes) convertBareCandidate() error {
 	value, err := s.StableStore.Get([]byte(keyVoteCandidate))
 	switch {

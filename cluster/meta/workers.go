@@ -21,7 +21,8 @@ const (
 	// workerFenceWait is how long a worker's new owner waits for an unreachable old owner. The old owner stops the worker on seeing the new
 	// assignment, or after FenceAfter without a lease. The extra 3 s give the worker time to stop.
 	workerFenceWait = leaseBound + workerstate.FenceAfter + 3*time.Second
-	// workerStopWait is how long a new owner waits for a reachable old owner. The old owner may still be cleaning up on a remote broker.
+	// workerStopWait is how long a worker's new owner waits for a reachable old owner to stop the worker. The wait is long because stopping
+	// may include cleanup on a remote broker.
 	workerStopWait = 30 * time.Second
 	// workerBalanceAfter is the delay between the last change of the eligible nodes and a rebalance of the workers. It avoids unnecessary
 	// moves during a rolling restart.
@@ -29,8 +30,8 @@ const (
 	// workerLeaseWait is the time without a lease request after which a node's runnable workers are moved. Such a node looks alive in
 	// gossip, but it has stopped its workers because its disk is stalled or it cannot reach the leader.
 	workerLeaseWait = 2 * workerstate.FenceAfter
-	// workerExclusion is the time for which a node gets no workers after exceeding workerLeaseWait. A lease request ends the exclusion
-	// early. The time limit is for idle nodes, which do not request a lease even after they recover.
+	// workerExclusion is how long a node gets no workers after exceeding workerLeaseWait. A lease request shows that the node has recovered
+	// and ends the exclusion early. An idle node requests no lease, so without this limit it would stay excluded.
 	workerExclusion = 5 * time.Minute
 	// workerBatch is the maximum number of assignment commands that the leader puts in one log entry.
 	workerBatch = 1024

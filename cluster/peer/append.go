@@ -22,7 +22,7 @@ const absentCheck = 200 * time.Millisecond
 // AppendEntries sends a request outside the pipeline. Raft uses it for heartbeats, for the first requests to a follower, and after a
 // failure.
 //
-// If the peer is down, AppendEntries waits instead of failing. After a failure, Raft backs off for up to ten seconds, so a restarted peer
+// If the peer is down, AppendEntries waits for it. Returning an error would make Raft back off for up to ten seconds, so a restarted peer
 // would catch up late. The waiting request drops its entries and becomes an empty probe. When the probe succeeds, Raft sends the entries
 // again.
 func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, r *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
@@ -166,7 +166,7 @@ func (t *Transport) recordResponse(id raft.ServerID, r *raft.AppendEntriesReques
 		}
 		t.acknowledged(r.Term, id, sent, reached)
 	}
-	if !a.Success && a.Term == r.Term && !a.NoRetryBackoff { // Raft sets NoRetryBackoff on a log mismatch, so this is a storage failure
+	if !a.Success && a.Term == r.Term && !a.NoRetryBackoff { // a log mismatch would have set NoRetryBackoff, so this is a storage failure
 		return fmt.Errorf("node %s returned an error: %w", id, errNotStored)
 	}
 	return nil

@@ -28,7 +28,7 @@ func commitCompared(r *raft.AppendEntriesRequest) {
 // skipApplied strips already applied entries from a request and disables the consistency check of the previous entry. This is safe because
 // applied entries are committed, so any valid leader has the same entries (Raft paper, section 5.4).
 //
-// The applied entries may have been compacted into a snapshot. Without skipApplied, Raft would then reject the request. The leader would
+// Without skipApplied, Raft would reject a request whose previous entry this follower has compacted into a snapshot. The leader would then
 // search backward through its log, send a snapshot too old to install, and start over.
 func (t *Transport) skipApplied(r *raft.AppendEntriesRequest) {
 	follower := t.raft.Load()

@@ -10,9 +10,9 @@ import (
 // beatAhead eliminates most timer wake-ups on an idle leader.
 //
 // After each heartbeat, hashicorp/raft sleeps for a random 100 to 200 ms, with one timer per follower per group. Each timer wakes the
-// process just to queue a heartbeat for the link's next batch. beatAhead calls VerifyLeader, which cuts the sleep short. Raft then queues
-// the next heartbeats while the process is still awake. This does not change the batch's send time. If beatAhead skips a call, Raft falls
-// back on its timers.
+// process just to queue a heartbeat for the link's next batch. When a heartbeat response arrives, the process is awake anyway, so beatAhead
+// calls VerifyLeader to make Raft queue the next heartbeats right then. The batch is still sent at its usual time. If beatAhead skips a
+// call, Raft falls back on its timers.
 type beatAhead struct {
 	mu   sync.Mutex
 	last time.Time // send time of the heartbeat that triggered the latest VerifyLeader call

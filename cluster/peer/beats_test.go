@@ -142,7 +142,7 @@ func TestFollowerThatAckedAHeartbeatDoesNotVoteUntilTheLeaseExpires(t *testing.T
 	})
 }
 
-// The heartbeat must return an error, because hashicorp/raft counts any response as contact and would keep leading.
+// A stale leader's heartbeat must return an error. hashicorp/raft counts even a rejection as contact and would keep leading.
 func TestHeartbeatOfAStaleTermFails(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := startLed(t)

@@ -13,8 +13,8 @@ import (
 // Framed is a message with its own protobuf encoding, which avoids copying large payloads into one contiguous buffer. All other messages
 // use generated code.
 type Framed interface {
-	// MarshalFrame returns the encoded message. The referenced memory must not change until gRPC has sent it. gRPC does not signal the end
-	// of the send.
+	// MarshalFrame returns the encoded message. The referenced memory must not change afterward, because gRPC sends it asynchronously and
+	// does not report when it has finished.
 	MarshalFrame() mem.BufferSlice
 	// UnmarshalFrame decodes data. The caller owns data, so an implementation must take a reference to retain it.
 	UnmarshalFrame(data mem.BufferSlice) error

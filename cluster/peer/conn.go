@@ -121,8 +121,8 @@ func (c *conn) switchPath(relayID string) {
 	c.redial()
 }
 
-// redial cancels the backoff after a failed dial. In other connection states it does nothing, because ResetConnectBackoff reads a map
-// without a lock. In those states gRPC may be writing to the map, and the race would crash the process.
+// redial cancels the backoff after a failed dial. In any other connection state it does nothing, because gRPC may then be writing to a map
+// that ResetConnectBackoff reads without a lock. That race would crash the process.
 func (c *conn) redial() {
 	if c.grpc.GetState() == connectivity.TransientFailure {
 		c.grpc.ResetConnectBackoff()
@@ -170,7 +170,7 @@ func (c *conn) hold(ctx context.Context) {
 		case Refused(err):
 			c.conns.noteRefusal(c.id, err)
 			wait.Sleep(ctx, refusedPause)
-		case stood < retryPause: // pause only after a short-lived link, since an immediate redial detects a peer's exit sooner
+		case stood < retryPause: // avoid a busy loop; a longer-lived link is redialed at once, to detect a peer's exit quickly
 			wait.Sleep(ctx, retryPause)
 		}
 	}
@@ -207,7 +207,7 @@ func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error
 		return 0, fmt.Errorf("epoch of node %s: %w", c.id, err)
 	}
 	if newest := c.conns.knownProcess(c.id).epoch; epoch < newest {
-		c.breakConn() // the caller must check too, because a stale process running an older release accepts the link
+		c.breakConn() // a stale process normally refuses the link itself, but one that runs an older release accepts it
 		return 0, refusal("stale process of node %s at this address: it has epoch %d, but the current epoch is %d", c.id, epoch, newest)
 	}
 	began := time.Now()
@@ -227,7 +227,7 @@ func (c *conn) linkUp(ctx context.Context, epoch uint64) {
 		c.unwatch()
 	}
 	restarted := c.epoch.Swap(epoch) != epoch
-	c.link.up() // must precede c.died, because watchers recognize a restart by the link being up
+	c.link.up() // must precede c.died, whose watchers check Conns.Up to tell a restart from an exit
 	if restarted {
 		c.died()
 	}

@@ -18,7 +18,7 @@ import (
 // If the leader crashes or its write fails, a follower may hold an entry that the leader never stored. That is safe, because the leader
 // never leads in that term again. So no other entry gets the same index and term.
 
-// earlySendBytes limits an early send to one gRPC message. An idle gRPC stream accepts one message without blocking.
+// earlySendBytes limits an early send to one gRPC message, which an idle stream accepts without blocking Raft's main loop.
 const earlySendBytes = chunkBytes / 2
 
 // pipelines are a transport's open pipelines.
@@ -61,8 +61,8 @@ func (t *Transport) SendEarly(entries []*raft.Log) {
 		sent = p.sendEarly(term, r.CommitIndex(), entries) || sent
 	}
 	if sent {
-		// Yield so that gRPC's writer goroutines can write to their sockets before the disk sync blocks this thread. Each
-		// writer also yields once before it flushes a small message.
+		// Yield so that gRPC's writer goroutines can write to their sockets before the disk sync blocks this thread. One yield is not
+		// enough, because each writer itself yields once before it flushes a small message.
 		runtime.Gosched()
 		runtime.Gosched()
 	}

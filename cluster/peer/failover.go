@@ -34,8 +34,8 @@ func positionOf(r *raft.Raft) position {
 	return position{term: term, index: r.LastIndex()}
 }
 
-// follows opens a follower's links. The link to the leader detects the leader's exit. The links to the other voters carry the queries
-// during a failover.
+// follows opens the links that this node needs as a follower. The link to the leader detects the leader's exit. The links to the other
+// voters are used to compare log positions during a failover.
 func (t *Transport) follows(leader string) {
 	if last := t.followed.Load(); last != nil && *last == leader {
 		return

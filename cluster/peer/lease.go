@@ -9,8 +9,8 @@ import (
 )
 
 // lease tracks how long this node may act as leader without contacting its followers. After responding to a request, a follower does not
-// vote for another node for a fixed period. The leader measures that period from the request's send time. All times are monotonic, so a
-// suspended process resumes without a lease.
+// vote for another node for a fixed period. The leader measures that period from the request's send time. The monotonic clock keeps running
+// while a process is suspended, so the lease expires during a suspension too.
 type lease struct {
 	mu    sync.Mutex
 	term  uint64

@@ -38,15 +38,16 @@ func (l *lease) noteReleased(term uint64) {
 	l.wait.released = max(l.wait.released, term)
 }
 
-// releases reports whether this node led the previous term and is not waiting for an older lease. Raft must already be in the given term.
+// releases reports whether this node can tell the candidate of term that all earlier leases have ended. That is true if this node led the
+// previous term and is not itself waiting for an older lease. The local Raft instance must already be in the given term.
 func (l *lease) releases(term uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.acked != nil && l.term+1 == term && !l.waiting()
 }
 
-// delayVotes protects the leader's lease by delaying votes in ordinary elections for one lease length. Raft normally gives this protection
-// by refusing votes while it knows a leader. But a forced election makes Raft forget the leader, even if the candidate loses.
+// delayVotes protects the leader's lease by delaying votes in ordinary elections for one lease length. Raft itself refuses votes while it
+// knows a leader, but that is not enough: a forced election makes Raft forget the leader, even if the candidate loses.
 func (t *Transport) delayVotes() {
 	t.voteDelay.extendIf(t.all.cfg.Lease, func() bool { return true })
 }

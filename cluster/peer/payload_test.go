@@ -30,7 +30,7 @@ func payloadMessages(size int) []proto.Message {
 	}
 }
 
-// The encodings must match, because Warren's first release uses the generated code for both encoding and decoding.
+// The custom encoding must match the generated protobuf code, because a peer on Warren's first release uses only the generated code.
 func TestPayloadEncodingMatchesGeneratedCode(t *testing.T) {
 	for _, size := range []int{0, 100, inlineBytes + 3, 100_000} {
 		for _, want := range payloadMessages(size) {

@@ -57,8 +57,8 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress
 	}
 	p := &pipeline{
 		t: t, id: id, stream: stream, cancel: cancel, closed: stream.Context(),
-		// Two in-flight requests are outside the channel, so subtract 2. p.receive is waiting for the response to one request, and a
-		// blocked sender has already transmitted another.
+		// The capacity enforces the InFlight limit. It is 2 less, because two in-flight requests are outside the channel: the one that
+		// p.receive is waiting on, and the one that a blocked sender has already transmitted.
 		sent:  make(chan *appendPart, max(t.all.cfg.InFlight-2, 0)),
 		ready: make(chan raft.AppendFuture, t.all.cfg.InFlight),
 	}
@@ -93,7 +93,7 @@ func (p *pipeline) AppendEntries(r *raft.AppendEntriesRequest, resp *raft.Append
 		if _, err := p.send(next, new(raft.AppendEntriesResponse)); err != nil {
 			return nil, err
 		}
-		r.Entries = next.Entries // Raft computes the follower's next index from the last entry in r.Entries
+		r.Entries = next.Entries // Raft continues after the last entry in r.Entries, so this keeps it from resending the extra entries
 	}
 	return f, nil
 }
@@ -167,8 +167,8 @@ func (p *pipeline) awaitResponse(part *appendPart) error {
 	}
 }
 
-// receive completes requests in order. hashicorp/raft treats a failed request as a rejection and leaves pipeline mode. That is the desired
-// behavior.
+// receive reads the follower's responses and completes the requests in order. It reports a failed request as a rejection, which makes
+// hashicorp/raft leave pipeline mode.
 func (p *pipeline) receive() {
 	defer p.t.pipelines.remove(p)
 	defer p.cancel()

@@ -64,7 +64,8 @@ func level(l hclog.Level) slog.Level {
 	}
 }
 
-// aboutPeer reports whether a Raft error message is about an unreachable peer. The link already logs the outage once for all groups.
+// aboutPeer reports whether a Raft error message is about an unreachable peer. Such messages are redundant, because the link logs the
+// outage once for all groups.
 func aboutPeer(text string) bool {
 	switch text {
 	case "failed to heartbeat to", "failed to appendEntries to", "failed to pipeline appendEntries",

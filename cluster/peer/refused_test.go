@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 )
 
-// If Success is set in the response, Raft ignores any error and counts all entries of the request as stored.
+// A failed second part must clear the Success flag of the first part. Raft checks only that flag and would count all entries as stored.
 func TestSplitRequestFailsIfItsSecondPartFails(t *testing.T) {
 	for name, failed := range map[string]raft.RPCResponse{
 		"error":    {Error: errors.New("no")},

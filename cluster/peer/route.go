@@ -32,8 +32,8 @@ func (c *conn) route(ctx context.Context) {
 		var next <-chan time.Time
 		switch {
 		case !c.link.healthy():
-			// If gRPC is connected but the link stays down, the peer has refused this node. Another path would not help, so do not repeat
-			// the search.
+			// Always search on the first attempt. Skip later searches if the link is down although gRPC is connected: the peer has refused
+			// this node, and would refuse it on any other path too.
 			if backoff == retryPause || c.link.isUp() || c.grpc.GetState() != connectivity.Ready {
 				r.findPath(ctx)
 			}

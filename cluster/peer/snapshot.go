@@ -89,8 +89,8 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress,
 	return nil
 }
 
-// reachable waits until the peer's replica of the group responds. If the replica was unreachable at first, the snapshot may be outdated by
-// now. reachable then returns an error, so that Raft starts over with its newest snapshot.
+// reachable waits until the peer's replica of the group responds. If it had to wait at all, it returns an error, because the snapshot that
+// Raft is about to send may have become outdated. The error makes Raft start over with its newest snapshot.
 func (t *Transport) reachable(id raft.ServerID, term uint64) error {
 	for waited := false; ; waited = true {
 		client, _, err := t.client(id)
@@ -271,11 +271,11 @@ func (ts *Transports) InstallSnapshot(stream pb.Raft_InstallSnapshotServer) erro
 func (t *Transport) hasSnapshot(r *raft.Raft, head *pb.RaftSnapshotHead) bool {
 	switch {
 	case r.LastIndex() < head.LastLogIndex:
-		return false // LastIndex can also be lower because an older local snapshot finished late
+		return false // even if AppliedIndex is higher: a local snapshot that finishes late can move LastIndex back
 	case r.AppliedIndex() >= head.LastLogIndex:
 		return true
 	case t.bodies.Load() != nil:
-		return false // a queue group installs the snapshot anyway: it ingests the bodies and then reopens Raft
+		return false // safe for a queue group even if its log covers the snapshot: it ingests the bodies and reopens Raft
 	}
 	var last raft.Log // the log covers the snapshot if it contains the snapshot's last entry (Raft paper, figure 13)
 	return t.entries.GetLog(head.LastLogIndex, &last) == nil && last.Term == head.LastLogTerm

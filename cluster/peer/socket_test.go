@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Fast failover must recognize a connection refusal from a real kernel. The heartbeat timeout is too long to cause an election, even on a
-// busy machine.
+// Fast failover must recognize a connection refusal from a real kernel. The test uses a very long heartbeat timeout, so only fast failover
+// can cause the election, even on a busy machine.
 func TestKilledLeaderFailsOverImmediatelyOverSockets(t *testing.T) {
 	const patience = 20 * time.Second
 	var members []*member

@@ -41,7 +41,8 @@ func TestDeposedLeaderSendsNoEntries(t *testing.T) {
 	})
 }
 
-// Installing the snapshot would roll back the configuration, and Raft would skip the later entries as duplicates.
+// A follower must not install a snapshot that its log already covers. Its configuration would roll back for good, because Raft skips resent
+// membership changes as duplicates.
 func TestOlderSnapshotDoesNotRollBackMembershipChanges(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := startLed(t)

@@ -80,8 +80,8 @@ func (t *Transport) noteLeader(id string, term uint64) {
 	}
 }
 
-// checkLeading returns an error if the transport has stepped down in the given term. Before returning the error, it waits until Raft has
-// stepped down too. Otherwise Raft would retry immediately and log every failure.
+// checkLeading returns an error if the transport has stepped down in the given term. It delays the error until Raft has stepped down too,
+// because a Raft instance that still leads would retry immediately and log every failure.
 func (t *Transport) checkLeading(term uint64) error {
 	if term == 0 || t.stepDown.term.Load() != term {
 		return nil
@@ -137,7 +137,7 @@ func (t *Transport) successors(stalled func(serverID string) bool) (term uint64,
 	if len(healthy) <= len(voters)/2 {
 		return 0, nil
 	}
-	first := t.group % uint64(len(healthy)) // break ties by group ID, so that different groups pick different successors
+	first := t.group % uint64(len(healthy)) // rotate the list by group ID, so that groups pick different successors when the logs are equally long
 	return term, slices.Concat(healthy[first:], healthy[:first])
 }
 
@@ -149,8 +149,8 @@ func (t *Transport) giveUpLeadership(term uint64) {
 	}
 }
 
-// requestElection tells the successor with the longest log to start an election. It compares the logs a few more times, because in-flight
-// entries can still put another successor ahead.
+// requestElection tells the successor with the longest log to start an election. Until a new leader appears, it compares the logs again and
+// retries a few times, because in-flight entries can still put another successor ahead.
 func (t *Transport) requestElection(term uint64, successors []string) {
 	for attempt := range electionRequests {
 		replicas := t.replicasByLog(successors)

@@ -84,8 +84,8 @@ type gatheringConn struct {
 	below *recordConn
 }
 
-// Write buffers the TLS records until the last record flushes them all. The socket write thus happens inside tls.Conn.Write. Only there can
-// tls.Conn.Close interrupt a blocked write instead of waiting for it.
+// Write buffers the TLS records of p, and lets the last record flush them all from inside tls.Conn.Write. A separate flush afterward could
+// make tls.Conn.Close hang, because Close interrupts a blocked write only while tls.Conn.Write is running.
 func (c *gatheringConn) Write(p []byte) (int, error) {
 	if len(p) <= tlsRecordBytes {
 		return c.Conn.Write(p)

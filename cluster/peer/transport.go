@@ -56,8 +56,8 @@ func newTransport(all *Transports, group uint64) *Transport {
 	}
 }
 
-// Attach connects the transport to its Raft instance and log. Call it right after raft.NewRaft. An unattached transport does not
-// acknowledge heartbeats, supports neither leases nor fast failover, and delays the last entries of a burst.
+// Attach connects the transport to its Raft instance and log. Call it right after raft.NewRaft. Until then, the transport cannot
+// acknowledge heartbeats, hold a lease, fail over quickly, or promptly send entries that did not fit in Raft's request.
 func (t *Transport) Attach(r *raft.Raft, entries raft.LogStore) {
 	t.entries = entries
 	t.raft.Store(r)
@@ -189,8 +189,8 @@ func (t *Transport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, _ *raft.T
 	return nil
 }
 
-// Vote serves vote and pre-vote requests. After a restart, it delays votes for one lease length. A leader's lease may still rely on an
-// acknowledgement from this node's previous process.
+// Vote serves vote and pre-vote requests. After a restart, it delays votes for one lease length, because a leader's lease may still rely on
+// an acknowledgement from this node's previous process.
 func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.RaftVoteAnswer, error) {
 	t, err := ts.find(r.Group)
 	if err != nil {
@@ -214,7 +214,7 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 		a := resp.(*raft.RequestPreVoteResponse)
 		return &pb.RaftVoteAnswer{Term: a.Term, Granted: a.Granted}, nil
 	}
-	if r.LeadershipTransfer { // start the vote delay before the call and again after it, because the call may outlast the delay
+	if r.LeadershipTransfer { // Raft will forget its leader, so delay ordinary votes; do so again after callRaft, which may outlast the delay
 		t.delayVotes()
 		defer t.delayVotes()
 	}

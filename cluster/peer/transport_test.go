@@ -253,7 +253,8 @@ func TestLargeEntriesArriveInChunks(t *testing.T) {
 	})
 }
 
-// All proposals made during an in-flight request wake Raft only once. Raft then sends a single request, even if the entries do not all fit.
+// Proposals made while a request is in flight cause only one more request from Raft. The transport must send the entries that do not fit in
+// that request, or they would wait for the next proposal.
 func TestLastEntriesOfABurstCommitWithoutDelay(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()

@@ -12,8 +12,8 @@ import (
 // only for requests that it has processed. voteDelay covers the other cases: heartbeats acknowledged while Raft's main loop was busy, and
 // requests acknowledged before the replica was reopened. A leadership transfer is not delayed.
 //
-// Raft raises its term before it grants or requests a vote, and voteDelay.wait runs after that. So a concurrent heartbeat is safe. If it
-// sees the new term, it is not acknowledged. If it sees the old term, it delays the vote.
+// A heartbeat that races with a vote is safe, because Raft raises its term before voteDelay.wait runs. A heartbeat that arrives after the
+// term change is not acknowledged. One that arrives before the change extends the delay in time for voteDelay.wait to see it.
 type voteDelay struct {
 	mu    sync.Mutex
 	until time.Time

@@ -56,7 +56,7 @@ func TestNewGroupsAreBalancedAcrossZonesAndNodes(t *testing.T) {
 			}
 		}
 	}
-	// There are 84 replicas in zones of 3, 2 and 2 nodes. Each group has one replica per zone.
+	// Each group has one replica per zone, so each zone holds 28 replicas: about 9 per node with 3 nodes, and 14 with 2 nodes.
 	for _, n := range nodes {
 		if n.Load < 8 || n.Load > 15 {
 			t.Errorf("%s holds %d of 84 replicas", n.ID, n.Load)

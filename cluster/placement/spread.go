@@ -152,8 +152,8 @@ func (s *spread) search() {
 			b.fillers = append(b.fillers, i)
 		}
 	}
-	// Assign swappable groups last. For those groups, nodes with equal load and equal free slots are equivalent, so the search tries only
-	// one.
+	// Assign swappable groups last. Any node can lead such a group, so from then on, nodes with equal load and equal free slots are
+	// interchangeable, and the search needs to try only one of them.
 	slices.SortStableFunc(b.order, func(i, j int) int {
 		x, y := &s.groups[i], &s.groups[j]
 		return cmp.Or(cmp.Compare(y.Mobility, x.Mobility), cmp.Compare(y.Selected, x.Selected))

@@ -19,8 +19,8 @@ import (
 	"strings"
 )
 
-// MinSecretBytes is the minimum length of a secret. A secret must be random, not a word. HKDF is fast, so an attacker with one captured
-// gossip packet can test guesses quickly.
+// MinSecretBytes is the minimum length of a secret. A secret must also be random, because key derivation (HKDF) is fast. An attacker with
+// one captured gossip packet could quickly find a guessable secret by brute force.
 const MinSecretBytes = 16
 
 // gossipKeyBytes selects AES-256 in memberlist.

@@ -34,8 +34,8 @@ func newConsumer(c *conn, queues []string) (*consumer, error) {
 	return k, nil
 }
 
-// subscribe sends basic.consume for the next queue. The read loop handles the reply, because deliveries from the previous queue can arrive
-// before the reply.
+// subscribe sends basic.consume for the next queue without waiting for consume-ok. The read loop handles that reply, because deliveries
+// from the queues already subscribed to can arrive first.
 func (k *consumer) subscribe() error {
 	return k.send(channelID, &wire.BasicConsume{Queue: k.queues[k.subscribed], ConsumerTag: strconv.Itoa(k.subscribed), NoAck: k.run.cfg.AutoAck})
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// stampBytes is the size of the timestamp at the start of a body. The timestamp holds the run's ID (4 bytes) and the message's due time (8
-// bytes). The ID is needed because times from different runs are not comparable.
+// stampBytes is the size of the timestamp at the start of a body: the run's ID (4 bytes) and the message's scheduled send time (8 bytes).
+// The time is relative to its run, so consumers use the ID to ignore the timestamps of other runs.
 const stampBytes = 12
 
 func putStamp(body []byte, runID uint32, due time.Duration) {

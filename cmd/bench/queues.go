@@ -91,15 +91,15 @@ func (r *run) declare(c *conn, q createdQueue) error {
 	reply, err := call[*wire.QueueDeclareOk](c, channelID, request)
 	_, refused := errors.AsType[*closeError](err)
 	switch {
-	case err == nil && (reply.MessageCount > 0 || reply.ConsumerCount > 0): // another client created the queue first
-	case err == nil, !refused && len(r.cfg.QueueNames) == 0: // an unanswered declare may have succeeded, and a queue with a generated name is safe to delete
+	case err == nil && (reply.MessageCount > 0 || reply.ConsumerCount > 0): // another client created the queue first, so this run must not delete it
+	case err == nil, !refused && len(r.cfg.QueueNames) == 0: // an unanswered declare may have created the queue; clean it up only if its name is generated
 		r.created = append(r.created, q)
 	}
 	return err
 }
 
 // isNotFound reports whether err is the broker's NOT_FOUND error. RabbitMQ also returns NOT_FOUND if a queue exists but its node is down.
-// That is harmless, because the attempt to create the queue then fails too.
+// The run cannot mistake such a queue for its own and delete it, because the attempt to create the queue fails too.
 func isNotFound(err error) bool {
 	closed, ok := errors.AsType[*closeError](err)
 	return ok && closed.scope == "channel" && closed.code == wire.NotFound

@@ -37,7 +37,7 @@ func (r *Result) writeThroughput(b *strings.Builder) {
 		if !show {
 			return
 		}
-		mebibytes := "-" // the size of other applications' messages is not tracked
+		mebibytes := "-" // a consumer-only run does not track message sizes, so it has no byte rate
 		if s.Publishers > 0 {
 			mebibytes = fmt.Sprintf("%.2f", rate*float64(s.SizeBytes)/(1<<20))
 		}

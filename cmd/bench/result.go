@@ -132,8 +132,8 @@ func (r *run) recordWaiting() (unsent int64) {
 		newest = max(newest, p.lastDue)
 	}
 	if r.cfg.timestamped() {
-		// Undelivered messages are not tracked individually, so assume that they were sent last. This assumption never overstates their
-		// latency.
+		// Undelivered messages are only counted, so their send times are unknown. Assume that they were the last messages sent, which never
+		// overstates their latency.
 		var step float64
 		if r.cfg.Rate > 0 {
 			step = float64(time.Second) / (r.cfg.Rate * float64(r.cfg.Publishers))

@@ -222,8 +222,8 @@ func (r *run) begin() {
 	}
 }
 
-// closeClients closes all connections. After a complete run, each connection must close cleanly. Acks get no reply, and neither do
-// publishes with confirms off. So only a clean close proves that the broker received them.
+// closeClients closes all connections. After a complete run, each connection must close cleanly. The broker does not reply to acks, or to
+// publishes with confirms off, so only its close-ok proves that it received them.
 func (r *run) closeClients(complete bool) error {
 	var closing sync.WaitGroup
 	var firstErr atomic.Pointer[error]

@@ -58,8 +58,8 @@ func (s *stats) count(c *counter, n int64, now time.Duration) {
 	c.total.Add(n)
 }
 
-// observe records the latency of a message. The due time determines whether the message belongs to the measured period. A slow message
-// therefore counts even if it completes after the deadline.
+// observe records the latency of a message. The message belongs to the measured period if its scheduled send time (due) does, so a slow
+// message counts even if it completes after the deadline.
 func (s *stats) observe(l *latencies, due, now time.Duration) {
 	if int64(due) < s.from.Load() {
 		l.warmup.add(now - due)

@@ -83,7 +83,7 @@ func (r *run) supervise(ctx context.Context) error {
 			return false, nil
 		}
 		if len(r.cfg.QueueNames) > 0 && r.unacknowledged() == 0 && s.blockedNow.Load() == 0 {
-			// Missing deliveries are reported but are not an error, because other consumers may share a named queue.
+			// Other consumers of a user-specified queue may have taken the missing messages, so report them without failing the run.
 			return finished && (now >= deadline || r.countReached()), nil
 		}
 		return false, r.stalled()
@@ -129,8 +129,8 @@ func (r *run) undelivered() int64 {
 	return max(r.accepted()-received, 0)
 }
 
-// awaitingDeliveries reports whether the consumers should keep running. They wait for no more deliveries than the initial backlog plus this
-// run's messages. Without that cap, traffic from other applications could prolong the wait forever.
+// awaitingDeliveries reports whether the consumers should keep waiting for this run's messages. They give up once they have consumed as
+// many messages as the initial backlog plus this run's total. Traffic from other applications could otherwise prolong the wait forever.
 func (r *run) awaitingDeliveries() bool {
 	return r.undelivered() > 0 && r.stats.consumed.total.Load() < r.backlog+r.accepted()
 }

@@ -53,8 +53,8 @@ func (s *Settings) origins() map[string]node.Origin {
 	return origins
 }
 
-// warnOfInvalidPermissions warns about permission patterns that do not compile. Earlier releases accepted such patterns, so startup must
-// not fail.
+// warnOfInvalidPermissions warns about permission patterns that do not compile. Earlier releases accepted such patterns, so an error would
+// keep an upgraded node from starting.
 func (s *Settings) warnOfInvalidPermissions() {
 	check := func(setting, expression string) {
 		if _, err := pattern.Compile(expression); err != nil {

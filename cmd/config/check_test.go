@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// isolated holds the fixed flags of a test node. They make it a single-node cluster on loopback with its own directories. They also prevent
-// timeouts on a busy machine. TestConfigCheckRejectsInvalidSettings covers these settings.
+// isolated holds the flags that every trial keeps fixed. They make the test node a single-node cluster on loopback with its own
+// directories, and prevent timeouts on a busy machine. TestConfigCheckRejectsInvalidSettings tests invalid values for these flags.
 var isolated = map[string]string{
 	"name": "n", "listen": "127.0.0.1:0", "gossip": "127.0.0.1:0", "peer": "127.0.0.1:0", "management": "127.0.0.1:0", "metrics": "127.0.0.1:0",
 	"tls-listen": "none", "management-tls": "none", "metrics-tls": "none", "advertise": "", "seeds": "", "expect": "1",

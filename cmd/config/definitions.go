@@ -76,10 +76,8 @@ func readDefinitions(where string, over tlsfiles.Client, from conf.Sources) func
 }
 
 // localDefinitions reads a definitions file or directory. Unlike RabbitMQ, it silently skips files that are clearly not definitions. If the
-// directory has *.json files, it also skips the following files, and reports them in the second result:
-//
-//   - Files with another extension. They may be backups, which could restore deleted users.
-//   - Unreadable or malformed files without an extension.
+// directory has *.json files, it skips two more kinds of files and reports them in the second result. The first kind has another extension:
+// it may be a backup, and importing it could restore deleted users. The second has no extension and is unreadable or malformed.
 func localDefinitions(where string, from conf.Sources) (files []node.Definitions, ignored []error, err error) {
 	names, err := find(where, from, "", "/*")
 	if err != nil {

@@ -52,8 +52,8 @@ func (s *Settings) rows() (decoder, rest table) {
 	return decoder, rest
 }
 
-// decrypt returns the lines with their values decrypted. It omits a line if decryption fails. No passphrase is needed for settings ignored
-// by Warren.
+// decrypt returns the lines with their values decrypted, omitting any line that cannot be decrypted. An encrypted value needs no passphrase
+// if Warren ignores its key.
 func (s *Settings) decrypt(lines []conf.Setting) (readable []conf.Setting, err error) {
 	for _, line := range lines {
 		if strings.HasPrefix(line.Value, encrypted.Prefix) && s.conceal(line.Key) {

@@ -86,7 +86,7 @@ func variable(name, key string, from conf.Sources) (value, found string, err err
 	value, ok := from.Environment(name)
 	file, _ := from.Environment(name + "_FILE")
 	switch {
-	case value == "" && file != "": // Compose passes unset variables as empty strings
+	case value == "" && file != "": // treat an empty value as unset, because Docker Compose passes unset variables as empty strings
 		name += "_FILE"
 	case ok:
 		return value, name, nil

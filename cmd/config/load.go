@@ -13,7 +13,7 @@ import (
 )
 
 // Load reads the files, the environment and the flags, and then derives the dependent values. It joins all errors. It sets the node name
-// and data directory even on error. warrenctl needs those two values but may be unable to read the server's secret files.
+// and data directory even on error, because warrenctl needs them even if it cannot read the server's secret files.
 func (s *Settings) Load(from conf.Sources) error {
 	used := make(map[string]bool)
 	defer s.warnOfUnusedVariables(from, used)

@@ -34,8 +34,8 @@ func pluginOf(key string) string {
 	return ""
 }
 
-// fromPluginLines applies the lines that configure optional plugins, and returns the other lines. Earlier releases accepted any value for
-// these keys. So an invalid line prevents only its plugin from starting, not the whole node.
+// fromPluginLines applies the lines that configure optional plugins, and returns the other lines. An invalid line keeps only its plugin
+// from starting. Earlier releases accepted any value for these keys, so failing the whole node would break upgrades.
 func (s *Settings) fromPluginLines(rows table, lines []conf.Setting) (others []conf.Setting) {
 	byPlugin := make(map[string][]conf.Setting)
 	for _, line := range lines {
@@ -57,8 +57,8 @@ func (s *Settings) fromPluginLines(rows table, lines []conf.Setting) (others []c
 	return others
 }
 
-// keepInvalidListeners stores unparsable listener addresses verbatim. The plugin then counts as enabled and reports an error. Otherwise the
-// protocol would stay disabled without any message.
+// keepInvalidListeners stores unparsable listener addresses verbatim, so that the plugin counts as enabled and reports the error. If the
+// address were dropped, the protocol would stay disabled without any message.
 func (t table) keepInvalidListeners(lines []conf.Setting) {
 	for _, row := range t {
 		v, isText := row.Value.(*value[string])

@@ -50,7 +50,7 @@ type Settings struct {
 	signsIn            bool
 	login              oauth2.SignInConfig // defaults for all sign-in options
 	logins             []conf.Setting
-	passwordRegexp     string // may be invalid unless the regexp validator is selected
+	passwordRegexp     string // validated only if the regexp validator is selected
 
 	pluginNames []string       // all names in enabled_plugins, including built-in and unsupported plugins
 	clientID    auth.CertLogin // the certificate field that an MQTT client ID must match
@@ -390,7 +390,8 @@ func expect(found []conf.Setting) string {
 	return found[0].Value
 }
 
-// diskFree returns the free disk limit. A value with a decimal point is a multiple of the memory size.
+// diskFree returns the free disk limit as text. It adds ".0" to an integer .relative value, because the parser needs a decimal point to
+// tell a multiple of the memory size from a byte count.
 func diskFree(found []conf.Setting) string {
 	s := found[0]
 	if strings.HasSuffix(s.Key, ".relative") && !strings.Contains(s.Value, ".") {

@@ -148,7 +148,7 @@ func named(name string, from conf.Sources) ([]string, error) {
 		return nil, fmt.Errorf("%s: the Erlang term format is not supported; use the rabbitmq.conf format", name)
 	}
 	found, err := find(name, from, "", ".conf", "/*.conf")
-	// rabbitmq-env.conf is a shell script, despite its extension.
+	// Skip rabbitmq-env.conf unless it was named explicitly. It is a shell script, despite its extension.
 	found = slices.DeleteFunc(found, func(file string) bool { return file != name && filepath.Base(file) == "rabbitmq-env.conf" })
 	if err == nil && len(found) == 0 {
 		err = fmt.Errorf("%s: no such file, or the directory contains no *.conf files", name)

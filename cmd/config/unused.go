@@ -65,8 +65,8 @@ func isServiceLink(name, value string) bool {
 	return serviceLinkName.MatchString(name) || (strings.HasSuffix(name, "_PORT") && serviceLinkURL.MatchString(value))
 }
 
-// replacements holds advice for ignored variables. The prefixes match a variable's name without the leading RABBITMQ_. Most of the
-// variables come from Bitnami's image. Warren ignores them because they would change the name, secret or cluster of an existing node.
+// replacements holds advice for ignored variables, most of which come from Bitnami's image. Warren does not honor them, because that could
+// change the name, secret or cluster of an existing node. The prefixes match a variable's name without the leading RABBITMQ_.
 var replacements = []struct{ prefixes, advice string }{
 	{"CLUSTER_NODE_NAME NODE_TYPE", "to join a cluster, set WARREN_SEEDS to the hosts of the other nodes and WARREN_SECRET to the same secret on all nodes"},
 	{"ERL_COOKIE", "use WARREN_SECRET"},

@@ -2,8 +2,8 @@ package control
 
 import "encoding/json"
 
-// MarshalJSON writes each renamed field under both its current and its deprecated name. The deprecated names are
-// still needed to decode the status of an older node. docs/reference/deprecated-names.md lists them.
+// MarshalJSON writes each renamed field under both its current and its deprecated name (docs/reference/deprecated-names.md). Group's struct
+// tags keep the deprecated names, so that the status of an older node can still be decoded.
 func (g Group) MarshalJSON() ([]byte, error) {
 	type plain Group
 	return json.Marshal(struct {

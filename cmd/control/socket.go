@@ -31,7 +31,7 @@ func Listen(dir string) (net.Listener, error) {
 	}
 	ln.SetUnlinkOnClose(false) // address may be a temporary alias, so the socket is removed by its real path instead
 	l := &listener{Listener: ln, remove: sync.OnceValue(func() error { return os.Remove(path) })}
-	if err := os.Chmod(path, 0o600); err != nil { // the socket grants full access without a password
+	if err := os.Chmod(path, 0o600); err != nil { // allow only the owner, because the socket grants full access without a password
 		return nil, errors.Join(err, l.Close())
 	}
 	return l, nil

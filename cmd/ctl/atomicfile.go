@@ -70,7 +70,8 @@ func (f *atomicFile) commit() error {
 	if err := errors.Join(<-f.synced, f.temp.Sync(), f.temp.Close()); err != nil {
 		return err
 	}
-	// Prefer a hard link to a rename, because a link cannot overwrite a file created in the meantime. Some file systems lack hard links.
+	// Unless overwriting is allowed, use a hard link, which fails if another process has created f.path in the meantime. Some file systems
+	// lack hard links, so after a failure, check the path again and fall back to a rename.
 	if f.replace || os.Link(f.temp.Name(), f.path) != nil {
 		if err := checkReplaceable(f.path, f.replace); err != nil {
 			return err

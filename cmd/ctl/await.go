@@ -61,8 +61,8 @@ func awaitCommands() []*command {
 	}
 }
 
-// isReady reports whether a starting node is ready. The tool can find the node's data directory only after the node listens on its socket,
-// so each call repeats the search.
+// isReady reports whether a starting node is ready. Each call searches for the node's data directory again, because the search can find it
+// only once the node listens on its control socket.
 func (c *call) isReady() (bool, error) {
 	node, err := c.find()
 	if err != nil {

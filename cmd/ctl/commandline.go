@@ -19,7 +19,7 @@ func (c *command) flagsThatMayBeEmpty() []string {
 		"from-password-file", "from-cacert", "from-cert", "from-key",
 	}, ignored()...)
 	if c.name() == "backup" {
-		names = append(names, "queue") // the node rejects an empty --queue, which gives exit code 69 as in earlier releases
+		names = append(names, "queue") // let the node reject an empty --queue, so that the exit code stays 69 as in earlier releases
 	}
 	return names
 }
@@ -78,7 +78,8 @@ func checkMissingValues(flags *pflag.FlagSet, typed []string) (err error) {
 }
 
 // checkVHostApplies handles --vhost on commands that always apply to all virtual hosts. It normally tolerates the flag, because wrapper
-// scripts pass it to every command. It returns an error if the command would remove or grant something in other virtual hosts.
+// scripts pass it to every command. It returns an error for a command that removes or grants something, because the user may expect the
+// flag to protect the other virtual hosts.
 func (c *call) checkVHostApplies() error {
 	if !c.changed("vhost") {
 		return nil

@@ -21,7 +21,7 @@ func definitionCommands() []*command {
 	shared := func(f *pflag.FlagSet) {
 		f.StringVar(&format, "format", "json", "file format; only json is supported")
 		f.StringVar(&vhost, "only-vhost", "", "use the single-virtual-host format, which has only the exchanges, queues, "+
-			"bindings, policies and parameters of this virtual host") // not named --vhost, because rabbitmqctl ignores --vhost for this command
+			"bindings, policies and parameters of this virtual host") // not named --vhost, because scripts that pass --vhost expect it to be ignored, as rabbitmqctl does
 	}
 	return []*command{
 		backupCommand(),

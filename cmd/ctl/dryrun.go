@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// The client computes a dry run's result from GET requests, and control.Client.Dry suppresses all other requests. Dry runs therefore work
-// with any node version.
+// Dry runs need no support from the node, so they work with any version. The tool computes the result from GET requests, and
+// control.Client.Dry suppresses all other requests.
 
 // wouldDo prints the result of a dry run. The given fields are added to JSON output.
 func (c *call) wouldDo(text string, fields row) error {

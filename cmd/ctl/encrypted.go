@@ -87,7 +87,7 @@ func (c *call) valueAndPassphrase(args []string, key *encrypted.Key) (value encr
 		args = append(args, line)
 	}
 	key.Passphrase = args[1]
-	if key.Passphrase == "" { // a node treats an empty passphrase as unset
+	if key.Passphrase == "" { // a node treats an empty passphrase as unset, so it could not decrypt the value
 		return value, badArgument("Bad argument: the passphrase is empty")
 	}
 	if value, err = encrypted.ParseTerm(args[0]); err != nil {

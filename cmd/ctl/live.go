@@ -166,8 +166,8 @@ func channelPID(consumer row) any {
 	return pid(channel["node"], channel["name"])
 }
 
-// pagedOut returns the number of messages paged to disk by a transient queue, or nil if the queue reported no counts. A queue with a leader
-// is replicated, so it keeps all messages on disk and never pages.
+// pagedOut returns the number of messages paged to disk by a transient queue, or nil if the queue reported no counts. It returns 0 for a
+// replicated queue (a row with a leader), which always keeps its messages on disk and never pages.
 func pagedOut(r row) any {
 	all, hasAll := r["messages"].(float64)
 	inMemory, hasInMemory := r["messages_ram"].(float64)

@@ -12,7 +12,8 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// stillRunningHint is appended to RabbitMQ's error text. Warren's stop_app only enters maintenance mode, so the node keeps running.
+// stillRunningHint is appended to RabbitMQ's error text for removing a running node. In RabbitMQ, stop_app fixes that error. In Warren,
+// stop_app only enters maintenance mode, so the node keeps running.
 const stillRunningHint = "\nIn Warren, stop_app is not enough: the node's process must have exited. " +
 	"To remove a running node, run stop_app and then reset on its machine."
 
@@ -75,8 +76,7 @@ func (c *call) until(holds func() (bool, error)) error {
 	}
 }
 
-// critical lists the queues and components that depend on this node. Without it, they would lose their quorum or wait for a lagging
-// replica.
+// critical lists the queues and components that would lose their quorum, or have to wait for a lagging replica, if this node stopped.
 func (c *call) critical() (names []string, err error) {
 	_, err = c.node.Read(c.ctx, control.Path("health", "checks", "node-is-quorum-critical"))
 	r, refused := errors.AsType[*control.Refusal](err)

@@ -245,8 +245,8 @@ type operated struct {
 	Next               *uint64
 }
 
-// operate applies an operation to the selected messages in batches. The total is capped at the queue's initial length. Otherwise, messages
-// that come back to the queue could cause an endless loop.
+// operate applies an operation to the selected messages in batches. It processes at most as many messages as the queue held at the start,
+// because messages that are routed back to the queue could keep the loop going forever.
 func (c *call) operate(what, pastTense, queue string, s selection, to map[string]any) error {
 	if err := s.resolve(c); err != nil {
 		return err

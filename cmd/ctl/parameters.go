@@ -58,7 +58,7 @@ func listParameters(shape func(row)) *command {
 	})
 }
 
-// valueWithoutSecrets formats a parameter with its secrets hidden. Users attach the output of the report command to support requests.
+// valueWithoutSecrets formats a parameter for the report command. It hides secrets, because users attach reports to support requests.
 func valueWithoutSecrets(r row) {
 	asJSON("value")(r)
 	value, _ := r["value"].(string)

@@ -17,8 +17,8 @@ import (
 type pluginState struct {
 	*call
 	online, offline bool // --online and --offline
-	// strict is set if the command's arguments include an optional plugin. Otherwise the command succeeds even without a node or a data
-	// directory, because built-in plugins are always active.
+	// strict is set if the command names an optional plugin, and makes a missing node or data directory an error. A command that names only
+	// built-in plugins needs neither, because those plugins are always active.
 	strict bool
 
 	running bool // the node answered

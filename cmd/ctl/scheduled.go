@@ -154,8 +154,8 @@ func reschedule() *command {
 
 const dueTimeForms = "now, a duration from now such as +90m, a time such as 2030-01-31T09:00:00Z, or milliseconds since 1970"
 
-// minDueMillis is the lowest valid due time. It catches times given in Unix seconds by mistake. As milliseconds, such a time lies in 1970
-// and would release the messages immediately.
+// minDueMillis is the lowest valid due time, in Unix milliseconds. It catches times given in seconds by mistake. Read as milliseconds, such
+// a time would lie in 1970 and release the messages immediately.
 const minDueMillis = 100_000_000_000
 
 // parseDueTime returns Unix milliseconds.

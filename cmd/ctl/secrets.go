@@ -12,8 +12,8 @@ const hidden = "(hidden)"
 // jsonURI matches a URI inside a JSON string, and captures the scheme and the rest separately. Slashes may be escaped.
 var jsonURI = regexp.MustCompile(`(\w+:\\?/\\?/)((?:[^"\\]|\\.)*)`)
 
-// hideURISecrets removes credentials and query strings from the URIs in a JSON value. It hides the whole value if the JSON is invalid,
-// because it then cannot find the end of a URI.
+// hideURISecrets removes credentials and query strings from the URIs in a JSON value. In invalid JSON, the end of a URI cannot be found
+// reliably, so the whole value is hidden.
 func hideURISecrets(value string) string {
 	if jsonURI.MatchString(value) && strings.ContainsAny(value, "@?") && !json.Valid([]byte(value)) {
 		return hidden

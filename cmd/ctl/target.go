@@ -84,9 +84,8 @@ func (t *target) find() (*control.Client, error) {
 	return t.remote("http://" + net.JoinHostPort(cmp.Or(host, wanted), "15672"))
 }
 
-// dataDir returns the local node's data directory. It tries the directory of `warren server`, then the directory of the OS packages and
-// container images, and then the directory of `warren dev`. It picks the first directory with a running node. If no node is running, it
-// picks the first previously used directory.
+// dataDir returns the local node's data directory. The candidates are, in order, the directories of `warren server`, of the OS packages and
+// container images, and of `warren dev`. It picks the first one with a running node, or else the first one that a node has used before.
 func (t *target) dataDir() string {
 	if t.data != "" {
 		return t.data

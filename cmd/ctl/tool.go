@@ -199,7 +199,7 @@ func (t *Tool) ordered(global *pflag.FlagSet, args []string) []string {
 func takesNext(global *pflag.FlagSet, arg string) bool {
 	var f *pflag.Flag
 	if name, long := strings.CutPrefix(arg, "--"); long {
-		f = global.Lookup(name) // the lookup fails for --flag=value, which is correct because that form needs no further argument
+		f = global.Lookup(name) // nil for --flag=value, as intended: that form does not consume the next argument
 	} else {
 		letters := arg[1:]
 		for i := range letters {

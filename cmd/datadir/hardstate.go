@@ -15,21 +15,21 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// keyNewestLost is the key of a group ID. Groups up to that ID may have lost their data on this node. The key is written if the node loses
-// both its hard state and part of its log.
+// keyNewestLost is the key that stores the ID of the newest group whose data this node may have lost. All older groups may be affected too.
+// The key is written if the node loses both its hard state and part of its log.
 var keyNewestLost = []byte("Forgetful")
 
 // noGroup is a reserved group ID, under which keyNewestLost is stored.
 const noGroup = 0
 
-// openHardState opens the store of the queue groups' votes and terms. A corrupt store is re-created (see group.VotesLost). However,
-// openHardState fails if part of the log is lost too and the cluster has only one node. No other node could restore the data.
+// openHardState opens the store of the queue groups' votes and terms, and re-creates it if it is corrupt (see group.VotesLost). If a
+// single-node cluster has lost part of its log as well, openHardState fails instead, because no other node could restore the data.
 func (s *Stores) openHardState() (err error) {
 	path := s.path("groups.db")
 	s.HardState, err = s.OpenHardState(path)
 	if errors.Is(err, log.ErrCorrupt) {
 		alone, e := group.Alone(s.ServerID, s.Meta.Log, s.Meta.Snapshots)
-		complete, e2 := meta.Released(s.Meta) // an incomplete meta store makes the result of group.Alone unreliable
+		complete, e2 := meta.Released(s.Meta) // group.Alone is unreliable with an incomplete meta store, so treat that case as a single node too
 		if e = errors.Join(e, e2); e != nil || ((alone || !complete) && s.Log.Damaged() != nil) {
 			return errors.Join(err, e)
 		}
@@ -52,7 +52,8 @@ func (s *Stores) MayHaveLost(id uint64) bool {
 	return err == nil && id <= newest && s.Log.Damaged() != nil
 }
 
-// BoundLoss records that an earlier data loss cannot affect future groups. The argument must list all existing groups.
+// BoundLoss limits a recorded data loss to the groups that exist now, so that MayHaveLost returns false for groups created later. The
+// argument must list all existing groups.
 func (s *Stores) BoundLoss(groups []meta.GroupInfo) error {
 	votes := s.HardState.Group(noGroup)
 	if newest, err := votes.GetUint64(keyNewestLost); err != nil || newest < math.MaxUint64 {

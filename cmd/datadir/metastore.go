@@ -12,8 +12,8 @@ import (
 )
 
 // openMeta opens this node's meta group store. If the store is corrupt, openMeta creates an empty store next to it. The other nodes then
-// demote and resynchronize this node (see meta.Lose). The corrupt store is kept until the demotion, because it may be readable on a later
-// start. In a single-node cluster, it is also the only copy.
+// demote and resynchronize this node (see meta.Lose). The corrupt store is kept until the demotion, because the read error may be
+// temporary, and because a single-node cluster has no other copy.
 func (s *Stores) openMeta() error {
 	path := s.path("meta")
 	renewed := path + ".renewed"
@@ -25,7 +25,7 @@ func (s *Stores) openMeta() error {
 	err := s.openStores(path)
 	switch {
 	case err == nil:
-		return os.RemoveAll(renewed) // the original store is readable, and no vote was cast from a replacement store
+		return os.RemoveAll(renewed) // the original is readable, so drop any replacement store; this node has never voted with it
 	case !errors.Is(err, meta.ErrCorrupt) && !errors.Is(err, log.ErrCorrupt):
 		return err
 	}

@@ -16,7 +16,8 @@ import (
 	"github.com/warrenmq/warren/cmd/migrate/internal/fieldtypes"
 )
 
-// nameArguments lists the arguments whose value is a name. In these arguments, an exported "undefined" is a string, not AMQP's void value.
+// nameArguments lists the arguments whose value is a name. RabbitMQ exports AMQP's void value as "undefined", but in these arguments,
+// "undefined" is taken as a literal name.
 var nameArguments = []string{"alternate-exchange", "hash-header", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-queue-type"}
 
 // recoverTypes restores the AMQP types of the arguments in RabbitMQ's definitions export. It reports every guessed type.
@@ -37,7 +38,7 @@ func (m *Migration) recoverTypes(ctx context.Context, f file) error {
 	if err != nil {
 		return err
 	}
-	keys := make(map[string][]string) // bindings that differ only in argument types can have the same JSON text
+	keys := make(map[string][]string) // properties keys by binding text; a list, because bindings that differ only in types have the same text
 	for _, e := range listed {
 		keys[bindingText(e)] = append(keys[bindingText(e)], e.String("properties_key"))
 	}

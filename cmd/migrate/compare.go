@@ -51,8 +51,8 @@ func (r *Result) OK() bool {
 		!slices.ContainsFunc(r.Queues, func(q QueueResult) bool { return q.Status != Complete })
 }
 
-// compare counts messages in the order of their state changes: first delayed, then unacknowledged or pending, then ready. A message may be
-// released, requeued or dead-lettered during the comparison. With this order, a later count still includes that message.
+// compare counts the messages at the source and in Warren. It counts delayed messages first, then unacknowledged or pending ones, then
+// ready ones. A message that is released, requeued or dead-lettered meanwhile thus moves to a state not yet counted, and is not missed.
 func (m *Migration) compare(ctx context.Context, result *Result) error {
 	if err := m.compareDelayed(ctx, result); err != nil {
 		return err

@@ -18,11 +18,11 @@ import (
 // file is a decoded definitions file.
 type file map[string]any
 
-// identityParameters are the global parameters that identify a cluster. Importing them would give Warren the source's name, and federation
-// between the two clusters would then treat every message as a loop.
+// identityParameters are the global parameters that identify a cluster. They are not imported, because Warren would get the source's name,
+// and federation between the two clusters would then treat every message as a loop.
 var identityParameters = []string{"cluster_name", "internal_cluster_id", "imported_definition_hash_value"}
 
-// overwritten lists sections of a definitions file. Importing an entry from one of these sections replaces the existing object.
+// overwritten lists the sections of a definitions file in which an imported entry replaces the existing object.
 var overwritten = []string{"vhosts", "users", "permissions", "topic_permissions", "global_parameters", "policies", "parameters"}
 
 func parseFile(text []byte) (file, error) {
@@ -90,7 +90,7 @@ func (m *Migration) selectDefinitions() file {
 }
 
 // protectTarget removes the entries that must not overwrite objects in Warren. It also reports which users will be overwritten. Only the
-// first run of a migration overwrites objects, because the operator may edit them between runs.
+// first run of a migration overwrites objects. A later run must not undo the changes that the operator has made in Warren since then.
 func (m *Migration) protectTarget(selected file) file {
 	f := maps.Clone(selected)
 	for _, section := range overwritten {

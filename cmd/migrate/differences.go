@@ -83,8 +83,8 @@ func objectName(kind string, e spec.Object) string {
 	return fmt.Sprintf("%s %q in vhost %q", kind, e.String("name"), e.String("vhost"))
 }
 
-// describeLink explains how to switch a shovel or federation upstream to Warren without losing messages. If the link reads from an
-// exchange, it creates its own queue on its first start. It therefore misses all earlier messages.
+// describeLink explains how to switch a shovel or federation upstream to Warren without losing messages. A link that reads from an exchange
+// gets only messages published after its first start, so it must start in Warren before it is stopped at the source.
 func (m *Migration) describeLink(e spec.Object) {
 	const overlap = "wait until it runs in Warren and has caught up at the source, remove it at the source, and migrate again; " +
 		"messages from an exchange arrive twice while both run, but are lost if you stop the source's link first"

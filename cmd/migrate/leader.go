@@ -35,7 +35,7 @@ func (v *mover) awaitLeader(ctx context.Context, j *job) error {
 			j.problem = ""
 		}
 		switch {
-		case ready, err != nil && !hasStatus(err, http.StatusInternalServerError): // status 500 means that a queue member's node has just stopped
+		case ready, err != nil && !hasStatus(err, http.StatusInternalServerError): // keep waiting after status 500, which means that a queue member's node has just stopped
 			return err
 		case time.Now().After(deadline), !hasLeader && (failedBefore || v.leaderTimedOut):
 			v.leaderTimedOut = true
@@ -63,7 +63,8 @@ type leaderCheck struct {
 	source *broker
 	queue  queueName
 	stream bool
-	// lastIndex is the Raft index that the leader must apply. It is set only once, because a busy leader would never reach a moving target.
+	// lastIndex is the Raft index that the leader must apply to count as recovered. It is set only once, because a busy leader's applied
+	// index may never catch up with its growing log.
 	lastIndex float64
 }
 

@@ -80,7 +80,7 @@ func (m *Migration) planLimits(ctx context.Context) (map[queueName]*policy, erro
 			continue
 		}
 		definition := make(map[string]any)
-		maps.Copy(definition, replaced.Definition) // the temporary policy overrides the existing policy, so copy the existing settings
+		maps.Copy(definition, replaced.Definition) // only one policy applies to a queue, so carry over the settings of the displaced policy
 		definition["delivery-limit"] = raisedLimit
 		raises[q] = &policy{q.vhost, m.temporaryNameFor(q), "^" + regexp.QuoteMeta(q.name) + "$", "quorum_queues", replaced.Priority + 1, definition, route}
 	}

@@ -46,8 +46,8 @@ type Config struct {
 	SkipDefinitions bool
 	SkipMessages    bool
 	Parallel        int // number of queues moved concurrently; at least 1
-	// IgnoreDeliveryLimit moves a queue even if its messages are close to the source's delivery limit. Another interruption could drop
-	// them.
+	// IgnoreDeliveryLimit moves a queue even if its messages are close to the source's delivery limit. If that run is interrupted, the
+	// source may drop the in-flight messages instead of requeuing them.
 	IgnoreDeliveryLimit bool
 	// NoAMQP10 reads each message only once, over AMQP 0-9-1. That is faster, but AMQP 1.0 messages can lose fields in the conversion.
 	NoAMQP10 bool
@@ -136,7 +136,7 @@ func (m *Migration) Run(ctx context.Context) (result *Result, err error) {
 		if j.record, err = m.state.load(j.queueName); err != nil {
 			return nil, err
 		}
-		if !m.isSampled(j) && j.Pass == nil { // if the count is sampled or a pass was interrupted, the count may include moved messages
+		if !m.isSampled(j) && j.Pass == nil { // a sampled count, or one after an interrupted pass, may include moved messages and is not used
 			j.expected = expectation{messages: j.Moved + j.listed.totals.all(), shared: j.listed.totals.Unacked.n > 0}
 		}
 	}

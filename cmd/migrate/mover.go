@@ -116,8 +116,8 @@ func (v *mover) lost() error {
 	return nil
 }
 
-// checkDistinct checks that the two AMQP addresses lead to different clusters. Otherwise messages would be moved in a loop. This can happen
-// if the source runs in a container or behind a proxy. It then reports its internal AMQP port, which on this machine may be Warren's port.
+// checkDistinct checks that the two AMQP addresses lead to different clusters, so that messages are not moved in a loop. A source in a
+// container or behind a proxy reports its internal AMQP port, and connecting to that port from this machine may reach Warren instead.
 func (v *mover) checkDistinct(ctx context.Context, _ *job) error {
 	probe := v.temporaryName() + ".probe"
 	_, err := forward.Call[*wire.QueueDeclareOk](ctx, v.to, &wire.QueueDeclare{Queue: probe, Exclusive: true})
@@ -208,7 +208,7 @@ func (j *job) closeInterruptedPass() {
 	j.Pass, j.Interrupted = nil, true
 }
 
-// exchange returns the name of the job's temporary fanout exchange. Publishing through it preserves the original routing keys.
+// exchange returns the name of the job's temporary fanout exchange, which routes to the target queue without a change of routing key.
 func (v *mover) exchange(j *job) string { return v.temporaryNameFor(j.queueName) }
 
 func (v *mover) declareExchange(ctx context.Context, j *job) error {
@@ -328,9 +328,9 @@ func (v *mover) admit(j *job, m *forward.Message) error {
 	return nil
 }
 
-// checkProperties rejects properties that cannot be decoded. It leaves other checks to Warren, which confirms all earlier messages before
-// rejecting a message. Older Warren releases may omit those confirms. For such a target, checkProperties also performs the common checks
-// itself.
+// checkProperties rejects properties that cannot be decoded. Other checks can be left to Warren, which confirms all earlier messages before
+// it rejects one. An older Warren release may omit those confirms, so the earlier messages would be moved twice. For such a target,
+// checkProperties also performs the common checks itself.
 func (v *mover) checkProperties(m *forward.Message) error {
 	view, err := message.Parse(m.Properties)
 	if err != nil || v.target.level >= level.Fourth {
@@ -423,7 +423,7 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 				refusal = fmt.Errorf("Warren does not accept its messages: %s", s.Reason) //lint:ignore ST1005 Warren is a name
 				stop()
 			case j.isStream() && source.stream.progress.NextOffset > j.lastOffset, !j.isStream() && s.Forwarded >= j.source.messages:
-				stop() // do not use the Limit option for this, because it could requeue messages
+				stop() // all counted messages are moved; ending the pass with the Limit option instead could requeue messages
 			}
 		},
 	})

@@ -23,9 +23,9 @@ const (
 	emptyStreamTimeout = time.Second
 )
 
-// ackBatch is the number of acknowledgements sent together. A RabbitMQ channel buffers acknowledgements once 32 commands are pending for a
-// quorum queue. Closing the channel loses that buffer, which would duplicate messages even after a clean stop. With batching, a full window
-// of acknowledgements takes fewer than 32 commands.
+// ackBatch is the number of acknowledgements sent together. It is large enough that a full window takes fewer than 32 quorum queue
+// commands. Beyond 32 pending commands, a RabbitMQ channel buffers acknowledgements and loses them when it closes. That would duplicate
+// messages even after a clean stop.
 const ackBatch = window / 16
 
 // gate wraps a source and ends the pass cleanly at the first message that must not be forwarded. Closing the source requeues that message
@@ -95,8 +95,8 @@ func (g *gate) Close(ctx context.Context) error {
 	return err
 }
 
-// getter reads a queue with basic.get. Auto-delete queues need this. With basic.consume, a stop or crash of the consumer would delete the
-// queue and its remaining messages.
+// getter reads an auto-delete queue with basic.get. With basic.consume, the source would delete the queue and its remaining messages as
+// soon as the migration stopped or crashed.
 type getter struct {
 	ch       *amqpclient.Channel
 	queue    string
@@ -162,7 +162,7 @@ func (g *getter) Cancel() error {
 func (g *getter) Close(ctx context.Context) error { return g.ch.Close(ctx) }
 
 // lastOffset returns the offset of a stream's newest message, or -1 for an empty stream. AMQP has no query for the offset, so lastOffset
-// consumes the last chunk. The broker delivers the whole chunk before it confirms basic.cancel.
+// consumes the last chunk and cancels. The broker delivers the whole chunk before cancel-ok, so the last delivery is the newest message.
 func lastOffset(ctx context.Context, conn *amqpclient.Conn, stream string, hasMessages bool) (last int64, err error) {
 	const largestChunk = 1<<16 - 1
 	source, err := forward.FromQueue(conn, forward.Subscription{Queue: stream, Arguments: wire.Table{streamOffset: "last"}})(ctx, largestChunk, false)

@@ -18,7 +18,7 @@ var errSilentStream = errors.New("the source does not deliver its newest message
 // countStream sets j.source.messages to the number of stream messages not yet copied.
 func (v *mover) countStream(ctx context.Context, j *job) (err error) {
 	if j.problem == errSilentStream.Error() {
-		return errSilentStream // do not wait for the stream again
+		return errSilentStream // an earlier count already timed out on this stream, so do not wait again
 	}
 	j.streamLength = j.source.messages
 	j.lastOffset, err = lastOffset(ctx, v.from, j.name, j.streamLength > 0)

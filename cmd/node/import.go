@@ -22,8 +22,8 @@ func CheckDefinitions(files []Definitions) error {
 	return err
 }
 
-// MayHaveImported reports whether an existing node may have imported the files before CheckDefinitions began to reject them. Warren's first
-// release accepted invalid Unicode. The node can still start, because it does not import unchanged files again.
+// MayHaveImported reports whether an existing node may already have imported files that CheckDefinitions rejects. Warren's first release
+// accepted invalid Unicode. Such a node may start despite the error, because it does not import unchanged files again.
 func MayHaveImported(dataDir string, files []Definitions) bool {
 	if _, err := os.Stat(filepath.Join(dataDir, "node.json")); err != nil {
 		return false

@@ -51,8 +51,8 @@ func (c *Config) usableMemory() uint64 {
 	return assumedMemory
 }
 
-// partialMessageLimits returns the per-connection and total memory limits for partially received messages and open transactions. RabbitMQ
-// has no such limits, so existing applications may publish on many channels at once. The defaults must allow for that.
+// partialMessageLimits returns the per-connection and total memory limits for partially received messages and open transactions. The
+// defaults are generous, because RabbitMQ has no such limits, and existing applications may send large messages on many channels at once.
 func (c *Config) partialMessageLimits() (one, all uint64) {
 	total := c.usableMemory()
 	if one = c.UnfinishedBytes; one == 0 {

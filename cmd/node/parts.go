@@ -22,8 +22,8 @@ type part struct {
 	name string
 	stop context.CancelFunc
 	done chan struct{}
-	// store is true for a Raft store. Raft panics if a store fails. A store therefore stops only after all later components have stopped,
-	// even if the shutdown has timed out.
+	// store is true for a Raft store. Raft panics if a store is closed while Raft is using it. A store therefore keeps running until every
+	// component started after it has stopped, even if the shutdown has timed out.
 	store bool
 }
 

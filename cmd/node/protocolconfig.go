@@ -113,7 +113,7 @@ func (p Protocols) withDefaults() Protocols {
 }
 
 // requiredPlugins returns the plugins enabled by a flag or a WARREN_* variable. If one of them fails, the node does not start. Plugins
-// enabled in a file are not required: earlier releases ignored those settings, and an upgrade must not break a working file.
+// enabled in a file are not required. Earlier releases ignored those settings, so an error in them must not stop an upgraded node.
 func (c *Config) requiredPlugins() (names []string) {
 	for name, flag := range c.Protocols.enablingFlags() {
 		if c.origin(flag).Place == "" {

@@ -78,7 +78,8 @@ func (b *builder) startPlugins(p *parts, broker *core.Broker, sockets *listener.
 	return nil
 }
 
-// validOr returns settings if they are valid, and defaults otherwise. The node can then start, but the misconfigured plugin stays off.
+// validOr returns settings if they are valid, and defaults otherwise. The defaults only let the node construct the protocol's server. No
+// client sees them, because a misconfigured plugin stays off.
 func validOr[T interface{ Validate() error }](settings, defaults T) T {
 	if settings.Validate() != nil {
 		return defaults

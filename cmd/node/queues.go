@@ -158,8 +158,8 @@ func (b *builder) newLiveness() *cluster.Liveness {
 	return l
 }
 
-// current blocks until this node has applied every acknowledged metadata change. It sets no timeout, because dead letters must stay in
-// order. If a dead letter timed out here, the next one could overtake it.
+// current blocks until this node has applied every acknowledged metadata change. It sets no timeout, because dead-lettering waits on it. If
+// one dead letter timed out here, the next one could overtake it.
 func (b *builder) current(ctx context.Context) error {
 	return b.cluster.Meta.Lease().Await(ctx, time.Now())
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// filesOver returns the TLS settings of an HTTP listener. If the listener has no certificate, it inherits the AMQP listener's settings. It
-// always keeps its own requirements for client certificates.
+// filesOver returns the TLS settings of an HTTP listener. A listener without a certificate inherits the AMQP listener's certificate and any
+// settings that it leaves unset. For client certificates, the stricter of the two requirements then applies.
 func filesOver(own, amqp tlsfiles.Files) tlsfiles.Files {
 	if own.Cert != "" {
 		return own

@@ -19,8 +19,8 @@ const (
 
 // Choices are the plugins that an operator has enabled or disabled with rabbitmq-plugins.
 type Choices struct {
-	// Enabled can include built-in plugins, although these are always active. After enabling a plugin, tools such as Ansible expect to find
-	// it in the list.
+	// Enabled also records built-in plugins, although they are always active, because tools such as Ansible expect a plugin to be listed
+	// after they enable it.
 	Enabled []string
 	// Disabled holds optional plugins that stay off even if the configuration turns them on.
 	Disabled []string

@@ -23,8 +23,8 @@ func ReleaseMemory() {
 // releaseHeap returns all of the unused heap to the system.
 //
 // debug.FreeOSMemory alone can leave megabytes unreleased. Go's scavenger may start in the middle of a 4 MiB chunk and search only
-// downward. It then marks the whole chunk as empty, and skips the chunk until memory there is freed. To clear these marks, releaseHeap
-// allocates the idle heap and frees it again. That memory is never written, so it does not become resident.
+// downward. It then marks the whole chunk as done, although free pages remain above its starting point. Only freeing memory in the chunk
+// clears the mark, so releaseHeap allocates the idle heap and frees it again. That memory is never written, so it does not become resident.
 func releaseHeap() {
 	runtime.GC() // emptying a sync.Pool takes two collections, so run an extra one
 	pieces := make([]strings.Builder, min(usableIdleHeap(), touchBytes)/touchPiece)

@@ -112,9 +112,9 @@ func (d definition) String() string {
 	return b.String()
 }
 
-// equal compares two definitions of one object. It ignores three things. The first is the paused state of a shovel or upstream. The second
-// is redundant values: virtual host limits duplicate a parameter, and x-queue-type duplicates "type" (an import may add the argument). The
-// third is the extra fields described at export.exact. They can change when a client redeclares a queue.
+// equal compares two definitions of one object, ignoring fields that can differ without a real conflict. These are the paused state of a
+// shovel or upstream, a virtual host's limits (which duplicate a parameter), and x-queue-type (which duplicates "type" and may be added by
+// an import). It also ignores the extra fields described at export.exact, which can change when a client redeclares a queue.
 func (d definition) equal(other definition) bool {
 	a, b := maps.Clone(d.fields), maps.Clone(other.fields)
 	for _, fields := range []map[string]any{a, b} {
@@ -166,7 +166,7 @@ func (d definition) mayApplyTo(queue string) bool {
 	}
 	expression, _ := policy["pattern"].(string)
 	p, err := pattern.Compile(expression)
-	return policy["apply-to"] != "exchanges" && (err != nil || p.Match(queue)) // an invalid pattern matches, so the import reports it
+	return policy["apply-to"] != "exchanges" && (err != nil || p.Match(queue)) // treat an invalid pattern as a match, so that the import gets the policy and reports the error
 }
 
 // scope selects the part of a backup to restore. The zero value selects everything.
@@ -201,8 +201,8 @@ func withAutoDeleted(deleted map[restore.Name]bool, all []definition) map[restor
 
 // choose returns the definitions in the scope and, separately, their dependencies outside the scope.
 func (s scope) choose(all []definition) (inside, needed []definition) {
-	// Deleting a queue can also delete auto-delete exchanges, such as a federation link's internal exchange. Restoring the queue therefore
-	// includes the bindings to those exchanges.
+	// If the queue was deleted, its auto-delete source exchanges may be gone too, such as a federation link's internal exchange. So restore
+	// the bindings that feed those exchanges as well as the queue's own bindings.
 	bound := withAutoDeleted(map[restore.Name]bool{{VHost: s.vhost, Name: s.queue}: true}, all)
 	users, sources := make(map[string]bool), make(map[restore.Name]bool)
 	for _, d := range all {

@@ -173,8 +173,8 @@ func (c effectCheck) checkExchangeBindings() {
 	})
 }
 
-// checkQueueBindings finds bindings that the plan would add to existing queues. A resumed restore skips the check, because the first
-// attempt may have created the queues without their bindings.
+// checkQueueBindings finds bindings that the plan would add to existing queues. A resumed restore skips the check: the first attempt may
+// have created queues without their bindings, and adding those bindings must not count as a conflict.
 func (c effectCheck) checkQueueBindings() {
 	if c.resuming {
 		return

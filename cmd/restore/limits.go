@@ -85,8 +85,8 @@ func (d definition) isSkippedExchange() bool {
 	return d.list == "exchanges" && (name == "" || strings.HasPrefix(name, "amq."))
 }
 
-// checkQueueLimits checks max-queues by the same rules as the import. If a virtual host has no limit, the import creates the queues before
-// it sets the backup's limit. If the new queues would exceed an existing limit, the import creates none of them.
+// checkQueueLimits fails if the new queues would exceed max-queues, because the import would then create none of them. It skips a virtual
+// host that has no limit yet: there, the import creates the queues before it sets the backup's limit.
 func (p *plan) checkQueueLimits(c cluster) error {
 	limits, queues, existing := make(map[string]int64), make(map[string]int64), make(map[string]bool)
 	deleted := make(map[[2]string]bool)

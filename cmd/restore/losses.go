@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/restore"
 )
 
-// lossHorizon is the time allowed to finish the restore and start the consumers. A message that expires sooner counts as lost.
+// lossHorizon is the assumed time to finish the restore and start the consumers. A message that expires sooner counts as lost.
 const lossHorizon = time.Hour
 
 // LossError lists the queues that would lose restored messages because the cluster differs from the backup.

@@ -10,7 +10,7 @@ const maxPasses = 32
 type loadOrder struct {
 	model  *model
 	filled map[restore.Name]bool   // the queues that have records to load
-	pass   map[restore.Name]int    // pass number by queue; provisionally 0, so that recursion stops at a cycle
+	pass   map[restore.Name]int    // pass number by queue; set to 0 while a queue is being visited, so that recursion stops at a cycle
 	after  map[deadLetterRoute]int // cache: earliest pass that starts with all of a route's targets loaded
 }
 
@@ -20,7 +20,8 @@ func loadPasses(m *model, queues []restore.Queue) (passes [][]restore.Queue) {
 	for _, q := range queues {
 		o.filled[q.Name] = q.Records() > 0
 	}
-	// Start with the queues that have a TTL or delay. In a cycle, the first queue visited is loaded last, after its targets.
+	// In a dead-letter cycle, only the first queue visited is sure to be loaded after its targets. Visit the queues with a TTL or delay
+	// first, because they forward messages without any consumer.
 	for _, q := range queues {
 		if q.Exchange || m.settings(q.Name).MessageTTL.Set {
 			o.passOf(q.Name)

@@ -15,7 +15,7 @@ type plan struct {
 
 	deletions   []restore.Queue // queues and exchanges
 	definitions []definition
-	bindings    []definition // imported after the "begin" step, so that no routed message takes a stream offset
+	bindings    []definition // imported after the "begin" step, so that no routed message takes a restored stream's offset
 	login       []definition // the restoring user; imported last, because the import may change the password
 	queues      []restore.Queue
 	passes      [][]restore.Queue // the queues, grouped by load pass

@@ -226,8 +226,8 @@ func (r *run) apply(ctx context.Context, p *plan) error {
 	if err := r.importDefinitions(ctx, p.bindings); err != nil {
 		return err
 	}
-	// Load the shovel and federation checkpoints before the slow queue upload, which may be interrupted. If the user then resumes without
-	// --overwrite, the restore can no longer replace the checkpoints.
+	// Load the shovel and federation checkpoints before the slow queue upload, which is the likeliest step to be interrupted. A restore
+	// that is resumed without --overwrite cannot replace existing checkpoints, so they must be in place by then.
 	if err := r.loadCheckpoints(ctx); err != nil {
 		return err
 	}
@@ -237,7 +237,7 @@ func (r *run) apply(ctx context.Context, p *plan) error {
 	if err := r.warnOfDeletedQueues(ctx); err != nil {
 		return err
 	}
-	// Restore MQTT sessions after their queues, because an expired session deletes its queue.
+	// Restore MQTT sessions after their queues are loaded. A restored session may expire at once, which would delete its queue mid-load.
 	if err := r.loadMQTT(ctx); err != nil {
 		return err
 	}
@@ -267,8 +267,8 @@ func (r *run) warnOfDeletedQueues(ctx context.Context) error {
 	return nil
 }
 
-// step runs a restore operation on the given queues and records their states. It sends a request even for an empty list, so that the node
-// checks the cluster level.
+// step runs a restore operation on the given queues and records their states. It sends a request even for an empty list, because the
+// request also makes the node check that the cluster level is high enough for the backup.
 func (r *run) step(ctx context.Context, operation string, queues []restore.Queue) (all restore.Report, err error) {
 	for more := true; more; more = len(queues) > 0 {
 		n := min(len(queues), restore.MaxQueues)
@@ -303,7 +303,7 @@ func (r *run) post(ctx context.Context, path, contentType string, body io.Reader
 	return report, nil
 }
 
-// importDefinitions imports the list and returns only fatal errors. One invalid entry must not block the restore of the messages.
+// importDefinitions imports the list. A rejected entry is reported but is not an error, so that the messages are still restored.
 func (r *run) importDefinitions(ctx context.Context, list []definition) error {
 	if len(list) == 0 {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// ring is an exchange that partitions messages across its bindings. A change to one binding affects all other bindings.
+// ring is an exchange that partitions messages across its bindings. Adding or removing a binding can move keys between the other bindings.
 type ring struct {
 	name                 restore.Name
 	kind                 string

@@ -23,7 +23,7 @@ import (
 var version string
 
 func main() {
-	// The signal handler stays installed until exit, so that a repeated signal cannot change the exit code.
+	// Never remove the signal handler. A repeated signal during shutdown would otherwise kill the process and change its exit code.
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	if program, args, ok := asTool(os.Args); ok {
 		tool := ctl.Tool{Program: program, Version: buildinfo.Version(version), In: os.Stdin, Out: os.Stdout, Err: os.Stderr}

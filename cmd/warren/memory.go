@@ -46,8 +46,8 @@ type heap struct {
 	allocated uint64 // total bytes allocated since the process started
 }
 
-// releaseIdleMemory returns spare memory to the operating system after busy periods. By default, Go retains spare memory equal to the live
-// heap. The function runs until ctx ends.
+// releaseIdleMemory returns spare memory to the operating system after busy periods, until ctx ends. On its own, Go would keep as much
+// spare memory as the live heap takes.
 func releaseIdleMemory(ctx context.Context) {
 	tick := time.NewTicker(spareEvery)
 	defer tick.Stop()

@@ -25,8 +25,8 @@ const (
 // parallelism decides whether the process needs more than one CPU. Initially, the process uses all CPUs.
 type parallelism struct{ calm int }
 
-// observe records the last interval's load, in CPUs, and whether the process read from disk. Disk reads count as
-// busy although they use no CPU time, because on a single CPU they would delay all other goroutines.
+// observe records the last interval's load, in CPUs, and whether the process read from disk. An interval with disk reads counts as busy
+// even at low load, because with GOMAXPROCS=1 a blocked read would delay all other goroutines.
 func (p *parallelism) observe(load float64, diskReads bool) {
 	p.calm = min(p.calm+1, calmIntervals)
 	if load > busyLoad || diskReads {

@@ -102,7 +102,8 @@ func rabbitMQClientScenarios() []scenario {
 		}},
 		{"RabbitMQ client: requests and replies", func(s *script) {
 			s.declare("$q", "quorum")
-			// The responder waits for this signal. The client would lose a direct reply that arrived before Publish returned.
+			// The responder waits on this channel until the requester's Publish has returned. The client would lose an earlier direct
+			// reply.
 			registered := make(chan struct{}, 2)
 			defer close(registered)
 			responder, err := s.rabbitMQClient().NewResponder(s.ctx, rmq.ResponderOptions{

@@ -87,8 +87,8 @@ func (s *script) outcome(sender *amqp.Sender, m *amqp.Message) string {
 	return describeState(state)
 }
 
-// refusal sends an invalid message and describes the broker's response. It retries on "released", because RabbitMQ sometimes sends that
-// outcome before detaching the link.
+// refusal sends an invalid message and describes the broker's error. RabbitMQ sometimes settles the message as "released" just before it
+// detaches the link with that error. In that case, refusal sends the message again to get the error.
 func (s *script) refusal(sender *amqp.Sender, m *amqp.Message) string {
 	for {
 		if outcome := s.outcome(sender, m); outcome != "released" {

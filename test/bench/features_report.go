@@ -48,8 +48,8 @@ func (r *Report) FeatureTable() string {
 	return markdownTable(lines, 2)
 }
 
-// PublishFeatures updates only the feature table in benchmarks.md. It rejects a report with any failed sample, because a feature may have
-// violated its guarantee.
+// PublishFeatures updates only the feature table in benchmarks.md. It rejects a report with any failed sample, because the failure may mean
+// that a feature violated its guarantee.
 func PublishFeatures(docs string, r *Report) error {
 	if r.Duration < fullScheduleDuration {
 		return fmt.Errorf("the run has a duration of %v, which schedules too few messages; publish a run with at least %v", r.Duration, fullScheduleDuration)

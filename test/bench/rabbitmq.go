@@ -9,7 +9,8 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// rabbitMQConfig disables statistics, which cost CPU time. The management plugin is needed only to report the queue leaders.
+// rabbitMQConfig disables the management plugin's statistics, which cost CPU time. The benchmark uses the plugin only to find queue
+// leaders.
 const rabbitMQConfig = "management.disable_stats = true\nmanagement_agent.disable_metrics_collector = true\n"
 
 // rabbitMQProtocolConfig selects quorum queues for persistent MQTT sessions and stops RabbitMQ from dropping QoS 0 messages.

@@ -65,7 +65,7 @@ func measureScheduling(ctx context.Context, s *session, w Workload, r *Result) e
 		if err != nil {
 			return err
 		}
-		var delivered atomic.Int64 // separate counter, because the CPU time is divided by publishes, not deliveries
+		var delivered atomic.Int64 // kept out of the load's delivery count, so that CPU time is reported per publish
 		err = consumer.Consume(ctx, t, 0, func(err error) {
 			delivered.Add(1)
 			if err != nil {

@@ -85,8 +85,8 @@ func (q quota) measure(ctx context.Context, s *session, w Workload, r *Result) e
 	return s.delete(ctx, t)
 }
 
-// withFlood floods a new virtual host with publishes, and calls do() while the quota throttles them. It then deletes the virtual host.
-// Otherwise the broker would keep reading the messages buffered in the flood's sockets.
+// withFlood floods a new virtual host with publishes, and calls do() while the quota throttles them. It ends the flood by deleting the
+// virtual host. Closing the clients is not enough, because the broker would keep reading the messages buffered in their sockets.
 func (q quota) withFlood(ctx context.Context, n *cluster.Node, vhost string, do func() error) (err error) {
 	for _, put := range [][2]string{
 		{"/vhosts/" + vhost, "{}"},

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// txQueues gives each node more queues than groups to lead. At least two queues therefore share a group.
+	// txQueues is large enough that each node leads more queues than groups, so at least two queues share a group.
 	txQueues   = 5 * Nodes
 	txWorkers  = 16
 	txPrefetch = 4
@@ -163,7 +163,8 @@ func checkMoves(ctx context.Context, ch *amqp.Channel, queues [2]string, commits
 	return nil
 }
 
-// checkAtomic publishes to an empty queue and a full one in the same transaction. The empty queue must stay empty.
+// checkAtomic publishes to an empty queue and a full one in the same transaction. The full queue rejects its message, so the whole
+// transaction must fail and leave the other queue empty.
 func (s *session) checkAtomic(empty string) error {
 	full, m := empty+"-full", amqp.Publishing{DeliveryMode: amqp.Persistent}
 	err := s.withChannel(0, func(ch *amqp.Channel) error {

@@ -212,7 +212,8 @@ func (c *campaign) drain(ctx context.Context) error {
 	c.clients.Drain()
 	c.abortOn(c.checkpoint(ctx, drainLimit, history.Event{Final: true}))
 
-	// Ignore timeouts of these polls. The last sample is recorded anyway, and the checks report an unsettled sample as a violation.
+	// A timeout of the polls below is not an error here. The last sample is recorded anyway, and the history checks report a violation if
+	// that sample shows an unsettled cluster.
 	errUnsettled := errors.New("not settled")
 	var depths map[string]int
 	err := poll(ctx, recoveryLimit, func() (err error) {

@@ -175,13 +175,14 @@ func runChild(ctx context.Context, child childConfig, progress io.Writer) error 
 	return nil
 }
 
-// RunIfChild does nothing unless Run started this process. In that case, it runs the campaign and exits. Call it first in main or TestMain.
+// RunIfChild runs the campaign and exits if Run started this process. In any other process it does nothing. Call it first in main or
+// TestMain.
 func RunIfChild() {
 	encoded, ok := os.LookupEnv(childVariable)
 	if !ok {
 		return
 	}
-	// After the parent exits, progress output raises SIGPIPE. Catch the signal, because this process must still clean up.
+	// If the parent exits, writing progress raises SIGPIPE. Catch the signal, so that it does not kill this process before the cleanup.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	var cfg childConfig

@@ -277,8 +277,8 @@ func partitionAndKill(f *injection) {
 	f.start(f.b)
 }
 
-// pauseAndPowerLoss checks that log entries survive a power loss. Node f.a misses the newest entries, f.b loses power, and then f.c is
-// paused. In the remaining majority, only the disk of f.b has those entries.
+// pauseAndPowerLoss checks that acknowledged log entries survive a power loss. Node f.a misses the newest entries, then f.c is paused and
+// f.b loses power. That leaves f.a and the restarted f.b as the majority, so the entries are lost unless f.b had synced them.
 func pauseAndPowerLoss(f *injection) {
 	f.pause(f.a)
 	f.wait(f.hold)

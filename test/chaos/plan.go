@@ -57,8 +57,8 @@ func plan(seed uint64, nodes int, kinds []faultKind) iter.Seq[plannedFault] {
 }
 
 // corruptNode is the ID of the node whose log may hold undetected corruption, or 0. Startup does not read the records of sealed segments,
-// so only a later read or scrub finds a flipped bit there. While the corruption may remain, faults must not destroy a second replica. The
-// group would lose its intact majority and need a forced recovery.
+// so only a later read or scrub finds a flipped bit there. Until then, destructive faults must hit this node only. Destroying a second
+// replica would leave a group without an intact majority, and it would need a forced recovery.
 type corruptNode int
 
 // aim redirects a destructive fault to the already corrupt node, if there is one. It moves that node to order[0]. A wipe resets n to 0.

@@ -34,8 +34,8 @@ func TestChartCopiesAreCurrent(t *testing.T) {
 
 const monitored = "metrics: {serviceMonitor: {enabled: true}, rules: {enabled: true}, dashboards: {enabled: true}}"
 
-// The test checks the content needed by Prometheus and Grafana. API server validation is not enough: it accepts an empty PrometheusRule and
-// any text in a ConfigMap.
+// The test inspects the alert rules and the dashboard themselves. API server validation is not enough: it accepts an empty PrometheusRule
+// and any text in a ConfigMap.
 func TestChartIncludesAlertsAndDashboard(t *testing.T) {
 	var rule struct {
 		Spec struct {

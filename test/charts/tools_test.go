@@ -14,7 +14,7 @@ import (
 )
 
 // onPurpose lists the critical kube-score checks that the chart deliberately fails.
-const onPurpose = "container-security-context-user-group-id," + // RabbitMQ's image also uses 999, so Warren can reuse its volumes
+const onPurpose = "container-security-context-user-group-id," + // the low UID 999 matches RabbitMQ's image, so Warren can reuse its volumes
 	"container-image-pull-policy" // tags are immutable
 
 // kube-score checks for common mistakes. `make charts` installs it.

@@ -77,7 +77,7 @@ func survivesNodeFailure(ctx context.Context, t *testing.T, w protocolCluster) {
 		t.Fatal(err)
 	}
 	check(t, w.Nodes[0].Kill())
-	// Use a different filter, so that subscribing again does not redeliver the retained message.
+	// Resume the session. mosquitto_sub must subscribe to something, and the original filter would resend the retained message.
 	expect("retained\nqueued\nwill\n", command("mosquitto_sub", 1, "-c", "-i", "survivor", "-t", "unused", "-C", "3", "-W", "90"))
 	expect("retained\n", command("mosquitto_sub", 2, "-t", "failure/#", "--retained-only", "-C", "1", "-W", "90"))
 }

@@ -177,8 +177,8 @@ func publisher(t *testing.T, n *Node) (*amqp.Channel, *amqp.Connection, net.Conn
 	return ch, c, socket
 }
 
-// blockedNotices subscribes to connection.blocked and connection.unblocked. The Go channel's buffer must never fill, even if the alarm
-// flaps. amqp091-go panics if the connection closes during a blocked send.
+// blockedNotices subscribes to connection.blocked and connection.unblocked. The Go channel has a large buffer, so that it does not fill
+// even if the alarm flaps. amqp091-go panics if the connection closes while the library is waiting to send on a full channel.
 func blockedNotices(c *amqp.Connection) <-chan amqp.Blocking {
 	return c.NotifyBlocked(make(chan amqp.Blocking, 4096))
 }

@@ -122,8 +122,8 @@ func (u *upgrade) load(ctx context.Context) (stop func()) {
 	return sync.OnceFunc(func() { end(); publishers.Wait() })
 }
 
-// confirms waits for 3 seconds' worth of confirms on one queue, and for at least one confirm on every queue. If the cluster can raise its
-// level, it does so within this time.
+// confirms waits for 3 seconds' worth of confirms on one queue, and for at least one confirm on every queue. That is long enough for the
+// cluster to raise its level if it can.
 func (u *upgrade) confirms(ctx context.Context) {
 	u.t.Helper()
 	u.await(u.lanes[0].MoreConfirmed(ctx, 3*u.rate))

@@ -62,7 +62,7 @@ func startEngine(t *testing.T) error {
 	socket := "unix://" + filepath.Join(dir, "sock")
 	cmd := exec.Command(program, "--data-root", filepath.Join(dir, "data"), "--exec-root", filepath.Join(dir, "exec"),
 		"--pidfile", filepath.Join(dir, "pid"), "--host", socket,
-		"--bridge", "none", "--iptables=false", "--ip-forward=false") // containers on one network need no host networking
+		"--bridge", "none", "--iptables=false", "--ip-forward=false") // leave the host's networking alone; the containers only talk within one network
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // the engine must survive Ctrl-C, so that the test can remove its containers
 	if err := cmd.Start(); err != nil {

@@ -13,8 +13,8 @@ import (
 // metricsPort is each node's Prometheus port.
 const metricsPort = ":15692"
 
-// monitors checks that the monitoring profile adds Prometheus and Grafana. The test has already shown that the profile is off by default.
-// Otherwise `docker compose up` would have failed, because the profile's images are unavailable in tests.
+// monitors checks that the monitoring profile adds Prometheus and Grafana. There is no need to check that the profile is off by default.
+// Its images are unavailable in tests, so the earlier `docker compose up` would have failed if it were on.
 func (p *project) monitors(ctx context.Context, t *testing.T) {
 	t.Helper()
 	services := strings.Fields(p.must(ctx, t, p.compose("--profile", "monitoring", "config", "--services")...))

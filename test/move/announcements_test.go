@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/test/roundtrip"
 )
 
-// announcements matches observed differences against the warnings in the migration report. A warning must name both the object and the kind
-// of change. The object alone is not enough, because the report mentions nearly every queue.
+// announcements matches observed differences against the warnings in the migration report. A warning excuses a difference only if it names
+// both the object and the kind of change. The report mentions nearly every queue, so matching by object alone would excuse almost anything.
 type announcements struct {
 	report    migrationReport
 	vhost     string
@@ -62,8 +62,8 @@ func convertDeaths(r roundtrip.Record) {
 	}
 }
 
-// withoutTimestamps handles the report's warnings about timestamp arguments in bindings. For each such binding, it drops two probe
-// messages: one with the timestamp, and one with the same value as an integer.
+// withoutTimestamps drops the probe messages whose routing may differ because the report warned about a binding's timestamp argument. Each
+// such binding has two: one with the timestamp, and one with the same value as an integer.
 func (a announcements) withoutTimestamps(exchange string, arrivals []roundtrip.Record) []roundtrip.Record {
 	return slices.DeleteFunc(append([]roundtrip.Record{}, arrivals...), func(r roundtrip.Record) bool {
 		queue, value, _ := strings.Cut(r.ID, ":")

@@ -137,7 +137,7 @@ func (b *Broker) Restart() {
 // Request calls the HTTP API of the first node that responds. path is relative to "/api/" and must already be escaped. body
 // may be empty. If result is not nil, the response is decoded into it.
 func (b *Broker) Request(method, path, body string, result any) (err error) {
-	// A keep-alive connection would not survive a restart.
+	// Disable keep-alives, because a pooled connection would be dead after a node restarts.
 	client := &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
 	for _, n := range b.Nodes {
 		err = httpcall.JSON(b.t.Context(), client, method, "http://guest:guest@"+n.HTTP+"/api/"+path, body, result)
@@ -196,7 +196,7 @@ func (b *Broker) Declare(vhost, queue string, arguments amqp.Table) {
 	check(b.t, err)
 }
 
-// Ready returns the current number of ready messages in a queue. The count from RabbitMQ's HTTP API would be out of date.
+// Ready returns the number of ready messages in a queue. It asks over AMQP, because the count in RabbitMQ's HTTP API lags.
 func (b *Broker) Ready(vhost, queue string) int {
 	b.t.Helper()
 	conn, ch, err := b.dial(vhost)

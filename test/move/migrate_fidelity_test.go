@@ -90,7 +90,7 @@ func (m *migration) publishMixed(queue string, arguments amqp.Table, messages []
 }
 
 // wantMixed reads each message from Warren, using the protocol of the original publisher. For a stream queue, it checks only the AMQP 1.0
-// messages, because RabbitMQ has converted all other messages.
+// messages, because RabbitMQ's streams already altered the others by storing them in AMQP 1.0 format.
 func (m *migration) wantMixed(queue string, messages []any) {
 	ctx, cancel := context.WithTimeout(m.t.Context(), time.Minute)
 	defer cancel()
@@ -163,8 +163,8 @@ func migrateRequeued(m *migration) {
 	}
 	m.publishMixed("long", amqp.Table{"x-queue-type": "quorum"}, long)
 	poison := []any{amqp.Publishing{Body: []byte("d"), Headers: amqp.Table{"price": amqp.Decimal{Scale: 2, Value: 150}}}, mixedMessages()[1], long[0]}
-	// The first three messages will be requeued. Put the message with the decimal header third, because a later requeued message would
-	// overtake it. The migration plan warns about this reordering.
+	// The first three messages will be requeued. Put the one with the decimal header last among them, because any requeued message behind
+	// it would overtake it during the migration. That reordering is a known limit, and the migration plan warns about it.
 	mixed := append([]any{poison[1], mixedMessages()[0], poison[0]}, mixedMessages()...)
 	m.publishMixed("poison", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 2}, poison)
 	requeue := func(queue string, n, total int) {
@@ -204,8 +204,8 @@ func migrateRequeued(m *migration) {
 	m.wantMixed("long", long)
 	m.wantMixed("poison", poison)
 
-	// Warren rejects the first message. RabbitMQ then drops both messages, because they are at the delivery limit. The migration must save
-	// them to files.
+	// Warren rejects the first message, so the migration requeues both. That pushes them over the delivery limit, and RabbitMQ drops them.
+	// The migration must have saved them to files.
 	refused := []any{amqp.Publishing{Body: make([]byte, 100)}, long[0]}
 	m.publishMixed("refused", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 1}, refused)
 	m.warren.Do("PUT", "policies/"+m.vhost+"/small", `{"pattern":"^refused$","definition":{"max-length-bytes":10}}`)

@@ -17,8 +17,8 @@ const (
 	lastPort  = 31999
 )
 
-// Each process allocates ports sequentially, from its own starting point. A port is therefore not handed out again while its node has yet
-// to bind it.
+// Each process allocates ports sequentially, from its own starting point. Picking any free port could return the same port twice, because a
+// port looks free until its node binds it.
 var (
 	begin     = rand.Uint32N(lastPort - firstPort)
 	handedOut atomic.Uint32

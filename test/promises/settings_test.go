@@ -31,7 +31,8 @@ func TestReleasedSettingsAndVariablesAreRead(t *testing.T) {
 		for _, v := range slices.Clone(variables) {
 			variables = append(variables, v+"_FILE")
 		}
-		// Skip the variables that select configuration files. With a bad path, the command would fail before reporting the other names.
+		// Skip the variables that select configuration files. The probe value is not a valid path, so the command would fail before it
+		// reported the other names.
 		variables = slices.DeleteFunc(variables, func(v string) bool { return strings.Contains(v, "_CONFIG") && !strings.Contains(v, "DECODER") })
 		// Skip this variable. The documentation mentions it only as an example of an ignored variable.
 		variables = slices.DeleteFunc(variables, func(v string) bool { return v == "RABBITMQ_SERVICE_HOST" })
@@ -88,14 +89,16 @@ func (b build) readSettings(t *testing.T, keys, variables []string) names {
 	return read
 }
 
-// probeValue is long enough for a cluster secret. It does not matter that most settings reject it.
+// probeValue is the default value for probing a setting. It is long enough for a cluster secret. Most settings reject it, but the resulting
+// error also shows that the setting is read.
 const probeValue = "probe-probe-probe-probe-probe-probe"
 
-// probeValues are tried in turn until one is valid. A valid value is needed, because `config show` omits invalid settings of a disabled
-// plugin.
+// probeValues are tried in turn until a setting accepts one. The settings of a disabled plugin need a valid value, because `config show`
+// omits them otherwise.
 var probeValues = []string{probeValue, "true", "5", "20000", "amqp_1_0", "quorum", "distinguished_name", "dns", "verify_peer", "binary"}
 
-// valueFor returns the probe value for a setting. A few settings ignore an invalid value and only warn, so they get a valid value instead.
+// valueFor returns the probe value for a setting. A few settings ignore an invalid value and would look unsupported, so they get a valid
+// one.
 func valueFor(name, value string) string {
 	switch {
 	case strings.HasSuffix(name, ".versions.1"):

@@ -25,7 +25,7 @@ import (
 
 const (
 	backupMessageBytes = 16 << 10
-	// Missing a target does not fail the proof, because the results depend on the machine.
+	// The two values below are only targets. Missing one does not fail the proof, because the results depend on the machine.
 	backupSpeedTarget  = 0.5   // fraction of the disk's sequential speed
 	backupMemoryTarget = 200e6 // bytes, for each process
 )
@@ -78,8 +78,8 @@ func (b *backupProof) source(ctx context.Context, w *cluster.Warren) error {
 }
 
 func (b *backupProof) target(ctx context.Context, w *cluster.Warren) error {
-	// The restore needs --overwrite. The load has already used the target cluster, so its default user counts as a conflict: that user's
-	// password salt differs from the backup's.
+	// The restore needs --overwrite, because the default user's password salt differs between the two clusters. That counts as a conflict
+	// once the target cluster has been used, and the test's load has already used it.
 	if err := b.measure(ctx, w, "restore", len(w.Nodes), "--overwrite"); err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ func churn(ctx context.Context, r *run) error {
 	gib := r.size(churnGiB, churnShort, 1)
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
 		p := &pump{queue: "churn", size: churnBody, window: churnWindow}
-		// The default consumer timeout would close the channel after 30 minutes.
+		// The first message stays unacknowledged for the whole run, so raise the consumer timeout from its default of 30 minutes.
 		patient := amqp.Table{"x-consumer-timeout": (2 * churnTime).Milliseconds()}
 		if err := declareWith(ctx, w.Nodes[0], p.queue, patient); err != nil {
 			return err

@@ -36,8 +36,8 @@ const (
 	stormLimit      = 30 * time.Second
 	stormFailures   = 100  // 1 in 100 attempts may fail
 	unauthenticated = 1000 // clients that never log in
-	// maxWaves is the maximum number of rounds of unauthenticated connections. A real leak shows in every round. The first round also
-	// causes one-time growth of goroutine descriptors, maps and the buffer of recent log lines.
+	// maxWaves is the maximum number of rounds of unauthenticated connections. One round cannot prove a leak, because the first round
+	// causes one-time growth of goroutine descriptors, maps and the buffer of recent log lines. A real leak shows in every round.
 	maxWaves      = 3
 	loginLimit    = 10 * time.Second // time limit for a normal login while unauthenticated clients are connected
 	evictionLimit = 40 * time.Second // time limit for the broker to close all unauthenticated sockets

@@ -33,7 +33,7 @@ const (
 type flipCase struct {
 	segment  segmentAge
 	follower bool // the node is a follower until after the bit has flipped
-	restart  bool // a restart after kill -9 detects the corruption; otherwise a delivery does
+	restart  bool // if true, a restart after kill -9 must detect the corruption; if false, a delivery must
 }
 
 // A -short run tests only the first case. No case combines a restart with a sealed segment. A restart reads only the footer of a sealed
@@ -117,8 +117,9 @@ func checkBitFlip(ctx context.Context, r *run, d flipCase) error {
 	})
 }
 
-// stored fills the queue and returns the node to corrupt, once that node has caught up. If follower is set, stored first puts the preferred
-// leader in maintenance mode and returns that node. After maintenance, the node becomes leader again and reads its own replica.
+// stored fills the queue and returns the node to corrupt, once that node has caught up. If follower is set, stored returns the preferred
+// leader, which it has made a follower by putting it in maintenance mode. Once revived, that node leads again and reads its corrupt
+// replica.
 func stored(ctx context.Context, w *cluster.Warren, p *pump, follower bool) (*cluster.Node, error) {
 	n := w.Nodes[0]
 	if err := declare(ctx, n, p.queue); err != nil { // n becomes the leader

@@ -313,8 +313,8 @@ func (f *floodRun) await(ctx context.Context, queue string, right func(int) bool
 	})
 }
 
-// awaitStable waits until the nodes have released the memory used during the floods. A -short run skips this step, because an idle Go
-// process collects garbage only every two minutes.
+// awaitStable waits until the nodes have released the memory used during the floods. That takes too long for a -short run, which skips the
+// step: an idle Go process collects garbage only every two minutes.
 func (f *floodRun) awaitStable(ctx context.Context) error {
 	if f.r.short {
 		return nil

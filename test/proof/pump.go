@@ -19,8 +19,8 @@ const (
 	ackEvery      = 250 // messages per acknowledgement
 )
 
-// markBlock is the maximum number of undelivered messages that a new leader may flag as redelivered. A new leader does not know the
-// previous leader's exact delivery position.
+// markBlock is the maximum number of never-delivered messages that a new leader may flag as redelivered. It flags them because it does not
+// know exactly how far the previous leader had delivered.
 const markBlock = 4096
 
 // pump publishes and consumes many numbered messages on one queue. Every message must be confirmed. The messages must arrive intact, in

@@ -51,8 +51,8 @@ func restart(ctx context.Context, r *run) error {
 	})
 }
 
-// startedClean fails if a node reported corruption after kill -9. The message checks cannot catch such a false report, because the node
-// would restore its data from its peers.
+// startedClean fails if a node reported corruption after kill -9, which must leave a recoverable log. The message checks would not notice
+// such a report, because the node would restore its data from its peers.
 func startedClean(ctx context.Context, w *cluster.Warren) error {
 	for _, n := range w.Nodes {
 		for _, words := range []string{"damaged", "corrupt", rebuiltLine} {

@@ -25,9 +25,9 @@ type stops struct {
 	share float64 // minimum fraction of the baseline throughput
 }
 
-// slowFollower suspends a follower with SIGSTOP: once for minutes, and then several times briefly. It measures a baseline between the
-// suspensions, so that machine noise affects both measurements. Throughput must stay close to the baseline, and the follower must catch up
-// under load.
+// slowFollower suspends a follower with SIGSTOP: once for minutes, and then several times briefly. Throughput must stay close to the
+// baseline, and the follower must catch up under load. The baseline is measured between the suspensions, so that changes in the machine's
+// speed affect both rates alike.
 func slowFollower(ctx context.Context, r *run) error {
 	plan := stops{long: slowMinutes * time.Minute, short: 20 * time.Second, more: 5, chunk: 20_000, share: 0.9}
 	switch {

@@ -57,7 +57,8 @@ func runVolume(ctx context.Context, r *run, name string, v workload.Volume, queu
 		for len(rec.Overdue(final)) > 0 && rec.Now() < final.Since+drainLimit && ctx.Err() == nil {
 			time.Sleep(time.Second)
 		}
-		// Lost acks cause redeliveries. Give the clients time to acknowledge again, because the key ownership check needs the second ack.
+		// If an ack was lost, give the clients time to acknowledge the redelivery. Only that second ack tells the key ownership check to
+		// disregard the first one.
 		time.Sleep(2 * time.Second)
 		working.stop()
 		time.Sleep(time.Second) // wait for the broker to requeue any message that a client still held

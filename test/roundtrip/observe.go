@@ -33,7 +33,7 @@ func (b *Built) Observe(t testing.TB, broker Broker) Observation {
 		o.awaitReleases()
 	}
 	o.readPolicies()
-	for _, q := range slices.Backward(b.queues) { // in reverse, to read a shovel's target before the source stream gets its end marker
+	for _, q := range slices.Backward(b.queues) { // in reverse: reading a stream appends an end marker, which a shovel would copy to an unread target
 		o.readBacklog(q)
 	}
 	for _, q := range b.queues {
@@ -100,7 +100,8 @@ func (o observer) readBacklog(q queue) {
 	slices.SortStableFunc(late, func(a, b Record) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// drainWithPending calls drain() until all pending dead letters have arrived in q. Dead letters stay pending while q is full.
+// drainWithPending calls drain() repeatedly until all pending dead letters have arrived in q. One call is not enough, because a full queue
+// accepts them only after it has been drained.
 func (o observer) drainWithPending(q queue, drain func()) {
 	hasPending := func(source queue) bool {
 		var state struct{ Ledger history.Counts }

@@ -97,8 +97,8 @@ func (g *generator) addQueue(drawn workload.SeamQueue) {
 	if q.MirrorOf == "" && !q.Stream && !q.expiresAtOnce() {
 		q.acked, q.rejected = g.IntN(2), g.IntN(3)
 		if g.features == AllFeatures {
-			// Disconnect increments an unacknowledged message's delivery count on the original broker, but not on the copy. Leave such a
-			// message only where the count is invisible: in a classic queue read over AMQP 0-9-1.
+			// Disconnect increments an unacknowledged message's delivery count on the original broker, but not on the copy. To avoid that
+			// difference, leave a message unacknowledged only where the count is invisible: in a classic queue read over AMQP 0-9-1.
 			q.requeues, q.unacked = g.IntN(3), q.Kind == "classic" && !q.readOver10 && q.MaxLength == 0 && g.oneIn(2)
 		}
 	}
@@ -135,7 +135,7 @@ func (g *generator) drawBacklog(q *queue) {
 		}
 		if g.features == AllFeatures && g.oneIn(3) {
 			m.due = 24 * time.Hour
-			if q.MaxLength == 0 && !q.expiresAtOnce() { // a message that becomes due must not cause dead-lettering
+			if q.MaxLength == 0 && !q.expiresAtOnce() { // allow an early due time only if becoming due cannot trigger dead-lettering
 				m.due = pick(g, m.due, firstDue, firstDue+100*time.Millisecond, lastDue, lastDue)
 			}
 		}

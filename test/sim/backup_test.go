@@ -172,8 +172,8 @@ func TestABackupSurvivesCompactionAndLeaderLossButNotReplicaLoss(t *testing.T) {
 
 		c.Machines[1].Start()
 		c.AwaitReady(time.Minute)
-		// Back up only q. A full backup would wait for the spare node's new groups. During that wait, the spare node could get a replica of
-		// q.
+		// This backup must go through a node without a replica of q, so back up only q. A full backup would wait for the spare node's new
+		// groups, and the node could get a replica of q in the meantime.
 		broken := takeBackup(spareWithoutReplicas(c), "?vhost=%2F&queue=q", func() {
 			for _, m := range c.Machines {
 				m.Kill()

@@ -24,7 +24,8 @@ const (
 	campaignEpisodes = 3
 	// catchUpTime is the time allowed for outstanding confirms and deliveries once the cluster is healthy.
 	catchUpTime = time.Minute
-	// featureQuietTime is an extra pause between episodes. Some checks need it, because they apply only to a healthy cluster.
+	// featureQuietTime is an extra fault-free pause between episodes. Without it, the checks that apply only to a healthy cluster would
+	// have little to check.
 	featureQuietTime = 3 * time.Second
 )
 

@@ -89,7 +89,8 @@ func TestLeadershipMovesOffAStalledDisk(t *testing.T) {
 	})
 }
 
-// Raft buffers up to 64 proposals. Once the buffer is full, a session blocks when it submits a proposal.
+// Raft buffers up to 64 proposals. With a stalled disk, the buffer fills and a session blocks in its next proposal. The blocked session
+// must not prevent the failover.
 func TestStalledLeaderFailsOverEvenIfItsProposalQueueIsFull(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 0)

@@ -66,7 +66,7 @@ var kinds = []faultKind{
 	{"overtake", 6, 2 * time.Second},
 }
 
-// longFault is added to the duration of the long fault kinds. Within this time, the cluster drops an unreachable node's consumers and
+// longFault is added to the duration of the long fault kinds. It is long enough for the cluster to drop an unreachable node's consumers and
 // transient queues.
 const longFault = 12 * time.Second
 
@@ -103,7 +103,7 @@ func drawFault(rng *rand.Rand, kind int, at time.Duration, machines int) Fault {
 	f := Fault{Kind: k.name, At: at, On: rng.IntN(machines), For: 200*time.Millisecond + upTo(rng, k.longest)}
 	switch f.Kind {
 	case "flip":
-		f.On = machines - 1 // keep a majority intact, including machine 0, whose log is replayed later
+		f.On = machines - 1 // corrupt only the last machine, so that a majority stays intact, including machine 0, whose log is replayed
 	case "slowdisk":
 		f.With = 20*time.Millisecond + upTo(rng, 400*time.Millisecond)
 	case "slowlinks":
@@ -243,8 +243,8 @@ const scheduleStallTimeout = 10 * time.Second
 // diskExitTime is the time allowed for a process to exit after its disk hangs or fails.
 const diskExitTime = scheduleStallTimeout + 5*time.Second
 
-// failDisk makes a disk hang or fail, and requires the process to exit. The exit is not required if another fault overlaps. That fault may
-// isolate the node, and an isolated node may never write to its disk.
+// failDisk makes a disk hang or fail, and requires the process to exit unless another fault overlaps. An overlapping fault may isolate the
+// node, which may then never write to its disk and so never notice the failure.
 func (c *Cluster) failDisk(m *Machine, f Fault) {
 	began := time.Now()
 	ended := m.BreakDisk(f.Kind == "hang")

@@ -103,8 +103,8 @@ func TestJMSClientSurvivesNodeFailure(t *testing.T) {
 	})
 }
 
-// The leader commits, but the client's node never gets the result. The transaction involves only one queue group, because a multi-group
-// transaction would abort.
+// The leader commits, but the client's node never gets the result. The transaction uses only one queue group, because with several groups
+// the lost responses would abort it before the commit.
 func TestJMSCommitWithAnUnknownResult(t *testing.T) {
 	if testing.Short() {
 		t.Skip("simulates a partition that outlasts the publish timeout")

@@ -60,7 +60,7 @@ func TestQueuesThatFederateWithEachOtherMoveMessagesOnlyToIdleConsumers(t *testi
 	directed(t, func(t *testing.T, c *Cluster) {
 		site := c.federationSite(9, "site")
 		defer site.Close()
-		// With this delivery limit, a single requeue by a federation link would drop a message.
+		// The delivery limit checks that a federation link never requeues: a single requeue would drop the message.
 		declare := &wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-queue-type": "quorum", "x-delivery-limit": int64(0)}}
 		here := acker{Script: c.Connect("here", c.Machines[2])} // this node leads the queue
 		here.Must(declare, &wire.ConfirmSelect{})

@@ -96,7 +96,7 @@ func TestAStorageQuotaSurvivesFailoverAndRestart(t *testing.T) {
 			}
 			p := c.flood(here, "q", body, 15)
 			expectBlocked("at first", p, 10)
-			if strings.HasPrefix(tenant, "vhost") { // vhost quotas only: this request does not use the guest user
+			if strings.HasPrefix(tenant, "vhost") { // skip for a user quota, which would not apply: this HTTP request is not made as guest
 				rec := here.request("POST", "/api/exchanges/%2F/amq.default/publish",
 					`{"routing_key":"q","payload":"x","payload_encoding":"string","properties":{}}`)
 				if rec.Code != http.StatusTooManyRequests || !strings.Contains(rec.Body.String(), reason) {

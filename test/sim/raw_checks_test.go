@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
-// This test exercises two checks of the raw clients, because a few random schedules may never reach them. The check for redelivery after an
-// ack needs a fault-free period. The check for confirms without a majority needs a publisher on an isolated node.
+// This test sets up the conditions for two checks of the raw clients, because a small number of random schedules may not produce them. The
+// check for redelivery after an ack needs a fault-free period. The check for confirms without a majority needs an isolated publisher node.
 func TestAckAndConfirmInvariantsHoldWithAndWithoutNodeIsolation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewCluster(t, *seed, 3)

@@ -72,7 +72,8 @@ func TestObjectsRedeclaredAfterNodeFailureAreKept(t *testing.T) {
 	for failure, fail := range failures {
 		t.Run(failure, func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {
-				// The queue's leader survives, so it knows that the queue has had a consumer.
+				// Put this queue's leader on a surviving node. The leader then remembers that the queue has had a consumer, which makes the
+				// queue eligible for auto-deletion.
 				c.Connect("setup", c.Machines[1]).Must(&wire.QueueDeclare{Queue: "durable-auto-delete", Durable: true, AutoDelete: true})
 				clients := make(map[string]*Script)
 				for name := range queues {

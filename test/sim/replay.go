@@ -16,8 +16,8 @@ const (
 	// lateEntries is the number of log entries that may be appended after the replicas are compared. Leaders append such entries because
 	// they remove deleted queues lazily.
 	lateEntries = 20
-	// lateTime is the maximum time from appending a message's settlement to a later delivery of that message. A partition can delay both
-	// the commit of the settlement and an in-flight delivery.
+	// lateTime is how long after the append of a message's settlement a client may still receive that message. This is possible because a
+	// partition can delay both the commit of the settlement and a delivery already in flight.
 	lateTime = 12 * time.Second
 )
 

@@ -59,7 +59,8 @@ func TestRejectedRestoreDeletesNothing(t *testing.T) {
 	})
 }
 
-// The queue is older than its vhost's default queue type, so it has no x-queue-type argument. An import adds the argument.
+// The queue was declared before its vhost had a default queue type, so the backup has no x-queue-type argument for it. The restore's import
+// adds the argument, and a repeated restore must not see that as a conflict.
 func TestRestoreIsRepeatableEvenIfTheDefaultQueueTypeHasChanged(t *testing.T) {
 	onOneNode(t, func(t *testing.T, c *Cluster, node restoreNode, s *Script) {
 		s.Must(&wire.QueueDeclare{Queue: "q", Durable: true})

@@ -81,7 +81,7 @@ func restorable(t *testing.T, file []byte) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, definitions, _ := strings.Cut(string(r.Header().Definitions), `"vhosts"`) // the default user's password salt differs between clusters
+	_, definitions, _ := strings.Cut(string(r.Header().Definitions), `"vhosts"`) // skip the users section, because the default user's password salt differs between clusters
 	lines, section, place := []string{definitions}, backup.Queue{}, 0
 	for {
 		record, err := r.Next()

@@ -115,8 +115,8 @@ type rpcConn struct {
 	delays *rpcDelays
 	route  rpcRoute
 
-	// writing is a lock for the fields below. Its holder may block on a socket write. A sync.Mutex would not work, because the virtual
-	// clock stops while any goroutine waits for a mutex.
+	// writing is a lock for the fields below. Its holder may block on a socket write until virtual time advances. A sync.Mutex would
+	// deadlock, because the virtual clock stops while any goroutine waits for a mutex.
 	writing chan struct{}
 	preface int    // remaining bytes of the HTTP/2 connection preface
 	partial []byte // an incomplete frame
@@ -202,7 +202,7 @@ func (c *rpcConn) hold(frame []byte) (bool, error) {
 		return false, nil
 	}
 	*queue = append(*queue, heldFrame{bytes.Clone(frame), time.Now().Add(delay)})
-	if delay > 0 { // an undelayed frame is sent together with the preceding buffered frame
+	if delay > 0 { // an undelayed frame needs no timer: it is released with the held frame ahead of it
 		time.AfterFunc(delay, func() { c.release(queue) })
 	}
 	return true, nil

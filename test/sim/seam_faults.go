@@ -10,8 +10,8 @@ import (
 // seamKinds lists the faults that only seam campaigns inject.
 var seamKinds = []string{"clockstep", "oldflip", "metalag"}
 
-// clockSettleTime is the pause between two clock jumps. Without the pause, a node could conclude from stale samples that a majority of
-// clocks are skewed.
+// clockSettleTime is the pause between two clock jumps. Without it, a node could combine a stale sample of the first skewed clock with a
+// fresh sample of the second, and conclude that a majority of clocks are skewed.
 const clockSettleTime = 4 * time.Second
 
 // seamEpisodes is the number of episodes per campaign. Each campaign has one topology, so short campaigns cover more topologies.

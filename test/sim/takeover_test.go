@@ -26,8 +26,8 @@ func TestDeliveriesResumeAfterASilentFailure(t *testing.T) {
 	}
 }
 
-// n1 returns from a long partition and becomes leader again. At that time, the consumer on n3 has unacknowledged messages. The meta group
-// once declared n3 dead, during an earlier partition.
+// n1 returns from a long partition and becomes leader again, while the consumer on n3 has unacknowledged messages. n1 must wait for that
+// consumer instead of requeuing them, although the meta group declared n3 dead during an earlier partition.
 func TestReelectedLeaderWaitsForConsumersOnANodeOnceDeclaredDead(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		heal := c.Isolate(2)

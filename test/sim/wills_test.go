@@ -68,7 +68,8 @@ func TestWillsOfAKilledNode(t *testing.T) {
 	})
 }
 
-// A full queue rejects the Will Message. The old and the new meta group leader therefore both retry the publish.
+// A full queue rejects the Will Message, so it is still pending when the meta leader fails. The old and the new leader thus both publish
+// it.
 func TestWillIsStoredOnceWhenTheMetaLeaderFails(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		leader, survivor := byMetaRole(c)

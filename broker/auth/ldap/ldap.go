@@ -167,7 +167,7 @@ func (b *Backend) find(ctx context.Context, c auth.Credentials) (*user, error) {
 		return nil, fmt.Errorf("user %q: %w", c.User, errUserName)
 	case c.Proven && b.cfg.AskAs.isClient():
 		return nil, errors.New("cannot query LDAP for a user who logged in without a password; set auth_ldap.other_bind to something other than as_user")
-	case !c.Proven && c.Password == "": // an empty password would make the bind unauthenticated (RFC 4513, section 5.1.2)
+	case !c.Proven && c.Password == "": // LDAP servers may accept an empty password without authenticating the user (RFC 4513, section 5.1.2)
 		return nil, fmt.Errorf("user '%s' - unauthenticated bind not allowed", c.User)
 	}
 	about := userVariables(c.User)
@@ -337,7 +337,7 @@ func (b *Backend) evaluate(ctx context.Context, u *user, query check, what, name
 		granted, err = false, nil
 	}
 	if b.cfg.AskAs.isClient() && errors.Is(err, errRefused) {
-		granted, err = false, nil // the user's password has changed since login
+		granted, err = false, nil // the directory now rejects the client's login password; this is a denial, not a backend failure
 	}
 	if err != nil {
 		return false, b.failed(contextError(ctx, err))

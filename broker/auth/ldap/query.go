@@ -23,7 +23,7 @@ type queryContext struct {
 	groups    string // search base for nested groups
 }
 
-// check is a boolean query. An error is neither true nor false, so a failed query never grants access, even inside another query.
+// check is a boolean query. An error counts as neither true nor false, so an enclosing query such as "not" cannot turn it into a grant.
 type check func(*queryContext) (bool, error)
 
 // text is a string query. It may return several values for a multi-valued attribute.
@@ -198,7 +198,7 @@ func toBranches(t any) (check, error) {
 	}, nil
 }
 
-// toAll compiles an "or" query if decisive is true, and an "and" query otherwise. Evaluation stops at the first result equal to decisive.
+// toAll compiles an "or" or an "and" query. decisive is the subquery result that ends the evaluation: true for "or", false for "and".
 func toAll(t any, decisive bool) (check, error) {
 	of, ok := t.(list)
 	if !ok {
@@ -251,7 +251,7 @@ func toText(t any, substitute func(string, map[string]string) string) (text, err
 	return nil, fmt.Errorf("%v is not a string or attribute query", t)
 }
 
-// equal compares two lists. A single value must occur in the other list, and longer lists must be identical.
+// equal compares two lists. If either has exactly one value, the other must contain it. Longer lists must be identical.
 func equal(a, b []string) (bool, error) {
 	switch {
 	case len(a) == 1:

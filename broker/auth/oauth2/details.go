@@ -31,7 +31,7 @@ func (s *server) details(claims jwt.MapClaims) (scopes []string) {
 					scopes = append(scopes, s.ID+".tag:"+action)
 				}
 				if len(scopes) > scopesMax {
-					return scopes // stop early, because the token already has too many scopes
+					return scopes // stop early, because the caller rejects a token with this many scopes
 				}
 			}
 		}

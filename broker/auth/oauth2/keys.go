@@ -30,7 +30,7 @@ const (
 // works immediately.
 type keys struct {
 	given         map[string]any // statically configured keys, by kid
-	metadata, url string         // discovery URL and JWKS URL; an empty url is discovered, and two empty URLs disable fetching
+	metadata, url string         // discovery URL and JWKS URL; if url is "", discovery supplies it; if both are "", no keys are fetched
 	client        *http.Client
 
 	turn chan struct{} // held during a fetch
@@ -115,8 +115,8 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 	return known[id], missing(known[id], id)
 }
 
-// mayFetch limits the fetch rate, so that tokens with made-up key IDs cannot overload the provider. It allows short bursts, because the
-// provider may rotate a key just after a fetch.
+// mayFetch limits the fetch rate, so that tokens with made-up key IDs cannot overload the provider. It allows short bursts, so that a key
+// that the provider rotates just after a fetch can still be fetched immediately.
 func (k *keys) mayFetch() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -214,7 +214,7 @@ func (b *Backend) serverFor(claims jwt.MapClaims) (s *server, err error) {
 // reconnecting clients and the management UI, which present the same token repeatedly.
 func (b *Backend) token(ctx context.Context, text string) (*token, error) {
 	digest := sha256.Sum256([]byte(text))
-	if t, ok := b.verified.Find(digest); ok && t.keys.fetchedAt().Equal(t.keysFetched) { // verify again after a key fetch, in case the signing key was revoked
+	if t, ok := b.verified.Find(digest); ok && t.keys.fetchedAt().Equal(t.keysFetched) { // ignore the cached result if the keys were fetched again since, because the token's key may have been revoked
 		return t, nil
 	}
 	t, err := b.read(ctx, text)
@@ -244,7 +244,7 @@ func (b *Backend) read(ctx context.Context, text string) (*token, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case end != nil && !time.Now().Before(end.Time): // check expiry strictly: the parser's clock skew allowance is meant only for nbf
+	case end != nil && !time.Now().Before(end.Time): // the parser applies clockSkew to the expiry time too, so check the expiry again without that tolerance
 		return nil, fmt.Errorf("%w: %w", jwt.ErrTokenInvalidClaims, jwt.ErrTokenExpired)
 	case end != nil:
 		t.expires = end.Time

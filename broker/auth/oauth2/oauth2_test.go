@@ -439,7 +439,7 @@ func TestB11VerifiedTokensAreCached(t *testing.T) {
 		}
 		check("at first", true, true)
 		check("with the keys that were fetched for it", true, true)
-		b.servers["warren"].signer.Algorithms = nil // from now on, only cached tokens pass
+		b.servers["warren"].signer.Algorithms = nil // with no algorithm allowed, verification fails and only cached tokens pass
 		check("at once", true, true)
 		time.Sleep(5 * time.Second)
 		check("after one token expired", true, false)

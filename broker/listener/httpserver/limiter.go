@@ -32,8 +32,8 @@ func newLimiter(maxConns int) *limiter {
 // connKey is the context key of a request's *conn.
 type connKey struct{}
 
-// install hooks into server to track which connections are busy. A connection counts as idle while the server waits for a
-// request body. Otherwise a client that never sends its body could lock out other clients.
+// install hooks into server to track which connections are busy. Only idle connections can be evicted. A connection counts as idle while
+// the server waits for a request body, so that clients that never send a body cannot occupy every slot.
 func (l *limiter) install(server *http.Server) {
 	server.RegisterOnShutdown(func() { close(l.stopping) })
 	server.ConnContext = func(ctx context.Context, c net.Conn) context.Context {

@@ -11,8 +11,8 @@ import (
 const maxPenalties = 250
 
 // Penalize slows down password guessing by delaying the response to a failed login. The delay lasts for auth.LoginPenalty even if the
-// client disconnects, but a server shutdown ends it. The connection gives up its slot for the delay. Without a slot it cannot be reused, so
-// it is closed after the response.
+// client disconnects, but a server shutdown ends it. So that the delay does not lock out other clients, the connection frees its slot in
+// the connection limit and is closed after the response. If too many connections are already being penalized, it keeps its slot.
 func Penalize(w http.ResponseWriter, r *http.Request) {
 	var stopping chan struct{}
 	if c, ok := r.Context().Value(connKey{}).(*conn); ok {

@@ -1,5 +1,5 @@
 // Package httpserver runs an HTTP service on a plain port and a TLS port. The service has a connection limit, but idle clients and password
-// guessers cannot use it to lock out other clients.
+// guessers cannot lock out other clients by exhausting that limit.
 package httpserver
 
 import (

@@ -129,7 +129,7 @@ func (i *importer) grantee(e entry) (user, vhost string, err error) {
 		return "", "", err
 	}
 	user = name[0]
-	if i.hasFailed(objectID{kind: "users", name: user}) { // do not grant access to an unrelated existing user with the same name
+	if i.hasFailed(objectID{kind: "users", name: user}) { // the file's user was not imported, so an unrelated existing user of that name could get the permission
 		return "", "", spec.Invalid("the user was not imported")
 	}
 	if _, known := i.cfg.Users.User(user); !known {
@@ -139,8 +139,8 @@ func (i *importer) grantee(e entry) (user, vhost string, err error) {
 	return user, vhost, err
 }
 
-// checkRestrictions refuses a permission if one of its restrictions failed to import. Restrictions are limits, operator policies and topic
-// permissions.
+// checkRestrictions refuses a permission if a related limit, operator policy or topic permission failed to import. Without that
+// restriction, the permission would grant more access than the file intends.
 func (i *importer) checkRestrictions(user, vhost string) error {
 	const topics = "topic_permissions"
 	// If a failed topic permission lacks its user or vhost, assume that it was meant to restrict every user or vhost.

@@ -174,7 +174,7 @@ func (i *importer) record(e entry, err error) error {
 	_, invalid := errors.AsType[spec.InvalidError](err)
 	_, refused := errors.AsType[*topology.Error](err)
 	switch {
-	case errors.Is(err, policy.ErrPending): // the policy is stored, but a queue group is down; an error here would prevent node startup
+	case errors.Is(err, policy.ErrPending): // the policy is stored but a queue group is down; only warn, because a failed import would prevent node startup
 		i.warn(e, err.Error())
 		fallthrough
 	case err == nil:
@@ -239,9 +239,9 @@ func (i *importer) entries(category string) []entry {
 	return entries
 }
 
-// choose picks one of two entries for the same object. If they differ, it adds the losing entry to the report. The later entry normally
-// wins, as if both were imported in order. An import never overwrites a queue or exchange, so for these objects the first entry wins,
-// unless only the later entry is durable.
+// choose picks one of two entries for the same object. If they differ, it adds the losing entry to the report. The result is as if both
+// were imported in order: the later entry wins, except for queues and exchanges, which an import never overwrites. For these, a durable
+// entry wins over a non-durable one, and the first entry wins a tie.
 func (i *importer) choose(first, later entry) entry {
 	keep, drop := later, first
 	if (first.category == "queues" || first.category == "exchanges") && (first.durable() || !later.durable()) {

@@ -12,8 +12,8 @@ import (
 const mqttQueuePrefix = "mqtt-subscription-"
 
 // OrderGroup returns a key for b. Bindings with the same key must be created in their original order. The key is "" if b's order is
-// irrelevant. Binding order determines how a consistent-hash exchange distributes messages. It also matters for an MQTT filter, whose
-// options come from the newest binding.
+// irrelevant. Order matters in two cases: it determines how a consistent-hash exchange distributes messages, and if an MQTT topic filter
+// has several bindings, the subscription takes its options from the newest one.
 func OrderGroup(t *topology.Topology, b *topology.Binding) string {
 	switch x := t.Exchange(b.VHost, b.Source); {
 	case x != nil && x.RoutingType() == topology.ConsistentHash:

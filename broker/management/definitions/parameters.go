@@ -151,7 +151,8 @@ func (i *importer) parameter(ctx context.Context, e entry) error {
 	case topology.IsLink(component):
 		return i.deferLink(e)
 	case component == spec.VHostLimitsComponent && !i.hasQueueLimit(i.vhostOf(e)):
-		// Set the limit after importing the queues. An export can exceed its own queue limit if the queues predate that limit.
+		// Set the limit after importing the queues. A vhost can have more queues than its limit allows, if they were created before the
+		// limit was set. Applying the limit first would reject them.
 		i.mu.Lock()
 		defer i.mu.Unlock()
 		i.limits = append(i.limits, e)

@@ -38,7 +38,7 @@ type ImportReport struct {
 	// Entries counts the entries of the file by category.
 	Entries map[string]int `json:"-"`
 	// LostRestriction is set if a limit, an operator policy or a topic permission failed to import. The import then also skips the
-	// permissions that the failed entry would have restricted. Permissions from other sources remain.
+	// permissions that the failed entry would have restricted. It does not revoke permissions that were granted outside this import.
 	LostRestriction bool `json:"-"`
 }
 

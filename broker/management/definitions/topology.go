@@ -171,7 +171,7 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 		t.Complete(&q)
 	})
 	exported := queueTypeName(e.Object["type"])
-	if !typed && exported == "classic" && q.Type() != exported { // keep it classic, although the vhost's default type now differs
+	if !typed && exported == "classic" && q.Type() != exported { // the queue was exported as classic; set x-queue-type so that it does not get the vhost's different default type
 		q.Arguments[typeArgument] = exported
 	}
 	switch {
@@ -233,7 +233,7 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 		return err
 	}
 	b, reason := spec.Binding(topology.Binding{VHost: vhost, Source: text[0], Destination: text[1], ToExchange: text[2] == "exchange"}, e.Object)
-	if reason != "" || b.Source == "" { // bindings of the default exchange are implicit
+	if reason != "" || b.Source == "" { // skip a binding of the default exchange, which always exists; Invalid returns nil for an empty reason
 		return spec.Invalid(reason)
 	}
 	b.Arguments = arguments
@@ -261,7 +261,7 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 		}
 	case !hasSource && b.Source != topology.LogExchange:
 		return i.missingExchange(vhost, b.Source)
-	case !hasSource: // create the log exchange, because an export contains only its bindings
+	case !hasSource: // create the log exchange: an export has its bindings, but not the exchange itself
 		if err := i.declare(ctx, topology.DeclareExchange{Exchange: topology.NewLogExchange(vhost)}); err != nil {
 			return err
 		}

@@ -37,7 +37,7 @@ func (c Client) Column(ctx context.Context, name string, vhosts []string, ranges
 				}
 			}
 		}
-		if name != HeadColumn { // only HeadColumn needs more rounds, although older nodes also set Again for averages
+		if name != HeadColumn { // only HeadColumn needs more rounds; ignore the Again field that older nodes also set for averages
 			return result, nil
 		}
 		result.resume = cursors(responses)

@@ -53,7 +53,7 @@ func Policy(name string, f Object) (x policy.Policy, reason string) {
 	if x.Pattern, ok = f["pattern"].(string); !ok {
 		return x, "Validation failed\n\npattern should be a binary but was " + policy.Term(f["pattern"]) + "\n"
 	}
-	if pattern.TooLarge(x.Pattern) { // not checked in the state machine, where old and new versions must agree
+	if pattern.TooLarge(x.Pattern) { // check here: a new check in the state machine would make old and new versions apply the log differently
 		return x, "Validation failed\n\npattern is too large\n"
 	}
 	if x.Definition, ok = f["definition"].(map[string]any); !ok {

@@ -76,7 +76,7 @@ func setPassword(f Object, hashing string, u *auth.User) (reason string) {
 	case hasPassword:
 		password, ok := f["password"].(string)
 		if !ok {
-			return "password must be a string" // omit the value, because imports log this text
+			return "password must be a string" // do not quote the value: it may be a password, and imports log this text
 		}
 		u.PasswordHash, u.HashingAlgorithm = auth.NewPasswordHash(hashing, password), hashing
 	case hasHash:

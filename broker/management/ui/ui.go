@@ -62,7 +62,7 @@ func load() (*Handler, error) {
 		}
 		fmt.Fprintf(contents, "%s %d\n", name, len(b))
 		contents.Write(b)
-		if path.Ext(name) == ".js" { // vendored libraries end in .mjs and keep their license notices
+		if path.Ext(name) == ".js" { // vendored libraries end in .mjs, so this skips them and preserves their license comments
 			b = blankComments(b)
 		}
 		h.files[strings.TrimPrefix(name, "static/")], err = pack(name, b)

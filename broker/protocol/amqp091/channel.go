@@ -85,7 +85,7 @@ func (ch *channel) frame(ctx context.Context, f wire.Frame) error {
 			return err
 		}
 		if err := ch.settle(m.DeliveryTag, m.Multiple, leader.Ack); err != nil {
-			return causedBy(new(wire.BasicAck), err) // passing m would make it escape to the heap
+			return causedBy(new(wire.BasicAck), err) // passing m would move it to the heap, which would cost an allocation for every ack
 		}
 		return nil
 	}

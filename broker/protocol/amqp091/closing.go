@@ -10,8 +10,8 @@ import (
 
 // After close-ok, a client expects all its operations to have taken effect, as in RabbitMQ. For example, a script may publish without
 // confirms, close the channel, and read the message on another connection. The broker therefore delays close-ok by up to CallTimeout while
-// the channel's publishes and settlements commit. A leaderless or full queue can take longer, so this node keeps trying to commit them
-// after the timeout. If the broker closes the connection during the wait, ctx is canceled and close-ok is not sent.
+// the channel's publishes and settlements commit. If a leaderless or full queue takes longer, close-ok is sent anyway, and this node keeps
+// trying to commit them. If the broker closes the connection during the wait, ctx is canceled and close-ok is not sent.
 
 // close handles the client's channel.close. A separate goroutine waits until close-ok can be sent, so that the connection's
 // other channels are not blocked.
@@ -58,8 +58,8 @@ func (ch *channel) release(ctx context.Context) (released []core.Subscription) {
 	return released
 }
 
-// close handles the client's connection.close. It deletes the connection's exclusive queues and any auto-delete queues with
-// no other consumers, because the client may redeclare them immediately.
+// close handles the client's connection.close. Before it sends close-ok, it deletes the connection's exclusive queues and any auto-delete
+// queues with no other consumers, because the client may reconnect and redeclare them immediately.
 func (c *conn) close(ctx context.Context) {
 	bounded, cancel := c.client.CallContext(ctx)
 	defer cancel()

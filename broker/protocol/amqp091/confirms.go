@@ -46,9 +46,10 @@ func (ch *channel) Confirmed(tags []uint64, err error) {
 	}
 }
 
-// confirmWindow turns publish outcomes into basic.ack and basic.nack frames. It sets "multiple" only if a range starts at the lowest
-// unconfirmed tag and all its tags have the same outcome. The range must not cover a separately confirmed tag, because a client that
-// reorders confirms could then mistake a nack for an ack. Only the writer goroutine uses a confirmWindow.
+// confirmWindow turns publish outcomes into basic.ack and basic.nack frames. It sets "multiple" only for consecutive tags that start at the
+// lowest unconfirmed tag and have the same outcome. Such a frame never reaches past a tag that was already confirmed on its own. If that
+// tag was nacked, a client that buffers out-of-order confirms could overwrite the nack with the later multiple ack. Only the writer
+// goroutine uses a confirmWindow.
 type confirmWindow struct {
 	next  uint64 // the lowest tag that is not confirmed yet
 	ahead []span // confirmed ranges above w.next; sorted and nonadjacent

@@ -29,13 +29,13 @@ type conn struct {
 	channels    map[uint16]*channel
 	closeOks    pendingCloseOks
 	settling    []*subscription   // subscriptions with unflushed settlements
-	earlier     []settlement      // settlement batches ended by a change of outcome; Flush sends them first
+	earlier     []settlement      // a subscription's buffered settlements move here when its next one has a different outcome; sent first by Flush
 	publication *core.Publication // scratch; nil until the first publish
 	grants      []grant           // scratch
 	spareBody   []byte            // reusable buffer for bodies that span several frames
 	ended       bool              // all channels are shut down
 
-	interrupted  bool      // whether the last read was interrupted; if so, silentSince must not be reset
+	interrupted  bool      // the last read was interrupted without data from the client, so the next read must not reset silentSince
 	silentSince  time.Time // when the reader began to wait
 	rechecked    bool      // whether the extra read after the heartbeat timeout has been tried
 	handshakeEnd time.Time // deadline for completing the handshake

@@ -425,7 +425,7 @@ func TestC3CloseRequeues(t *testing.T) {
 	expectDeliveries(t, holder, 1, 0, 4, false)
 	holder.Send(1, &wire.ChannelClose{ReplyCode: 200})
 	amqptest.Expect[*wire.ChannelCloseOk](holder, 1)
-	holder.Channel(1) // the broker finishes closing the old channel before it reuses the number
+	holder.Channel(1) // reopening the channel waits until the broker has finished closing the old one
 	if held := b.Held("/", "q"); held != 0 {
 		t.Errorf("%d held", held)
 	}

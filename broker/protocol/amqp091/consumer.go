@@ -28,8 +28,8 @@ type consumer struct {
 	stopped   bool              // whether the byte credit was withdrawn to pause deliveries
 	started   bool              // consume-ok is sent
 	returning int               // number of goroutines requeuing unsent messages
-	refusing  bool              // set after a requeue; to keep order, all deliveries are requeued until the credit runs out
-	grouped   bool              // whether the queue has message groups; if so, pausing must not requeue, to preserve order
+	refusing  bool              // a delivery was requeued unsent; requeue later ones too until the granted credit runs out, so none overtakes it
+	grouped   bool              // the queue has message groups, so a paused channel buffers deliveries; requeuing them could break the order
 	cancelled bool              // the broker has canceled the consumer
 	timedOut  bool              // whether an acknowledgement timeout caused the cancellation
 }
@@ -47,7 +47,7 @@ func (k *consumer) Deliver(ds []leader.Delivery) {
 	}
 	for i := range ds {
 		switch {
-		case k.ended && (k.NoAck || k.sub == nil): // the subscription is about to end
+		case k.ended && (k.NoAck || k.sub == nil): // ignore the delivery, because the subscription is about to end
 		case k.ended, k.refusing, k.full() && len(k.waiting) == 0 && k.flowing():
 			k.refusing = true
 			fallthrough
@@ -68,7 +68,7 @@ func (k *consumer) Deliver(ds []leader.Delivery) {
 	gates := k.ch.updateGates()
 	wake := o.needsWake()
 	o.mu.Unlock()
-	give(gates) // send these credit changes before the client can see the delivery and react to it
+	give(gates) // pause or resume the no-ack consumers first, before the client can see this delivery and react to it
 	o.wakeWriter(wake)
 	if unseen != nil {
 		k.sub.Settle(leader.Unseen, unseen)
@@ -180,8 +180,8 @@ func (k *consumer) Cancelled(reason error) {
 		return
 	}
 	if errors.Is(reason, leader.ErrFilterWithGroups) {
-		// Close the channel, because basic.cancel cannot tell the client that its unacknowledged messages were requeued. Only the reader
-		// goroutine may close a channel, so wake it with the timer.
+		// The leader has requeued the consumer's unacknowledged messages. After a basic.cancel, the client would assume that it still holds
+		// them, so close the channel instead. Only the reader goroutine may do that, so wake it with the ack timer.
 		ch.failure = protocolError(wire.PreconditionFailed, "%v: queue '%s' now has x-group-key", reason, k.Queue.Name)
 		now := ch.c.clock()
 		ch.c.setAckTimer(now, now)

@@ -25,7 +25,7 @@ const (
 )
 
 const (
-	bodyFirst  = 256 << 10 // most capacity allocated up front for a body, however large its announced size
+	bodyFirst  = 256 << 10 // largest buffer allocated up front for a body, however large its announced size
 	bodyKept   = 256 << 10 // largest body buffer that a connection keeps for reuse
 	headerKept = 4 << 10   // largest header buffer that a channel keeps for reuse
 )
@@ -106,7 +106,7 @@ func (ch *channel) body(ctx context.Context, part []byte) error {
 	return ch.complete(ctx, c.body)
 }
 
-// keep appends part to the body. The buffer grows with the bytes received, regardless of the announced size.
+// keep appends part to the body. The buffer grows with the bytes received, so announcing a huge body does not cause a huge allocation.
 func (ch *channel) keep(part []byte) error {
 	c := &ch.content
 	if err := ch.c.client.Reserve(uint64(len(part))); err != nil {

@@ -66,8 +66,8 @@ func TestFiltersAndBrowsersNeedLevel3(t *testing.T) {
 	}
 }
 
-// A global prefetch limit causes surplus deliveries to be requeued. An x-browse consumer would miss those messages, because it is offered
-// each message only once.
+// Under a global prefetch limit, the channel requeues deliveries that exceed the limit. An x-browse consumer is offered each message only
+// once, so it would miss those messages. The combination is therefore refused.
 func TestManualAckBrowserCannotUseGlobalPrefetch(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})

@@ -131,8 +131,8 @@ func (c *conn) login(ctx context.Context, socket *listener.Conn, m *wire.Connect
 	return errors.Join(fmt.Errorf("login refused: %w", err), c.refuseLogin(ctx, m.Mechanism, notify))
 }
 
-// refuseLogin keeps the socket open for LoginPenalty to slow down password guessing. If notify is set, the refusal is sent before the
-// delay, as in RabbitMQ. Some clients would time out waiting for a delayed refusal.
+// refuseLogin keeps the socket open for LoginPenalty to slow down password guessing. If notify is set, it sends the refusal before that
+// delay, as RabbitMQ does, because some clients would time out waiting for it.
 func (c *conn) refuseLogin(ctx context.Context, mechanism string, notify bool) (err error) {
 	penaltyEnd := time.Now().Add(c.limits.LoginPenalty)
 	if notify {

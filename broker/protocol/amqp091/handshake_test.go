@@ -108,8 +108,7 @@ func TestA11Heartbeats(t *testing.T) {
 	})
 }
 
-// Heartbeats alone keep a connection open, even if they are late (compatibility row A11). Heartbeats from py-amqp are late because its
-// ticks are irregular and it restarts its timer one tick after sending.
+// Heartbeats alone keep a connection open, even if they are late (compatibility row A11). Real clients such as py-amqp send them late.
 func TestA11HeartbeatsAloneKeepAConnectionOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := coretest.New(t)

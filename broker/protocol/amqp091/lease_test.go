@@ -224,7 +224,8 @@ func (l *partitionLease) Counts(ctx context.Context, id queue.ID) (uint64, int, 
 	return l.Queues.Counts(ctx, id)
 }
 
-// A partition begins after a declaration has passed the lease check. The declaration must fail instead of retrying under that lease.
+// A partition begins after a declaration has passed the metadata lease check. When its first attempt fails, the declaration must notice
+// that the lease is gone and fail instead of retrying.
 func TestADeclareIsNotRetriedWithoutAMajority(t *testing.T) {
 	_, c := open(t, func(cfg *amqptest.Config) {
 		l := &partitionLease{Queues: cfg.Queues}

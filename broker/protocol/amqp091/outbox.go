@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// outbox holds a connection's pending output: responses, deliveries and confirms. Credit bounds the deliveries. The limit on unconfirmed
-// bytes bounds the confirms. The reader goroutine blocks while the responses exceed maxResponseBytes.
+// outbox holds a connection's pending output: responses, deliveries and confirms. Each kind is bounded. Deliveries are limited by consumer
+// credit, and confirms by the limit on unconfirmed bytes. The reader goroutine blocks while the responses exceed maxResponseBytes.
 type outbox struct {
 	wake chan struct{} // wakes the writer goroutine when there is output
 	room chan struct{} // wakes the reader goroutine when there is space for responses

@@ -13,9 +13,11 @@ type sharedPrefetch struct {
 
 func (s *sharedPrefetch) usedUp() bool { return s.limit > 0 && s.unacked >= s.limit }
 
-// A pool holds the consumers that share a channel and a queue. Under a global prefetch limit, only one member has message credit at a time.
-// That member keeps its turn until its credit is spent. As a result, the leader sends messages in queue order and within the channel's
-// limit. If the queue uses single active consumer, each consumer has its own pool. Otherwise an inactive consumer could tie up the credit.
+// A pool holds the consumers that share a channel and a queue. Under a global prefetch limit, only one member has message credit at a time,
+// and it keeps its turn until that credit is spent. As a result, the leader sends messages in queue order and within the channel's limit.
+//
+// With single active consumer, each consumer has its own pool. An inactive consumer gets no messages, so in a shared pool it would never
+// spend its credit and would keep its turn forever.
 type pool struct {
 	shared  *sharedPrefetch
 	key     string

@@ -39,9 +39,9 @@ func (ch *channel) flow(active bool) {
 	}
 }
 
-// mustStop reports whether the consumer's byte credit must be withdrawn. As in RabbitMQ, no-ack deliveries do not count toward the global
-// prefetch limit, but do pause when it is reached. In-flight deliveries are still sent, because they have already left the queue. The
-// caller must hold the outbox lock.
+// mustStop reports whether the consumer's byte credit must be withdrawn to stop its deliveries. That is the case on a paused channel, and
+// for a gated no-ack consumer while the global prefetch limit is reached. As in RabbitMQ, no-ack deliveries pause at that limit without
+// counting toward it. Those already in flight are still sent, because they have left the queue. The caller must hold the outbox lock.
 func (k *consumer) mustStop() bool { return k.ch.paused || (k.gated && k.ch.shared.usedUp()) }
 
 // windowChange returns the byte credit that a consumer gains or loses when mustStop changes. The caller holds the outbox

@@ -26,7 +26,7 @@ func (s source) Read(p []byte) (int, error) {
 		return 0, err
 	}
 	if (c.closing.Load() != 0 && !c.ended) || c.client.Woken() {
-		return 0, os.ErrDeadlineExceeded // SetReadDeadline may have undone a concurrent Interrupt
+		return 0, os.ErrDeadlineExceeded // SetReadDeadline may have overwritten the past deadline set by a concurrent Interrupt, so fail the read here
 	}
 	n, err := c.nc.Read(p)
 	if c.shouldRecheck(err) {
@@ -38,8 +38,8 @@ func (s source) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// recheckTimeout limits the one extra read after a heartbeat timeout. A pause of this process can cause a false heartbeat timeout. In that
-// case, the client's data is already waiting in the socket.
+// recheckTimeout limits the one extra read after a heartbeat timeout. If this process was paused, the timeout can fire although the
+// client's data is waiting in the socket. The extra read finds that data and avoids disconnecting a live client.
 const recheckTimeout = 50 * time.Millisecond
 
 // shouldRecheck reports whether to retry a read that failed with err. If so, it sets the deadline for the retry.
@@ -51,7 +51,7 @@ func (c *conn) shouldRecheck(err error) bool {
 	if c.nc.SetReadDeadline(time.Now().Add(recheckTimeout)) != nil {
 		return false
 	}
-	return c.isHeartbeatTimeout(err) // check again, because SetReadDeadline may have undone a concurrent Interrupt
+	return c.isHeartbeatTimeout(err) // check again: SetReadDeadline may have overwritten the past deadline set by a concurrent Interrupt
 }
 
 func (c *conn) isHeartbeatTimeout(err error) bool {
@@ -59,8 +59,9 @@ func (c *conn) isHeartbeatTimeout(err error) bool {
 		c.closing.Load() == 0 && !c.client.Woken()
 }
 
-// readDeadline returns a fresh deadline for each read, so time under backpressure does not count toward the heartbeat timeout. RabbitMQ
-// disconnects only after two to three missed heartbeats, and clients on busy machines rely on this tolerance.
+// readDeadline returns the deadline for the next read. The heartbeat timeout starts when the reader begins to wait, so time under
+// backpressure does not count. It is 2.5 heartbeat intervals, because RabbitMQ disconnects only after two to three missed heartbeats, and
+// clients on busy machines rely on this tolerance.
 func (c *conn) readDeadline() time.Time {
 	if closing := c.closing.Load(); closing != 0 {
 		return time.Unix(0, closing)

@@ -32,7 +32,7 @@ func TestK14RevokingPermissionCancelsConsumers(t *testing.T) {
 	}
 	plain.ExpectChannelClose(1, 403, "ACCESS_REFUSED - read access to queue 'lost' in vhost '/' refused for user 'guest'")
 
-	plain.Channel(1) // the broker finishes closing the old channel before it reuses the number
+	plain.Channel(1) // reopening the channel waits until the broker has finished closing the old one
 	fill(plain, 1, "lost", 0, 1)
 	fill(plain, 1, "kept", 0, 1)
 	expectDeliveries(t, c, 1, 0, 1, false)

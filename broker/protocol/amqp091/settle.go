@@ -76,8 +76,8 @@ func (ch *channel) settle(tag uint64, multiple bool, outcome leader.Answer) erro
 	return protocolError(wire.PreconditionFailed, "unknown delivery tag %d", tag)
 }
 
-// recover requeues all unacknowledged messages, even for requeue=false. Messages keep their queue positions, so the original
-// consumer is the first candidate for each redelivery.
+// recover requeues all unacknowledged messages. It does so even for requeue=false, which asks for redelivery to the original consumer. The
+// messages keep their queue positions, so that consumer can receive them again, but so can any other.
 func (ch *channel) recover() {
 	ch.out.mu.Lock()
 	ch.unacked.TakeThrough(0, func(d delivery) { ch.gather(d, leader.Requeue) })

@@ -89,8 +89,9 @@ func (ch *channel) expire(ctx context.Context, now int64) error {
 	return nil
 }
 
-// takeRemaining marks a stopped consumer's remaining deliveries as timed out and returns them. Requeuing them along with the overdue
-// delivery keeps message groups in order. If an open transaction has settled one of these deliveries, the transaction will fail to commit.
+// takeRemaining marks a stopped consumer's remaining deliveries as timed out and returns them. With message groups, they must be requeued
+// along with the overdue delivery, or the client could acknowledge later messages of its group first. If an open transaction has settled
+// one of these deliveries, the transaction will fail to commit.
 func (ch *channel) takeRemaining(k *consumer) (taken []delivery) {
 	ch.out.mu.Lock()
 	defer ch.out.mu.Unlock()

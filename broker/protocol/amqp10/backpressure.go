@@ -12,8 +12,9 @@ import (
 )
 
 // A congested queue, an alarm or a quota can block a published message. The link then buffers ("holds") that message and all later
-// messages, and receives no more credit. The server keeps reading from the connection. Credit does not limit bytes, so each connection has
-// two thresholds for held bytes. Above the first threshold, the server stops renewing session windows. Above the second, it stops reading.
+// messages, and receives no more credit. The server keeps reading, so that the connection's other links keep working. Link credit counts
+// messages and not bytes, so two per-connection thresholds bound the held bytes. Above the first, the server stops renewing session
+// windows. Above the second, it stops reading.
 
 // heldOverhead is the approximate memory used by a held message, excluding its payload.
 const heldOverhead = 128

@@ -11,8 +11,8 @@ import (
 )
 
 // Once the server responds to an end or close frame, the client expects all its operations to have taken effect. The server therefore
-// delays the response by up to CallTimeout while the sessions' publishes and settlements commit. After the timeout, this node keeps trying
-// to commit them.
+// delays the response by up to CallTimeout while the sessions' publishes and settlements commit. After the timeout, it responds anyway, and
+// this node keeps trying to commit them.
 
 // lastFramesTimeout limits the time for a client to read the final frames of a server-initiated close.
 const lastFramesTimeout = 5 * time.Second
@@ -68,7 +68,7 @@ func (s *session) awaitRelease(sub core.Subscription) { s.released = append(s.re
 // awaitEffects waits for a stopped session's publishes and settlements to commit. Any goroutine may call it.
 func (s *session) awaitEffects(ctx context.Context) {
 	s.c.client.AwaitReleased(ctx, s.released)
-	_ = s.c.client.AwaitClosed(ctx, s.released, s.core) // AwaitClosed logs a timeout, and AMQP 1.0 cannot report one to the client
+	_ = s.c.client.AwaitClosed(ctx, s.released, s.core) // ignore a timeout: AwaitClosed logs it, and AMQP 1.0 has no way to report it to the client
 }
 
 // end stops the session and sends an end frame. A separate goroutine waits for pending operations, so other sessions are not blocked.

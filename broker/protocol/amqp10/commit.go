@@ -10,11 +10,11 @@ import (
 
 // commitQueue runs a session's commits one at a time in the background. Only the reader goroutine uses it.
 //
-// Declare requests also wait for the running commit, because a failed commit may detach the coordinator link. Qpid JMS declares a new
-// transaction right after each commit, and would keep using it after the detach.
+// Declare requests also wait for the running commit. A failed commit may detach the coordinator link, which rolls back the transactions
+// declared on it. Qpid JMS declares its next transaction right after sending a commit, and would keep using that dead transaction.
 //
-// If backpressure holds a commit's messages, that commit does not block other requests. Other transactions can therefore acknowledge
-// messages during an alarm.
+// A commit whose messages are held by backpressure does not block other requests, so that other transactions can still acknowledge messages
+// during an alarm.
 type commitQueue struct {
 	waiting []coordinatorRequest // bounded by the coordinators' link credit
 	running *core.BackgroundCommit

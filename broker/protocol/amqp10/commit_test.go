@@ -198,7 +198,7 @@ func TestCommitWaitsForEarlierUnconfirmedMessages(t *testing.T) {
 	})
 }
 
-// A commit with an unknown result must not be rejected, because Qpid JMS would assume that it was rolled back.
+// A commit with an unknown result must not get the "rejected" outcome. Qpid JMS would assume a rollback, although it may have committed.
 func TestUnknownCommitResultDetachesTheCoordinator(t *testing.T) {
 	for _, result := range []error{leader.ErrTxUnknown, leader.ErrTxUnfinished} {
 		run(t, func(t *testing.T, r *rig) {

@@ -16,8 +16,8 @@ import (
 
 // consumer is a link that delivers a queue's messages to the client. It implements sender and core.Sink.
 //
-// The queue keeps every message until the link settles it, even for pre-settled deliveries. Unsent messages can therefore return to the
-// queue unchanged. Only direct replies are consumed without acknowledgements.
+// It consumes with acknowledgements even if the deliveries are pre-settled, and in that case acknowledges each message once it is sent.
+// Unsent messages can therefore return to the queue unchanged. Only direct replies are consumed without acknowledgements.
 type consumer struct {
 	l    *link
 	core *core.Consumer
@@ -119,12 +119,14 @@ func (k *consumer) sendLocked(d *core.Delivery) {
 // maxSentBatch is the batch size for acknowledging pre-settled deliveries while more deliveries are waiting to be sent.
 const maxSentBatch = 256
 
-// encode runs immediately before the write. This lets it clear the first-acquirer flag if the leader's lease has expired in the meantime.
+// encode encodes a delivery immediately before the write. If the delivery lease has expired while the delivery waited, another consumer may
+// have received the message, so encode clears the first-acquirer flag.
 func (k *consumer) encode(dst []byte, o *outgoing, now time.Time) (head []byte, rest [3][]byte, err error) {
 	d := &o.delivery
 	redelivered, failed := d.MayBeDuplicate(now), d.Failed
-	// Qpid JMS derives JMSRedelivered only from the delivery count, so report a count of at least 1. After a failover, do the same for any
-	// link whose default outcome counts as a failed delivery.
+	// Report a delivery count of at least 1 for two kinds of redelivery. Qpid JMS needs it for every redelivery, because it derives
+	// JMSRedelivered only from that count. A link whose default outcome is a failure needs it after a failover (d.Returned == 0), because
+	// the earlier delivery then ended without being counted.
 	if redelivered && !k.core.Browse && (k.jms || (d.Returned == 0 && k.answerFor(nil) == leader.Fail)) {
 		failed = max(failed, 1)
 	}
@@ -191,7 +193,7 @@ func (k *consumer) close(ctx context.Context, why ending) {
 		s.awaitRelease(released[0])
 	case why.byClient:
 		client.AwaitReleased(ctx, released)
-		_ = client.AwaitClosed(ctx, released) // AwaitClosed logs a timeout, and the node keeps retrying in the background
+		_ = client.AwaitClosed(ctx, released) // ignore a timeout: AwaitClosed logs it, and the node keeps retrying in the background
 	}
 	k.release(ctx, why.closed)
 }

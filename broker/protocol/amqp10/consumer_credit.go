@@ -13,8 +13,8 @@ import (
 // creditState keeps the consumer's credit on the queue leader equal to the link's credit.
 //
 // When the client lowers its credit, some deliveries may already be in flight or waiting for the session window. The link holds these
-// deliveries and sends them first if it receives more credit. It also requests the leader's ready count as a barrier. The response arrives
-// after the last in-flight delivery, so the link can then requeue all held deliveries in order.
+// deliveries and sends them first if it receives more credit. To requeue them in order instead, it must know that the last one has arrived.
+// It therefore requests the leader's ready count, whose response arrives after all in-flight deliveries.
 type creditState struct {
 	granted int             // credit granted to the leader, minus the deliveries received
 	held    []core.Delivery // deliveries waiting for link credit; empty while the link has credit
@@ -69,7 +69,7 @@ func (k *consumer) setCreditLocked(clientCount, credit uint32) {
 	recalled := l.s.queue.recall(l, int(unseen-credit))
 	l.deliveryCount -= uint32(len(recalled))
 	k.queued = k.queued[:len(k.queued)-len(recalled)]
-	k.flushSentLocked() // there may be no later delivery to trigger the flush
+	k.flushSentLocked() // flush the sent deliveries now: the recalled ones would have triggered that, and no more may follow
 	later := k.held
 	k.held = nil
 	for i := range recalled {
@@ -78,8 +78,8 @@ func (k *consumer) setCreditLocked(clientCount, credit uint32) {
 	k.held = append(k.held, later...)
 }
 
-// recall removes the link's newest deliveries from the send queue, up to n, and returns them in order. It does not remove deliveries
-// already counted in a queued flow frame.
+// recall removes the link's newest deliveries from the send queue, up to n, and returns them in order. It stops at a queued flow frame,
+// because that frame's delivery count already includes the deliveries before it.
 func (q *sendQueue) recall(l *link, n int) (recalled []core.Delivery) {
 	if q.empty() {
 		return nil
@@ -184,8 +184,8 @@ func (k *consumer) respondLocked(available uint64, drain bool) {
 	l.sendFlowLocked(linkFlow{deliveryCount: l.deliveryCount, credit: l.credit, available: wire10.Some(uint32(min(available, 1<<32-1))), drain: drain})
 }
 
-// readsOnly reports whether the link reads a stream or browses a queue. When such a link runs out of credit, it keeps its held messages
-// instead of requeuing them. It would not receive requeued messages again, and keeping them does not block other consumers.
+// readsOnly reports whether the link reads a stream or browses a queue. Such a link is offered each message only once, so it would miss any
+// message that it requeued. It therefore keeps its held messages when it runs out of credit, which blocks no other consumer.
 func (k *consumer) readsOnly() bool { return k.core.Browse || k.core.Type == stats.Stream }
 
 // Direct reply-to normally has no buffer. However, clients grant their initial credit asynchronously, so a fast reply can

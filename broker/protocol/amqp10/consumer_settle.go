@@ -84,10 +84,11 @@ func (k *consumer) applyOutcome(tags []uint64, state wire10.DeliveryState) (err 
 	return nil
 }
 
-// releasesPrefetch reports whether the client is releasing prefetched messages that never reached the application. Qpid JMS revokes the
-// link's credit before such a release. If the link still has credit, the release means that a MessageListener threw an exception.
+// releasesPrefetch reports whether the client is releasing prefetched messages that never reached the application. The caller then requeues
+// them with leader.Interrupt, so that they do not count as failed. Qpid JMS revokes the link's credit before such a release. If the link
+// still has credit, the release means instead that a MessageListener threw an exception.
 //
-// The result is always false below cluster level 4, because a classic queue would count leader.Interrupt as a failed delivery.
+// The result is always false below cluster level 4, where a classic queue would count leader.Interrupt as a failed delivery.
 func (k *consumer) releasesPrefetch() (yes bool) {
 	s := k.l.s
 	s.mu.Lock()

@@ -8,12 +8,12 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// timedOut handles a consumer timeout. It releases the client's unsettled deliveries if possible. Otherwise it returns false to detach the
-// link, and the client then drops its prefetched messages.
+// timedOut handles a consumer timeout. It either releases the client's unsettled deliveries, or returns false to have the link detached,
+// which also makes the client drop its prefetched messages.
 //
-// The link must be detached in three cases. Qpid JMS would still process released messages, even outside its transaction. With message
-// groups, an in-flight message would overtake the released messages. Finally, a delivery cannot be released while it is unsent or in an
-// open transaction.
+// A JMS link is always detached, because Qpid JMS would still process released messages, even outside its transaction. So is a link with
+// message groups, because an in-flight message would overtake the released ones. Any other link is detached if beginRelease refuses, or if
+// nothing can be released because the deliveries are unsent or in an open transaction.
 func (k *consumer) timedOut() bool {
 	if k.jms || k.core.HasGroups() {
 		return false
@@ -27,8 +27,9 @@ func (k *consumer) timedOut() bool {
 	return len(tags) > 0
 }
 
-// progress distinguishes a stuck consumer from a slow consumer with too large a prefetch. Releasing deliveries does not help a slow
-// consumer, because it may keep processing its prefetched copies. The redeliveries would then time out too, in an endless loop.
+// progress distinguishes a stuck consumer, which settles nothing, from a slow consumer with too large a prefetch. After a timeout, only a
+// stuck consumer's deliveries are released. A slow consumer may keep processing its prefetched copies, so the redeliveries would wait
+// behind them and time out too, in an endless loop.
 type progress struct {
 	mu        sync.Mutex
 	settledAt time.Time

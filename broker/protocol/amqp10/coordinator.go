@@ -21,7 +21,7 @@ func openCoordinator(_ context.Context, l *link) (receiver, error) {
 	if l.attach.Coordinator == nil {
 		return nil, nil
 	}
-	// It is up to the client to check that these capabilities are sufficient.
+	// Offer the server's capabilities regardless of what the client requested. The client must check that they are sufficient.
 	l.reply.Coordinator = &wire10.Coordinator{Capabilities: coordinatorCapabilities}
 	return coordinator{l}, nil
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// As in RabbitMQ, deleting a queue immediately detaches the links that have published to it as their target. Until a link publishes its
-// first message, it refers to the queue only by name.
+// As in RabbitMQ, deleting a queue immediately detaches the links that target it and have published to it. A link that has not published
+// yet stays attached: it refers to the queue only by name, so it can use a re-created queue.
 
 // queueWatchers maps each queue to the links that have published to it. It is safe for concurrent use.
 type queueWatchers struct {
@@ -55,7 +55,7 @@ func (p *publisher) watchQueue() {
 		w.byQueue[p.queueID] = make(map[*publisher]struct{})
 	}
 	w.byQueue[p.queueID][p] = struct{}{}
-	c.post(p.checkQueue) // the queue may have been deleted just now
+	c.post(p.checkQueue) // the queue may have been deleted before this link was registered, so check once
 }
 
 func (p *publisher) unwatchQueue() {

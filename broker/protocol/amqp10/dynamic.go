@@ -20,8 +20,8 @@ var dynamicNodeProperties = wire10.Map{
 	{Key: wire10.Symbol("supported-dist-modes"), Value: []wire10.Symbol{wire10.DistributionMove}},
 }
 
-// dynamicPrefix returns the name prefix of a link's dynamic queue. The standard recommends including the container ID and the link name.
-// Long values are omitted, because a client may repeat the queue's address in the reply-to field of every request.
+// dynamicPrefix returns the name prefix of a link's dynamic queue. As the standard recommends, it includes the container ID and the link
+// name, unless they are long. The name should stay short, because a client may repeat it in the reply-to field of every request.
 func dynamicPrefix(l *link) string {
 	if container := l.s.c.open.ContainerID; len(container)+len(l.name) < 150 {
 		return "amq.dyn-" + container + "-" + l.name

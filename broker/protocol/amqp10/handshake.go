@@ -41,7 +41,7 @@ func (c *conn) handshake(ctx context.Context) (*wire10.Open, error) {
 	reply := c.serverOpen()
 	err := c.acceptOpen(ctx, reply)
 	if f, ok := errors.AsType[*failure](err); ok {
-		// A close frame must be preceded by an open frame. This property tells Qpid JMS that a close frame follows.
+		// Even a refusal must send an open frame before the close frame. This property keeps Qpid JMS from taking that open as success.
 		reply.Properties = wire10.Map{{Key: wire10.Symbol("amqp:connection-establishment-failed"), Value: true}}
 		frames := wire10.AppendFrame(wire10.AppendFrame(nil, 0, reply), 0, &wire10.Close{Error: c.fit(f.reason)})
 		return nil, refusal{errors.Join(err, c.writeNow(frames))}

@@ -279,6 +279,6 @@ func (l *link) markDetached() {
 	if l.sender != nil {
 		s.queue.remove(l)
 		l.takeUnsettledLocked()
-		s.scheduleLocked() // other links may have been queued behind this one
+		s.scheduleLocked() // the dropped transfers may have been holding up other links' output in the send queue
 	}
 }

@@ -66,7 +66,7 @@ func TestDispositionThatFailsOnOneLinkIsStillConfirmedForOthers(t *testing.T) {
 		c.Credit(1, 1, 1)
 		c.ExpectBodies("c")
 
-		// The annotation is too large for a queue. A stream ignores it.
+		// The annotation is too large, so the queue's link is detached. The stream ignores annotations, so its two deliveries are settled.
 		state := wire10.Modified{MessageAnnotations: wire10.Map{{Key: wire10.Symbol("x-large"), Value: strings.Repeat("x", 17<<10)}}}
 		c.Send(0, &wire10.Disposition{Role: wire10.Receiver, First: 0, Last: wire10.Some[uint32](2), State: state})
 		expectCondition(t, amqp10test.Expect[*wire10.Detach](c).Error, wire10.PreconditionFailed)

@@ -112,7 +112,8 @@ func TestManagementResponseLinkSupportsDrain(t *testing.T) {
 	})
 }
 
-// durationTokens is a fake auth backend. Each token is its own lifetime, written as a duration. The prefix "read " makes a token read-only.
+// durationTokens is a fake auth backend. A token is a duration, such as "1m", after which it expires. The prefix "read " makes it
+// read-only.
 type durationTokens struct {
 	auth.Backend
 	auth.Rights

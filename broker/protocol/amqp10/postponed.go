@@ -8,9 +8,9 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// Presettled messages get no outcome, so a client cannot tell when backpressure is holding them. The server therefore postpones the
-// client's detach, end or close frame until these messages are published. It gives up after CallTimeout without progress. Other links and
-// sessions are unaffected.
+// Presettled messages get no outcome, so a client cannot tell when backpressure is holding them, and may close their link too early. To
+// avoid losing them, the server postpones the client's detach, end or close frame until these messages are published. It gives up after
+// CallTimeout without progress. Other links and sessions are unaffected.
 
 // postponed is a client frame that is deferred until held messages are published. Only the reader goroutine uses it.
 type postponed struct {
@@ -53,8 +53,7 @@ func (s *session) stopUnblockedLinks(ctx context.Context, why ending) {
 	}
 }
 
-// postpone defers p.finish until p.links have published their presettled messages or the wait times out. The reader goroutine makes the
-// call.
+// postpone makes the reader goroutine call p.finish once p.links have published their presettled messages, or when the wait times out.
 func (c *conn) postpone(p *postponed) {
 	for _, l := range p.links {
 		p.held += l.heldPresettled()
@@ -66,8 +65,8 @@ func (c *conn) postpone(p *postponed) {
 	c.backlog.postponed = append(c.backlog.postponed, p)
 }
 
-// due reports whether p should be handled now. Progress extends the deadline. A pending wake-up of the reader goroutine suppresses the
-// timeout, because the wake-up may unblock a link.
+// due reports whether p should be handled now, because its messages are published or its wait has timed out. Progress extends the deadline.
+// The wait does not time out while a wake-up of the reader goroutine is pending, because that wake-up may unblock a link.
 func (p *postponed) due(now time.Time, timeout time.Duration, woken bool) bool {
 	held := 0
 	for _, l := range p.links {

@@ -113,7 +113,7 @@ func (c *selectorCache) add(text string) *filter.Filter {
 	}
 	f, err := filter.Load(text, nil, c.now)
 	if err != nil {
-		f = nil // skip an invalid filter; it can only come from a queue that was not declared by an attach
+		f = nil // skip an invalid filter; an attach validates filters, so this queue must have been declared some other way
 	}
 	c.filters[text], c.size = f, c.size+size
 	return f

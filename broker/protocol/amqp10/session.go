@@ -46,7 +46,7 @@ type session struct {
 	scheduled  bool               // the writer will call appendOutput
 	deliveries uint64             // next delivery ID, extended to 64 bits so that it does not wrap around
 	unsettled  unacked.List[link] // Tag is the unwrapped delivery ID; Seq is the link's delivery tag
-	revokedEnd uint64             // exclusive upper bound on the delivery IDs of server-initiated requeues
+	revokedEnd uint64             // every delivery that the server has requeued on its own, after a detach or timeout, has an ID below this
 	publishes  pendingPublishes
 }
 

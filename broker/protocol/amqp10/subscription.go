@@ -64,7 +64,7 @@ func termsOf(q *topology.Queue) (t terms) {
 // fails.
 const sharedExpiry = 10 * time.Minute
 
-// arguments returns the subscription's queue arguments. The queue type must not depend on the virtual host's default queue type.
+// arguments returns the subscription's queue arguments. They set the queue type, because the virtual host's default could be "stream".
 func (sub *subscription) arguments() map[string]any {
 	t := sub.terms
 	arguments := map[string]any{topicArgument: t.topic, "x-queue-type": "classic"}
@@ -251,7 +251,7 @@ func (sub *subscription) declare(ctx context.Context, options core.ConsumeOption
 	if err != nil {
 		return err
 	}
-	if termsOf(info.Queue) != sub.terms { // another client has just created the subscription
+	if termsOf(info.Queue) != sub.terms { // another client has just created the subscription with different settings
 		return sub.inUse()
 	}
 	sub.created = info.Created
@@ -281,8 +281,8 @@ func (sub *subscription) deleteIfChanged(ctx context.Context, options core.Consu
 	return nil
 }
 
-// checkReplacement validates the link before the old queue is deleted, so that a refused link does not destroy the subscription. The old
-// and new queues have the same name and type, so the same policies apply to both.
+// checkReplacement validates the link before the old queue is deleted, so that a refused link does not destroy the subscription. It can
+// validate against the old queue, because the new one will have the same name and type, and therefore the same policies.
 func (sub *subscription) checkReplacement(ctx context.Context, old *topology.Queue, options core.ConsumeOptions) (err error) {
 	c := sub.s.c
 	c.limits.Definitions.View(func(t *topology.Topology) {

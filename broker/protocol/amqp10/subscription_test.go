@@ -205,7 +205,7 @@ func TestTemporaryTopicDeliversOnlyToTheOwningConnection(t *testing.T) {
 	})
 }
 
-// After a node failure, the queue may never get a consumer. In that case, only queue expiry deletes it.
+// If the first consumer's node fails right after declaring the queue, auto-delete never triggers, so only queue expiry can delete it.
 func TestSharedSubscriptionExpiresUnlessItIsDurable(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		wantCondition(t, r.jms("a").Consume(1, "s|volatile1", amqp10test.JMSSource("t", "", "topic", "shared")), "")

@@ -18,8 +18,8 @@ type transaction struct {
 	id          string
 	coordinator coordinator
 	work        *core.Transaction
-	// missing counts the started deliveries that are not in tx.work. The commit must fail if any delivery was refused, dropped or left
-	// incomplete, because the client may not have waited for that delivery's outcome.
+	// missing counts the publishes that the client has started in this transaction but that are not in tx.work. The commit must fail if any
+	// was refused, dropped or left incomplete. The client may not wait for each outcome, so it would not notice the loss otherwise.
 	missing     int
 	held        int  // number of missing deliveries held by backpressure
 	refused     bool // a frame was refused, or came too late
@@ -179,8 +179,8 @@ func (tx *transaction) obstacle() string {
 	return ""
 }
 
-// abort performs a server-initiated rollback. The requeues do not count as failed deliveries. If a consumer uses message groups, abort also
-// detaches it to requeue its later messages.
+// abort performs a server-initiated rollback. The requeues do not count as failed deliveries. A consumer that uses message groups is
+// detached instead, which requeues all its messages. If it kept its later messages, it would process them before the requeued ones.
 func (tx *transaction) abort() {
 	for _, t := range tx.settlements {
 		switch k := t.consumer; {

@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// A client may settle a prefetched message that the server has already requeued. Committing the transaction's publishes would then cause
-// the message to be processed twice.
+// A transaction may settle a prefetched message that the server has already requeued. The commit must fail. If it succeeded, its publishes
+// would take effect, and the requeued message would then be processed a second time.
 func TestCommitFailsIfItSettlesARequeuedDelivery(t *testing.T) {
 	for name, requeue := range map[string]func(*amqp10test.JMS){
 		"consumer timeout": func(j *amqp10test.JMS) { amqp10test.Expect[*wire10.Disposition](j.Client) },

@@ -79,7 +79,8 @@ func (a *acks) expect(qos uint8, id uint16, dup bool) (r receipt, err error) {
 	ack := pendingAck{kind: packet.PUBACK, id: id}
 	if qos == 2 {
 		e, known := a.unreleased[id]
-		// An exchange restored from a backup may have finished since. Without DUP, assume that a new message is reusing the ID.
+		// The packet ID may belong to a QoS 2 handshake that was restored from a backup but had finished after the backup was taken. If DUP
+		// is not set, treat the PUBLISH as a new message that reuses the ID, so that it is not dropped as a duplicate.
 		if !dup && !e.current && mqttstate.IsRestored(e.number) {
 			known = false
 		}
@@ -189,7 +190,8 @@ func (a *acks) fail(tag uint64, err error) {
 		a.refuse(tag, reason)
 		return
 	}
-	// The client reuses the packet ID after a negative PUBREC, so remove the ID from the session record first.
+	// The client may reuse the packet ID after a negative PUBREC. Remove the ID from the session record first, or a resumed session could
+	// mistake the next message with that ID for a resend.
 	forget := mqttstate.Update{Key: c.key, Generation: c.session.generation, Forget: []uint16{ack.id}}
 	c.server.cluster.Store.Submit(forget, func(_ mqttstate.Result, err error) {
 		if err != nil {

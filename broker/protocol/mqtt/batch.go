@@ -36,7 +36,7 @@ func (c *conn) openBatch() *batch {
 
 // stage adds a message to the batch.
 func (c *conn) stage(ctx context.Context, in *incoming) error {
-	if in.Retain { // run the publish checks now, because a retained message is stored before it is routed
+	if in.Retain { // a retained message is stored before it is routed, so check now that the client may publish it
 		if err := c.route(ctx, in, (*core.Session).Check); err != nil {
 			return c.reject(in, err)
 		}
@@ -50,9 +50,9 @@ func (c *conn) stage(ctx context.Context, in *incoming) error {
 	return nil
 }
 
-// commit stores the batch's retained messages, records its packet IDs, and then publishes. Storing before publishing ensures that a new
-// subscriber gets each message live, as a retained message, or both. Storing before recording ensures that a resent message with a known
-// packet ID is already stored.
+// commit stores the batch's retained messages, records its packet IDs, and then publishes, in that order. If it published before storing, a
+// client that subscribed in between would get the message neither live nor as a retained message. If it recorded before storing, a failure
+// in between would lose the retained message, because a resend with a recorded packet ID is not stored again.
 func (c *conn) commit(ctx context.Context) error {
 	b := c.batch
 	if b == nil {

@@ -28,7 +28,8 @@ func (c *conn) handleDisconnect(p *packet.Control) error {
 	return errDisconnected
 }
 
-// checkExpiryChange authorizes a change of the session expiry. Shortening the expiry requires permission to delete the session's queues.
+// checkExpiryChange authorizes a change of the session expiry. A shorter expiry deletes the session's queues sooner, so it requires
+// permission to delete them.
 func (c *conn) checkExpiryChange(expiry uint32) error {
 	if expiry >= c.settings.expiry {
 		return nil
@@ -53,7 +54,7 @@ func (c *conn) close(cause error, connected bool) {
 		return
 	}
 	c.logClose(cause)
-	c.awaitPublishes() // acknowledge publishes before DISCONNECT, and store them before the will message
+	c.awaitPublishes() // wait so that publishes are acknowledged before the server's DISCONNECT, and stored before the will message
 	written := c.out.Close(c.farewell(cause)...)
 	c.cleanUp(cause)
 	if !errors.Is(cause, errSocket) {

@@ -111,7 +111,7 @@ func onOwnStack(f func() error) error {
 func (c *conn) run(ctx context.Context) error {
 	for {
 		err := c.handleReceived(ctx)
-		// The packets before an invalid one still take effect.
+		// Commit even after an error, so that the packets before an invalid one still take effect.
 		if commitErr := c.commit(ctx); err == nil {
 			err = commitErr
 		}

@@ -24,8 +24,8 @@ const (
 )
 
 // A feed serves QoS 0 subscriptions for clean sessions. A node has one feed per virtual host. The feed receives each message once through a
-// transient queue, and uses a filter tree to find the matching clients. Subscribing rarely changes the definitions, so a reconnect storm
-// does not load the meta group.
+// transient queue, and uses a filter tree to find the matching clients. Clients share the queue and its bindings, so subscribing rarely
+// changes the definitions, and a reconnect storm does not load the meta group.
 type feed struct {
 	server *Server
 	vhost  string
@@ -70,7 +70,7 @@ func (f *feed) open() {
 	ctx, cancel := context.WithTimeout(context.Background(), s.node.CallTimeout)
 	defer cancel()
 	f.queue = result.Queue
-	f.mu.Lock() // block Deliver until f.sub is set; this cannot deadlock, as the queue has no bindings yet
+	f.mu.Lock() // block Deliver until f.sub is set; Subscribe cannot deadlock on this, as the unbound queue has nothing to deliver
 	defer f.mu.Unlock()
 	consumer := leader.Consumer{Tag: consumerTag, NoAck: true, Messages: -1, Bytes: feedCredit, Since: time.Now()}
 	if f.sub, err = s.node.Queues.Subscribe(ctx, f.queue.ID, consumer, f); err != nil {

@@ -38,7 +38,7 @@ type flight struct {
 	lease *leader.Lease
 	qos   uint8
 	step  step
-	held  bool // true if the queue delivered the message here; false if only the session record lists it
+	held  bool // true if the queue delivered the message to this connection; false if only the session record lists it
 	noted bool // the session record lists the message in Released or Pinned
 }
 
@@ -80,7 +80,8 @@ func (b *outbox) acknowledged(ack *packet.Ack) error {
 	f, known := b.flights[ack.ID]
 	switch {
 	case !known:
-		// Do not send PUBREL in a durable session. The client would forget the packet ID and mistake a redelivery for a new message.
+		// Respond to a PUBREC for an unknown packet ID only in a clean session. A durable session's queue may still redeliver that message.
+		// After a PUBREL, the client would forget the packet ID and mistake the redelivery for a new message.
 		if ack.Type == packet.PUBREC && !ack.Reason.Failed() && !c.session.durable {
 			c.out.sendAck(packet.PUBREL, ack.ID, packet.PacketIdentifierNotFound)
 		}

@@ -30,7 +30,8 @@ type handoverState struct {
 	running   bool
 	unclaimed seqSet // redelivered messages not claimed by another session; they are sent without a handover
 	retried   seqSet // messages to retry after a failed handover; they may already have a claim
-	// progress counts the messages sent from the session's own queue. A shared queue's source stores a copy taken at its last handover.
+	// progress is, for the session's own queue, the number of messages sent to the client. For a shared queue, it is the own queue's count
+	// at the last handover. The difference shows how much the client has consumed since then.
 	progress int
 }
 
@@ -149,8 +150,8 @@ func (s *source) unclaim(share *subscription, t *transfer) {
 	c.server.cluster.Store.Submit(mqttstate.Unclaim{VHost: c.key.VHost, Name: share.share, Filter: share.filter, Delivery: s.claimKey(t)}, nil)
 }
 
-// address prepares a message for the claiming session's queue. It returns false if the session or its queue no longer exists. Any member
-// may then receive the message, because a duplicate is better than a loss.
+// address prepares a message for the claiming session's queue. It returns false if the session or its queue no longer exists. The message
+// may then go to any member. That session may already have received it, but a duplicate is better than a loss.
 func (s *source) address(t *transfer, share *subscription, own bool) bool {
 	c := s.box.conn
 	q := c.durableQueue(mqttstate.QueueName(t.claim.ClientID))
@@ -225,8 +226,9 @@ func (s *source) returnPending() {
 	}
 }
 
-// removeClaims removes the claims on messages acknowledged in the shared queue. It keeps a claim if the delivery's lease has expired. In
-// that case, the queue may have ignored the acknowledgement and may redeliver the message.
+// removeClaims removes the claims on messages acknowledged in the shared queue. It keeps a claim if the delivery's lease has expired,
+// because the queue may then have ignored the acknowledgement. If the message is redelivered, the claim keeps it from going to a second
+// member.
 func (s *source) removeClaims(ctx context.Context, share *subscription, transfers []*transfer) error {
 	if err := s.sub.Settled(ctx); err != nil {
 		return err

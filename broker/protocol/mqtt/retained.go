@@ -57,7 +57,7 @@ func (c *conn) enqueueRetained(ctx context.Context, list []retainedMessage) (oth
 	copies := c.newCopier(len(list))
 	for _, r := range list {
 		if r.qos == 0 || c.queueHasAlarm() {
-			r.qos = min(r.qos, 1) // downgrade, because QoS 2 cannot resume an in-memory message after a reconnect
+			r.qos = min(r.qos, 1) // downgrade QoS 2: a message sent from memory is gone after a reconnect, so its handshake could not resume
 			others = append(others, r)
 			continue
 		}

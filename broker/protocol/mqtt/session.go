@@ -236,8 +236,8 @@ func (c *conn) mayPublishWill() bool {
 	return err == nil
 }
 
-// dropRevokedWill removes the will message from the session record if the user has lost permission to publish it. Otherwise a failure of
-// this node would trigger the message, and the message could even be retained.
+// dropRevokedWill removes the will message from the session record if the user has lost permission to publish it. A check at disconnect is
+// not enough: if this node fails, the cluster releases the stored will, and may retain it, without this connection's check.
 func (c *conn) dropRevokedWill() {
 	s := &c.session
 	if s.generation == 0 || s.dropWill || c.settings.willTopic == "" || c.mayPublishWill() {

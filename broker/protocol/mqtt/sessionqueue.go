@@ -19,8 +19,8 @@ const sweepDelay = 50 * time.Millisecond
 // sessionQueue consumes from a session's own queue. It is guarded by outbox.mu.
 //
 // A durable session's record lists two kinds of message. A released message has been acknowledged with PUBREC, so a resend must use PUBREL
-// instead of PUBLISH. A pinned message was in flight when the subscriptions changed, and must keep its QoS. A message stays in the record
-// until it is known to have left the queue.
+// instead of PUBLISH. A pinned message was in flight when the subscriptions changed, so a resend must use its original QoS. A message stays
+// in the record until it is known to have left the queue, because until then it can be redelivered.
 type sessionQueue struct {
 	*source
 
@@ -35,8 +35,8 @@ type sessionQueue struct {
 	gone         []uint64            // released or pinned messages that have left the queue
 	sweeping     bool
 
-	// floor is the lowest sequence number among the sent messages that may still be redelivered. It is 0 before the first send. A packet ID
-	// can be reused only when its previous message is below the floor.
+	// floor is the lowest sequence number among the sent messages that may still be redelivered. It is 0 before the first send. A
+	// redelivery uses the message's original packet ID, so an ID can be reused only when its previous message is below the floor.
 	floor     uint64
 	nextFloor uint64 // the floor that the next sweep will set
 }
@@ -101,8 +101,9 @@ func (q *sessionQueue) markUncertain(seq uint64) {
 	q.uncertain[seq] = struct{}{}
 }
 
-// arrived updates q.uncertain for a new delivery. The queue delivers in order, so any uncertain message older than d has left the queue.
-// This conclusion is valid only if d was published over MQTT. Other protocols can set a priority, which lets d overtake older messages.
+// arrived updates q.uncertain for a new delivery. The queue delivers in order, so an uncertain message older than d would have arrived
+// first, and must have left the queue. arrived assumes this only if d was published over MQTT, because other protocols can set a priority
+// that lets d overtake older messages.
 func (q *sessionQueue) arrived(d *leader.Delivery) {
 	if len(q.uncertain) == 0 {
 		return
@@ -147,7 +148,7 @@ func (q *sessionQueue) send(d *leader.Delivery) bool {
 	return true
 }
 
-// grant matches a message against the subscriptions. Bindings are broader than filters, so there may be no match.
+// grant matches a message against the subscriptions. There may be no match, because a binding key can match more topics than its filter.
 func (q *sessionQueue) grant(d *leader.Delivery, m *convert.Message, dup bool) grant {
 	c := q.box.conn
 	if m.Direct.Queue == q.subscriber.Queue.ID {
@@ -159,7 +160,7 @@ func (q *sessionQueue) grant(d *leader.Delivery, m *convert.Message, dup bool) g
 		}
 	}
 	g := q.box.subs.match(m, c.key.ClientID)
-	if !g.matched && d.Message.Exchange != c.server.cfg.Exchange { // the message was published directly to the queue or routed by an operator's binding
+	if !g.matched && d.Message.Exchange != c.server.cfg.Exchange { // deliver despite no subscription: it was published directly to the queue or routed by an operator's binding
 		return grant{matched: true, qos: min(m.QoS, 1)}
 	}
 	g.matched = g.queued || (g.matched && d.Message.Exchange == "") // skip a routed message that matches only feed subscriptions; the feed delivers it

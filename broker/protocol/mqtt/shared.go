@@ -69,8 +69,8 @@ func (c *conn) openShare(ctx context.Context, s *subscription) (err error) {
 	return nil
 }
 
-// confirmMembership checks that the connection still owns its session. It runs before a shared queue is first bound. A queue declared after
-// the session ended would never be deleted, so binding it would make it collect messages forever.
+// confirmMembership checks that the connection still owns its session, unless the shared queue is already bound. If the session ended
+// before the queue was declared, the session's cleanup missed the queue. Binding that queue would make it collect messages forever.
 func (c *conn) confirmMembership(ctx context.Context, s *subscription, queueName string) error {
 	if c.server.bound(new(c.binding(s, queueName))) {
 		return nil

@@ -20,7 +20,8 @@ const (
 	// leader to drop the consumers of an unreachable node.
 	attachTimeout = time.Minute
 	attachRetry   = 20 * time.Millisecond
-	// qos0Credit is extra credit for a source that has seen a QoS 0 message. The client's window does not apply to QoS 0.
+	// qos0Credit is the extra credit that the session queue's source grants after sending its first QoS 0 message. The client's in-flight
+	// limit does not apply to QoS 0, so the source can prefetch beyond that limit.
 	qos0Credit = 256
 )
 
@@ -167,7 +168,7 @@ func (s *source) absorb(d *leader.Delivery) bool {
 		return false
 	}
 	s.bytes += d.Cost()
-	if f.held { // the flight already holds one message credit, so refund the duplicate's credit
+	if f.held { // the original delivery still holds a message credit, so refund the duplicate's credit
 		s.credit++
 	}
 	f.held, f.lease = true, d.Lease
@@ -212,7 +213,7 @@ func (s *source) sendNext() bool {
 func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, noted bool) {
 	b := s.box
 	it := publishItem(m, g, b.conn.server.node.Clock)
-	// A new leader marks even unsent messages as redelivered, so treat a redelivered QoS 0 message as new.
+	// Treat a redelivered QoS 0 message as new. It may never have been sent, since a new leader marks even unsent messages as redelivered.
 	dup = dup && g.qos > 0
 	it.from, it.cost, it.dup = s, d.Cost(), dup
 	switch {

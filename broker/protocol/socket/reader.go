@@ -38,7 +38,7 @@ type Reader struct {
 	// cannot cause a timeout. Zero means no limit.
 	IdleTimeout time.Duration
 
-	// Time spent and bytes received in ReadMore since the current packet began or last made progress.
+	// The time spent in ReadMore and the bytes received there. Both are reset when a packet begins or has made enough progress.
 	waited   time.Duration
 	received int
 }

@@ -28,7 +28,8 @@ func (c *conn) refuse(ctx context.Context, first *frame.Frame, err error) {
 		return
 	}
 	c.nc.LogFailure(e, first != nil && ctx.Err() == nil, "protocol", protocolLabel)
-	// Send ERROR immediately. To slow down password guessing, keep counting the connection toward the per-address limit.
+	// To slow down password guessing, keep a refused connection open for LoginPenalty, so that it still counts toward the per-address
+	// limit. The sleep is deferred so that the client gets its ERROR immediately.
 	if errors.Is(err, errLoginRefused) {
 		defer c.nc.BeginPenalty()()
 		defer core.Sleep(ctx, c.server.broker.Config().LoginPenalty)
@@ -49,7 +50,8 @@ func (c *conn) disconnect(ctx context.Context, f *frame.Frame) error {
 		return err
 	}
 	c.encoder.closing.Store(true)
-	// Close these consumers first. Shutdown would delete their auto-delete queues sequentially, which is too slow if there are many queues.
+	// Close the consumers of randomly named auto-delete queues before Shutdown, which would delete those queues one at a time. That is too
+	// slow if there are many queues.
 	for _, list := range c.subscriptions {
 		for _, s := range list {
 			if s.randomQueue && s.consumer.Queue.AutoDelete {
@@ -62,7 +64,7 @@ func (c *conn) disconnect(ctx context.Context, f *frame.Frame) error {
 		e.cause = err
 		return e
 	}
-	if ctx.Err() != nil { // a refused SEND without a receipt header cancels ctx
+	if ctx.Err() != nil { // an earlier SEND may have been refused; if it had no receipt header, only ctx reports that
 		return ctx.Err()
 	}
 	c.client.DeleteExclusiveQueues()

@@ -149,7 +149,7 @@ func (c *conn) handleFrames(ctx context.Context, f *frame.Frame) (err error) {
 		}
 		c.writer.AwaitRoom(ctx)
 		if err := c.receipts.await(ctx, maxWaitingReceiptBytes); err != nil {
-			return endReason(ctx) // ctx always holds the reason, because even a refused SEND cancels it
+			return endReason(ctx) // await fails if ctx is done or a SEND was refused, and a refusal also cancels ctx with its reason
 		}
 	}
 }

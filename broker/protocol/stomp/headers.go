@@ -58,8 +58,8 @@ func isDurable(f *frame.Frame) bool { return isTrue(f, "durable") || isTrue(f, "
 // a kind of destination.
 func parseQueueSpec(f *frame.Frame, kind destinationKind) (o core.QueueSpec, err error) {
 	o.Durable = kind == kindQueue
-	// Tolerate a non-boolean "persistent" header. On a SEND, this header also sets the delivery mode, and a non-boolean value counts as
-	// false.
+	// Ignore a non-boolean "persistent" header instead of rejecting it. On a SEND, the same header also sets the delivery mode, and any
+	// value is valid for that purpose (a non-boolean value counts as false).
 	persistent, _ := f.Header("persistent")
 	if b, ok := parseBool(persistent); ok {
 		o.Durable = b

@@ -136,7 +136,7 @@ func (r *receipts) drain(timeout time.Duration) *protocolError {
 // sendReceipt sends a RECEIPT for f, if f requests one.
 func (c *conn) sendReceipt(f *frame.Frame) {
 	if id, ok := f.Header("receipt"); ok {
-		c.client.Flush() // forward ACKs first: the client may next use the queue from another connection
+		c.client.Flush() // forward ACKs before the RECEIPT, after which the client may expect other connections to see their effect
 		c.receipts.add(id, true)
 	}
 }

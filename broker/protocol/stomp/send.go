@@ -107,8 +107,8 @@ func (c *conn) prepare(ctx context.Context, f *frame.Frame, d destination, relia
 	return err
 }
 
-// route routes c.publication. If the queue of a /queue destination has been deleted, route declares it again. Otherwise
-// messages would be confirmed but dropped.
+// route routes c.publication. If the queue of a /queue destination has been deleted, route declares it again, because messages sent to a
+// missing queue would be confirmed but dropped.
 func (c *conn) route(ctx context.Context, f *frame.Frame, d destination) error {
 	for {
 		remembered, err := c.declareOnce(ctx, f, d)

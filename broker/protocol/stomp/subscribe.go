@@ -164,7 +164,7 @@ func (c *conn) consumeOwnQueue(ctx context.Context, f *frame.Frame, s *subscript
 		err = c.consume(ctx, s, q.Name, o)
 	}
 	if err != nil && q.Created { // delete the new queue, because auto-delete applies only after a queue has had a consumer
-		ifUnused, ifEmpty := true, chosen // if the name is not random, another client may be using the queue
+		ifUnused, ifEmpty := true, chosen // if the client chose the name, the queue may already hold another client's messages
 		if _, failed := c.session.DeleteQueue(context.WithoutCancel(ctx), q.Name, ifUnused, ifEmpty); failed != nil {
 			c.client.Logger().Warn("cannot delete the queue of a failed STOMP subscription", "queue", q.Name, "error", failed)
 		}

@@ -42,8 +42,8 @@ func TestCommands(t *testing.T) {
 	})
 }
 
-// Until a user approves the subscription, a presence probe gets the reply "unsubscribed". That reply would make the gateway delete the
-// user's queue.
+// After a reconnect, the gateway must repeat an unapproved subscription request instead of sending a presence probe. The probe would get
+// the reply "unsubscribed", which would make the gateway delete the user's queue.
 func TestUnapprovedSubscriptionIsRequestedAgainAfterReconnect(t *testing.T) {
 	run(t, func(r *rig) {
 		s := r.connect()

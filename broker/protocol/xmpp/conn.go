@@ -126,7 +126,7 @@ func (c *conn) serve(ctx context.Context) error {
 	var running sync.WaitGroup
 	running.Go(func() { c.read(inputs) })
 	stopping := make(chan error, 1)
-	running.Go(func() { // also unblocks c.run if it is waiting in a call
+	running.Go(func() { // forward a stop request to c.run, then abort after closeTimeout in case c.run is blocked
 		select {
 		case reason := <-c.stop:
 			stopping <- reason

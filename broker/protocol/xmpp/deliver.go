@@ -25,7 +25,7 @@ type feed struct {
 	to         atomic.Pointer[stanza.JID] // the recipient; nil once the feed is stopped
 	cancelled  atomic.Bool                // the broker has canceled the consumer
 	bounced    map[uint64]bool            // tags of bounced deliveries; used only by the conn.serve goroutine
-	outOfOrder bool                       // set after a bounce; later messages are requeued too, to keep message groups in order
+	outOfOrder bool                       // set after a bounce; messages sent after the bounced one are also requeued, to keep message groups in order
 }
 
 func (f *feed) Deliver(ds []core.Delivery) {

@@ -54,7 +54,7 @@ func (c *conn) handlePresence(ctx context.Context, env *envelope, e *stanza.Elem
 		}
 	case err != nil:
 		if env.kind != "subscribed" {
-			return nil // send no error, because the user broadcasts presence to all contacts
+			return nil // presence is broadcast to all of the user's contacts, so ignore it instead of sending an error
 		}
 	case env.kind == "subscribed":
 		err = c.handleSubscribed(ctx, user, exchange, key)
@@ -86,7 +86,7 @@ func (c *conn) handleSubscribed(ctx context.Context, user stanza.JID, exchange, 
 	if err := c.client.RequireLease(ctx); err != nil {
 		return err
 	}
-	if key != "" || len(c.bindings(user, exchange)) == 0 { // do not bind if the user is only approving an earlier bind command
+	if key != "" || len(c.bindings(user, exchange)) == 0 { // with no key and an existing binding, the user is only approving an earlier bind command
 		if err := c.bind(ctx, user, exchange, key, topology.Arguments{approvedArgument: true}); err != nil {
 			return err
 		}
@@ -225,7 +225,7 @@ func (c *conn) retrySubscribers(ctx context.Context) {
 		}
 		c.updateFeed(ctx, s)
 		if time.Since(now) > tickInterval {
-			return // go back to reading the stream, since each leaderless queue can stall this loop
+			return // updateFeed can block on each leaderless queue, so read the stream now and retry the rest later
 		}
 	}
 }
@@ -243,7 +243,7 @@ func (c *conn) probeSome() {
 			if approved[exchange] {
 				c.sendPresence("", exchange, user)
 				c.sendPresence("probe", exchange, user)
-			} else { // request approval again; a probe's "unsubscribed" reply would delete the queue
+			} else { // ask for approval again, since a probe would get the reply "unsubscribed", which deletes the queue
 				c.sendPresence("subscribe", exchange, user)
 			}
 		}

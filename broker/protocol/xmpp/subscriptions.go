@@ -13,8 +13,8 @@ import (
 // A user's subscriptions are stored as bindings to one durable queue. The queue's name is the user's bare JID.
 
 const (
-	// markerArgument marks a queue as belonging to the gateway. Its value is the gateway's domain. A matching queue name alone is not
-	// enough.
+	// markerArgument marks a queue as belonging to the gateway. Its value is the gateway's domain. The queue name alone is not enough,
+	// because another client could declare an unrelated queue with that name.
 	markerArgument = "x-xmpp-gateway"
 	// approvedArgument marks a binding that was created when the user approved the exchange's presence subscription.
 	approvedArgument = "x-xmpp-approved"

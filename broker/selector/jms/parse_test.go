@@ -34,8 +34,7 @@ func evaluate(s Selector, text string, n int64) string {
 	return "null"
 }
 
-// results groups selectors by expected value. The test message has n = 7 and s = "it's 5% größer
-// ".
+// results groups selectors by expected value. The test message has n = 7, and s is "it's 5% größer" followed by a line feed.
 var results = map[string][]string{
 	"true": {
 		``, " \t\n", `TRUE`, `yes`, `yes = true`, `yes <> FALSE`, `not false`, `(n = 7) = yes`,

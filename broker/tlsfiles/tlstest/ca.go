@@ -73,8 +73,8 @@ func (ca *CA) Roots() *x509.CertPool {
 	return roots
 }
 
-// Write saves a new key pair and the CA certificate. It sets each file's modification time explicitly, because file system clocks can be
-// coarse.
+// Write saves a new key pair and the CA certificate. It sets each file's modification time explicitly, because a coarse file system clock
+// could give a rewritten file its previous time, which would hide the change.
 func (ca *CA) Write(tb testing.TB, files tlsfiles.Files, name string, made time.Time) {
 	tb.Helper()
 	pair := ca.Sign(tb, name)

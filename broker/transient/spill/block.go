@@ -74,7 +74,7 @@ type writer struct {
 	out  io.Writer
 	file *file
 
-	// The block that is not written yet.
+	// The following fields hold the block that has not been written yet.
 	first     queue.Ref
 	messages  []byte
 	directory []byte

@@ -103,7 +103,7 @@ func (s *Store) Read(ref queue.Ref) ([]byte, error) {
 	case !found:
 		return nil, ErrNotFound
 	case b.count > 1:
-		return bytes.Clone(message), nil // a small delivery must not keep a whole block in memory
+		return bytes.Clone(message), nil // copy the message, or a small delivery would keep the whole block in memory
 	}
 	return message, nil
 }

@@ -48,7 +48,8 @@ type sample struct {
 }
 
 // baseOf returns the base (see Clock) of a clock that showed t during the sample's interval. The exact moment is unknown, so a range of
-// bases is possible. The result is the base closest to "near". A network delay or a pause is thus never mistaken for skew.
+// bases is possible, and baseOf picks the one closest to "near". A network delay or a pause only widens that range, so it is never mistaken
+// for skew.
 func (s sample) baseOf(t, near int64) int64 { return min(max(near, t-int64(s.to)), t-int64(s.from)) }
 
 // New returns a Clock. Until it has synchronized with its peers, the Clock follows the given wall clock.

@@ -17,8 +17,8 @@ type Pair struct{ Key, Value []byte }
 // VoteBuffer makes the two writes of a vote atomic. The zero value is ready to use.
 //
 // hashicorp/raft first stores the vote's term and then the candidate. A crash in between would leave a vote for the previous candidate in
-// the new term. Raft would later grant that vote without comparing logs. Raft acts on a vote only after the second write, so the first
-// write can safely be buffered in memory.
+// the new term. If that candidate then asked for a vote, Raft would treat the request as a repeat and grant it without comparing logs. Raft
+// acts on a vote only after the second write, so the first write can safely be buffered in memory.
 type VoteBuffer struct {
 	mu    sync.Mutex
 	terms map[uint64][]byte // by group

@@ -31,7 +31,7 @@ type flow struct {
 	gone     bool // set once the reading end is closed; writes are then discarded
 }
 
-// alarm wakes the waiters after d. The timer takes the lock, so that the wakeup cannot be lost just before a goroutine starts to wait.
+// alarm wakes the goroutines waiting on f after d. The timer takes the lock, so a goroutine that is about to wait cannot miss it.
 func (f *flow) alarm(d time.Duration) *time.Timer {
 	return time.AfterFunc(d, func() {
 		f.cond.L.Lock()

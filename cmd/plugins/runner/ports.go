@@ -37,8 +37,8 @@ const (
 	Always When = iota
 	// IfNamed opens a default port if enabled_plugins or an enable command names the plugin or one of its dependents.
 	IfNamed
-	// IfNamedInConfiguration is like IfNamed, but ignores commands. It is used for plugins with a TLS listener. Otherwise, disabling and
-	// re-enabling such a plugin by command would open a plaintext port.
+	// IfNamedInConfiguration is like IfNamed, but ignores enable commands. It is used for the default plaintext port of a plugin with a TLS
+	// listener. With IfNamed, disabling and re-enabling a TLS-only plugin would open that port.
 	IfNamedInConfiguration
 )
 

@@ -91,8 +91,8 @@ func Open(cfg Config) (*Runner, error) {
 	return r, nil
 }
 
-// Start begins serving clients, which continues until Close. Start first reloads the choices from the data directory, because commands
-// write to that directory until the control socket exists.
+// Start begins serving clients, which continues until Close. It first reloads the choices from the data directory. A rabbitmq-plugins
+// command that ran during startup, before the control socket existed, has written its change there directly.
 func (r *Runner) Start() error {
 	r.changing.Lock()
 	defer r.changing.Unlock()

@@ -162,7 +162,7 @@ func (c *natsClient) Declare(ctx context.Context, t bench.Topology, queue int) e
 		if _, err := c.js.CreateStream(ctx, config); err != nil {
 			return fmt.Errorf("create stream %s: %w", stream, err)
 		}
-		if t.NoConsumer { // a leadership transfer would distort the timing of the declare workload
+		if t.NoConsumer { // skip the leadership transfer below, which would distort the timing of the declare workload
 			return nil
 		}
 		if err := c.takeLeadership(ctx, "STREAM.LEADER.STEPDOWN."+stream, func(ctx context.Context) (*jetstream.ClusterInfo, error) {

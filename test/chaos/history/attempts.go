@@ -21,7 +21,7 @@ func checkStoredOnce(events []Event) (found []Violation) {
 // checkTransactions checks that transactions are atomic: the messages arrive in all of their queues or in none. The result must match the
 // commit response.
 //
-// Output messages may be missing if the input message was never confirmed. The final drain does not wait for such outputs.
+// If the transaction's input message was never confirmed, missing outputs are tolerated, because the final drain does not wait for them.
 func checkTransactions(events []Event, l *Ledger) (found []Violation) {
 	type output struct {
 		copyID

@@ -74,8 +74,8 @@ func Check(events []Event) []Violation {
 	return found
 }
 
-// checkDeadlines finds operations that were overdue at a checkpoint. An undelivered message is reported as lost if its queue was empty at
-// the end. All other cases are reported as stuck.
+// checkDeadlines finds operations that were overdue at a checkpoint. It reports them as stuck, except that a message is reported as lost if
+// it was never delivered and its queue was empty at the end.
 func checkDeadlines(events []Event, final *Ledger) (found []Violation) {
 	nonEmpty := map[string]bool{}
 	for _, e := range events {

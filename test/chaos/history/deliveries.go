@@ -36,8 +36,8 @@ func checkOrigins(events []Event, l *Ledger) (found []Violation) {
 // Two unflagged deliveries of a message are always a violation. However, a redelivery to another consumer can overtake the original
 // delivery. The unflagged original may therefore arrive up to readDelay after the redelivery.
 //
-// A node may be paused just before it writes the original to the socket. If the redelivery happened during the pause, readDelay does not
-// apply. Instead, the message must have been published before the pause.
+// A node that is paused just before it writes the original to the socket can delay it for much longer. So if the redelivery happened during
+// that node's pause, any delay is accepted, provided that the message was published before the pause.
 func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 	type seen struct {
 		first     Event
@@ -76,9 +76,9 @@ func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 	return found
 }
 
-// checkOrder finds confirmed messages that a subscription received out of publish order. Redelivered messages are exempt, because they may
-// have been requeued behind later messages. The exemption does not cover a message's first delivery from a Deferred queue, because no
-// earlier consumer could have requeued the message.
+// checkOrder finds confirmed messages that a subscription received out of publish order. Messages with the redelivered flag are exempt,
+// because they may have been requeued behind later messages. A Deferred queue has no consumer before its first subscription, so that
+// subscription's first receipt of each message is checked even if it has the flag.
 func checkOrder(events []Event, l *Ledger) (found []Violation) {
 	type flow struct {
 		subscription int

@@ -100,7 +100,7 @@ func (q *seamQueue) bounds(c *Counts, forwarded bool, healthy periods) []bound {
 const attemptTime = 1500 * time.Millisecond
 
 // reported returns the bounds of a ledger counter. It derives them from the message counts that the broker returned for one type of
-// request. A possibly retried purge removes the upper bound, because its response counts only the last attempt.
+// request. If a node may have retried a purge, there is no upper bound: the response omits the messages purged by earlier attempts.
 func (q *seamQueue) reported(request Type, name string, got int, healthy periods) bound {
 	b := bound{name: name, got: got}
 	for _, e := range q.events[request] {

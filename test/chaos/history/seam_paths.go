@@ -109,7 +109,7 @@ func (p *paths) leave(x exit, earliest time.Duration, allowedBy version) {
 	for _, v := range p.round.queues[x.queue].versions {
 		switch {
 		case earliest > allowedBy.to || v.from > allowedBy.to || v.to < allowedBy.to:
-		case v.DeadLetterTo == "" && allowedBy.DeadLetterTo != "" && x.reason == expired: // no discard: expiry waits for the settings change
+		case v.DeadLetterTo == "" && allowedBy.DeadLetterTo != "" && x.reason == expired: // cannot be discarded: expiry does not race with a change that removes the dead-letter target
 		case v.DeadLetterTo == "":
 			p.discards[x] = true
 		default:

@@ -89,7 +89,7 @@ func (r *round) nextHealthy(t time.Duration) time.Duration {
 // replaced returns the latest time at which q may still use the settings of the event `old`.
 func (r *round) replaced(q *seamQueue, old Event) time.Duration {
 	end := r.end
-	var seen []Settings // a request that repeats earlier settings may return before the queue applies them
+	var seen []Settings // settings requested so far; success of a repeated request does not prove that the queue applied them
 	for _, e := range q.events[SeamConfigure] {
 		if e.Since < r.finished(old) || e.At == old.At {
 			continue

@@ -77,7 +77,8 @@ func firewall(id int, blocks []Block) string {
 		from := "-A INPUT -s " + nodeIP(block.From)
 		tcp, udp := "DROP", "DROP"
 		if block.Reject {
-			// Accept the other node's TCP resets. If they were blocked too, that node's REJECT rule would behave like DROP.
+			// Let TCP resets through. If the opposite direction is rejected too, its resets travel this way, and blocking them would turn
+			// that REJECT rule into DROP.
 			fmt.Fprintf(&b, "%s -p tcp --tcp-flags RST RST -j ACCEPT\n", from)
 			tcp, udp = "REJECT --reject-with tcp-reset", "REJECT"
 		}

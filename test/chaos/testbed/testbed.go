@@ -127,8 +127,8 @@ func requireIsolation() error {
 	return nil
 }
 
-// startThawer starts a helper process that thaws the disks when this process exits. Even SIGKILL cannot stop a node that is blocked on a
-// frozen disk.
+// startThawer starts a helper process that thaws the disks when this process exits. Without it, a node that is blocked on a frozen disk
+// would never exit, not even on SIGKILL.
 func (t *Testbed) startThawer() error {
 	cmd := exec.Command("sh", "-c", `read -r _; for d; do mountpoint -q "$d" && fsfreeze -u "$d"; done; exit 0`, "thawer")
 	for _, n := range t.Nodes {

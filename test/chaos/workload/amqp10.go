@@ -77,8 +77,8 @@ func (c *Clients) withAMQP10(ctx context.Context, node int, use func(*amqp10.Ses
 	if err != nil {
 		return err
 	}
-	// Send extra heartbeats, because the library sends too few. After a power loss, a restarted node resets an old connection only when a
-	// frame arrives. Each heartbeat is a single write, so it cannot interleave with the library's frames.
+	// Send extra heartbeats to detect a dead connection quickly. After a power loss, the restarted node resets the old connection only when
+	// a frame arrives, and the library sends too few. Each heartbeat is a single write, so it cannot split one of the library's frames.
 	var probing sync.WaitGroup
 	defer probing.Wait()
 	ctx, stop := context.WithCancel(ctx)

@@ -64,7 +64,7 @@ func (c *Clients) roundTrip(ctx context.Context, node int, method, path, body st
 	}
 	req.SetBasicAuth("guest", "guest")
 	req.Header.Set("Content-Type", "application/json")
-	// Without keep-alives, the transport never repeats a request.
+	// Disable keep-alives. On a reused connection, net/http may silently retry a request, and the history would show only one attempt.
 	transport := http.Transport{DisableKeepAlives: true, DisableCompression: true, DialContext: func(context.Context, string, string) (net.Conn, error) {
 		return c.dialSocket(ctx, node, HTTPPort)
 	}}

@@ -16,7 +16,7 @@ import (
 const (
 	// heartbeat is long enough that connections survive the longest node pause.
 	heartbeat = time.Minute
-	// handshakeLimit is the timeout for connection setup. A paused node does not respond, but its kernel still accepts TCP connections.
+	// handshakeLimit is the timeout for connection setup. A dial to a paused node succeeds in the kernel, but the handshake then hangs.
 	handshakeLimit = 3 * time.Second
 	// requestLimit is longer than Warren's 5 s timeout for metadata writes.
 	requestLimit = 8 * time.Second

@@ -104,7 +104,8 @@ func exchangeOperation(ch *amqp.Channel, op history.Operation) error {
 	return ch.ExchangeDelete(op.Object, false, false)
 }
 
-// outcome classifies an AMQP error. It also checks the reply text, because 404 and 406 can mean an unavailable queue.
+// outcome classifies an AMQP error. It also checks the reply text, because 404 and 406 can mean that the queue is only unavailable, not
+// missing or in conflict.
 func outcome(err error) history.Outcome {
 	switch e := brokerError(err); {
 	case err == nil:

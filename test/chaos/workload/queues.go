@@ -34,8 +34,8 @@ type queue struct {
 	alsoIn    string        // another queue that must receive this queue's messages
 	readers   []reader
 	customize func(seq int, m *message) // if set, changes each message before it is sent
-	// oneAtATime makes the publisher wait for each message to reach alsoIn, so the queue stays idle in between. Only an idle queue reveals
-	// stuck expiry timers, because every publish also triggers an expiry check.
+	// oneAtATime makes the publisher wait for each message to reach alsoIn, so the queue stays idle in between. This exposes a stuck expiry
+	// timer. A steady flow would hide it, because every publish also triggers an expiry check.
 	oneAtATime bool
 }
 

@@ -60,8 +60,8 @@ func (c *seamConsumer) drain(ctx context.Context) {
 	}
 }
 
-// recordEnd records the end of a connection. If the broker aborted a transaction, recordEnd records only a Note event. The resulting
-// requeues are not the application's fault and must not count toward the delivery limit.
+// recordEnd records the end of a connection. If the broker aborted a transaction, it records a Note instead of a SeamDisconnect. The
+// resulting requeues must not count toward the delivery limit, and a SeamDisconnect would make the checks accept such drops.
 func (c *seamConsumer) recordEnd(cause error) {
 	e := history.Event{Type: history.SeamDisconnect, Queue: c.q.name, Node: c.node, Name: c.protocol, Detail: cause.Error()}
 	if errors.Is(cause, errNotSent) || CommitOutcome(cause) == history.Refused {

@@ -77,7 +77,8 @@ func (r *SeamRound) putPolicy(ctx context.Context, node int, q *seamQueue, s his
 	return r.c.callJSON(ctx, node, http.MethodPut, policies+q.name, object{"pattern": "^" + q.name + "$", "apply-to": "queues", "definition": definition(s, "")}, nil)
 }
 
-// removePolicy treats 404 as an unknown outcome, because a node with stale definitions can also return 404.
+// removePolicy deletes q's policy. A 404 counts as an unknown outcome, because a node with stale definitions can return it for a policy
+// that still exists.
 func (o *seamOperator) removePolicy(ctx context.Context, q *seamQueue) error {
 	return o.request(&history.Event{Type: history.SeamConfigure, Queue: q.name, Node: o.node, Settings: new(q.defaults())}, func() error {
 		return o.c.callJSON(ctx, o.node, http.MethodDelete, policies+q.name, nil, nil)

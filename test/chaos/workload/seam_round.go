@@ -23,8 +23,8 @@ const (
 )
 
 // SeamRound is one round of the seam workload: a random topology and its clients. A campaign starts the round on a healthy cluster, injects
-// faults, and audits the round after recovery. A setting or a request with an unknown outcome can mask message loss for the rest of its
-// round, so a long campaign uses many rounds.
+// faults, and audits the round after recovery. Once a setting or a request with an unknown outcome could explain a missing message, the
+// checks may overlook real losses for the rest of the round. A long campaign therefore uses many rounds.
 type SeamRound struct {
 	seamTopology
 	c      *Clients
@@ -57,7 +57,7 @@ func (c *Clients) StartSeamRound(ctx context.Context, number int) (*SeamRound, e
 	r.stop = stop
 	r.running.Go(func() {
 		for sleep(active, between(operator.rng, retryDelay, 1200*time.Millisecond)) {
-			operator.change(ctx) // not `active`: Audit would cancel the request and leave its outcome unknown
+			operator.change(ctx) // use ctx, because Audit cancels `active`, and a canceled request would have an unknown outcome
 		}
 	})
 	for _, q := range r.backlogs {

@@ -32,7 +32,7 @@ func (c *Clients) selectors() feature {
 		{name: "selected", home: 1, publisher: 3, period: slowPeriod, customize: paint("selected"), readers: []reader{
 			{name: "selected/red", nodes: []int{2}, args: filter("red"), rules: history.Rules{Ordered: true}},
 			{name: "selected/green", nodes: []int{1, 3}, args: filter("green")},
-			// The blue messages stay at the head of the queue. They must not block other messages.
+			// The blue messages are not consumed until the final drain, so they pile up at the head. They must not block other messages.
 			{name: "selected/blue", nodes: []int{2}, args: filter("blue"), rules: history.Rules{Ordered: true, Deferred: true}},
 		}},
 		{name: "selected-stream", home: 2, args: amqp.Table{queueType: "stream"}, publisher: 1, period: slowPeriod, customize: paint("selected-stream"), readers: []reader{
@@ -40,7 +40,7 @@ func (c *Clients) selectors() feature {
 			{name: "selected-stream/green", nodes: []int{2}, args: filter("green"), rules: filtered},
 			{name: "selected-stream/blue", nodes: []int{3}, args: amqp.Table{"x-stream-filter": "blue"}, rules: filtered},
 		}},
-		// If browsing counted as a delivery, the delivery limit would drop messages.
+		// The delivery limit of 1 checks that browsing does not count as a delivery. If it did, the queue would drop messages.
 		{name: browsedQueue, home: 3, args: amqp.Table{queueType: "quorum", "x-delivery-limit": 1}, publisher: 2, period: time.Second,
 			readers: on(history.Rules{Ordered: true, Deferred: true}, 1)},
 	}}

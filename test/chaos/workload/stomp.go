@@ -100,7 +100,7 @@ func (c *Clients) publishSTOMP(ctx context.Context, f stompFlow) {
 		err = conn.Conn.SetDeadline(time.Time{})
 		for err == nil && c.pace(ctx, measuredPeriod) && !isClosed(ended) {
 			if len(waiting) == cap(waiting) {
-				_, err = conn.Conn.Write([]byte("\n")) // heartbeat; a node restarted after a power loss responds with a TCP reset
+				_, err = conn.Conn.Write([]byte("\n")) // send a heartbeat to detect a dead connection: a node restarted after a power loss resets it
 				continue
 			}
 			seq++

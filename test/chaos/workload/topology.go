@@ -16,8 +16,8 @@ const (
 	topologySlots = 8
 )
 
-// slot identifies a queue name. The name is reused after a successful deletion. If a request has an unknown outcome, the slot gets a new
-// name, because the request may still take effect later.
+// slot identifies a reusable queue name. If a request has an unknown outcome, the slot switches to a new name (generation), because the
+// request might otherwise take effect late and hit the next queue with the old name.
 type slot struct{ number, generation int }
 
 // changeTopology creates queues and bindings through the other nodes. It then publishes to the new queues on an existing connection to the
@@ -53,7 +53,8 @@ func (c *Clients) topologyRound(ctx context.Context, p *publisher, name string, 
 	case 0:
 		exchange, key = "", name
 	case 1:
-		// This key also matches an older binding. The message is therefore routable even if the node has not seen the new binding.
+		// This key also matches an older binding. A node that has not seen the new binding could thus route and confirm the message without
+		// delivering it to the new queue.
 		key, destinations = "older."+name, []string{name, olderQueue}
 	}
 	err := c.request(ctx, admin, func(ch *amqp.Channel) error {

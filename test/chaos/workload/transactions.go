@@ -34,7 +34,7 @@ func (c *Clients) transactions() feature {
 	}}
 	if c.Volume.Messages > 0 {
 		f.queues[0].period, f.queues[0].backlog = 0, c.Volume.Messages
-		for i, name := range outputs { // the outputs are consumed after the last fault, so nothing may be redelivered
+		for i, name := range outputs { // the outputs are consumed only after the last fault, so any repeated delivery is a violation
 			f.queues[1+i] = queue{name: name, home: 2 + i, readers: on(history.Rules{Deferred: true, ExactlyOnce: true}, 1)}
 		}
 	}

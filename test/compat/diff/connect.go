@@ -64,7 +64,7 @@ func Tune(channelMax uint16, frameMax uint32, heartbeat uint16) Option {
 	}
 }
 
-// Node selects the node for the connection, counting from 1. The RabbitMQ broker has only one node.
+// Node selects the Warren node for the connection, counting from 1. It has no effect on RabbitMQ, which runs as a single node.
 func Node(n int) Option { return func(l *login) { l.node = n } }
 
 // ManualClose disables automatic close-ok replies. The scenario must then respond to connection.close and channel.close

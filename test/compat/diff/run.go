@@ -143,7 +143,7 @@ func (r *Runner) transcript(ctx context.Context, b *Broker, sc *Scenario, k Kind
 		suffix: fmt.Sprintf("-%s%04x", r.run, n&0xffff), seen: make(map[string]string),
 	}
 	s.play(sc.Run)
-	ending, cancel2 := context.WithTimeout(ctx, 30*time.Second) // cleanup gets its own timeout, because an uncleared alarm would block later scenarios
+	ending, cancel2 := context.WithTimeout(ctx, 30*time.Second) // clean up even if the scenario timed out, because an uncleared alarm would block later scenarios
 	defer cancel2()
 	lines := s.lines // cleanup is not recorded
 	s.end(ending)

@@ -224,8 +224,8 @@ func (s *S) hangUp() {
 	}
 }
 
-// deleteNames deletes the queues and exchanges named by S.Name. Deleting an exclusive queue may fail, because the broker is already
-// deleting it.
+// deleteNames deletes the queues and exchanges named by S.Name. It tolerates failures, because the broker may already be deleting an
+// exclusive queue.
 func (s *S) deleteNames() {
 	ch := s.aside()
 	for _, n := range s.names {

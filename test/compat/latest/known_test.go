@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/test/compat/scenarios"
 )
 
-// Every difference from the latest RabbitMQ must be documented. Alternatively, Warren may follow an even newer release, and the scenario
-// must then cite that release's source code.
+// Every difference from the latest RabbitMQ must be documented. The exception is a behavior that Warren takes from a release newer than the
+// tested one. Its scenario must cite that release's source code instead.
 func TestKnownDifferencesHaveAReason(t *testing.T) {
 	b, err := os.ReadFile("known.txt")
 	if err != nil {

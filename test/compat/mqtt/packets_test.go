@@ -140,8 +140,8 @@ func nameOf(names map[string]packet.PropertyID, id packet.PropertyID) string {
 	return ""
 }
 
-// packetIDs maps a session's server-chosen packet IDs to 1, 2, 3 and so on. If the server resends a message with the same ID, the number
-// stays the same.
+// packetIDs renumbers a session's server-chosen packet IDs as 1, 2, 3 and so on, so that different brokers give the same transcript. A
+// message that is resent with the same ID keeps its number.
 type packetIDs struct {
 	ids      []uint16
 	inFlight map[uint16]int

@@ -114,8 +114,8 @@ func operations() []operation {
 	}
 }
 
-// rights returns all permissions on the operation's resources. If there are more than two resources, it returns only the required
-// permissions. Simpler operations cover the other permissions.
+// rights returns the permissions to combine for the operation, normally all permissions on its resources. With more than two resources,
+// that would give too many combinations, so it returns only the required permissions. Simpler operations cover the others.
 func (op *operation) rights() (all []right) {
 	var on []string
 	for _, r := range op.needs {

@@ -1,7 +1,7 @@
 package scenarios
 
-// Elsewhere maps compatibility row IDs to tests outside this package. A test is written as "<directory> <test>" or "test/proof <name>".
-// These tests stop, partition or inspect a broker. If Section.Compared is set, a required row must also have a scenario.
+// Elsewhere maps compatibility row IDs to tests outside this package, which stop, partition or inspect a broker. A test is written as
+// "<directory> <test>" or "test/proof <name>". If Section.Compared is set, such a test is not enough: a required row also needs a scenario.
 func Elsewhere() map[string][]string {
 	return map[string][]string{
 		"A4":  {"broker/protocol/amqp091 TestA4PanicClosesOnlyOneConnection"},

@@ -90,8 +90,8 @@ func limitsOfVHosts() []Scenario {
 	}
 }
 
-// oneAtATime tests a connection limit of 1. RabbitMQ updates its connection count shortly after open-ok, so it may admit extra connections.
-// The scenario closes any extra connections together with the first connection.
+// oneAtATime tests a connection limit of 1. RabbitMQ counts a connection only shortly after open-ok, so it may admit extra connections at
+// first. The scenario keeps connecting until it is refused, and later closes the extra connections together with the first one.
 func oneAtATime(s *S, connect func() *Conn) {
 	first := connect()
 	var early []*Conn

@@ -414,8 +414,8 @@ func changedPolicies() []Scenario {
 	}
 }
 
-// hasPolicy waits until every node reports a queue's policy as set (if has is true) or unset. field is "policy" or "operator_policy".
-// RabbitMQ's report lags by seconds, so callers must wait for a policy to appear before they wait for its removal.
+// hasPolicy waits until every node reports a queue's policy as set (if has is true) or unset. field is "policy" or "operator_policy". Wait
+// for a policy to appear before waiting for its removal. RabbitMQ's report lags by seconds, so "unset" could otherwise be the old state.
 func hasPolicy(s *S, queue, field string, has bool) {
 	s.Agreed("/api/queues/%2F/"+queue, fmt.Sprintf("%s of %s: %v", field, queue, has),
 		func(r Reply) bool { return (r.Field(field) != nil) == has })

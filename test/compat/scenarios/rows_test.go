@@ -51,7 +51,7 @@ func TestScenariosAreWellFormed(t *testing.T) {
 	}
 }
 
-// Every required row needs a scenario. If Section.Compared is false, a test in another suite is enough.
+// Every required row must be tested: by a scenario if Section.Compared is set, and otherwise by a scenario or a test in another suite.
 func TestEveryRequiredCompatibilityRowIsTested(t *testing.T) {
 	shown, elsewhere := make(map[string]bool), Elsewhere()
 	for _, sc := range All() {

@@ -109,8 +109,8 @@ func (l *Ledger) confirmed(id ID, ack bool, at time.Time) {
 	l.gap.confirm(at)
 }
 
-// DrawLine starts a new period for Count.Beyond. Only messages sent after this call are counted, even if confirms of earlier messages are
-// still in flight.
+// DrawLine starts a new period for Count.Beyond, which then counts only the confirms of messages sent after this call. Late confirms of
+// earlier messages are not counted.
 func (l *Ledger) DrawLine() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

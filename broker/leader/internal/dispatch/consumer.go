@@ -26,8 +26,7 @@ func Cost(m *queue.Message) int64 {
 type Sink interface {
 	// Append adds d to the next event. For the event's first delivery, "more" estimates the number of further deliveries.
 	Append(d Delivery, more int)
-	// Send sends the event that Append has built. If the lease was lost, it takes the deliveries back and returns
-	// false.
+	// Send sends the event that Append has built. If the Raft lease was lost, it instead makes the messages ready again and returns false.
 	Send() bool
 	// SendRead is like Send, but for stream consumers and browsers. It needs no lease. It also sends the position, if nonzero.
 	SendRead(position uint64)
@@ -74,7 +73,7 @@ func (c *Consumer) Attached() bool { return *c.Connected }
 // Standby reports whether c is waiting to become the single active consumer.
 func (c *Consumer) Standby() bool { return c.standby }
 
-// HasCredit reports whether c can take a message now. A detached consumer has no credit, because no-ack deliveries would be lost.
+// HasCredit reports whether c can take a message now. It is false while c's edge is disconnected, or no-ack deliveries would be lost.
 func (c *Consumer) HasCredit() bool {
 	return c.Active && !c.standby && c.Attached() && c.Bytes > 0 && (c.Messages > 0 || !c.Counted)
 }

@@ -43,7 +43,7 @@ type Traits struct {
 	// KeepsMessages means that only retention removes messages. There are no gets, purges, TTLs or redeliveries.
 	KeepsMessages bool
 	// StrictOrder means that a delivery may depend on earlier deliveries. A settlement unblocks further messages only after it commits. If
-	// one delivery is withheld, all later deliveries are withheld too.
+	// a delivery is withheld because the Raft lease was lost, later deliveries are withheld too, so that they cannot overtake it.
 	StrictOrder bool
 	// RefusesFilters means that consumers must not have a filter.
 	RefusesFilters bool

@@ -26,16 +26,16 @@ func (f filtered) caughtUp(c *Consumer) bool {
 	return f.plain.caughtUp(c) && (c.view == nil || !c.view.scanning)
 }
 
-// view is a filtered consumer's own position in a queue. Each message up to the cursor is in the pending set, was rejected by the filter,
-// or was not ready during the scan. In the last case, the message joins the pending set when it becomes ready again.
+// view is a filtered consumer's own position in a queue. Each message up to the cursor either awaits evaluation in the pending set, was
+// rejected by the filter, or was not ready during the scan. A message that was not ready joins the pending set when it becomes ready.
 type view struct {
 	filter *filter.Filter
 
 	cursor  uint64
 	pending seqs.Set // the tracker.Key of each message that is not evaluated yet
 	count   uint64   // size of the pending set
-	ranked  bool     // every message goes through the pending set, which is ordered by priority
-	horizon uint64   // sequence number that the scan must reach before a message is chosen; used only if ranked
+	ranked  bool     // the queue has priorities, so messages are sorted into the pending set before they are evaluated
+	horizon uint64   // if ranked, scan up to this sequence number before choosing, since a later message may have a higher priority
 
 	// The remaining allowance for the current pass.
 	budget scanBudget

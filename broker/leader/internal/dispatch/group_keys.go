@@ -20,8 +20,8 @@ type keyState struct {
 	id     keyID
 	parked seqs.Set // scanned messages that no consumer holds; only the first may be delivered
 
-	// held counts the delivered messages whose outcome is not yet committed. The key has no owner if this count is 0. It also has no owner
-	// if its messages went to several consumers before groups were enabled. Such a key stays blocked until all these messages are settled.
+	// held counts the delivered messages whose outcome is not yet committed. owner is the consumer that holds them, or nil if held is 0. If
+	// the messages went to several consumers before groups were enabled, owner is nil and the key is blocked until all are settled.
 	held     int
 	owner    *keyOwner
 	since    time.Time // when the owner got the key
@@ -62,7 +62,7 @@ func newKeyTable() keyTable {
 	return keyTable{keys: make(map[keyID]*keyState), held: make(map[uint64]*keyState), awaited: make(map[uint64]keyID)}
 }
 
-// state returns a key's state, creating it if needed. The caller must then park or hold a message with that key.
+// state returns a key's state, creating it if needed. The caller must then park or hold a message with that key, or the state leaks.
 func (t *keyTable) state(id keyID) *keyState {
 	k := t.keys[id]
 	if k != nil {

@@ -14,10 +14,11 @@ import (
 // grouped serves a queue with message groups. Its state is not replicated. A new leader rebuilds key ownership from the unacknowledged
 // deliveries reported by the edges, and rescans the remaining messages.
 //
-// Every message up to the cursor is held, parked under its key, or leaving the queue. A key's oldest parked message is always delivered
-// next. If the key has an owner, the message goes to that owner. A consumer owns a key until all its settlements for that key are
-// committed. A failover can lose an uncommitted ack, so releasing the key sooner could redeliver a message after its successor was
-// processed.
+// Every message up to the cursor is held by a consumer, parked (waiting under its key), or leaving the queue. A key's oldest parked message
+// is always delivered next. If the key has an owner, the message goes to that owner.
+//
+// A consumer owns a key until all its settlements for that key are committed. If the key were released sooner, another consumer could
+// process the next message, and a failover could then lose the uncommitted ack and redeliver the earlier message out of order.
 type grouped struct {
 	plain
 	keyTable
@@ -27,7 +28,7 @@ type grouped struct {
 	scratch []byte
 
 	cursor   uint64
-	horizon  uint64 // sequence number that the scan must reach before a message is chosen; used only with priorities
+	horizon  uint64 // with priorities, scan up to this sequence number before choosing, since a later message may rank higher
 	dropping int    // number of uncommitted expirations and drops; see awaitsCommit
 	starving bool   // in the last pass, a consumer had credit but no message was available to it
 
@@ -109,7 +110,7 @@ func (g *grouped) keyOf(seq uint64, m *queue.Message) keyID {
 // readKey reads a message to find its key.
 func (g *grouped) readKey(it *queue.Item) (keyID, bool) {
 	m, fromDisk, err := g.q.env.Store.Message(it)
-	if err != nil { // stop the engine, because ordering needs the key and the callers cannot wait for a repair
+	if err != nil { // stop the engine: order cannot be kept without the key, and the callers cannot wait for a log repair
 		g.q.env.Store.Fail(err, "queue", g.q.id, "seq", it.Seq)
 		return 0, false
 	}
@@ -119,8 +120,8 @@ func (g *grouped) readKey(it *queue.Item) (keyID, bool) {
 	return g.keyOf(it.Seq, &m), true
 }
 
-// Claiming assigns a resumed message's key to the message's holder. It returns false if the takeover has ended and
-// another consumer now owns the key. The message then stays ready and is redelivered in order.
+// Claiming is called when a resuming edge reports that it holds a message, and makes the holder the owner of the message's key. It returns
+// false if the takeover has ended and another consumer now owns the key. The message then stays ready and is redelivered in order.
 func (g *grouped) Claiming(by *tracker.Holder, it queue.Item) bool {
 	id, ok := g.readKey(&it)
 	if !ok {
@@ -146,13 +147,14 @@ func (g *grouped) Released(seq uint64) { g.release(seq) }
 func (g *grouped) Ready(seq uint64, priority uint8) {
 	g.Returning(seq)
 	g.release(seq)
-	if g.q.filters > 0 { // update the views too, because groups may be disabled before the filtered consumers are canceled
+	if g.q.filters > 0 { // filtered consumers await cancellation, but need current views in case groups are disabled first
 		filtered{g.plain}.Ready(seq, priority)
 	}
 }
 
-// Discarding unparks a ready message as soon as it expires or is dropped. It does not wait for the commit. In a queue at its length limit,
-// a key's first message may always have a drop pending, so waiting could block the key forever.
+// Discarding unparks a ready message as soon as it expires or is dropped, without waiting for the commit. A parked message blocks the later
+// messages of its key. In a queue at its length limit, the key's next message may already be dropped by the time the previous drop commits,
+// so waiting for each commit could block the key forever.
 func (g *grouped) Discarding(f control.Fate, it queue.Item) {
 	if f == control.Expired || f == control.Dropped {
 		g.dropping++

@@ -11,8 +11,8 @@ import (
 const (
 	// rankedKeys limits how many unowned keys are compared by priority, because each tracked key costs memory.
 	rankedKeys = 1 << 16
-	// minKeyTenure is the minimum time that a consumer keeps a key before a reassignment. Reassignments must be rare. Each one pauses the
-	// key until the edge has sent the owner's acknowledgements and the group has committed them.
+	// minKeyTenure is the minimum time that a consumer keeps a key before a reassignment. It keeps reassignments rare, because each one
+	// pauses the key until the edge has sent the owner's acknowledgements and the queue group has committed them.
 	minKeyTenure = 200 * time.Millisecond
 )
 
@@ -21,7 +21,7 @@ func (g *grouped) serve() {
 	if q.filters > 0 {
 		g.cancelFiltered()
 	}
-	if !q.beginDelivery(false) { // pass false, because an uncommitted requeue blocks only its own key
+	if !q.beginDelivery(false) { // unlike in plain.begin, an uncommitted requeue does not block the whole pass, only its own key
 		return
 	}
 	g.budget, g.now = scanBudget{scanMessages, scanBytes}, time.Now()

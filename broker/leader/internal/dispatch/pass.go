@@ -34,8 +34,9 @@ func (q *Queue) servePaused() {
 	q.gets = nil
 }
 
-// beginDelivery reports whether a pass may deliver. That requires a waiting consumer or basic.get, and the Host's permission. A dispatcher
-// sets blocked if it has its own reason to wait. If a client is waiting, the queue counts as stalled until serveGets succeeds.
+// beginDelivery reports whether a pass may deliver. That requires a waiting consumer or basic.get, and Host.MayDeliver. A dispatcher sets
+// blocked if it has its own reason to wait. If a client is waiting, beginDelivery marks the queue as stalled, which protects the client's
+// messages from TTLs and length limits until serveGets succeeds.
 func (q *Queue) beginDelivery(blocked bool) bool {
 	if len(q.gets) == 0 && !slices.ContainsFunc(q.consumers, (*Consumer).HasCredit) {
 		return false

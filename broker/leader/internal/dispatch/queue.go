@@ -86,7 +86,7 @@ func (q *Queue) Open(c, old *Consumer) error {
 		return q.openReader(c)
 	}
 	if c.Start != nil {
-		q.isStream = true // only stream consumers set Start, and the queue's settings may not have arrived yet
+		q.isStream = true // the settings may not have arrived yet, so infer the queue type: only stream consumers set Start
 		q.choose()
 	}
 	return q.dispatcher.open(c, old)

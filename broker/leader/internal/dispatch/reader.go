@@ -8,8 +8,8 @@ import (
 )
 
 // A reader is a stream consumer or a queue browser. Its only state is a position. It holds no messages, so it needs no marks, settlements
-// or requeues. After a failover, the edge reports the position to the new leader. Reading needs no lease, because every applied entry is
-// committed.
+// or requeues. After a failover, the edge reports the position to the new leader. Reading needs no Raft lease, because even a deposed
+// leader reads only committed messages.
 
 const (
 	// feedWork limits the work for one queue's readers in a pass, so that a lagging reader does not delay the group's other queues. A
@@ -132,8 +132,8 @@ func (c *Consumer) skip(it *queue.Item, work int) int {
 	return work
 }
 
-// sendRead sends a reader its deliveries. After many skipped messages, it also sends the position. The next leader then does not need to
-// reexamine the skipped messages.
+// sendRead sends a reader its deliveries. After many skipped messages, it also sends the reader's position. The edge resumes from that
+// position after a failover, so the next leader does not reexamine the skipped messages.
 func (c *Consumer) sendRead() {
 	var position uint64
 	if c.unreported >= filter.PassWork {

@@ -7,9 +7,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Message groups and consumer filters skip ready messages, so they deliver out of order. Both features use their own cursors and leave the
-// tracker's index unchanged. Unfiltered consumers, length limits and statistics keep using that index. They ignore the index entries of
-// already delivered messages.
+// Message groups and consumer filters skip ready messages, so they deliver out of order. Both features use their own cursors, and leave a
+// delivered message in the tracker's index of ready messages. Unfiltered consumers, length limits and statistics still read that index, so
+// they skip the entries of messages that were already delivered.
 
 // These constants limit how much one pass may read without delivering. At a limit, the pass ends so that other queues are served.
 const (
@@ -42,8 +42,8 @@ func (l *scanLag) beginPass() {
 }
 
 // continueScan schedules another pass and marks the queue as stalled. A waiting consumer may want the unexamined messages, and the stall
-// protects them from the length limit and short TTLs. The stall lasts at most tracker.ExpiryGrace. Otherwise an endless scan would disable
-// the length limit.
+// protects them from the length limit and short TTLs. The stall lasts at most tracker.ExpiryGrace, so that a scan that never catches up
+// cannot disable the length limit.
 func (q *Queue) continueScan() {
 	l, now := &q.scanLag, time.Now().UnixNano()
 	l.continues = true

@@ -2,7 +2,7 @@ package dispatch
 
 // Subscribe adds a new consumer. With single active consumer, c is a standby if another consumer is active or a takeover is in progress.
 func (q *Queue) Subscribe(c *Consumer) {
-	q.Elect() // existing standby consumers take precedence over c
+	q.Elect() // elect before adding c, so that an existing standby consumer gets a vacant active role first
 	q.Add(c)
 	if q.settings.SingleActive {
 		c.standby = !q.host.Serving() || q.sole != nil
@@ -70,9 +70,9 @@ func (q *Queue) activate(c *Consumer) {
 	c.Sink.SendActive(true)
 }
 
-// ResumeSingle decides whether the resumed consumer c is the single active consumer. The old argument is c's previous subscription on this
-// leader, or nil. The claims argument is true if c's edge considers c active. ResumeSingle keeps an earlier leader's choice. If two
-// consumers claim to be active, the first claim wins.
+// ResumeSingle decides whether the resumed consumer c is the single active consumer. old is c's previous subscription on this leader, or
+// nil. claims is true if c's edge reports c as active, which lets a new leader keep the previous leader's choice. If two consumers are
+// reported as active, the first to resume wins.
 func (q *Queue) ResumeSingle(c, old *Consumer, claims bool) {
 	if !q.settings.SingleActive || !c.Active {
 		return

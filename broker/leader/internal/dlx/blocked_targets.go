@@ -2,9 +2,9 @@ package dlx
 
 import "sync"
 
-// blockedTargets is the set of targets that dead-lettered messages must skip. The router checks the set just before each publish. The set
-// also counts the messages that skipped each target. A target stays blocked until all of those messages are in its retry queue, because
-// later messages would otherwise overtake them.
+// blockedTargets is the set of full or unresponsive targets. The router checks it just before each publish and skips these targets. A
+// message that skipped a target joins the target's retry queue only when its result arrives. The set counts such messages and keeps the
+// target blocked until all have joined, because later messages would otherwise overtake them.
 type blockedTargets struct {
 	mu    sync.Mutex
 	count map[retryTarget]int // per blocked target, the number of messages that skipped it and await a result

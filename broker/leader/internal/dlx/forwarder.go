@@ -246,7 +246,7 @@ func (f *Forwarder) send(m *attempt, retrying retryTarget) bool {
 	settings := f.settings
 	firstAttempt := m.tries == 0 && retrying == retryTarget{}
 	if former := f.former; former != nil && !settings.DeadLetters && firstAttempt {
-		settings = former // the first attempt still uses the dead-letter exchange that was removed from the settings
+		settings = former // the dead-letter exchange was removed while the message was pending; try the old exchange once
 	}
 	f.env.Router.Route(settings, dead, func(err error) {
 		f.env.Loop.Post(func() { f.handleResult(m, size, retrying, err) })

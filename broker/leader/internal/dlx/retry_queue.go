@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// retryTarget identifies a retry queue by target queue and hop count (the number of times a message was dead-lettered). The key includes
-// the hop count because a full target may still accept messages with a higher count.
+// retryTarget identifies a retry queue by target queue and hop count (the number of times a message was dead-lettered). A full target may
+// still accept messages with a higher hop count, so these get their own retry queue and do not wait behind the rejected ones.
 type retryTarget struct {
 	target queue.ID
 	hops   uint8

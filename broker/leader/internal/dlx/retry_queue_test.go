@@ -19,7 +19,8 @@ type timerHost struct {
 
 func (h *timerHost) ScheduleBy(at time.Time) { h.loop.By(&h.timer, at) }
 
-// A dead letter skips an unresponsive target, but is queued for retry only after that target responds. Timers must still fire.
+// A dead letter skips an unresponsive target, and joins the retry queue only after the target has recovered. The retry is then due at once.
+// Scheduling it must wake the queue and must not keep the engine's other timers from firing.
 func TestTimersStillFireAfterAnUnresponsiveTargetRecovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		host := &timerHost{loop: loop.New(nil, nil)}

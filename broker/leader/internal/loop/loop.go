@@ -33,7 +33,7 @@ type Loop struct {
 	touched []queue.ID
 }
 
-// New returns a loop that accepts work immediately. If an error matches the argument named expected, Loop.Fail does not log it.
+// New returns a loop that accepts work immediately. Loop.Fail logs every error except one that matches the "expected" argument.
 func New(logger *slog.Logger, expected error) *Loop {
 	return &Loop{Logger: logger, expected: expected, ready: make(chan struct{}, 1), closed: make(chan struct{})}
 }

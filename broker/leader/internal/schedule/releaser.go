@@ -15,9 +15,9 @@ const (
 	releaseMessages = 2048
 	releaseBytes    = 2 << 20
 	releaseReadTime = 100 * time.Millisecond
-	// releasePause is the delay after a partial batch. It exists because each batch costs an fsync on every replica.
+	// releasePause is the delay after a partial batch. It lets due messages accumulate, since each batch costs an fsync on every replica.
 	releasePause = 20 * time.Millisecond
-	// dueRecheck is the longest wait before a due time is checked again. Timers do not follow changes of the system clock.
+	// dueRecheck is the longest wait before a due time is checked again. The recheck detects system clock changes, which timers ignore.
 	dueRecheck = 30 * time.Second
 )
 
@@ -57,7 +57,7 @@ func (r *Releaser) Watch(sq *queue.Queue) {
 	due, ok := sq.NextDue()
 	switch {
 	case !ok, t != nil && t.fired:
-		return // an obsolete timer need not be canceled: it is removed when it fires
+		return // nothing is scheduled, or the queue is already in r.due; a leftover timer is removed when it fires
 	case t == nil:
 		t = new(dueTimer)
 		t.Do = func() { t.fired, r.due = true, append(r.due, id) }
@@ -74,9 +74,9 @@ func (r *Releaser) Watch(sq *queue.Queue) {
 	r.loop.At(&t.Timer, time.Now().Add(wait))
 }
 
-// dueBy returns the latest due time that qualifies a message for release. The queue of a delayed message exchange has no such cutoff: all
-// its scheduled messages are released at once and keep their due times. That queue has scheduled messages only if they arrived before it
-// was configured.
+// dueBy returns the latest due time that qualifies a message for release, normally the current time. The queue of a delayed message
+// exchange enforces delays itself, so its scheduled messages are all released at once and keep their due times. That queue has scheduled
+// messages only if they arrived before it was configured.
 func dueBy(sq *queue.Queue, now time.Time) int64 {
 	if sq.Settings().Delays != "" {
 		return math.MaxInt64

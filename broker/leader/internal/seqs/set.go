@@ -42,7 +42,7 @@ func (s *Set) First() uint64 {
 // Add inserts a number. It returns false if the number was already present.
 func (s *Set) Add(number uint64) bool {
 	high, at := number>>blockBits, len(s.blocks)-1
-	if at < 0 || s.blocks[at].high != high { // most numbers belong to the last block
+	if at < 0 || s.blocks[at].high != high { // search only if the number is not in the last block, where most numbers belong
 		var ok bool
 		if at, ok = s.find(high); !ok {
 			s.blocks = slices.Insert(s.blocks, at, block{high: high})

@@ -14,8 +14,8 @@ type Log interface {
 	Locked(f func(*queue.State))
 }
 
-// Reader reads from a Log. To avoid allocating a closure per lookup, it keeps the lookup's arguments in its own fields. All methods except
-// Message must therefore be called on the engine's goroutine.
+// Reader reads from a Log. To avoid allocating a closure per lookup, it keeps the lookup's arguments in its own fields. Concurrent lookups
+// would overwrite these fields, so all methods except Message must be called on the engine's goroutine.
 type Reader struct {
 	log    Log
 	loop   *loop.Loop

@@ -37,8 +37,8 @@ type expiryState struct {
 
 }
 
-// hasTTL reports whether messages of q can expire. A publish can create a queue before its settings arrive. The settings may require
-// dead-lettering, so nothing expires until they are known.
+// hasTTL reports whether messages of q can expire. A publish can create a queue before its settings arrive. Nothing expires until then,
+// because an expired message would be dropped even though the settings may require dead-lettering it.
 func (q *Queue) hasTTL() bool {
 	return (q.expiry.timed || q.settings.MessageTTL.Set) && q.settings.Name != ""
 }
@@ -51,9 +51,10 @@ func (l *expiryState) over(seq uint64, deadline, now int64, wanted bool) bool {
 	return !l.suspended && l.revising == 0 && l.overdue(seq, deadline, now, wanted)
 }
 
-// overdue reports whether a message has passed its deadline. If a consumer wants a new message, ExpiryGrace extends the deadline.
+// overdue reports whether a message has passed its deadline. ExpiryGrace extends the deadline if a consumer is waiting (wanted) and the
+// message has had no chance to be delivered yet.
 func (l *expiryState) overdue(seq uint64, deadline, now int64, wanted bool) bool {
-	if seq <= l.aged { // the message has reached the queue's TTL, even if its enqueue time is in the future
+	if seq <= l.aged { // already found to have reached the queue's TTL; ignore a later deadline caused by a future enqueue time
 		deadline = min(deadline, now)
 	}
 	if wanted && seq >= l.fresh {
@@ -74,9 +75,9 @@ func Milliseconds(l queue.Limit) time.Duration {
 	return time.Duration(min(max(l.N, 0), century.Milliseconds())) * time.Millisecond
 }
 
-// Expire removes the ready messages whose TTL has passed. The restoring flag means that a restore may still add messages with earlier
-// deadlines. In that case, Expire does nothing if the order of expiry matters. The order matters when messages have per-message TTLs and
-// are forwarded to other queues.
+// Expire removes the ready messages whose TTL has passed. restoring is true while a restore may still add messages with earlier deadlines.
+// During a restore, Expire does nothing if the queue has per-message TTLs and forwards expired messages to other queues, because the
+// messages could reach those queues out of deadline order.
 func (q *Queue) Expire(restoring bool) {
 	if !q.hasTTL() {
 		q.expiry.fresh, q.expiry.scanned, q.expiry.own = q.next, q.next-1, nil
@@ -104,7 +105,7 @@ func (q *Queue) due(now int64) (due []queue.Item, more bool) {
 	var next int64 // the next deadline, or 0
 	q.env.Store.With(q.id, func(sq *queue.Queue) {
 		more = q.scan(sq)
-		if more { // a message that is not scanned yet may have the earliest deadline
+		if more { // finish the scan before expiring anything, because an unscanned message may have the earliest deadline
 			return
 		}
 		due, more = q.dueByOwn(sq, now, due)
@@ -225,8 +226,8 @@ func (q *Queue) ExpireIfDue(it *queue.Item) bool {
 }
 
 // futureEntries estimates the age of messages with an enqueue time in the future. Such times occur if the cluster time went backward or an
-// older release used a wrong clock. One such message would block the expiry of all later messages. Its age therefore starts when this
-// leader first sees it.
+// older release used a wrong clock. The queue's TTL expires messages in order, so one such message would hold up all later ones. Its age is
+// therefore measured from when this leader first sees it.
 type futureEntries struct {
 	below uint64    // the queue's next sequence number at time f.seen
 	seen  time.Time // on the monotonic clock

@@ -31,8 +31,9 @@ func (q *Queue) ready(sq *queue.Queue) uint64 {
 	return seqs.Minus(sq.Messages(), q.away(sq)+uint64(len(q.retries.until)))
 }
 
-// away counts the stored messages that are unacknowledged or being settled. The state machine may apply a settlement before this goroutine
-// is notified. The state machine's count of removed messages is used to exclude those settlements.
+// away counts the stored messages that are unacknowledged or being settled. The state machine may remove a settled message before this
+// goroutine is notified, and that message must no longer count. away therefore subtracts the removals that the state machine has applied
+// from those that this leader has started.
 func (q *Queue) away(sq *queue.Queue) uint64 {
 	settled := sq.NextSeq() - 1 - sq.Messages()
 	if q.leaving == 0 && q.pins == nil {
@@ -132,7 +133,7 @@ func (q *Queue) ReadySet() ReadySet {
 	return r
 }
 
-// Has reports whether a message is ready. As in the queue's statistics, a delayed retry counts as ready.
+// Has reports whether a message is ready. As in the queue's statistics, a message waiting out a retry delay counts as ready.
 func (r *ReadySet) Has(it *queue.Item) bool {
 	if r.q.Taken(it.Seq) && !r.q.retries.waits(it.Seq) {
 		return false

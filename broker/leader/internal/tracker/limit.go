@@ -21,7 +21,7 @@ func (q *Queue) EnforceLimits() {
 	q.admit()
 	atOnce := dropAtOnce
 	if q.settings.MaxLengthBytes.Set {
-		atOnce = 1 // the size of each dropped body determines whether another message must be dropped
+		atOnce = 1 // drop one message at a time, because its size determines whether another must be dropped
 	}
 	for {
 		var drop []queue.Item
@@ -59,7 +59,8 @@ func (q *Queue) overflows(sq *queue.Queue, fewer uint64) bool {
 }
 
 // unackedReport holds the count and size of unacknowledged messages, as last written to the log. Only reject-publish queues write these
-// totals. The state machine enforces their length limit, and subtracts the totals because only ready messages count.
+// totals. Their length limit counts only ready messages, but is enforced by the state machine, which does not see deliveries. The state
+// machine subtracts the reported totals from the queue's size.
 type unackedReport struct {
 	known           bool
 	messages, bytes uint64

@@ -27,9 +27,9 @@ type Mark struct {
 	overtaken  uint64 // the highest number that was delivered out of order
 	seenBefore uint64 // the number up to which all messages are flagged as redelivered, usually after a leader change
 
-	// highestSeen uses these fields to find the highest sequence number settled or still held by a consumer. That number can drop when a
-	// delivery is requeued without reaching its client. The sorted list m.above avoids a scan of all unacknowledged messages. Stale entries
-	// are removed from the list lazily.
+	// highestSeen uses these fields to find the highest sequence number that a consumer has settled or still holds. A running maximum would
+	// not work, because the number drops when a delivery is requeued without reaching its client. The sorted list m.above yields the next
+	// highest number without a scan of all unacknowledged messages. Its stale entries are removed lazily.
 	seen   uint64   // the highest number that a consumer has settled
 	above  []uint64 // unacknowledged numbers greater than m.seen, ascending; may have stale entries
 	behind uint64   // highestSeen at the start of this pass, or 0 if it is not needed
@@ -121,11 +121,11 @@ func (m *Mark) clearUnacked() {
 	}
 }
 
-// FinalMark returns the lowest safe mark. A safe mark lets the next leader flag every message that a client may have seen.
+// FinalMark returns the lowest mark that still lets the next leader flag every message that a client may have seen.
 //
-// Out-of-order delivery leaves unsent messages below Mark.delivered, so the result may be lower than that field. The mark need not cover
-// deliveries with a logged outcome: a settled message is gone, and a requeued message is flagged by its requeue count. Settlements that are
-// not proposed yet go into the same log entry as the mark.
+// That is normally Mark.delivered. After out-of-order delivery, that value would also flag the skipped messages below it, so FinalMark
+// covers only deliveries without a committed outcome. The others need no mark: a settled message is gone, and a requeued one is flagged by
+// its requeue count. Settlements that are not proposed yet count as committed, because they go into the same log entry as the mark.
 func (q *Queue) FinalMark() uint64 {
 	if q.Mark.overtaken == 0 || q.Mark.overtaken < q.Mark.delivered {
 		return q.Mark.delivered

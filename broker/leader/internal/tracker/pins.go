@@ -10,8 +10,8 @@ import (
 // consumer goes away. It cannot be redelivered, expired, dropped or purged. Most queues have no pinned messages, and their pins field is
 // nil.
 type pins struct {
-	// pending maps each pinned message to the outcome to apply if its transaction aborts. The outcome is 0 while the consumer still holds
-	// the message.
+	// pending maps each pinned message to the outcome to apply if its transaction aborts, such as a requeue because its consumer has left.
+	// The outcome is 0 while the consumer still holds the message.
 	pending map[uint64]control.Fate
 	// orphans holds the pinned messages that no consumer holds.
 	orphans Holder
@@ -121,7 +121,7 @@ func (q *Queue) settleApplied(t *queue.TxSettlement) ([]control.Settlement, []qu
 	answers := make([]queue.Answer, len(applied))
 	for i, s := range applied {
 		answers[i].Count = uint64(s.Count)
-		if s.Fate.Returns() { // count only the surviving messages, because the delivery limit may have removed some
+		if s.Fate.Returns() { // count only the messages that were really requeued; the delivery limit may have removed others
 			answers[i].Count = uint64(len(q.env.Store.Live(q.id, s.Ranges)))
 		}
 	}

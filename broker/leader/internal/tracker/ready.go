@@ -50,8 +50,8 @@ func (q *Queue) HasPriorities() bool { return q.hasPriorities }
 const rankedAtOnce = 1 << 20
 
 // needsPriorities reports whether messages must be ordered by priority. Every quorum queue supports priorities, but sorting costs memory
-// and time. Sorting therefore starts only when a prioritized message arrives, and stops once the sorted messages are gone. A long backlog
-// of messages without priorities is delivered in FIFO order before sorting starts.
+// and time. A quorum queue therefore starts sorting only when a prioritized message arrives, and stops once the sorted messages are gone.
+// If it has more than rankedAtOnce messages at that point, it keeps delivering in FIFO order until the backlog has shrunk to that size.
 func (q *Queue) needsPriorities(sq *queue.Queue) bool {
 	switch {
 	case q.settings.MaxPriority == 0 || !q.settings.Quorum:
@@ -122,7 +122,7 @@ func (q *Queue) peek(sq *queue.Queue) (queue.Item, bool) {
 		if it, ok := sq.Lookup(seq); ok && !q.Taken(seq) && !q.Postponed(&it) {
 			return it, true
 		}
-		q.heap.Pop() // it was purged, has expired, or was settled by an earlier holder
+		q.heap.Pop() // obsolete entry: the message was purged, has expired, or was settled by an earlier holder
 	}
 	for !q.hasPriorities {
 		it, ok := sq.After(q.cursor)
@@ -143,7 +143,7 @@ func (q *Queue) take(it queue.Item) {
 		q.cursor = it.Seq
 		return
 	}
-	for len(q.heap) > 0 && q.heap[0].Seq() == it.Seq { // a message requeued after Claim is in the heap twice
+	for len(q.heap) > 0 && q.heap[0].Seq() == it.Seq { // pop duplicates too: Claim leaves a message's heap entry in place, and a requeue adds a second one
 		q.heap.Pop()
 	}
 }
@@ -225,7 +225,7 @@ func (q *Queue) makeOneReady(seq uint64, priority uint8) {
 // Backlog estimates the number of ready messages without locking the state.
 func (q *Queue) Backlog() uint64 { return seqs.Minus(q.next, q.cursor+1) + uint64(len(q.heap)) }
 
-// SpareEntries is a fixed allowance of obsolete entries in an index of ready messages. Each message allows one more obsolete entry.
+// SpareEntries sets when an index of ready messages is pruned: once it has more than two entries per message plus SpareEntries.
 const SpareEntries = 1024
 
 // TrimReady prunes q.heap. Entries for messages taken out of order might otherwise stay in the heap forever.

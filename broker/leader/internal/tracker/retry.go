@@ -72,12 +72,12 @@ func (q *Queue) postpone(ranges []queue.Range) {
 }
 
 // Postponed reports whether a message must wait before delivery. If an earlier leader requeued the message, Postponed applies the remaining
-// retry delay. A message also waits if holdOverdue sets it aside.
+// retry delay. A message also waits if its TTL has passed while the queue's settings are unverified (see holdOverdue).
 func (q *Queue) Postponed(it *queue.Item) bool {
 	if q.expiry.suspended && q.holdOverdue(it) {
 		return true
 	}
-	if m := it.Modification; m != nil && m.NotBefore > q.env.Since.UnixMilli() { // no earlier leader can have redelivered it
+	if m := it.Modification; m != nil && m.NotBefore > q.env.Since.UnixMilli() { // NotBefore had not passed when this leader started, so no earlier leader redelivered the message; honor it
 		waits := m.NotBefore > q.env.Now().UnixMilli()
 		if waits {
 			q.retries.add(it.Seq, time.UnixMilli(m.NotBefore))
@@ -103,7 +103,8 @@ func (q *Queue) EndDelays() {
 	}
 }
 
-// dropSettledRetries removes the retry delays of purged messages. Such delays can begin while the purge is in flight.
+// dropSettledRetries removes the retry delays of purged messages. Purge clears all delays when it starts, but a requeue that commits while
+// the purge is in flight can add a new one.
 func (q *Queue) dropSettledRetries() {
 	r := &q.retries
 	r.due.Keep(func(next retry) bool {

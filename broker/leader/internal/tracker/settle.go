@@ -9,8 +9,8 @@ import (
 
 // settlements tracks a queue's "leaving" messages. Their outcome is decided, but the state machine may not have applied it yet.
 type settlements struct {
-	// gone records messages that are being settled, so that they are not mistaken for ready messages. The value is true for a requeue. For
-	// speed, plain acknowledgements below the cursor are left out until IndexLeaving adds them.
+	// gone records messages that are being settled, so that they are not mistaken for ready messages. The value is true for a requeue.
+	// In-order delivery does not revisit acknowledged messages below the cursor, so for speed they are left out until IndexLeaving.
 	gone     map[uint64]bool
 	gonePeak int // peak size of the gone map, for seqs.Shrink
 
@@ -83,7 +83,7 @@ func (q *Queue) CountsReturns() bool {
 
 // unseen requeues a message that never reached a client. That needs no log entry.
 func (q *Queue) unseen(seq uint64, h unackedMessage) {
-	if q.hasPriorities && seq > q.Mark.overtaken { // flag it as redelivered: later messages of its priority may have been delivered
+	if q.hasPriorities && seq > q.Mark.overtaken { // later messages of its priority may have overtaken it, so flag it (and all earlier messages) as redelivered
 		q.Mark.seenBefore = max(q.Mark.seenBefore, seq)
 	}
 	q.observer.Released(seq)
@@ -93,7 +93,7 @@ func (q *Queue) unseen(seq uint64, h unackedMessage) {
 
 // end adds the outcome of a taken message to the control batch.
 func (q *Queue) end(f control.Fate, seq uint64, bytes int) {
-	if seq > q.cursor || q.hasTTL() || f.Returns() || q.outOfOrder { // a resuming edge must not claim a message that is being requeued
+	if seq > q.cursor || q.hasTTL() || f.Returns() || q.outOfOrder { // in these cases the cursor, expiry, a resuming edge or an out-of-order scan could mistake it for a ready message
 		q.gone[seq] = f.Returns()
 	}
 	q.host.StatsChanged()

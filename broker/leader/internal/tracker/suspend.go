@@ -14,8 +14,8 @@ func (q *Queue) SuspendExpiry() { q.expiry.suspended = true }
 // untilVerified is a sentinel due time in retries.until for messages held until the settings are verified.
 const untilVerified = math.MaxInt64
 
-// holdOverdue sets a message aside if its TTL has passed under unverified settings. Such a message must be neither delivered nor expired.
-// The result reports whether the message was set aside.
+// holdOverdue sets a message aside if its TTL has passed under unverified settings, and reports whether it did. The message must not be
+// delivered, because the TTL may still apply, and must not expire, because a policy change may have removed the TTL.
 func (q *Queue) holdOverdue(it *queue.Item) bool {
 	if it.Deadline.IsZero() || !q.hasTTL() || !q.expiry.overdue(it.Seq, it.Deadline.UnixNano(), q.env.Now().UnixNano(), true) {
 		return false

@@ -83,7 +83,7 @@ func (q *Queue) DeliverOutOfOrder(to *Holder, it *queue.Item, bytes int, noAck b
 // another holder.
 func (q *Queue) Claim(by *Holder, span Span) {
 	for _, it := range q.env.Store.Live(q.id, []queue.Range{{First: span.First, Last: span.Last}}) {
-		if it.Returned > span.Returned || q.Taken(it.Seq) { // it.Returned can be lower if the group lost the tail of its log
+		if it.Returned > span.Returned || q.Taken(it.Seq) { // a higher count means a later requeue; a lower one is accepted, as the group may have lost the tail of its log
 			continue
 		}
 		if q.observer.Claiming(by, it) {

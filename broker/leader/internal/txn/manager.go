@@ -75,8 +75,9 @@ func (m *Manager) KeepPrepared(id queue.TxID) {
 	}
 }
 
-// Step proposes a step after the transaction's earlier steps. Even if the engine refuses the step, the refusal is committed before it is
-// reported. This node may have lost leadership, and a new leader may have committed the transaction.
+// Step proposes a step after the transaction's earlier steps. Even if the engine refuses the step, it reports the refusal only after
+// committing it to the log. An immediate refusal could be wrong: this node may have lost leadership without noticing, and a new leader may
+// have committed the transaction.
 func (m *Manager) Step(r Request, done func(queue.TxResult, error)) {
 	id := r.Command.ID
 	if steps, busy := m.queued[id]; busy {
@@ -92,7 +93,7 @@ func (m *Manager) Step(r Request, done func(queue.TxResult, error)) {
 	m.Log.Propose(batch, func(answers []queue.Answer, err error) {
 		m.Loop.Post(func() {
 			if err != nil {
-				m.Loop.Fail(err) // the next engine finds the outcome in the log
+				m.Loop.Fail(err) // the step's outcome is unknown, so stop; the next engine finds the outcome in the log
 				return
 			}
 			m.stepApplied(id, answers[0].Tx.Status)
@@ -115,7 +116,7 @@ func (m *Manager) entry(r Request) ([]byte, error) {
 		return queue.EncodeMixed(messages, c), err
 	case c.Step != queue.TxCommit && c.Step != queue.TxPrepare:
 		return queue.EncodeCommands(c), nil
-	case m.parts[c.ID] != nil: // a repeated TxPrepare must change nothing, and only returns the transaction's state
+	case m.parts[c.ID] != nil: // already prepared: propose TxForget instead, which leaves the part unchanged and returns its state
 		c.Step, c.Settlements = queue.TxForget, nil
 		return queue.EncodeCommands(c), nil
 	}

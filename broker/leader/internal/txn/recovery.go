@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// These durations affect only how soon a transaction ends. Its outcome is always decided in one log, called the primary.
+// These durations affect only how soon a transaction ends, not its atomicity, because a single log (the primary) decides the outcome.
 const (
 	// resolveAfter is the timeout for a silent coordinator. When it expires, a participant asks the primary for the outcome.
 	resolveAfter = 2 * time.Second
@@ -127,8 +127,8 @@ func (m *Manager) finish(ctx context.Context, id queue.TxID, participants []queu
 	return queue.Tx{Step: queue.TxForget, ID: id, Finished: []uint64{id.Number}}, err
 }
 
-// forgetOldResults deletes the transaction results that already existed at the previous call. A running coordinator deletes its own old
-// results with each step, but always leaves its most recent results behind.
+// forgetOldResults deletes the transaction results that already existed at the previous call. A coordinator deletes its old results only as
+// part of a later step, so the results of its last transactions would otherwise stay forever.
 func (m *Manager) forgetOldResults(records map[queue.Session]queue.Range) {
 	r := &m.recovery
 	for coordinator, old := range r.seen {

@@ -23,7 +23,7 @@ func (s *Gate) Authenticate(w http.ResponseWriter, r *http.Request) (*Caller, er
 	case errors.Is(err, auth.ErrLoopbackOnly):
 		s.RefuseLogin(w, r, err)
 		return nil, NotAuthorized("User can only log in via localhost")
-	case err != nil && !s.MetadataLoaded(): // the users are not loaded yet, for example in a new cluster, so this user may exist
+	case err != nil && !s.MetadataLoaded(): // the user may exist but not be loaded yet, as in a new cluster, so ask the client to retry instead of refusing it
 		return nil, Unavailable(errors.New("this node is starting and has not loaded all users yet; try again shortly"))
 	case err != nil:
 		s.RefuseLogin(w, r, err)

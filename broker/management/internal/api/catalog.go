@@ -53,7 +53,7 @@ func InScope(p Params, vhost, user string) bool {
 }
 
 // Visible returns the virtual hosts to include in a listing. By default, these are all virtual hosts accessible to the caller. If the URL
-// path names a virtual host, Visible returns only that virtual host. The Gate has already authorized it.
+// path names a virtual host, Visible returns just that one without an access check, because the Gate has already made the check.
 func (s Catalog) Visible(ctx context.Context, p Params) (vhosts []string) {
 	if vhost, one := p["vhost"]; one {
 		return []string{vhost}

@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 )
 
-// harmlessParameters do not affect which objects a request acts on. Some clients add them to every request.
+// harmlessParameters are accepted on every route, because some clients always send them. They cannot change which objects are affected.
 var harmlessParameters = strings.Fields("columns sort sort_reverse disable_stats enable_queue_totals auth _ " + Sampling)
 
 // checkInput rejects a request that the handler would misinterpret. Mutating routes accept only their declared parameters. In
@@ -73,9 +73,9 @@ func (x *Endpoint) readQuery(raw string) (query url.Values, reason string) {
 	return query, ""
 }
 
-// readParameter returns a parameter value in canonical form. List routes accept unknown and empty parameters, because RabbitMQ's tools send
-// them. The route that lists messages is an exception and rejects unknown parameters. Operators use that route to preview a filtered
-// deletion.
+// readParameter validates a query parameter and returns its value in canonical form. GET routes accept unknown and empty parameters,
+// because RabbitMQ's tools send them. Only the GET route that lists a queue's messages rejects unknown ones. Operators use it to preview a
+// filtered deletion, and if it ignored a misspelled filter, the preview would show the wrong messages.
 func (x *Endpoint) readParameter(name, value string) (standard, reason string) {
 	if (x.Method == get && x.Query != Browsing) || x.Tag == LoggingIn || slices.Contains(harmlessParameters, name) {
 		return value, ""
@@ -96,8 +96,9 @@ func (x *Endpoint) readParameter(name, value string) (standard, reason string) {
 	return value, ""
 }
 
-// narrowingFields are body fields that restrict an operation's scope. Ignoring them would widen the operation, so a route must either
-// support or reject them. RabbitMQ-compatible routes ignore all other unknown fields, because RabbitMQ's management UI sends extra fields.
+// narrowingFields are body fields that restrict an operation's scope. A route that does not support one must reject it: ignoring "dry_run",
+// for example, would really perform the operation. RabbitMQ-compatible routes ignore all other unknown fields, because RabbitMQ's
+// management UI sends extra fields.
 var narrowingFields = []string{"dry_run", "dry-run", "dryRun", "filter", "numbers"}
 
 // checkBody validates the request body if the method is DELETE or Route.Selects is set. The handler can still read the body, and is
@@ -135,7 +136,7 @@ func (x *Endpoint) checkFields(f spec.Object) (reason string) {
 	strict := strings.HasPrefix(x.Pattern, "/api/warren/") || strings.Contains(x.Pattern, "/scheduled/") // Warren-only routes
 	for _, name := range slices.Sorted(maps.Keys(f)) {
 		kind, known := kinds[name]
-		empty := f[name] == nil || (f[name] == "" && name != "state") // warrenctl sends an empty state for ready messages
+		empty := f[name] == nil || (f[name] == "" && name != "state") // "" is a valid value for "state", because warrenctl uses it to select ready messages
 		switch {
 		case !known && (strict || slices.Contains(narrowingFields, name)):
 			return fmt.Sprintf("unknown field %q; this route takes %s", spec.Truncate(name), cmp.Or(strings.Join(slices.Sorted(maps.Keys(kinds)), ", "), "none"))
@@ -146,8 +147,8 @@ func (x *Endpoint) checkFields(f spec.Object) (reason string) {
 	return ""
 }
 
-// checkUniqueFields reads one JSON value and rejects duplicate fields, since decoding would keep only the last duplicate. It does not limit
-// the nesting depth, so the caller must already have parsed the value successfully.
+// checkUniqueFields reads one JSON value and rejects duplicate fields, since decoding would keep only the last duplicate. It recurses
+// without a depth limit, so the caller must first parse the value with encoding/json, which rejects excessive nesting.
 func checkUniqueFields(d *json.Decoder) error {
 	first, err := d.Token()
 	if _, nested := first.(json.Delim); !nested {

@@ -52,8 +52,8 @@ func Reply(w http.ResponseWriter, body any) error {
 	return nil
 }
 
-// AddWarning adds a Warning header in the form that Kubernetes uses (RFC 7234, code 299). The status and body still match
-// RabbitMQ's, because clients depend on them.
+// AddWarning adds a Warning header in the form that Kubernetes uses (RFC 7234, code 299). Warnings go in a header because clients depend on
+// the status and body being the same as RabbitMQ's.
 func AddWarning(w http.ResponseWriter, text string) {
 	w.Header().Add("Warning", "299 - "+strconv.QuoteToASCII(text))
 }

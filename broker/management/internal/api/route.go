@@ -17,7 +17,7 @@ type Route struct {
 	Tag       Tag        // required
 	VHost     vhostCheck // required if a pattern has {vhost}
 	MustExist bool       // respond with 404 unless the virtual host and the user in the path exist
-	Closed    string     // the reason for restricting the route to the control socket, or ""
+	Closed    string     // if not "", the route is restricted to the control socket, and this text gives the reason
 	Handler   Handler
 
 	Query    string // names of the query parameters

@@ -174,7 +174,7 @@ func (s *Log) listAudit(w http.ResponseWriter, r *http.Request, _ api.Params) er
 // but not ready yet.
 func (s *Log) Apply(r *http.Request, c topology.Command) (topology.Result, error) {
 	result, err := s.Defs.Apply(r.Context(), c)
-	if errors.Is(err, policy.ErrPending) { // audit the stored change here, because the caller audits only on success
+	if errors.Is(err, policy.ErrPending) { // the change is stored despite this error; audit it here, because the caller audits only on success
 		what, attrs := audit.Command(c)
 		s.Record(r, what, attrs...)
 	}

@@ -227,7 +227,7 @@ func Show(b *topology.Binding) bindingJSON {
 }
 
 // propertiesKey returns the key that distinguishes bindings with the same source and destination. The key includes a hash of the arguments.
-// Any stable hash function will do.
+// The hash must be stable, but need not match RabbitMQ's.
 func propertiesKey(key string, arguments map[string]any) string {
 	switch {
 	case len(arguments) == 0 && key == "":
@@ -240,8 +240,8 @@ func propertiesKey(key string, arguments map[string]any) string {
 	return escapedKey(key) + "~" + base64.RawURLEncoding.EncodeToString(hash[:6])
 }
 
-// implicitBindings returns the bindings from the default exchange to each queue. It omits direct reply-to queues, because knowing such a
-// queue's name is enough to send replies to it.
+// implicitBindings returns the bindings from the default exchange to each queue. It omits direct reply-to queues to keep their names
+// secret, because anyone who knows such a name can send replies to the queue.
 func implicitBindings(t *topology.Topology, vhost string) (list []bindingJSON) {
 	for _, q := range t.Queues(vhost) {
 		if !topology.IsReplyQueue(q.Name) {

@@ -101,7 +101,7 @@ type deprecatedJSON struct {
 // deprecated lists features that are deprecated in RabbitMQ. Warren supports or accepts them and does not deprecate them.
 var deprecated = [...]struct {
 	deprecatedJSON
-	used func(*topology.Topology, string) bool // reports whether a vhost uses the feature; nil if the definitions do not show that
+	used func(*topology.Topology, string) bool // reports whether a vhost uses the feature; nil if use cannot be detected from the definitions
 }{
 	{deprecatedJSON{"classic_queue_mirroring", "Policies with ha-mode. They have no effect, because durable queues are always replicated",
 		"removed", "", "rabbit"}, mirrors},

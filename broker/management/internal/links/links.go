@@ -140,8 +140,8 @@ func (s *API) pauseLink(component string, paused bool, event string) api.Handler
 		if !known {
 			return api.ErrMissing
 		}
-		// Only an administrator may change a link paused by an upgrade. The older version did not check whether the link's author may
-		// access the vhosts in the URIs.
+		// Only an administrator may pause or resume a link paused by an upgrade. The older version stored the link without checking its
+		// author's access to the vhosts in the URIs, so running it could give the author access to other vhosts.
 		if c := api.CallerOf(r.Context()); link.Pause == topology.PausedByUpgrade && !c.IsAdministrator() {
 			return api.Refuse(c, "Not administrator user")
 		}

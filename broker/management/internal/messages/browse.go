@@ -259,7 +259,7 @@ func (s *Browser) operateMessages(what string) api.Handler {
 			}
 		}
 		done, err := s.Store.Operate(r.Context(), q.ID, o)
-		if errors.Is(err, leader.ErrUnavailable) { // messages may have been removed despite the error
+		if errors.Is(err, leader.ErrUnavailable) { // audit the attempt, because messages may have been removed despite the error
 			s.Audit.Record(r, "messages."+what, "vhost", q.VHost, "queue", q.Name, "messages", done.Done, "outcome", "unknown")
 		}
 		if err != nil {
@@ -278,8 +278,8 @@ type operatedJSON struct {
 	Next   *uint64 `json:"next"` // cursor (a message number) for continuing the search; null at the end
 }
 
-// checkMove checks that the caller may publish to the destination. If a topic permission restricts the caller, a move to a topic exchange
-// must specify a routing key.
+// checkMove checks that the caller may publish to the destination. The messages' own routing keys are not checked, so if topic permissions
+// restrict the caller, a move to a topic exchange must specify a routing key that the caller may use.
 func (s *Browser) checkMove(r *http.Request, vhost string, to *leader.Destination) error {
 	exchange := auth.Resource{VHost: vhost, Name: to.Exchange, Exchange: true}
 	if err := checkAccess(r, auth.Write, exchange); err != nil {

@@ -23,7 +23,7 @@ const (
 )
 
 // filterEmptyKey is the condition for an empty routing key in filters sent between nodes. Earlier releases would misread an empty
-// routing_key condition as "any key". They do not know filterEmptyKey, so they reject the filter instead.
+// routing_key condition as "any key" and select every message. A separate name makes them reject the filter as unknown instead.
 const filterEmptyKey = "empty_routing_key"
 
 // encodeFilter validates the filter of a request, and encodes it for Match.

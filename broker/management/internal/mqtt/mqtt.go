@@ -131,7 +131,7 @@ func (s *API) listRetained(w http.ResponseWriter, r *http.Request, p api.Params)
 	unrestricted := c.Operator || c.Identity.AnyTopic(exchange)
 	list := []retainedJSON{}
 	for m := range mqttstate.MatchRetained(s.Store, p["vhost"], filter, s.Now()) {
-		if err := r.Context().Err(); err != nil { // stop early: each permission check may call an authorization server
+		if err := r.Context().Err(); err != nil { // stop once the request has ended, because each further permission check may call an authorization server
 			return err
 		}
 		if unrestricted || c.Identity.CheckTopicAccess(auth.Read, exchange, s.RoutingKey(m.Topic)) == nil {

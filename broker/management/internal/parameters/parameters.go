@@ -172,7 +172,7 @@ func (s *Runtime) Delete(w http.ResponseWriter, r *http.Request, p api.Params) e
 }
 
 // checkShovelAccess returns "" if the caller may set x, and a rejection reason otherwise. A URI without a host connects to this cluster
-// without credentials. The caller must therefore have access to the virtual host in such a URI.
+// without credentials. The caller must have access to that URI's virtual host, or a shovel would let the caller reach any virtual host.
 func (s *Runtime) checkShovelAccess(c *api.Caller, x topology.Parameter) (reason string) {
 	if x.Component != topology.ShovelComponent || c.Operator {
 		return ""

@@ -20,7 +20,7 @@ type Policies struct {
 	Defs     api.Catalog
 	Audit    *auditlog.Log
 	Operator bool
-	Closed   string // the reason for restricting the routes to the control socket, or ""
+	Closed   string // if not "", the routes are restricted to the control socket, and this text gives the reason
 }
 
 // Routes returns the route table.

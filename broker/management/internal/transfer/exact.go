@@ -15,7 +15,7 @@ import (
 type exactDefinitions struct {
 	DefinitionsJSON
 	// Exact is present only in exact exports. It lists exclusive queues and their bindings. These are never imported, but a restore needs
-	// them to identify the affected objects.
+	// them to detect side effects, such as a restored policy that would also apply to an exclusive queue.
 	Exact struct {
 		Queues   []any `json:"exclusive_queues,omitempty"`
 		Bindings []any `json:"exclusive_bindings,omitempty"`

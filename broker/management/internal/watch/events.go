@@ -138,7 +138,7 @@ func (s *API) watcher(r *http.Request) *api.Caller {
 		ctx, cancel := context.WithTimeout(r.Context(), s.Timeout)
 		defer cancel()
 		now, err := s.Gate.Identify(r.WithContext(ctx))
-		if err != nil || !now.CanManage() { // the client learns the reason when it reconnects
+		if err != nil || !now.CanManage() { // end the stream without a reason; the client gets the login error when it reconnects
 			return nil
 		}
 		c = *now

@@ -66,8 +66,8 @@ func (c Converter) corresponds(topic, key string) bool {
 	return true
 }
 
-// fromAMQP converts a message published over another protocol. It drops the expiration, because the message's time in the queue is unknown
-// here.
+// fromAMQP converts a message published over another protocol. It drops the expiration: MQTT needs the remaining lifetime, and the time
+// that the message has already spent in the queue is unknown here.
 func (d *Decoder) fromAMQP(s *queue.Message) Message {
 	if d.original || d.topic == "" || s.RoutingKey != d.key {
 		d.key, d.topic, d.original = s.RoutingKey, d.Topic(s.RoutingKey), false

@@ -23,8 +23,8 @@ const (
 	retryInterval = time.Second
 	// pieceSize is the number of will messages read each time the store is locked.
 	pieceSize = 256
-	// maxRejections is the number of rejections after which a will message is dropped. A publish reports only one error, so one queue's
-	// rejection can hide another queue's temporary failure. Rejected messages are therefore retried.
+	// maxRejections is the number of rejections after which a will message is dropped. It is not 1, because a publish reports only one
+	// error: a rejection by one queue can hide a temporary failure of another queue, which a retry would fix.
 	maxRejections = 10
 )
 
@@ -160,7 +160,7 @@ func (j *Janitor) Confirmed(ids []uint64, err error) {
 	if len(finished) == 0 {
 		return
 	}
-	// If the removal fails, the messages are republished and the queues drop the duplicates.
+	// A failed removal is harmless: the messages are republished, and the queues drop the duplicates.
 	j.cfg.Store.Submit(mqttstate.WillsPublished{IDs: finished}, func(mqttstate.Result, error) {
 		j.mu.Lock()
 		defer j.mu.Unlock()

@@ -20,8 +20,8 @@ type Publisher struct {
 	Converter convert.Converter
 }
 
-// Publish implements Config.Publish. After a temporary failure, such as a resource alarm or an exceeded quota, it also fails the remaining
-// messages. This avoids a long delay for other virtual hosts.
+// Publish implements Config.Publish. After a temporary failure, such as a resource alarm or an exceeded quota, it fails the remaining
+// messages without trying them. Each could wait for the same cause, which would delay the wills of other virtual hosts.
 func (p Publisher) Publish(ctx context.Context, vhost string, wills []Will, outcomes confirm.Hearer) {
 	ctx, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)

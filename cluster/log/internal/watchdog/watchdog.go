@@ -1,7 +1,7 @@
 // Package watchdog detects an unresponsive disk. The package itself does no I/O.
 //
 // A goroutine uses a Pulse to mark the start and end of each disk operation. A watcher goroutine calls Watch.Stalled on every timer tick.
-// Stalled counts ticks instead of reading the clock, so a process pause is not mistaken for a disk stall.
+// Stalled counts ticks instead of reading the clock. A paused process gets no ticks, so a pause is not mistaken for a disk stall.
 package watchdog
 
 import (

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// patience is the timeout for an expected message. The message may never arrive, because it can expire or go to another consumer.
+// patience is how long to wait for a message that the queue should hold. The message may have expired or gone to another consumer.
 const patience = 2 * time.Second
 
 // Config names a queue or a stream at the source.

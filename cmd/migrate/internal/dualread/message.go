@@ -31,7 +31,7 @@ const encodedBodyType = "amqp-1.0"
 // and the footer.
 type delivery struct {
 	forward.Message
-	fingerprint uint32 // hash for matching a message across protocols; not valid for the native origin; 0 if unknown
+	fingerprint uint32 // hash for matching a message across protocols; invalid if origin is native; 0 if unknown
 	requeues    int64
 
 	only091 bool // the message cannot be converted to AMQP 1.0; set only by AMQP 0-9-1 reads
@@ -56,8 +56,8 @@ func entries(m wire10.Raw) iter.Seq2[wire10.Raw, wire10.Raw] {
 	}
 }
 
-// parse10 parses an AMQP 1.0 delivery. An invalid encoding suggests an AMQP 0-9-1 publisher, because RabbitMQ converts 0-9-1 strings
-// without validating them. So parse10 classifies such a message as convertible to 0-9-1.
+// parse10 parses an AMQP 1.0 delivery. It classifies a malformed message as convertible, so that it is read over AMQP 0-9-1. Such a message
+// probably has a 0-9-1 publisher, because RabbitMQ converts 0-9-1 strings to AMQP 1.0 without validating them.
 func parse10(tag uint64, payload []byte) delivery {
 	d := delivery{Message: forward.Message{Tag: tag, AMQP10: true, Body: payload}, offset: -1}
 	s, err := wire10.ScanMessage(payload)
@@ -92,7 +92,8 @@ func parse10(tag uint64, payload []byte) delivery {
 	return d
 }
 
-// parse091 parses an AMQP 0-9-1 delivery and undoes the side effects of the preview. The boolean is Config.Counted.
+// parse091 parses an AMQP 0-9-1 delivery and reads the requeue count from its headers. If the source added the header table only because
+// the preview requeued the message, parse091 removes the table. counted is Config.Counted.
 func parse091(m forward.Message, counted bool) delivery {
 	d := delivery{Message: m, fingerprint: fingerprint(m.RoutingKey, m.Body)}
 	d.Redelivered = m.Redelivered && counted // if false, any x-delivery-count header came from the publisher
@@ -138,9 +139,9 @@ func withData(head, content []byte) []byte {
 	return wire10.AppendBinary(wire10.AppendDescriptor(slices.Clip(head), wire10.CodeData), content)
 }
 
-// resolveDoubt handles a message that was read over AMQP 0-9-1 but may have been published over AMQP 1.0. head holds the AMQP 1.0 sections
-// before the body. resolveDoubt converts head to 0-9-1 properties. If the result equals m's properties, m is wrapped as an AMQP 1.0
-// message. Consumers of either protocol then get the same message from Warren as from the source.
+// resolveDoubt handles a message m that was read over AMQP 0-9-1 but may have been published over AMQP 1.0. head holds its AMQP 1.0
+// sections before the body. If Warren's conversion of head to 0-9-1 reproduces m's properties, storing the AMQP 1.0 form loses nothing for
+// consumers of either protocol, so m is wrapped as an AMQP 1.0 message. Otherwise m stays unchanged.
 func resolveDoubt(m *forward.Message, head []byte, offset int64) error {
 	var stored queue.Message
 	if new(format10.Incoming).Read(withData(head, nil), &stored) != nil {

@@ -47,7 +47,7 @@ func originOf(s *wire10.Sections) origin {
 		text, _ := field.Text()
 		o = max(o, native.when(len(text) > maxShortString))
 	}
-	if address, ok := p.ReplyTo.Text(); ok { // the /queues/ prefix is also missing for MQTT, and for 0-9-1 before RabbitMQ 4.2
+	if address, ok := p.ReplyTo.Text(); ok { // no /queues/ prefix only suggests AMQP 1.0: MQTT, and 0-9-1 before RabbitMQ 4.2, omit the prefix too
 		o = max(o, doubtful.when(!bytes.HasPrefix(address, []byte("/queues/")) || len(address) > maxShortString))
 	}
 	for key, value := range entries(wire10.SectionValue(s.ApplicationProperties)) {
@@ -88,7 +88,7 @@ func valueOrigin(v wire10.Raw) (o origin) {
 	case wire10.TypeTimestamp:
 		t, _ := v.Timestamp()
 		return native.when(t%1000 != 0 && -maxTime < t && t < maxTime)
-	case wire10.TypeBinary, wire10.TypeString: // 0-9-1 has one type for both, so converting back guesses the type from the content
+	case wire10.TypeBinary, wire10.TypeString: // conversion from 0-9-1 picks the type by content, so a type that does not fit suggests AMQP 1.0
 		b, _ := v.Bytes()
 		isText := utf8.Valid(b) && bytes.IndexByte(b, 0) < 0
 		return doubtful.when(isText != (v.Type() == wire10.TypeString))

@@ -82,8 +82,8 @@ func (p *planner) run(ctx context.Context) error {
 	return errors.New("its messages keep changing between two reads; stop its clients and migrate again, or pass --no-amqp10")
 }
 
-// undoRotation rearranges the plan to restore the original message order after an interruption. The interruption made the source requeue
-// the in-flight messages behind the other requeued messages. The moved messages have a higher requeue count.
+// undoRotation rearranges the plan to restore the original message order after an interruption. The messages that were in flight belong at
+// the front, but the source requeued them behind the other requeued messages. They are recognized by their higher requeue count.
 func undoRotation(plan []entry) []entry {
 	postpone := func(n int) []entry { return slices.Repeat([]entry{{via: postponed}}, n) }
 	for start := 1; start < len(plan); start++ {
@@ -99,8 +99,8 @@ func undoRotation(plan []entry) []entry {
 	return plan
 }
 
-// preview reads n messages over AMQP 1.0, or one batch if n is 0. It requeues the messages and returns a plan entry for each. The last
-// argument means that no earlier message is waiting. In that case, leading native AMQP 1.0 messages are forwarded instead of requeued.
+// preview reads n messages over AMQP 1.0, or one batch if n is 0. It requeues the messages and returns a plan entry for each. Set first if
+// no earlier message is still waiting to be forwarded. preview can then forward leading native AMQP 1.0 messages right away.
 func (p *planner) preview(ctx context.Context, n int, first bool) (plan []entry, err error) {
 	seen, planBytes, redelivered := 0, 0, p.q.cfg.Rotates
 	credit := func() int {

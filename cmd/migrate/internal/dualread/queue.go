@@ -57,8 +57,8 @@ func (q *Queue) Open(ctx context.Context, prefetch int, _ bool) (forward.Source,
 	return q, nil
 }
 
-// Idle reports whether the last read found no message. A message count of 0 at the source is not enough, because the count also drops to 0
-// during a preview.
+// Idle reports whether the last read found no message. The source's ready count alone does not show that the queue is drained, because the
+// count can also be 0 while a preview holds the messages unacknowledged.
 func (q *Queue) Idle() bool { return q.idle.Load() }
 
 // Receive implements forward.Source.

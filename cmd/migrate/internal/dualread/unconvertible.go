@@ -17,7 +17,8 @@ func (p *planner) previewAround(ctx context.Context) error {
 	} else if err != nil || !p.q.cfg.Rotates {
 		return err
 	}
-	// This queue puts a requeued message behind previously requeued messages. Preview the entire batch again to restore the order.
+	// This queue puts a requeued message behind previously requeued messages, so previewing only part of the batch would reorder it.
+	// Preview the entire batch again, reading each message over a protocol that can deliver it.
 	var decided []entry
 	for err == nil && len(p.plan) > 0 {
 		preview, n := p.preview, p.runLength()

@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// maxSteps bounds the search for one table. It keeps the chance of a false hash match below 1 in 20,000.
+// maxSteps bounds the search for one table. Each candidate can match the hash by accident, and the bound keeps that risk below 1 in 20,000.
 const maxSteps = 200_000
 
 // Recover returns a binding's arguments with their AMQP types. The input must come from spec.ParseJSON. Recover returns false if it cannot

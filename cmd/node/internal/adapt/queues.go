@@ -83,8 +83,8 @@ func (p DeadLetterPublisher) Publish(ctx context.Context, to []queue.ID, m *queu
 	return p.Edge.Publish(ctx, to, m, confirm.Receipt{Confirms: &deadLetterConfirm{done}})
 }
 
-// deadLetterConfirm receives the confirm for one dead-lettered message. Always pass it as a pointer. The edge compares confirm receivers,
-// and a struct with a func field is not comparable.
+// deadLetterConfirm receives the confirm for one dead-lettered message. Always pass it as a pointer. The edge compares confirm receivers
+// with ==, which would panic on a struct value with a func field.
 type deadLetterConfirm struct{ done func(error) }
 
 func (c *deadLetterConfirm) Confirmed(_ []uint64, err error) { c.done(err) }

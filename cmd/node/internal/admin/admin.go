@@ -142,7 +142,7 @@ func (s *Server) addCommands(mux *http.ServeMux) {
 func (s *Server) resetHandler(do func(context.Context, control.Renewal) (notNeeded string, err error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var command control.Renewal
-		body, err := io.ReadAll(io.LimitReader(r.Body, adminBodyMax)) // net/http notices a disconnect only after the body is read
+		body, err := io.ReadAll(io.LimitReader(r.Body, adminBodyMax)) // read to EOF, because only then does net/http cancel r.Context() if the client disconnects
 		if err = errors.Join(err, json.Unmarshal(body, &command)); err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return

@@ -99,7 +99,7 @@ func (n *Node) Queues(ctx context.Context) (list []metrics.Queue) {
 				one.Memory += resident
 				one.Spilled, one.SpilledBytes = f.Spilled, f.Bytes-resident
 			}
-			if !q.Stream() { // skip streams, because they keep old messages even after consumers have read them
+			if !q.Stream() { // a stream keeps messages after they are read, so its oldest message says nothing about backlog
 				one.Oldest = f.Oldest()
 			}
 			list = append(list, one)

@@ -23,8 +23,8 @@ type Plan struct {
 	Seeded  bool           // if set, the node searches for a cluster before forming a single-node cluster
 	Joining bool           // whether a join_cluster command is in progress
 	Saved   []datadir.Seed // the seeds found in the data directory at startup
-	// Cluster is the cluster ID to announce in gossip until the node joins a cluster. Another cluster may still remember the node's
-	// address, and the ID keeps that cluster from adding the node.
+	// Cluster is the cluster ID to announce in gossip until the node joins a cluster. Without an ID, another cluster that still remembers
+	// the node's address could add the node as a new member.
 	Cluster string
 }
 

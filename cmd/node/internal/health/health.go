@@ -81,7 +81,7 @@ func (c *Checker) Readiness() error {
 }
 
 // hasCaughtUp reports whether the node's replicas have caught up at least once since startup. A rolling restart waits for this condition.
-// Replicas may later fall behind under load, but that must not make the node unready.
+// The result then stays true, so that a node does not become unready when its replicas fall behind under load.
 func (c *Checker) hasCaughtUp() bool {
 	if c.caughtUp.Load() {
 		return true

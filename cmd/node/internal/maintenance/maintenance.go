@@ -67,7 +67,7 @@ func (d *Drainer) Drain(ctx context.Context) error {
 func (d *Drainer) Revive(ctx context.Context) error {
 	d.cfg.Logger.Info("this node is being revived from maintenance (drain) mode")
 	d.cfg.Ineligible.Set(nodestate.Maintenance, false)
-	if d.importPending.Load() { // import now: the node can host queues again, and clients cannot connect yet
+	if d.importPending.Load() { // run the deferred import after the node becomes able to host queues, but before clients can connect
 		if err := d.cfg.Meta.Maintain(ctx, false); err != nil {
 			return err
 		}

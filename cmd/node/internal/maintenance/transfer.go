@@ -17,8 +17,8 @@ type Untransferred struct {
 	meta   error
 }
 
-// TransferLeadership transfers all leaderships to other nodes, unless this is the only node. During a disk stall it returns immediately,
-// because Raft does not respond. The diskwatch package then performs the transfers.
+// TransferLeadership transfers all leaderships to other nodes, unless this is the only node. During a disk stall, Raft would not respond,
+// so TransferLeadership returns immediately and leaves the transfers to package diskwatch.
 func (d *Drainer) TransferLeadership(ctx context.Context) Untransferred {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()

@@ -76,7 +76,8 @@ func (r *Replication) Sight() management.Sight {
 const silence = 3 * time.Second
 
 // silentSince returns the time of a silent follower's last response, or the election time if the follower never responded. For a responsive
-// follower it returns 0. A real time would keep changing and would cause constant updates for clients watching an idle cluster.
+// follower it returns 0, because that time changes with every heartbeat and would cause constant updates for clients watching an idle
+// cluster.
 func silentSince(heard, ledSince time.Time) int64 {
 	if heard.IsZero() {
 		heard = ledSince

@@ -76,8 +76,8 @@ func (i *Importer) Import(ctx context.Context) error {
 	return i.Meta.SetImported(ctx, digest)
 }
 
-// ensureVHost creates the default virtual host if there is no virtual host in the cluster or in the definitions files. In that case
-// RabbitMQ would either reject the definitions or start without a usable virtual host.
+// ensureVHost creates the default virtual host if there is no virtual host in the cluster or in the definitions files. This differs from
+// RabbitMQ, which would either reject such definitions or start without a usable virtual host.
 func (i *Importer) ensureVHost(ctx context.Context, files []File) error {
 	for _, f := range files {
 		var content struct {
@@ -131,9 +131,8 @@ func Decode(files []File) ([]File, error) {
 	return decoded, nil
 }
 
-// importFiles imports the files in order. Failed entries are normally only logged, but they stop the node in two cases. The first is that
-// every entry failed. The second is that an access restriction failed and there is more than one file. Another file might then grant access
-// without the restriction.
+// importFiles imports the files in order. Failed entries are normally only logged. They stop the node if every entry failed. With several
+// files, a failed access restriction also stops the node, because another file might grant the access that it was meant to limit.
 func importFiles(logger *slog.Logger, files []File, importFile func(File) error) error {
 	var unusable []error
 	for _, f := range files {

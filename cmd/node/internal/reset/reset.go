@@ -66,7 +66,7 @@ func (r *Resetter) Pending() bool { return r.pending.Load() != nil }
 // Reset schedules a reset. If no reset is needed, notNeeded gives the reason. A cluster member leaves its cluster first. If force is set,
 // Reset proceeds even if a single-node cluster has data or the member cannot leave its cluster.
 func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err error) {
-	cutOff := force && r.cfg.Meta.Leader() == "" && len(r.cfg.Meta.Status().Voters) != 1 // do not require stop_app here, because it needs a majority
+	cutOff := force && r.cfg.Meta.Leader() == "" && len(r.cfg.Meta.Status().Voters) != 1 // without a majority, stop_app cannot succeed, so a forced reset does not require it
 	switch seeded := len(r.cfg.Seeds) > 0; {
 	case !cutOff && !r.cfg.Ineligible.Is(nodestate.Maintenance):
 		return "", ErrServing
@@ -212,7 +212,7 @@ func (r *Resetter) Finish() error {
 	switch {
 	case p == nil || !p.ifEmpty:
 		return nil
-	case r.userData() != "" || !r.alone(), !r.cfg.Serving() && r.cfg.Meta.ClusterID() != "": // the second case means that a timed-out join succeeded after all
+	case r.userData() != "" || !r.alone(), !r.cfg.Serving() && r.cfg.Meta.ClusterID() != "": // a node that has a cluster ID but is not serving has completed a timed-out join after all
 		r.cfg.Logger.Warn("reset or join canceled and data kept, because definitions or cluster membership changed while the node was stopping")
 		return nil
 	}

@@ -32,9 +32,8 @@ func (v *View) CanRebuild(id uint64) bool {
 	return v.c.Host.Spares(id, v.Alive)
 }
 
-// LeaderHere returns a group's leader according to the local replica. If the boolean is false, the caller must query other nodes. It is
-// false if there is no local replica, or if that replica has been removed from the group or has not joined yet. Such a replica does not
-// hear from the leader.
+// LeaderHere returns a group's leader according to the local replica. If hosted is false, the caller must query other nodes. That is the
+// case if there is no local replica, or if the replica cannot hear from the leader because it was removed or has not joined yet.
 func (v *View) LeaderHere(id uint64) (serverID string, hosted bool) {
 	g, _ := v.c.Meta.Group(id)
 	if !g.Hosts(v.c.Self.Node) {
