@@ -27,8 +27,8 @@ const (
 	// The pause between probes doubles from the minimum to the maximum.
 	firstCleanupPause = 5 * time.Millisecond
 	lastCleanupPause  = 250 * time.Millisecond
-	// maxScannedBindings and maxProbes limit the search for a binding that keeps an auto-delete exchange alive. If the search finds only
-	// queues about to be deleted, the declaration waits for those deletions.
+	// maxScannedBindings and maxProbes limit the search for a bound queue that will survive a node failure, and so keep an auto-delete
+	// exchange alive. If all the queues found are about to be deleted, a redeclaration of the exchange waits for those deletions.
 	maxScannedBindings = 64
 	maxProbes          = 4
 )
@@ -73,8 +73,8 @@ func (d *Definitions) AwaitExchangeCleanup(ctx context.Context, vhost, name stri
 
 func (d *Definitions) awaitCleanup(ctx context.Context, kind, name string, pending func() bool) error {
 	for pause := firstCleanupPause; ; pause = min(2*pause, lastCleanupPause) {
-		// The probes and the read barrier of one round share this deadline. Without a majority, the declaration then fails as quickly as
-		// any other definition change.
+		// Set the read barrier's deadline before probing, so that time spent in probes counts against it. Without a majority, the
+		// declaration then takes no longer to fail than any other definition change.
 		deadline := time.Now().Add(metadataTimeout * 9 / 10)
 		if !pending() {
 			return nil
@@ -103,8 +103,8 @@ func (d *Definitions) removalPending(ctx context.Context, q *topology.Queue) boo
 	defer cancel()
 	r, err := d.cfg.Edge.Removal(ctx, q.ID, q.AutoDelete)
 	if err != nil {
-		// The queue's leader may have failed. A transient queue is then lost, but a replicated queue survives. Even a replicated
-		// auto-delete queue survives, because consumers lost with the old leader do not trigger auto-deletion.
+		// Assume that the queue's leader has failed. That removes a transient queue, but not a replicated one, even with auto-delete:
+		// consumers that disappear together with the leader do not trigger auto-deletion.
 		return q.Group == TransientGroup
 	}
 	return r.Pending || r.Abandoned
@@ -121,7 +121,7 @@ func (d *Definitions) predatesRestart(x *topology.Exchange) bool {
 // bindingSearch searches for a binding that keeps an exchange from being auto-deleted.
 type bindingSearch struct {
 	kept    bool              // whether the exchange is certain to survive a node failure
-	queues  []*topology.Queue // bound queues, at most one per leader; any survivor keeps the exchange alive
+	queues  []*topology.Queue // bound queues to probe, at most one per leader; the exchange survives if any of them does
 	targets []edge.Target     // targets[i] is the location of queues[i]
 	scanned int               // number of bindings scanned
 	visited []*topology.Exchange
@@ -129,7 +129,7 @@ type bindingSearch struct {
 
 // from follows the outgoing bindings of x, and recurses into bound auto-delete exchanges.
 func (s *bindingSearch) from(d *Definitions, t *topology.Topology, x *topology.Exchange) {
-	if !x.AutoDelete || slices.Contains(s.visited, x) { // exchanges in a binding cycle keep each other alive
+	if !x.AutoDelete || slices.Contains(s.visited, x) { // a revisited exchange is part of a binding cycle, so it never loses its last binding
 		s.kept = true
 		return
 	}

@@ -12,8 +12,8 @@ import (
 // trimAtOnce is the approximate number of IDs that one log entry removes from deduplication windows.
 const trimAtOnce = 8 * queue.TrimLimit
 
-// trimWindows frees the expired deduplication IDs of idle queues. It also frees the windows of exchanges that no longer deduplicate.
-// Publishing alone would never free this state. In a group without deduplication windows, trimWindows costs nothing.
+// trimWindows frees deduplication state that no publish will free: the expired IDs of idle queues, and the windows of exchanges that no
+// longer deduplicate. It costs nothing in a group without deduplication windows.
 func (r *reconciler) trimWindows(ctx context.Context) error {
 	var ids uint64
 	r.log.Locked(func(s *queue.State) { ids = s.Totals().DeduplicationIDs })

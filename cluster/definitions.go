@@ -172,7 +172,7 @@ func (d *Definitions) declareQueue(ctx context.Context, c topology.DeclareQueue)
 	if err != nil || !r.Created {
 		return r, err
 	}
-	// Send the queue's settings to the group. Otherwise the group would learn of the queue only from publishes. If sending fails, the
+	// Create the queue in its group by sending its settings. A publish would also create it there, but without settings. If this fails, the
 	// reconciler configures the queue later.
 	if err := d.configure(ctx, r.Queue); err != nil {
 		return r, fmt.Errorf("queue %q was declared but is not ready yet: %w", r.Queue.Name, err)
@@ -200,7 +200,7 @@ func (d *Definitions) reconfigure(ctx context.Context, q *topology.Queue) error 
 		}
 		sent := q
 		d.View(func(t *topology.Topology) { q = t.QueueByID(sent.ID) })
-		if q == sent { // loop again if the queue changed while its settings were being sent
+		if q == sent { // done, unless the definition changed while its settings were being sent
 			break
 		}
 	}
@@ -245,8 +245,8 @@ func (d *Definitions) place(ctx context.Context, q *topology.Queue) error {
 	return err
 }
 
-// placementOptions returns the leader locator and replica count requested by a queue's arguments and policies. It does not validate them,
-// because an invalid value makes the declaration fail later.
+// placementOptions returns the leader locator and replica count requested by a queue's arguments and policies. The values may be invalid.
+// That is harmless, because the declaration is validated, and then rejected, after placement.
 func (d *Definitions) placementOptions(q *topology.Queue) (locator string, size int) {
 	d.View(func(t *topology.Topology) {
 		kind := policy.KindOf(q.Arguments)
@@ -326,15 +326,15 @@ func (d *Definitions) emptiest(groups []uint64) (best uint64) {
 // sealTimeout is the time limit for sealing a queue. It leaves part of a delete request's 5 s timeout for removing the definition.
 const sealTimeout = 3 * time.Second
 
-// Delete deletes a queue and its definition. It first seals the queue on the leader, so that the if-unused and if-empty conditions stay
-// true until the definition is gone. As in RabbitMQ, an unconditional delete succeeds even if the queue has no leader.
+// Delete deletes a queue and its definition. The leader first checks the if-unused and if-empty conditions and seals the queue, so that
+// they stay true until the definition is gone. As in RabbitMQ, an unconditional delete succeeds even if the queue has no leader.
 func (d *Definitions) Delete(ctx context.Context, q topology.Queue, ifUnused, ifEmpty bool, connection string) (uint64, error) {
 	sealing, cancel := context.WithTimeout(ctx, sealTimeout)
 	defer cancel()
 	ready, err := d.cfg.Edge.Seal(sealing, q.ID, ifUnused, ifEmpty)
 	switch {
 	case errors.Is(err, leader.ErrUnavailable) && !ifUnused && !ifEmpty && ctx.Err() == nil: // delete the definition anyway; the group drops the queue once it has a leader
-	case errors.Is(err, leader.ErrNoQueue): // no messages: the queue was not created yet, or its node is gone
+	case errors.Is(err, leader.ErrNoQueue): // nothing to seal: the group has not created the queue yet, or the queue's node is gone
 	case errors.Is(err, leader.ErrInUse):
 		return 0, topology.QueueInUse(&q)
 	case errors.Is(err, leader.ErrNotEmpty):
@@ -352,7 +352,7 @@ func (d *Definitions) Counts(ctx context.Context, id queue.ID) (leader.Counts, e
 	if !errors.Is(err, leader.ErrNoQueue) {
 		return c, err
 	}
-	// Refresh the definitions first, to avoid re-creating a queue that was just deleted.
+	// The queue is missing from its group, perhaps because it was just deleted. Refresh the definitions to avoid re-creating it.
 	if err := d.Current(ctx); err != nil {
 		return c, err
 	}

@@ -33,8 +33,8 @@ func (e *Engines) Engine(group uint64) (*leader.Engine, uint64, bool) {
 	return r.engine, r.term, ok
 }
 
-// resignTime limits the wait for the engine during a leadership transfer. If the engine does not finish resigning in time, the next leader
-// flags more messages as redelivered than necessary.
+// resignTime limits the wait for the engine to record how far it has delivered, before a leadership transfer. If the wait times out, the
+// only harm is that the next leader flags some undelivered messages as redelivered.
 const resignTime = time.Second
 
 // Resign prepares a group's engine for a leadership transfer. If the transfer fails, call the returned function.

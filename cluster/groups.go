@@ -140,7 +140,7 @@ func (g *Groups) lead(ctx context.Context, r *group.Group, info meta.GroupInfo) 
 	defer cancel()
 	s := r.Status()
 	if !same(s.Replicas, info.Target) || len(s.Learners) > 0 {
-		// Refresh the target before moving toward it. With a stale target, this node could undo an earlier leader's move to a newer one.
+		// Refresh the target first. An earlier leader may already have moved the group to a newer target, and a stale one would undo that.
 		if err := g.meta.Current(ctx); err != nil {
 			return err
 		}
@@ -148,7 +148,7 @@ func (g *Groups) lead(ctx context.Context, r *group.Group, info meta.GroupInfo) 
 	}
 	target := slices.DeleteFunc(slices.Clone(info.Target), g.forgotten) // exclude forgotten nodes without waiting for the meta group to update the target
 	if len(target) < len(info.Target) {
-		// Keep all other replicas until the meta group's leader has chosen replacements for the forgotten nodes.
+		// The target has lost a node. Remove no healthy replica, even one outside the target, until the meta leader picks a replacement.
 		for _, id := range s.Replicas {
 			if g.known(id) && !slices.Contains(target, id) {
 				target = append(target, id)

@@ -96,8 +96,8 @@ func (c confirmed) Confirmed(tags []uint64, err error) {
 	}
 }
 
-// readHistory returns the messages of a history queue in order, without removing them. Reads are serialized, because one reader cannot see
-// another reader's unacknowledged messages.
+// readHistory returns the messages of a history queue in order, by consuming and requeuing them. Only one reader may run at a time, because
+// a second reader would miss the messages that the first one holds.
 func (d *Definitions) readHistory(ctx context.Context, history queue.ID) ([]queue.Message, error) {
 	for {
 		counts, err := d.Counts(ctx, history)

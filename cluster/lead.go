@@ -53,8 +53,8 @@ func (l *Leading) Lead(ctx context.Context, group, term uint64, log leader.Log) 
 	}
 }
 
-// settled waits until every earlier proposal has been applied or has definitely failed. It runs between two engines, so that a proposal
-// from the previous engine cannot change the state after the next engine has read it.
+// settled waits until every earlier proposal has been applied or has definitely failed. Call it before replacing a failed engine, so that
+// the old engine's proposals cannot change the state after the new engine has read it.
 func settled(ctx context.Context, log leader.Log) {
 	done := make(chan struct{})
 	log.Propose(queue.EncodeCommands(), func([]queue.Answer, error) { close(done) })

@@ -50,8 +50,8 @@ func (l *Liveness) Dead(serverID string) {
 	l.dead[serverID] = epoch
 }
 
-// Up records that serverID is responding again, and undoes an earlier call to Dead. That call may have been wrong: Dead marks whichever
-// process is in the membership list, and after a quick restart that may already be the new process.
+// Up records that serverID is responding again, and undoes an earlier call to Dead. Dead marks whichever process is in the membership list,
+// so after a quick restart it may have marked the new process instead of the one that exited.
 func (l *Liveness) Up(serverID string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -59,7 +59,7 @@ func (l *Liveness) Up(serverID string) {
 	l.up = time.Now()
 }
 
-// Left records a process's shutdown announcement. A process closes its client connections before it sends the announcement.
+// Left records a process's shutdown announcement. This counts as an exit, because the process has already closed its client connections.
 func (l *Liveness) Left(e leader.EdgeID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -93,8 +93,8 @@ func (l *Liveness) Exited(e leader.EdgeID) bool {
 		slices.ContainsFunc(l.Peers(), func(p Peer) bool { return p.ID.Node == e.Node && p.ID.Epoch > e.Epoch })
 }
 
-// Holders lists the processes that a new leader must wait for, including the local process. It omits exited processes. It also omits a
-// process that is both declared dead by the meta group and unreachable from this node.
+// Holders lists the processes that may hold unacknowledged deliveries, so that a new leader must wait for them. It includes this process.
+// It omits a process that has exited, or that is both declared dead by the meta group and unreachable from this node.
 func (l *Liveness) Holders() []leader.EdgeID {
 	newest := make(map[string]Peer)
 	for _, p := range slices.Concat(l.Registered(), l.Peers()) {

@@ -8,7 +8,7 @@ type LedgerObserver func(settings *Settings, c Counter, n uint64)
 
 // accounting maintains the ledgers of a State's queues. A ledger counts a queue's messages by outcome.
 type accounting struct {
-	enabled bool // the state has reached level 4
+	enabled bool // whether queues keep ledgers, which they do from level 4
 
 	// The observer is local to this replica and is not part of the replicated state.
 	observer LedgerObserver
@@ -19,8 +19,8 @@ type accounting struct {
 func (s *State) KeepsLedgers() bool { return s.accounting.enabled }
 
 // ObserveLedgers sets the observer for all counters except CountStored and CountAcknowledged. The observer sees only entries from the given
-// Raft term. To avoid double counting, a node should observe only terms in which it is the leader. Below level 4, dead-lettering outcomes
-// are neither recorded nor reported to the observer.
+// Raft term. Every replica applies every entry, so a node should observe only the terms that it leads, or each event would be counted once
+// per replica. Below level 4, dead-lettering outcomes are neither recorded nor reported to the observer.
 func (s *State) ObserveLedgers(term uint64, observer LedgerObserver) {
 	s.accounting.term, s.accounting.observer = term, observer
 }

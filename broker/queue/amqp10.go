@@ -44,8 +44,9 @@ func (e Extensions) Without(tag ExtensionTag) (others Extensions) {
 	return slices.Clip(others)
 }
 
-// The rest of this file reads deduplication IDs from AMQP 1.0 messages. The results must be identical in every version, so this code avoids
-// the AMQP codec (see message_id.go). An AMQP 1.0 ID matches an AMQP 0-9-1 ID if the two are equal after conversion.
+// The rest of this file reads deduplication IDs from AMQP 1.0 messages. Replicas on different versions must get the same results, so this
+// code avoids the AMQP codec, which may change (see message_id.go). IDs are converted to AMQP 0-9-1 values, so that duplicates are detected
+// across the two protocols.
 
 // readMessageID10 reads the deduplication ID from the named annotation or application property. It falls back to the message-id property.
 func readMessageID10(parts *[5][]byte, header string) (id messageID) {
@@ -128,7 +129,7 @@ func (v value10) field() headerField {
 		return headerField{'t', v.data}
 	case 0x43, 0x44: // uint0, ulong0
 		return headerField{'B', []byte{0}}
-	case 0x50, 0x52, 0x53, 0x60, 0x70: // unsigned; headerField.integer takes the width from the data
+	case 0x50, 0x52, 0x53, 0x60, 0x70: // unsigned integers; 'i' serves for all widths, because headerField.integer uses the data's length
 		return headerField{'i', v.data}
 	case 0x51, 0x54, 0x55, 0x61, 0x71, 0x80, 0x81:
 		return headerField{'l', v.data}

@@ -14,7 +14,7 @@ type moment struct {
 
 	accounting *accounting // nil if the entry's effects are not counted
 
-	admitted     bool // whether capacity is already reserved; if so, limits do not apply
+	admitted     bool // skip the queue's length limits, because capacity for the messages is already reserved
 	refusesMoved bool // see State.refusesMoved
 }
 
@@ -90,8 +90,8 @@ func (q *Queue) extra(l *load, i, j uint32) *extra {
 // unconfigured reports whether the queue has no settings yet. This happens if a publish creates the queue before its settings arrive.
 func (q *Queue) unconfigured() bool { return q.settings == Settings{} }
 
-// exceeded reports whether the stored amount (have), minus its unacknowledged part (held), plus the incoming amount (more) exceeds the
-// limit.
+// exceeded reports whether have - held + more is above the limit. have is the amount in the queue, held is the unacknowledged part of it,
+// which limits ignore, and more is the incoming amount.
 func (l Limit) exceeded(have, held, more uint64) bool {
 	n, ok := l.get()
 	ready := have - min(held, have)
@@ -102,19 +102,19 @@ func (l Limit) exceeded(have, held, more uint64) bool {
 type waiting struct{ messages, bytes uint64 }
 
 const (
-	// deadLetterGrace is the delay before pending dead letters count toward their source queue's limits. Target queues that are keeping up
-	// accept dead letters within this time. As in RabbitMQ, dead letters then use none of the source queue's capacity.
+	// deadLetterGrace is the delay before pending dead letters count toward their source queue's limits. If the target queues accept them
+	// within this time, they use none of the source queue's capacity, which matches RabbitMQ's default behavior.
 	deadLetterGrace = int64(time.Second)
-	// A drop-head queue normally accepts every publish. However, its pending dead letters pile up if the target queues are full. It rejects
-	// publishes once that backlog reaches both the queue's length limit and the corresponding minimum below.
+	// A drop-head queue normally accepts every publish, so its pending dead letters could grow without bound if their target queues are
+	// full. It therefore rejects publishes once they reach its length limit or the corresponding floor below, whichever is higher.
 	deadLettersFloor     = 10_000
 	deadLetterBytesFloor = 64 << 20
 )
 
-// allowForHops returns the part of the dead letter backlog w that counts against an arriving message. Two full queues that dead-letter to
-// each other would deadlock if each refused the other's dead letters. So for each time that the message has been dead-lettered (a hop),
-// allowForHops subtracts the queue's length limit, or the floor if that is higher. The hop count is capped, so the backlog stays bounded
-// even in a long chain of queues.
+// allowForHops reduces the dead letter backlog w for the limit check of a message that has been dead-lettered hops times. Without this
+// allowance, two full queues that dead-letter to each other would refuse each other's messages forever. Each hop subtracts the queue's
+// length limit, but at least deadLettersFloor (deadLetterBytesFloor for bytes). The hop count is capped, so the backlog stays bounded even
+// in a long chain of queues.
 func (w waiting) allowForHops(s *Settings, hops uint8) waiting {
 	messages, _ := s.MaxLength.get()
 	bytes, _ := s.MaxLengthBytes.get()
@@ -123,8 +123,8 @@ func (w waiting) allowForHops(s *Settings, hops uint8) waiting {
 	return w
 }
 
-// waiting returns the count and size of the queue's pending dead letters. It returns zero until the oldest dead letter has been pending for
-// deadLetterGrace.
+// waiting returns the pending dead letters that count toward the queue's limits. None count until the oldest has been pending for
+// deadLetterGrace, and then all do.
 func (q *Queue) waiting(m moment) waiting {
 	if q.dead.messages == 0 || m.at-q.dead.chunks[0].extra(0).death.at < deadLetterGrace {
 		return waiting{}
@@ -132,8 +132,8 @@ func (q *Queue) waiting(m moment) waiting {
 	return waiting{q.dead.messages, q.deadBytes}
 }
 
-// fit reports whether the given messages and bytes fit within the queue's limits. The amounts already accepted, taken and takenBytes, also
-// count.
+// fit reports whether the queue's limits leave room for the given messages and bytes, with w as its dead letter backlog. taken and
+// takenBytes cover messages that the caller has accepted but not yet appended.
 func (q *Queue) fit(w waiting, taken, takenBytes, messages, bytes uint64) bool {
 	s := &q.settings
 	if q.restored.rejectsPublishes() {
@@ -167,8 +167,8 @@ func (q *Queue) fits(m moment, l *load, i uint32, taken, takenBytes uint64) bool
 	return m.admitted || q.fit(w, taken, takenBytes, 1, uint64(l.sizes.get(i)))
 }
 
-// publishEach handles messages one at a time, in order. Each is stored, refused or dropped as a duplicate. A small message may still fit
-// after a larger message was refused.
+// publishEach decides for each message, in order, whether to store it, refuse it or drop it as a duplicate. It continues after a refusal,
+// because a smaller message may still fit.
 func (q *Queue) publishEach(m moment, l *load, out *outcome) {
 	l.read()
 	from, bytes := uint32(0), uint64(0) // start index and total size of the accepted messages not yet appended
@@ -196,8 +196,8 @@ func (q *Queue) publishEach(m moment, l *load, out *outcome) {
 }
 
 // refuse rejects a message. Under reject-publish-dlx, it also dead-letters the message, unless pending dead letters already fill the queue.
-// It returns true if the message came from another queue and was dead-lettered here. The caller must then confirm the message, because the
-// other queue would resend a nacked message and so create a second dead letter.
+// It returns true if the caller must confirm the message anyway, because another queue forwarded it and it was dead-lettered here. After a
+// nack, the forwarding queue would resend the message and so create a second dead letter.
 func (q *Queue) refuse(m moment, l *load, i uint32) (safe bool) {
 	s, w, size := &q.settings, q.waiting(m), l.sizes.get(i)
 	full := w.messages > 0 && (s.MaxLength.exceeded(w.messages, 0, 1) || s.MaxLengthBytes.exceeded(w.bytes, 0, uint64(size)))
@@ -222,7 +222,7 @@ type load struct {
 	priorities column[uint16]
 	sizes      column[uint32]
 	dues       column[uint64] // dueTag values
-	passed     column[uint8]  // hop counts of messages forwarded by other queues
+	passed     column[uint8]  // hop count (at least 1) of each message that another queue forwarded; 0 for other messages
 	stamps     []*Stamp       // nil unless the section is stamped
 	arrivals   []arrival      // nil until readArrivals
 }
@@ -268,7 +268,7 @@ func (l *load) read() *load {
 			dues[i] = uint64(m.Extensions.dueTag())
 		}
 		if m.flags&hasPassed != 0 {
-			passed[i] = max(m.Hops, 1) // store 1 for a delayed message (0 hops), because 0 means "not forwarded"
+			passed[i] = max(m.Hops, 1) // a forwarded delayed message has 0 hops, but 0 in this column means "not forwarded"
 		}
 	}
 	l.ttls, l.priorities, l.sizes = newColumn(ttls), newColumn(priorities), newColumn(sizes)

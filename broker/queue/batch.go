@@ -46,7 +46,7 @@ const (
 	hasHops       = 64
 	hasExtensions = 128
 
-	inheritedFlags = hasTTL | hasPriority | hasMoves | hasExtensions // flags that a section inherits from any of its messages
+	inheritedFlags = hasTTL | hasPriority | hasMoves | hasExtensions // a section has each of these flags if any of its messages does
 	hasStamps      = 4                                               // section flag only
 	hasDueTimes    = 8                                               // section flag only; requires level 3
 	hasChecks      = 32                                              // section flag only; requires level 3

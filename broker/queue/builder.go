@@ -36,7 +36,7 @@ type place struct{ offset, section uint32 }
 const (
 	firstBufferBytes = 4 << 10
 	keptBufferBytes  = 512 << 10 // largest buffer kept for the next batch
-	keptQueues       = 4 << 10   // largest queue index kept for the next batch
+	keptQueues       = 4 << 10   // maximum size of the Builder.latest map that is reused for the next batch
 	messageOverhead  = 1 + 10 + 1 + 1 + 4*5
 )
 
@@ -169,7 +169,7 @@ func (b *Builder) section(to []ID) uint32 {
 
 // joinable finds a section that has exactly the given queues and is the latest section for each of them.
 func (b *Builder) joinable(to []ID) (uint32, bool) {
-	if len(b.sections) == 1 { // b.latest is not built yet, so start a new section; that is always safe, and a match would be rare
+	if len(b.sections) == 1 { // b.latest is not built yet; reporting no match is safe, since it only costs an extra section
 		return 0, false
 	}
 	section, ok := b.latest[to[0]]

@@ -32,8 +32,8 @@ type encodedChunk struct {
 	count int
 }
 
-// Capture copies the queue's message index. The completed argument holds the dead letters that left the queue while the backup was
-// starting. The copy includes them as if they were still pending.
+// Capture copies the queue's message index. completed lists the dead letters that reached their targets while the backup was starting. The
+// copy includes them as still pending, because a target queue may have been captured before they arrived.
 func (q *Queue) Capture(completed []DeadLetter) *Capture {
 	c := &Capture{
 		NextSeq: q.next, Mark: max(q.mark, q.RestoreProgress().delivered), Bytes: q.bytes + q.deadBytes + q.ScheduledBytes(),
@@ -68,8 +68,8 @@ func (l *list) encodeChunks(dead bool) []encodedChunk {
 	return chunks
 }
 
-// eachEncoded calls visit for each unsettled message until visit returns false. The arguments are a chunk holding only the message's run,
-// and the message's sequence number.
+// eachEncoded calls visit for each unsettled message until visit returns false. visit receives the message's sequence number and a
+// temporary chunk whose only run contains the message.
 func eachEncoded(chunks []encodedChunk, dead bool, visit func(c *chunk, number uint64) bool) {
 	c := chunk{runs: make([]run, 1), extras: make([]*extra, 1)}
 	for _, encoded := range chunks {

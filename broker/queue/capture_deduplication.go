@@ -29,7 +29,7 @@ type capturedDeduplication struct {
 
 // captureDeduplication captures the deduplication state. Window entries are shared with the queue, not copied.
 func (q *Queue) captureDeduplication() (c capturedDeduplication) {
-	if q.windows != nil && !q.unconfigured() { // an unconfigured queue records IDs only in case Configure enables deduplication
+	if q.windows != nil && !q.unconfigured() { // skip the IDs of an unconfigured queue; they are provisional until Configure enables deduplication
 		for _, w := range q.windows.list {
 			c.windows = slices.AppendSeq(c.windows, w.newestFirst())
 		}

@@ -4,8 +4,8 @@ type number interface {
 	uint8 | uint16 | uint32 | uint64
 }
 
-// column holds one number per message of a run, indexed by the offset from extra.base. It is empty if all numbers are
-// 0, and has one element if all are equal.
+// column holds one number per message of a run, at index seq - extra.base. To save memory, it has a single element if all the numbers are
+// equal, and none if they are all 0.
 type column[T number] []T
 
 // newColumn builds a column and takes ownership of values.

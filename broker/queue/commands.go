@@ -95,8 +95,8 @@ type Configure struct {
 // Level returns the lowest level that supports the settings.
 func (c Configure) Level() uint64 { return c.Settings.level() }
 
-// Held records the number of unacknowledged messages, so that length limits can exclude them. If a queue rejects publishes on overflow, the
-// leader proposes Held before any further publish batches.
+// Held records the number of unacknowledged messages, which length limits exclude. Deliveries are not logged, so only the leader knows it.
+// For a queue that rejects publishes on overflow, the leader proposes a changed number before any further publish batches.
 type Held struct {
 	Queue           ID
 	Messages, Bytes uint64
@@ -105,9 +105,9 @@ type Held struct {
 // Seal makes a queue stop accepting messages. It is the first step in deleting the queue. For later publishes, Answer.Sealed lists the
 // queue, and the confirm waits until the deletion completes.
 //
-// Answer.Count is the queue's message count, excluding the unacknowledged messages listed in Held. With IfEmpty, Count also includes
-// messages in prepared transactions and, from level 4, pending dead letters. The queue is then sealed only if Count is 0. This check is
-// atomic, so no message is lost.
+// Answer.Count is the queue's message count, excluding the unacknowledged messages listed in Held. With IfEmpty, the queue is sealed only
+// if Count is 0, and Count also includes messages in prepared transactions and, from level 4, pending dead letters. One command both checks
+// and seals, so no message can arrive in between and be lost.
 type Seal struct {
 	Queue   ID
 	IfEmpty bool
@@ -129,8 +129,8 @@ type Purge struct {
 
 // Mark sets a queue's delivery mark: messages up to Seq may have been delivered. A leader raises the mark before delivering past it.
 //
-// A Mark with Term set lowers the mark, because the leader of that term stopped without delivering anything after Seq. That Mark is ignored
-// if its log entry has a different term, since another leader may have delivered messages in between.
+// A leader that stops can lower the mark to its last actual delivery, by setting Term to its own term. Such a Mark is ignored if its log
+// entry has a different term, since another leader may have delivered further messages in between.
 type Mark struct {
 	Queue ID
 	Seq   uint64
@@ -141,9 +141,9 @@ type Mark struct {
 // level.
 type Level struct{ Level uint64 }
 
-// Renew starts a new recovery epoch for a current or former queue of the group. The Life field holds the epoch. After a forced recovery,
-// Renew is appended to the end of the surviving log. New messages are numbered above all lost messages, so an acknowledgement for a lost
-// message cannot settle a new message.
+// Renew moves a current or former queue of the group to the recovery epoch in Life. It is appended to the surviving log after a forced
+// recovery. Consumers may still hold messages that the recovery lost, so the queue numbers new messages above all of them. An
+// acknowledgement for a lost message then cannot settle a new message.
 type Renew struct {
 	Queue ID
 	Life  uint64

@@ -13,7 +13,7 @@ func Thin(batch []byte, keep []uint32) []byte {
 	count, bytes := 0, publishHead+3*4
 	for _, ordinal := range keep {
 		m, err := p.message(ordinal)
-		if err != nil { // the message is unreadable in the original batch too
+		if err != nil { // dropping the message loses nothing, because it is already unreadable
 			continue
 		}
 		count = int(ordinal) + 1

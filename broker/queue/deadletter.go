@@ -137,7 +137,7 @@ func (q *Queue) deadLetterRefused(m moment, ordinal, size uint32, owner uint64) 
 	q.account(m, DeadLetteredMaxLen, 1)
 }
 
-// appendDeadLetters appends a run of dead letters. The seq argument is the first message's original sequence number.
+// appendDeadLetters appends a run of dead letters. seq is the sequence number that the first one had before it was dead-lettered.
 func (q *Queue) appendDeadLetters(m moment, r run, x *extra, seq uint64) {
 	if q.deadLetterApply != m.apply {
 		q.deadLetterApply, q.fresh = m.apply, q.died+1

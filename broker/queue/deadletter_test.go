@@ -299,7 +299,7 @@ func TestPendingDeadLettersAreBoundedWithDropHead(t *testing.T) {
 				g.do(Settle{1, Drop, []Range{{1, 1 << 30}}, 0})
 			}
 			want := 5 * (deadLettersFloor / 3)
-			for n := 0; n < want; n += deadLettersFloor / 3 { // a batch is accepted or rejected as a whole
+			for n := 0; n < want; n += deadLettersFloor / 3 { // round the capacity up to whole batches, because a batch is never partly accepted here
 				if n >= c.room {
 					want = n
 				}
@@ -430,8 +430,8 @@ func TestPrioritiesAreCapped(t *testing.T) {
 	}
 }
 
-// If the queue has a default priority, an explicit priority of 0 differs from an absent priority. Some clients send 0 with every message.
-// If all messages have priority 0, the queue must not enable priority ordering.
+// An explicit priority of 0 overrides a queue's default priority. However, some clients send 0 with every message, and a queue that holds
+// only such messages must not switch to priority ordering.
 func TestDefaultMessagePriority(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, Settings{Name: "q", MaxPriority: 31, DefaultPriority: 4}})

@@ -10,8 +10,8 @@ func (q *Queue) deduplicates(m moment, s *Section) bool {
 	return s.Stamped || s.Checked || q.ownWindow(m).Enabled()
 }
 
-// ownWindow returns the settings of the queue's own deduplication window. A publish can create a queue before Configure arrives. Such a
-// queue drops no duplicates, but records IDs in case Configure enables deduplication.
+// ownWindow returns the deduplication settings of the queue itself, rather than of an exchange. A queue created by a publish has none until
+// Configure arrives. It drops no duplicates, but records IDs with default settings in case Configure enables deduplication.
 func (q *Queue) ownWindow(m moment) Deduplication {
 	if q.settings.Name == "" && m.level >= level.Third && q.unconfigured() {
 		return Deduplication{TTL: DefaultDeduplicationTTL, Size: DefaultDeduplicationSize}
@@ -120,8 +120,8 @@ func (a *arrival) identify(header string) bool {
 	return a.id.found
 }
 
-// readArrivals decodes the section's messages on first use. Dead-lettered and moved messages are exempt from deduplication. Their IDs may
-// have been seen before, but dropping them as duplicates would lose the only remaining copy.
+// readArrivals decodes the fields needed for deduplication, once per section. It exempts dead-lettered and moved messages by leaving their
+// entries empty. The queue may have seen their IDs before, but dropping them as duplicates would lose the only remaining copy.
 func (l *load) readArrivals() []arrival {
 	if l.read().arrivals != nil {
 		return l.arrivals

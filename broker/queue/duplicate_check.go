@@ -18,8 +18,8 @@ func (w *ExchangeWindow) appliesTo(id ID) bool {
 	return listed || w.Queues == nil
 }
 
-// DuplicateCheck holds one ExchangeWindow for each deduplicating exchange on a message's route. A message with a DuplicateCheck is
-// deduplicated like a new publish, even if another queue forwarded it. A DuplicateCheck is immutable.
+// DuplicateCheck holds one ExchangeWindow for each deduplicating exchange on a message's route. Messages forwarded by another queue are
+// normally exempt from deduplication, but not if they carry such a check. A DuplicateCheck is immutable.
 type DuplicateCheck struct {
 	windows []ExchangeWindow
 	encoded []byte
@@ -44,9 +44,9 @@ func NewDuplicateCheck(windows ...ExchangeWindow) *DuplicateCheck {
 
 var neverDuplicate = new(DuplicateCheck)
 
-// NeverDuplicate returns a special check for messages moved from another queue. Deduplication neither drops nor records these messages.
-// Every release already exempts a message that has a hop count field. To work at any cluster level, this check is therefore encoded by
-// writing that field, even if the count is 0.
+// NeverDuplicate returns a special check that exempts a moved message from deduplication, so the message is neither dropped nor recorded.
+// The check is encoded by writing the hop count field, even if the count is 0. This works at any cluster level, because every release
+// exempts messages that have that field.
 func NeverDuplicate() *DuplicateCheck { return neverDuplicate }
 
 // isExtension reports whether a batch stores the check as extensionCheck. The receiver may be nil.

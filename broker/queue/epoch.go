@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// epochShift is the bit offset of the recovery epoch in a sequence number. The lower bits are wide enough that they never overflow
-	// within one epoch. The leader's sort key can represent epochs up to maxEpoch.
+	// epochShift is the bit offset of the recovery epoch in a sequence number. The bits below it count messages, and never overflow within
+	// one epoch. maxEpoch is the highest epoch that fits in the leader's sort key.
 	epochShift = 44
 	maxEpoch   = 1<<12 - 1
 )
@@ -17,7 +17,7 @@ const (
 func (s *State) enterEpoch(c Renew) Answer {
 	q, _ := s.getOrCreate(c.Queue)
 	epoch := c.Life
-	if q.RestoreProgress().Numbered { // after a restore from another cluster, the queue's epoch may be higher than the group's
+	if q.RestoreProgress().Numbered { // sequence numbers restored from another cluster may already be in epoch c.Life or later, so go beyond them
 		epoch = max(epoch, min(q.next>>epochShift+1, maxEpoch))
 	}
 	q.next = max(q.next, epoch<<epochShift|withoutEpoch(q.next))

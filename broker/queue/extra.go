@@ -16,10 +16,10 @@ type extra struct {
 
 // details holds the rarely used fields of extra.
 type details struct {
-	failed     column[uint32] // counts failed deliveries in a quorum queue, and interrupted deliveries in other queues
+	failed     column[uint32] // per message: failed deliveries in a quorum queue, but interrupted (not failed) ones in other queues
 	ttls       column[uint64] // TTL in nanoseconds, plus 1; 0 means no TTL
 	priorities column[uint16] // encoded by Message.encodedPriority
-	sizes      column[uint32] // body sizes, kept when the run's total is not precise enough
+	sizes      column[uint32] // body size of each message; kept only where exact sizes matter, such as under a byte limit
 	owner      uint64         // the Owner of all messages in the run
 }
 
@@ -77,7 +77,7 @@ func (k *kinds) count(x *extra, n int) {
 	}
 }
 
-// like reports whether x and y are interchangeable. If so, their runs may be merged or may share y.
+// like reports whether the runs that own x and y have the same attributes, so that they can be merged or both point to y.
 func (x *extra) like(y *extra) bool {
 	switch {
 	case x == y:

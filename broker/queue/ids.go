@@ -29,8 +29,8 @@ type Message struct {
 	Properties           []byte // AMQP property flags and list, as on the wire
 	Body                 []byte
 	Extensions           Extensions // requires cluster level 2
-	// Stamp, if set, lets each queue detect duplicates. It requires level 2. It is omitted when a message is read from the log, because a
-	// dead-lettered, moved or replayed copy that kept the stamp could be dropped as a duplicate.
+	// Stamp, if set, holds a producer's ID and sequence number, by which queues detect resends. It requires level 2. It is omitted when a
+	// message is read from the log, because a dead-lettered, moved or replayed copy that kept it could be dropped as a duplicate.
 	Stamp *Stamp
 	// DuplicateCheck is set during routing and requires level 3. Like Stamp, it is omitted when a message is read from the log.
 	DuplicateCheck *DuplicateCheck
@@ -39,11 +39,11 @@ type Message struct {
 	TTL   time.Duration
 	Blind []string // BCC routing keys; the BCC header itself is removed from the message
 
-	// The one-byte fields are adjacent to avoid padding, because every delivery copies the struct several times.
+	// The one-byte fields are adjacent to avoid padding. The struct's size matters, because every delivery copies it several times.
 	Priority    uint8
 	HasPriority bool // distinguishes an explicit priority 0 from the queue's default priority
 	// Broker-internal state, which is not visible to clients.
-	Died  bool  // whether the broker wrote the x-death header; if so, dead-lettering extends the header
+	Died  bool  // the broker, not a client, wrote the x-death header, so the next dead-lettering adds to it
 	Hops  uint8 // number of times the message was dead-lettered, capped at MaxHops
 	Moves bool  // set for a dead letter moving between one node's in-memory queues; omitted by ReadMessage
 	// Passed marks a dead-lettered or delayed message forwarded by another queue. That queue resends the message until it is confirmed.

@@ -2,8 +2,8 @@ package queue
 
 import "github.com/warrenmq/warren/broker/level"
 
-// Interrupt requeues messages when the application is not at fault. Unlike Requeue, it never counts as a failed delivery and never removes
-// a message. Answer.Count is the number of requeued messages.
+// Interrupt requeues messages whose delivery ended through no fault of the consumer. Unlike Requeue, it never counts as a failed delivery,
+// so it cannot push a message over the delivery limit. Answer.Count is the number of requeued messages.
 type Interrupt struct {
 	Queue  ID
 	Ranges []Range
@@ -17,7 +17,7 @@ func (Interrupt) Level() uint64 { return level.Fourth }
 func (s *State) interrupt(c Interrupt) Answer {
 	s.level = max(s.level, c.Level())
 	return s.on(c.Queue, func(q *Queue) (n uint64) {
-		exception := !q.settings.Quorum // a non-quorum queue counts every requeue as a failure unless it is recorded as an exception
+		exception := !q.settings.Quorum // a non-quorum queue computes failures as requeues minus interruptions, so record the interruption
 		for _, r := range q.tx.unlocked(c.Ranges) {
 			q.runsIn(r, func(c *chunk, i int, first, last uint64) { n += c.requeue(i, first, last, exception) })
 		}

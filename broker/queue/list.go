@@ -9,7 +9,7 @@ import (
 // pending dead letters, ordered by dead letter number.
 type list struct {
 	chunks   []*chunk // nonempty chunks; call list.at to unpack a chunk before using its runs
-	opened   *opened  // nil until a chunk is unpacked
+	opened   *opened  // tracks the older chunks that are currently unpacked; nil until the first is unpacked
 	spare    *chunk   // an empty chunk, kept for reuse
 	messages uint64
 	kinds    kinds
@@ -22,8 +22,8 @@ type list struct {
 // position locates a run. Removals shift runs, so a saved position is only a hint.
 type position struct{ chunk, run int }
 
-// seek moves p to the first run that ends at or after seq. It returns false if no such run exists. Before searching, it tries the current
-// run, the next run and the first run.
+// seek moves p to the first run that ends at or after seq, and returns false if there is none. Access is usually sequential or at the head,
+// so seek tries the run at p, the next run and the first run before it falls back to a binary search.
 func (l *list) seek(seq uint64, p *position) bool {
 	if n := len(l.chunks); n == 0 || l.chunks[n-1].last() < seq {
 		return false
@@ -85,16 +85,16 @@ func (l *list) push(r run, x *extra) {
 	l.owned.add(x, r.bytes)
 }
 
-// extend appends a run. It merges the run into the last run if the two are from the same log entry, are contiguous and have equal
-// attributes. Merging with an earlier entry's run could make replicas diverge, because a replica restored from a snapshot may represent
-// that run differently.
+// extend appends a run, merging it into the last run if the two are contiguous and have equal attributes. Both must also come from the
+// entry being applied. An older run may be represented differently on a replica restored from a snapshot, so replicas could disagree about
+// whether to merge.
 func (l *list) extend(r run, x *extra) {
 	if n := len(l.chunks); n > 0 {
 		c := l.at(n - 1)
 		i := len(c.runs) - 1
 		last := &c.runs[i]
 		if last.index == r.index && last.at == r.at && last.ordinal+last.count == r.ordinal && last.first+uint64(last.count) == r.first && x.like(c.extra(i)) {
-			last.count += r.count // the last run is from this entry, so it has no settled messages yet
+			last.count += r.count // there is no bitmap to extend: the entry being applied created this run, so none of it is settled
 			last.live += r.count
 			last.bytes = clamp32(uint64(last.bytes) + uint64(r.bytes))
 			l.messages += uint64(r.count)
@@ -139,8 +139,9 @@ func (l *list) settle(r Range, total *removed) {
 	l.messages -= total.messages - messages
 }
 
-// removeChunks drops empty chunks and closes the gap by shifting the shorter side of the slice. An unacknowledged message at the head keeps
-// the first chunk alive, so gaps then open near the front. Shifting the later chunks would move almost the whole list each time.
+// removeChunks drops the empty chunks [from, to) and closes the gap from the shorter side of the slice. This matters when one
+// unacknowledged message keeps the first chunk alive. Every gap then opens just behind that chunk, and closing it from the back would move
+// almost the whole list each time.
 func (l *list) removeChunks(from, to int) {
 	if c := l.chunks[to-1]; cap(c.runs) <= spareRuns {
 		c.extras = nil

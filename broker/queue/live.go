@@ -55,8 +55,8 @@ type stretch struct {
 	schedule *schedule // if set, the "at" field indexes the schedule's pages, and list and chunk are nil
 }
 
-// stretches returns one cursor per queue, positioned at the queue's first run in [first, last]. Each run of dead letters gets its own
-// cursor, because dead letters are not in log order.
+// stretches returns cursors over the messages in log entries [first, last]. A cursor must advance in log order, so one cursor can cover a
+// queue's list or schedule. Dead letters are not in log order, so each run of them needs its own cursor.
 func (s *State) stretches(first, last uint64) stretches {
 	found := s.txs.stretches(first, last)
 	for _, q := range s.holding {

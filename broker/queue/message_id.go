@@ -118,8 +118,8 @@ func (f headerField) integer() (n int64, ok bool) {
 	return 0, false
 }
 
-// digest hashes a value and its type. Client libraries choose types differently, so the hash ignores integer width and treats byte arrays
-// as strings. A void or empty value is not a valid ID.
+// digest hashes a value and its type. Client libraries encode the same ID with different types, so all integer widths hash alike, as do
+// byte arrays and strings. It returns false for a void or empty value, which is not a valid ID.
 func (f headerField) digest() (d digest, ok bool) {
 	if len(f.value) == 0 {
 		return d, false
@@ -140,7 +140,7 @@ func (f headerField) digest() (d digest, ok bool) {
 func (f headerField) ttl() uint32 {
 	n, _ := f.integer()
 	switch f.kind {
-	case 'd': // double, the only number type in JavaScript and JSON
+	case 'd': // accept a double, because JavaScript and JSON clients have no integer type
 		if ms := math.Float64frombits(binary.BigEndian.Uint64(f.value)); ms > 0 {
 			n = int64(min(ms, MaxDeduplicationTTL))
 		}

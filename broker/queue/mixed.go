@@ -17,12 +17,12 @@ type Carried struct {
 	batch []byte
 }
 
-// carrier is a command that uses the messages of a mixed batch. Every carrier must require level 3. A carrier in a plain
-// control batch has no messages.
+// carrier is a command that uses the messages of a mixed batch. Mixed batches require level 3, so every carrier must require it too. A
+// carrier may also appear in a plain control batch, where it has no messages.
 type carrier interface {
 	// carry returns a copy of the command with the messages attached.
 	carry(Carried) Command
-	// carried returns the messages that carry has set.
+	// carried returns the messages that were attached by the carry method.
 	carried() Carried
 }
 

@@ -11,8 +11,8 @@ import (
 )
 
 // Modify records a consumer's changes to an unsettled message. The delivery's Requeue or Settle follows in the same log entry. Answer.Count
-// is 1 on success, and 0 if the message is already settled. If the annotations would exceed MaxQueueAnnotationBytes, only the other fields
-// are applied and Count is also 0.
+// is 1 on success. It is 0 if the message is already settled, or if the annotations would exceed MaxQueueAnnotationBytes. Exceeding that
+// limit discards only the new annotations, and the other fields are still applied.
 type Modify struct {
 	Queue       ID
 	Seq         uint64
@@ -84,8 +84,8 @@ func (ms *modifications) remove(seq uint64) {
 	}
 }
 
-// settle removes the modifications of the unsettled messages in r. If deadLettered is set, it keeps the modifications for the resulting
-// dead letters.
+// settle drops the modifications of the messages in r, which are leaving the queue. If deadLettered is set, it marks the modifications as
+// dead instead, so that they stay with the pending dead letters.
 func (ms *modifications) settle(r Range, deadLettered bool) {
 	if ms.bySeq == nil || r.First > r.Last {
 		return
@@ -107,14 +107,14 @@ func (ms *modifications) settle(r Range, deadLettered bool) {
 		}
 		return
 	}
-	for seq := range ms.bySeq { // random map order is safe here, because it does not affect the result
+	for seq := range ms.bySeq { // map order differs between replicas, but the result is the same in any order
 		if r.First <= seq && seq <= r.Last {
 			visit(seq)
 		}
 	}
 }
 
-// removeDeadModifications drops the modifications of the dead letters in r. Call it before removing the dead letters themselves.
+// removeDeadModifications drops the modifications of the dead letters in r. It reads those dead letters, so call it before removing them.
 func (q *Queue) removeDeadModifications(r Range) {
 	if q.modified.bySeq == nil {
 		return

@@ -2,8 +2,8 @@ package queue
 
 import "slices"
 
-// extensionMoved marks a dead-lettered message that an operator has moved (level 4 and later). The one-byte value is the
-// number of x-death entries added since the move. Apply does not read it.
+// extensionMoved marks a dead-lettered message that an operator has moved (level 4 and later). The one-byte value is the number of x-death
+// entries added since the move, so that cycle detection can ignore the older entries. Apply does not read it.
 const extensionMoved ExtensionTag = 9
 
 // DeathsSinceMove returns the number of x-death entries written since an operator last moved the message. These entries come first in

@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// ownedSize returns the size of every message that the model publishes for an owner. The queue estimates a message's size from its run's
-// average. A run has only one owner, so using one size per owner makes those estimates exact.
+// ownedSize returns the body size that the model uses for all of an owner's messages. The queue estimates a message's size from its run's
+// average. Each run has a single owner, so its messages are then equal in size and the estimate is exact.
 func ownedSize(o Owner) int { return 7 * int(o) }
 
 // drawOwner assigns an owner to some messages, once the group's level supports owners.

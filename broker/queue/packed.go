@@ -9,7 +9,7 @@ var (
 	newChunks = 16 // number of newest chunks left unpacked, so short queues are never packed
 )
 
-// openChunks is the number of older chunks kept unpacked. It must exceed 1, because reads and settlements use different chunks.
+// openChunks is how many older chunks stay unpacked. With only 1, reads and settlements would keep repacking each other's chunk.
 const openChunks = 4
 
 // opened is a ring of the most recently unpacked chunks.
@@ -28,8 +28,8 @@ type packed struct {
 	tail     run   // the last run
 }
 
-// at unpacks and returns chunk i. It may pack another chunk, which invalidates that chunk's runs. To reuse a previously returned chunk,
-// call list.at again.
+// at returns chunk i, unpacking it if needed. Only a few older chunks stay unpacked, so this may pack a chunk that an earlier call
+// returned. Call at again before using that chunk's runs.
 func (l *list) at(i int) *chunk {
 	if c := l.chunks[i]; c.packed == nil {
 		return c

@@ -40,7 +40,7 @@ func newProducers() *producers { return &producers{byID: make(map[ProducerID]*lr
 // observe reports whether a stamped message is a duplicate. It also updates the producer's floor and last-used time.
 func (t *producers) observe(s *Stamp, now int64) (duplicate bool) {
 	if newest := t.order.Back(); newest != nil {
-		now = max(now, newest.Value.(*producer).used) // a new leader's clock may be behind
+		now = max(now, newest.Value.(*producer).used) // keep t.order sorted by time, even if a new leader's clock is behind
 	}
 	e := t.byID[s.Producer]
 	if e == nil {

@@ -75,7 +75,7 @@ func TestARetryReachesExactlyTheQueuesThatLackTheMessage(t *testing.T) {
 	}
 	full.MaxLength.N = 1
 	s.apply(Configure{2, full}, Unseal{3})
-	for _, duplicates := range []uint64{1, 3} { // on the second retry, queue 2 must report a duplicate even though it is full
+	for _, duplicates := range []uint64{1, 3} { // the first retry fills queue 2; the second must count as a duplicate there, not be refused
 		if a := s.publish(to, stampOf(1, 1, 1)); a.Refused != nil || a.Count != duplicates {
 			t.Errorf("retry: %+v, want %d duplicates", a, duplicates)
 		}
@@ -142,7 +142,7 @@ func TestOldestSequenceNumbersAreEvictedAtThePerProducerLimit(t *testing.T) {
 	s.publish(one, stamps...)
 	s.expect(true, stamps[1])
 	s.expect(false, stamps[0])
-	s.expect(false, stampOf(1, 0, 0)) // stamp number 0 is new, but would be dropped if eviction had raised the floor
+	s.expect(false, stampOf(1, 0, 0)) // eviction must not raise the floor, or the new number 0 would be dropped as a duplicate
 	s.expect(false, stampOf(1, 1<<20, 1<<20))
 	if table := s.state.Queue(1).producers; table.numbers != 1 || cap(table.order.Front().Value.(*producer).numbers) > 100 {
 		t.Errorf("%d numbers or their memory are kept after the floor has risen", table.numbers)

@@ -34,9 +34,9 @@ type Queue struct {
 	counts   *counts // ledger counters; nil while all are zero
 
 	place           int    // 1-based index in State.holding, or 0 if absent
-	touched         uint64 // identifies the last Apply call that reported this queue as touched; see State.applies
-	deadLetterApply uint64 // identifies the last Apply call that dead-lettered messages
-	fresh           uint64 // number of the first dead letter created during deadLetterApply
+	touched         uint64 // State.applies when Apply last reported the queue as touched; prevents listing it twice
+	deadLetterApply uint64 // State.applies when the queue last dead-lettered a message
+	fresh           uint64 // first dead letter number from the last Apply that created any; earlier runs must not be extended
 }
 
 func newQueue(id ID) *Queue { return &Queue{id: id, next: 1} }
@@ -116,7 +116,7 @@ func (q *Queue) item(it *Item, c *chunk, i int, seq uint64) {
 	it.At = time.Unix(0, r.at)
 	ttl, priority := uint64(0), uint16(0)
 	if q.settings.Stream {
-		return // ignore attributes that were recorded before the queue was known to be a stream
+		return // streams ignore TTLs and priorities, though some may have been stored before the settings arrived
 	}
 	it.Modification = q.modified.bySeq[seq]
 	it.Delivered = q.restored != nil && seq <= q.restored.delivered
@@ -133,9 +133,9 @@ func (q *Queue) item(it *Item, c *chunk, i int, seq uint64) {
 	}
 }
 
-// failures returns a message's failed-delivery count. In a quorum queue, details.failed holds that count. In other queues, every requeue is
-// a failure unless the delivery was interrupted. For those queues, details.failed instead counts the interruptions, and the result is
-// requeues minus interruptions.
+// failures returns a message's failed-delivery count. A quorum queue stores that count in details.failed. In other queues almost every
+// requeue is a failure, so details.failed counts the exceptions (interrupted deliveries), and the result is the requeue count minus
+// details.failed.
 func (q *Queue) failures(x *extra, o uint32) uint32 {
 	if q.settings.Quorum {
 		return x.detail().failed.get(o)
@@ -144,8 +144,8 @@ func (q *Queue) failures(x *extra, o uint32) uint32 {
 	return returned - min(returned, x.detail().failed.get(o))
 }
 
-// deadline computes a message's expiry time from its publish time and TTL. The TTL uses the encoding of details.ttls. The result is zero if
-// the message never expires or the time would overflow.
+// deadline computes a message's expiry time from its publish time and TTL. ttl is the per-message TTL in nanoseconds plus 1, or 0 for none.
+// The result is zero if the message never expires or the time would overflow.
 func (q *Queue) deadline(at int64, ttl uint64) time.Time {
 	least := uint64(math.MaxUint64)
 	if ttl > 0 {
@@ -183,7 +183,7 @@ func clamp32(v uint64) uint32 { return uint32(min(v, math.MaxUint32)) }
 
 // requeue increments the requeue count of the unsettled messages in r.
 func (q *Queue) requeue(r Range, failed bool) (n uint64) {
-	failed = failed && q.settings.Quorum // other queue types derive failures from the requeue count; see Queue.failures
+	failed = failed && q.settings.Quorum // only quorum queues store failures; other queues derive them from the requeue count
 	q.runsIn(r, func(c *chunk, i int, first, last uint64) { n += c.requeue(i, first, last, failed) })
 	return n
 }

@@ -2,8 +2,8 @@ package queue
 
 import "github.com/warrenmq/warren/broker/level"
 
-// A queue keeps messages in three places: its list, its schedule and its pending dead letters. Every removal goes through a function in
-// this file and specifies a reason. The only exceptions are Release and Redelay, which replace a message with a copy.
+// A queue keeps messages in three places: its list, its schedule and its pending dead letters. Every removal goes through this file and
+// names a reason for the ledger. Only Release and Redelay bypass it: they replace a message with a copy, so nothing leaves the queue.
 
 // remove deletes the messages in r from the list, and adds their count and size to total.
 func (q *Queue) remove(m moment, r Range, as Counter, total *removed) {
@@ -79,7 +79,8 @@ func (c Settle) Level() uint64 {
 	return level.First
 }
 
-// WithoutReason converts c for use in a group without ledgers. The result affects the same messages as c.
+// WithoutReason returns an equivalent of c for a group below level 4, which has no ledgers and cannot record why messages were removed. The
+// result affects the same messages as c.
 func WithoutReason(c Command) Command {
 	switch c := c.(type) {
 	case Settle:

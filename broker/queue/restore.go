@@ -15,8 +15,8 @@ type Restore struct {
 	Queue  ID
 	Backup uint64 // identifies the backup; not 0
 	From   uint64 // zero-based position of this command's first message in the queue's backup
-	// Next is the first sequence number after the backup's messages. If it is nonzero, the messages keep their original numbers. To reserve
-	// those numbers, the queue rejects publishes until the restore completes.
+	// Next is 0 if the restored messages get new sequence numbers. Otherwise they keep their original numbers, and Next is the first number
+	// after them. The queue then rejects publishes until the restore completes, so that no new message takes one of those numbers.
 	Next  uint64
 	Last  bool          // whether this command completes the restore
 	Spans []RestoreSpan // consecutive spans covering all messages in the batch
@@ -134,7 +134,7 @@ func (q *Queue) loadSpans(m moment, c *Restore, l *load) {
 			q.loadDeadLetters(m, span, l, i, j)
 			q.account(m, span.Reason.deadLettered(), uint64(span.Count))
 		case span.Due != 0:
-			q.next = max(q.next, c.Next) // if these messages become due during the restore, they must not take numbers reserved for the backup
+			q.next = max(q.next, c.Next) // skip the backup's sequence numbers, so a message that becomes due mid-restore cannot take one
 			for k := i; k < j; k++ {
 				q.addScheduled(m, l, k, dueTag(l.dues.get(k)).withDue(span.Due))
 			}

@@ -8,8 +8,8 @@ import (
 )
 
 // RestoreDeduplication loads part of a queue's deduplication state from a backup. It continues a Restore, returns the same statuses, and
-// counts as one message in RestoreProgress. It must follow all messages. If it came first, an interrupted restore could leave IDs without
-// their messages, and the queue would drop retries of those messages as duplicates.
+// counts as one message in RestoreProgress. It must be sent after the backup's messages. Otherwise an interrupted restore could leave an ID
+// without its message, and the queue would drop a publisher's retry of that missing message as a duplicate.
 type RestoreDeduplication struct {
 	Queue        ID
 	Backup, From uint64
@@ -61,7 +61,7 @@ func (q *Queue) loadWindow(m moment, part *WindowPart) {
 	w := q.windows.find(part.Exchange)
 	if w == nil {
 		w = &window{exchange: part.Exchange, settings: part.Settings}
-	} else if w.settings.Header != part.Settings.Header { // a policy selected a different header, so the restored IDs no longer apply
+	} else if w.settings.Header != part.Settings.Header { // a policy now takes IDs from a different header, so the restored IDs are not comparable
 		return
 	}
 	have := int(w.len())

@@ -145,8 +145,8 @@ type removed struct {
 	bytes    uint64 // based on run.bytes, so possibly an estimate
 }
 
-// settle settles the messages in [first, last], starting at run i. It removes emptied runs and updates the list's counts. It returns false
-// if it reaches a run beyond the range.
+// settle settles the messages in [first, last], starting at run i. It removes emptied runs and updates the list's counts. It returns true
+// if the range may continue in the next chunk.
 func (c *chunk) settle(i int, first, last uint64, total *removed, of *list) (more bool) {
 	kept := i // runs[kept:i] is the gap left by removed runs
 	more = true

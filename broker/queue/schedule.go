@@ -7,9 +7,9 @@ import (
 )
 
 // schedule holds a queue's messages until they are due. Scheduled messages are not in the queue's list. They have their own numbers,
-// assigned in log order.
+// assigned in log order, and are stored by number in pages.
 //
-// An index by due time would take 50% more memory. Instead, each page tracks its earliest due message, so a search can skip most pages.
+// There is no index by due time, which would take 50% more memory. Each page tracks its earliest due time, so a search skips most pages.
 type schedule struct {
 	pages    []schedulePage // no page is empty
 	last     uint64         // the last number assigned; kept even while the schedule is empty, so that numbers are never reused
@@ -97,8 +97,8 @@ func (s *schedule) find(number uint64) *scheduledRecord {
 	return nil
 }
 
-// edit calls the callback for each page with records in r. It returns the total number of matching records. The page's matching records are
-// p.records[i:j], and the callback may modify or remove them. The receiver may be nil.
+// edit calls change for each page that has records with numbers in r. Those records are p.records[i:j], and change may modify or remove
+// them. edit returns the total number of such records. The receiver may be nil.
 func (s *schedule) edit(r Range, change func(p *schedulePage, i, j int)) (n uint64) {
 	if s == nil {
 		return 0
@@ -190,7 +190,7 @@ func (q *Queue) addScheduled(m moment, l *load, k uint32, tag dueTag) {
 		q.schedule = new(schedule)
 	}
 	s := q.schedule
-	s.last = max(s.last, q.next-withoutEpoch(q.next)) + 1 // like q.next, the number has the recovery epoch in its high bits
+	s.last = max(s.last, q.next-withoutEpoch(q.next)) + 1 // take the recovery epoch from q.next, so that numbers lost in a forced recovery are not reused
 	s.push(scheduledRecord{number: s.last, index: m.index, tag: tag, ordinal: l.section.First + k, size: l.sizes.get(k)})
 	s.recordOwner(m, l.section.First+k, l.sizes.get(k), l.readOwners().get(k))
 }
@@ -211,6 +211,6 @@ func (q *Queue) appendUnless(m moment, l *load, i, j uint32, skip func(place uin
 	}
 }
 
-// defersDueTimes reports whether the queue belongs to a delayed message exchange. Such a queue holds a message only for its x-delay. The
-// destination queues then hold the message until its due time.
+// defersDueTimes reports whether the queue ignores due times, leaving them to the message's destination queues. This is true of a delayed
+// message exchange's internal queue, which holds each message only for its x-delay.
 func (q *Queue) defersDueTimes() bool { return q.settings.Delays != "" }

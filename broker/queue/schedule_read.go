@@ -64,8 +64,8 @@ func (q *Queue) LookupScheduled(number uint64) (it ScheduledItem, ok bool) {
 	return it, false
 }
 
-// EarliestScheduled returns the earliest scheduled messages after the given key, in order. The limit caps the number of results, and dueBy
-// caps their due time. The number of pages read is roughly the limit, plus any pages holding messages at or before the key.
+// EarliestScheduled returns up to limit scheduled messages that sort after the given key and are due by dueBy, earliest first. It reads at
+// most about limit pages, plus any pages that hold messages at or before the key.
 func (q *Queue) EarliestScheduled(after ScheduleKey, dueBy int64, limit int) []ScheduledItem {
 	if q.schedule == nil || limit <= 0 {
 		return nil
@@ -125,8 +125,7 @@ func (e *Earliest) List() []ScheduledItem {
 }
 
 // FindScheduled lists the messages in r that may match messageID. It compares only a digest of the ID, so the caller must verify each
-// result. The scan argument roughly caps the number of messages examined, and the limit argument caps the number returned. The second
-// result is the unsearched part of r.
+// result. It stops after examining about scan messages or finding limit matches, and returns the unsearched part of r as rest.
 func (q *Queue) FindScheduled(messageID string, r Range, scan, limit int) (found []ScheduledItem, rest Range) {
 	done := Range{First: 1}
 	if q.schedule == nil {
@@ -181,7 +180,8 @@ func (s *stretch) nextScheduled(last uint64) bool {
 	return s.index <= last
 }
 
-// inEntries lists the messages that are in the given entries; see State.Settling. The receiver may be nil.
+// inEntries returns the numbers of the scheduled messages that entries selects. The map holds ordinals by log index, where a nil slice
+// selects the whole entry. The receiver may be nil.
 func (s *schedule) inEntries(entries map[uint64][]uint32) (numbers []Range) {
 	if s == nil {
 		return nil

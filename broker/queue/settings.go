@@ -28,7 +28,7 @@ type Settings struct {
 	MaxLengthBytes Limit // total body size of ready messages
 	Overflow       Overflow
 
-	// DeadLetters is set if the queue has a dead-letter exchange. An empty DeadLetterExchange cannot mean "none", because "" names the
+	// DeadLetters is set if the queue has a dead-letter exchange. The flag is needed because "" is a valid DeadLetterExchange: it names the
 	// default exchange.
 	DeadLetters        bool
 	DeadLetterExchange string
@@ -67,7 +67,7 @@ type Settings struct {
 	GroupKey      GroupKey      // requires cluster level 3
 	Deduplication Deduplication // the queue's own deduplication window; requires cluster level 3
 
-	unknown string // well-formed encoded fields written by newer versions
+	unknown string // fields from newer versions, kept in encoded form so that snapshots preserve them
 }
 
 // level returns the lowest level that supports the settings.

@@ -244,8 +244,8 @@ func (d *death) append(dst []byte, r *run) []byte {
 	return binary.AppendUvarint(dst, r.first+d.shift)
 }
 
-// appendColumn encodes a column, omitting the values of settled messages. A replica restored from a snapshot no longer has those values, so
-// including them would make snapshots differ between replicas.
+// appendColumn encodes a column, ignoring the values of settled messages. A replica that applied the whole log still has those values, but
+// one restored from a snapshot does not, and both must produce identical snapshots.
 func appendColumn[T number](dst []byte, flags *byte, flag byte, c column[T], r *run, x *extra) []byte {
 	if len(c) == 0 {
 		return dst

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Frozen is a copy-on-write snapshot of a State. The snapshot is encoded incrementally, between calls to Apply. Before modifying a queue,
-// Apply encodes that queue if necessary. The methods of Frozen must not run concurrently with Apply.
+// Frozen is a copy-on-write snapshot of a State. Its queues are encoded a few at a time, between calls to Apply. If Apply is about to
+// modify a queue that is not encoded yet, it encodes the queue first. The methods of Frozen must not run concurrently with Apply.
 type Frozen struct {
 	state *State
 	head  []byte

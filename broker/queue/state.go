@@ -46,8 +46,8 @@ type refusal struct {
 	sealed   []ID
 }
 
-// refusalsKept is the number of recent batches whose rejections are kept. It exceeds an edge's limit on in-flight batches, so it covers
-// every batch that an edge may resend.
+// refusalsKept is the number of recent batches per session whose rejections are kept, so that a resent batch gets the same response. An
+// edge resends only batches in flight, and its limit on those is below this number.
 const refusalsKept = 64
 
 // refusedOf returns the rejections recorded for an earlier batch.
@@ -180,7 +180,8 @@ func (s *State) touch(q *Queue) {
 // Publishers can see a queue's definition before this group applies the queue's Configure command. To avoid losing their messages, publish
 // creates any missing queue. If the queue had actually been deleted, the leader's reconciler removes it again.
 //
-// A sealed queue stores nothing. The response lists that queue so that the confirm can wait, because the deletion may still fail.
+// A queue that is sealed for deletion stores nothing. If the deletion then failed, a confirmed message would be missing, so the response
+// lists the queue and the confirm waits for the deletion.
 func (s *State) publish(m moment, c Publish) Answer {
 	p := s.sessions[c.Session.Incarnation]
 	switch {
@@ -191,7 +192,7 @@ func (s *State) publish(m moment, c Publish) Answer {
 	}
 	switch {
 	case c.Seq == 0 || c.Seq > p.seq+1:
-		return Answer{Status: Gap, Seq: p.seq} // p is not saved: a new session epoch takes effect only with batch 1
+		return Answer{Status: Gap, Seq: p.seq} // leave s.sessions unchanged: a new session epoch replaces the old one only when its batch 1 arrives
 	case c.Seq <= p.seq:
 		refused, sealed := p.refusedOf(c.Seq)
 		return Answer{Status: Repeated, Seq: p.seq, Refused: refused, Sealed: sealed}
@@ -270,7 +271,7 @@ func (s *State) settle(m moment, q *Queue, c Settle) uint64 {
 	var total removed
 	why := c.Kind.reason()
 	died := q.died
-	if why != 0 { // skip messages locked by a transaction; plain removals ignore locks, so that lost messages can be removed
+	if why != 0 { // reject, expire and drop skip messages locked by a transaction; other kinds do not, so lost messages can be removed
 		c.Ranges = q.tx.unlocked(c.Ranges)
 	}
 	for _, r := range c.Ranges {
@@ -316,7 +317,7 @@ func (s *State) seal(q *Queue, c Seal) (n uint64) {
 	for r := range between(c.Held, q.next-1) {
 		n += q.live(r)
 	}
-	if prepared, _ := q.tx.reserved(); c.IfEmpty { // count prepared messages too: their transaction may have committed
+	if prepared, _ := q.tx.reserved(); c.IfEmpty { // a prepared transaction may already have committed in another log, so its messages count too
 		n += prepared
 	}
 	if c.IfEmpty && s.level >= level.Fourth {
@@ -367,7 +368,7 @@ func between(rs []Range, through uint64) iter.Seq[Range] {
 			if r.First > from && !yield(Range{from, r.First - 1}) {
 				return
 			}
-			if r.Last >= through { // nothing is left; stop before the next start position overflows
+			if r.Last >= through { // r reaches the end, so no gap remains; r.Last+1 below could also overflow
 				return
 			}
 			from = max(from, r.Last+1)

@@ -13,8 +13,8 @@ type Head struct {
 const headRuns = 256_000
 
 // Head returns the stream's oldest segment. A segment consists of whole log entries, and ends when it reaches the given body size or
-// headRuns entries. The last segment is never complete, so Head returns false if no messages follow the segment. The cost is O(entries in
-// the segment), or O(1) if the queue is clearly too short.
+// headRuns entries. Head returns false if the stream has only one segment, because the newest segment always counts as incomplete. The cost
+// is O(entries in the segment), or O(1) if the queue is clearly too short.
 func (q *Queue) Head(bytes uint64) (h Head, ok bool) {
 	if q.bytes <= bytes && len(q.chunks)*chunkRuns <= headRuns {
 		return h, false

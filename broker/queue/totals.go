@@ -36,7 +36,7 @@ func (t *Totals) remove(q *Queue) {
 	}
 }
 
-// count adds a queue to the totals. An existing queue must have been subtracted from the totals before it was modified.
+// count adds q to the totals and updates s.holding. To change a queue, call s.totals.remove, make the change, and then call count.
 func (s *State) count(q *Queue) {
 	s.totals.add(q)
 	if q.messages+q.dead.messages+q.Scheduled() > 0 {

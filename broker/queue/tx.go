@@ -54,12 +54,12 @@ const (
 type Tx struct {
 	Step TxStep
 	ID   TxID
-	// Floor retires this coordinator's transactions with lower numbers. The log drops their results and refuses to start them. Prepared
-	// parts and commit decisions are not affected.
+	// Floor tells the log that the coordinator is done with all transactions numbered below it. The log drops their results and refuses
+	// late attempts to start them. It keeps their prepared parts and commit decisions.
 	Floor uint64
 	// Finished lists the coordinator's fully applied transactions. The log can drop their commit decisions.
 	Finished []uint64
-	// Peers lists the participants in a TxCommit. In a TxPrepare, it lists only the primary.
+	// Peers lists the other logs of the transaction in a TxCommit. In a TxPrepare, it lists only the primary, which decides the outcome.
 	Peers       []TxTarget
 	Settlements []TxSettlement // for TxCommit and TxPrepare
 	Refusal     TxRefusal      // for TxAbort
@@ -94,7 +94,7 @@ const (
 type TxSettlement struct {
 	Queue    ID
 	Outcome  TxOutcome
-	Returned uint32 // the messages' requeue count at delivery time
+	Returned uint32 // the messages' requeue count when delivered; detects whether they were requeued since
 	Bytes    uint64 // total body size, as in Settle.Bytes
 	Ranges   []Range
 }
@@ -119,8 +119,8 @@ const (
 	TxPrepared TxStatus = iota + 1
 	TxCommitted
 	TxAborted
-	// TxForgotten means that the log has no prepared part or pending decision for the transaction. The log will refuse to start the
-	// transaction, but may have committed it earlier.
+	// TxForgotten means that the log no longer knows the transaction's outcome, so it may or may not have committed. The log holds no
+	// prepared part or pending decision for it, and will refuse to start it.
 	TxForgotten
 )
 

@@ -153,8 +153,8 @@ func (p *PreparedPart) append(dst []byte) []byte {
 	return dst
 }
 
-// restoreTransactions decodes the output of transactions.append. The queues are restored later, and are linked to their txHolds at that
-// point.
+// restoreTransactions decodes the output of transactions.append. It cannot set Queue.tx, because the queues come later in the snapshot.
+// Each queue picks up its txHold when it is restored.
 func (s *State) restoreTransactions(r *reader) {
 	t := &s.txs
 	previous := uint64(0)

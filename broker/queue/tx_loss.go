@@ -18,8 +18,8 @@ func (s TxStep) aborts() bool {
 	return loses || s == TxAbort
 }
 
-// countLostPart counts the messages of a lost prepared part in the ledger, as both stored and discarded. The transaction may already have
-// committed on the primary, so the ledger must show that committed messages may be missing. An ordinary abort is not counted.
+// countLostPart updates the ledger if a prepared part is aborted because its messages were lost. The transaction may have committed on the
+// primary, so the loss must be visible: the messages count as stored and then discarded. An ordinary abort counts nothing.
 func (s *State) countLostPart(m moment, c Tx) {
 	as, loses := c.Step.lossCounter()
 	p := s.txs.prepared[c.ID]

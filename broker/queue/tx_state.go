@@ -15,8 +15,8 @@ type transactions struct {
 	// coordinators has one entry for each node incarnation that ever sent a transaction, like State.sessions.
 	coordinators map[uint64]*coordinator
 	prepared     map[TxID]*PreparedPart
-	// decisions maps each committed transaction to its participants. An entry must stay until every participant has applied its part,
-	// because a participant that finds no entry assumes that the transaction aborted.
+	// decisions maps each transaction that this log committed as the primary to its participants. An entry must stay until all of them have
+	// applied their parts: a participant that asks for the outcome treats a missing entry as an abort.
 	decisions map[TxID][]TxTarget
 	holds     map[ID]*txHold // reservations of the prepared parts, by queue; kept even if the queue is deleted
 }
@@ -91,7 +91,7 @@ func put[K comparable, V any](m *map[K]V, key K, value V) {
 	(*m)[key] = value
 }
 
-// result returns the state of a transaction, or status 0 for a new transaction. Call t.advance first.
+// result returns a transaction's state, or status 0 if it is new. Call t.advance first, which creates the coordinator's entry.
 func (t *transactions) result(id TxID) TxResult {
 	if t.prepared[id] != nil {
 		return TxResult{Status: TxPrepared}
@@ -163,7 +163,7 @@ func (s *State) applyPart(m moment, id TxID, settlements []TxSettlement, message
 	for i := range settlements {
 		t := &settlements[i]
 		s.apply(m, t.command())
-		if q := s.queues[t.Queue]; q != nil { // lower the unacknowledged totals now, without waiting for a Held command
+		if q := s.queues[t.Queue]; q != nil { // length limits must see at once that these messages are no longer unacknowledged
 			for _, r := range t.Ranges {
 				q.heldMessages -= min(q.heldMessages, r.Last-r.First+1)
 			}
@@ -210,8 +210,8 @@ func (s *State) checkSettlements(settlements []TxSettlement) TxRefusal {
 	return TxRefusal{}
 }
 
-// delivered reports whether every message in r is unsettled and has at most the given requeue count. A lower count is accepted because a
-// forced recovery can lose requeues.
+// delivered reports whether every message in r is unsettled and has not been requeued since a delivery at requeue count returned. The
+// current count may be lower than returned, because a forced recovery can lose requeues.
 func (q *Queue) delivered(r Range, returned uint32) bool {
 	for seq := r.First; seq <= r.Last; seq++ {
 		if it, ok := q.Lookup(seq); !ok || it.Returned > returned {
@@ -221,9 +221,9 @@ func (q *Queue) delivered(r Range, returned uint32) bool {
 	return true
 }
 
-// checkRoom checks that each target queue has capacity for all its messages. Below level 4, it creates missing queues, like an ordinary
-// publish. From level 4, it refuses the transaction if a queue is unconfigured, because that queue may have just been deleted. The
-// coordinator then retries until the queue is configured or disappears from the definitions.
+// checkRoom checks that each target queue has capacity for all its messages. A missing or unconfigured queue may be new, or may have just
+// been deleted. Below level 4, checkRoom assumes that it is new and creates it if needed, like an ordinary publish. From level 4, it
+// refuses the transaction, and the coordinator retries until the queue is configured or disappears from the definitions.
 func (s *State) checkRoom(m moment, sections []Section) TxRefusal {
 	sums := make(map[ID]waiting)
 	for _, section := range sections {

@@ -6,12 +6,12 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// A group cannot distinguish a deleted queue from a new queue without settings, so it stores ordinary publishes in both cases. This is
-// unsafe for a moved or dead-lettered message: if the queue was deleted, the only copy would be lost. From level 4, the group therefore
-// refuses such a message, and the source queue routes it again.
+// A group cannot tell a deleted queue from a new queue whose settings have not arrived, so it confirms ordinary publishes to both. For a
+// moved or dead-lettered message, the confirm makes the source queue drop its copy, so the message would be lost if the target was deleted.
+// From level 4, the group therefore refuses such a message, and the source queue routes it again.
 
-// refusesMoved reports whether q must refuse a section's moved messages because q may have been deleted. It returns false if another target
-// of the section is known to exist. A refusal would make the source resend the messages, and that other target would store them twice.
+// refusesMoved reports whether q must refuse a section's moved messages because q may have been deleted. If another target of the section
+// is known to exist, q does not refuse: that target stores the messages, and would store them again when the source resent them.
 func (s *State) refusesMoved(q *Queue, section *Section) bool {
 	if q.settings.Name != "" || s.level < level.Fourth {
 		return false

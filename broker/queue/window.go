@@ -17,8 +17,8 @@ const (
 	DefaultDeduplicationSize = 250_000
 	MaxDeduplicationSize     = 5_000_000
 
-	// MaxDeduplicationIDs limits the total number of IDs in a group's deduplication windows. It keeps snapshots well below their size
-	// limit. At the limit, a window can grow only up to guaranteedIDs entries.
+	// MaxDeduplicationIDs limits the total IDs in a group's deduplication windows, to keep snapshots well below their size limit. At the
+	// limit, each new ID evicts its window's oldest, unless that window has fewer than guaranteedIDs entries.
 	MaxDeduplicationIDs = 20_000_000
 	guaranteedIDs       = 100
 
@@ -62,14 +62,15 @@ const (
 
 // A window holds the deduplication IDs of a queue's most recently stored messages, oldest first.
 //
-// Entries are immutable and kept in their snapshot encoding, so a snapshot can share them without copying. Each entry has a position.
-// Positions may wrap around and are not replicated. Expired entries stay until window.trim removes them, but window.contains ignores them.
+// Entries are immutable and kept in their snapshot encoding, so a snapshot can share them without copying. They are addressed by position,
+// a running number that may wrap around and may differ between replicas. Expired entries stay until window.trim removes them, but
+// window.contains ignores them.
 type window struct {
 	exchange uint64 // serial number of the window's exchange, or 0 for the queue's own window
 	settings Deduplication
 
 	blocks [][]byte          // encoded entries; every block except the last is full
-	base   uint32            // position of the first entry in blocks
+	base   uint32            // position of the start of blocks[0], which may begin with removed entries
 	first  uint32            // position of the oldest entry
 	end    uint32            // position of the next entry
 	newest map[digest]uint32 // position of each ID's newest entry

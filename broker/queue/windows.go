@@ -53,7 +53,7 @@ func (ws *windows) remove(w *window) {
 	ws.ids -= uint64(w.len())
 }
 
-// add records an ID. The "others" argument is the total ID count of the group's other queues.
+// add records an ID, evicting the oldest at a limit. others counts the IDs in the group's other queues, for MaxDeduplicationIDs.
 func (ws *windows) add(exchange uint64, settings Deduplication, id messageID, now int64, others uint64) {
 	i, ok := ws.search(exchange)
 	if !ok {

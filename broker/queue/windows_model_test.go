@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// This file models deduplication for TestReplicasAgree. Window sizes are fixed, and no TTL expires close to a generated timestamp. The
-// model can therefore ignore exactly when expired IDs are removed.
+// This file models deduplication for TestReplicasAgree. The model ignores when expired IDs are physically removed. That timing cannot
+// affect the results here, because window sizes never change and no ID expires close to a generated timestamp.
 
 var modelWindow = Deduplication{TTL: DefaultDeduplicationTTL, Size: 8}
 

@@ -91,7 +91,7 @@ func TestDeduplicationWindowEvictsByAgeAndSize(t *testing.T) {
 	p.expect("d a c", "d a")
 	p.now = p.now.Add(time.Minute - 1)
 	p.expect("a c d", "")
-	p.now = p.now.Add(1) // a duplicate does not extend the ID's TTL
+	p.now = p.now.Add(1) // the IDs expire now, because the duplicates above did not extend their TTL
 	p.expect("a c d", "a c d")
 	p.now = p.now.Add(-time.Hour) // a new leader's clock is behind
 	p.expect("a", "")

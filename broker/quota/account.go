@@ -20,8 +20,8 @@ type account struct {
 	fullCause  *Cause
 	buckets    [rates]bucket
 	measuredAt time.Time
-	// waiters holds the rate-limited publishes in arrival order. Only the first waiter polls the token buckets. Each
-	// connection has at most one waiting publish, so connections take turns.
+	// waiters holds the rate-limited publishes in arrival order. Only the first one polls the token buckets. The order is fair to
+	// connections, because each connection can have only one publish in the list.
 	waiters     []chan struct{}
 	peakWaiters int // peak number of waiting publishes since measuredAt
 	storage     storage
@@ -50,8 +50,8 @@ func (a *account) setLimits(l limits, now time.Time) {
 	a.wakeStorageWaiters()
 }
 
-// takeRate takes the tokens for one message, or adds the publish to a.waiters. While the publish is queued, *turn holds its entry in that
-// list. Otherwise *turn is nil.
+// takeRate takes the tokens for one message. If the publish must wait instead, takeRate adds it to a.waiters and stores its entry in *turn.
+// The caller passes the same turn when it retries, to keep its place. On success, *turn is nil.
 func (a *account) takeRate(bytes int, turn *chan struct{}) Wait {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -78,7 +78,7 @@ func (a *account) takeRate(bytes int, turn *chan struct{}) Wait {
 	return w
 }
 
-// checkRates returns the longest wait required by any token bucket. If the publish is not first in a.waiters, it must always wait.
+// checkRates returns the longest wait that any token bucket requires. Unless first is set, the publish must wait for earlier ones instead.
 func (a *account) checkRates(first bool) (w Wait) {
 	now, scarcest := time.Now(), kind(-1)
 	for k := range rates {

@@ -20,8 +20,8 @@ type Limiter struct {
 	accounts map[Tenant]*account
 	own      Report
 	peers    map[string]peerReport
-	// groups holds the latest storage report for each replicated group. A report is kept while its group has no leader, and the next
-	// leader's report replaces it. A failover therefore neither undercounts nor double-counts the group's bytes.
+	// groups holds the latest storage report for each replicated group. It is keyed by group, not by node, so that the group's bytes count
+	// exactly once during a failover: the old leader's report stays until the new leader's report replaces it.
 	groups map[uint64]map[Tenant]uint64
 }
 
@@ -45,7 +45,7 @@ func (l *Limiter) Set(t Tenant, configured map[string]int64) {
 	defer l.mu.Unlock()
 	a := l.accounts[t]
 	switch {
-	case a == nil && want == unlimited, a != nil && a.limits == want: // reading a.limits needs no a.mu, because only Set writes it
+	case a == nil && want == unlimited, a != nil && a.limits == want: // nothing changed; a.limits is safe to read without a.mu, since only Set writes it, under l.mu
 		return
 	case a == nil:
 		a = &account{tenant: t, limits: unlimited, measuredAt: now}

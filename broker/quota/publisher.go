@@ -5,14 +5,14 @@ import "time"
 // Publisher checks one connection's publishes against the quotas. It is not safe for concurrent use. The zero value has no quotas.
 type Publisher struct {
 	limiter *Limiter
-	tenants [2]Tenant // user, then vhost; in this order, a throttled user's publish does not hold up others in the vhost
+	tenants [2]Tenant // user first, so that a publish waiting for its user's quota does not occupy the vhost's wait queue
 
 	version  uint64
 	accounts [2]*account // nil for a tenant without quotas
 
 	// State of the publish that is being admitted.
 	paid int           // number of accounts already charged
-	turn chan struct{} // entry in the wait queue of accounts[paid], or nil
+	turn chan struct{} // the publish's place among the waiters of the next account to charge; nil if not waiting
 }
 
 // Publisher returns the Publisher for a connection. l may be nil.

@@ -13,21 +13,21 @@ const (
 	minWait = 10 * time.Millisecond
 	// maxWait caps the wait for tokens, so that a very large deficit cannot overflow a time.Duration.
 	maxWait = time.Minute
-	// saturation is the fraction of its share of a rate quota that a node must use before it is assumed to need a larger share.
+	// saturation is the utilization at which a node reports its share of a rate quota as too small.
 	saturation = 0.9
 	// negligible is the threshold below which a rate is reported as 0.
 	negligible = 0.01
 )
 
-// bucket is a token bucket whose balance may go negative. A negative balance is called debt. Without debt, the bucket admits a message of
-// any size. If that creates debt, the next message waits until the debt is repaid.
+// bucket is a token bucket whose balance may go negative (debt), so that even a message larger than the bucket can pass. It admits any
+// message while the balance is not negative. After that, messages wait until refills have repaid the debt.
 type bucket struct {
 	share    float64 // tokens per second
 	tokens   float64
 	filledAt time.Time
 
-	// Demand is measured as the number of refill tokens that fit into the bucket, since those tokens replace ones that were spent. This
-	// includes tokens that repay debt.
+	// Demand is measured from the refills. A full bucket discards new tokens, so the tokens that it absorbs, including those that repay
+	// debt, show how many were spent.
 	offered, absorbed float64 // refill tokens generated, and tokens actually added, since the last measurement
 	demand            RateDemand
 }
@@ -66,9 +66,10 @@ func (b *bucket) measure(interval time.Duration, waiting int) {
 	b.demand, b.offered, b.absorbed = d, 0, 0
 }
 
-// fairShare returns this node's share of the limit, using weighted max-min fairness. A node with low demand keeps its current rate. The
-// remainder is split in proportion to each node's waiting connections. An idle node thus reserves nothing, but can start publishing
-// immediately. fairShare reorders its slice argument.
+// fairShare returns this node's share of the limit, using weighted max-min fairness. A peer that has no waiting connections and uses less
+// than a fair share is allotted only its current rate, so an idle peer reserves nothing. The rest is split among the remaining nodes in
+// proportion to their waiting connections. Each counts as having at least one, so this node can start publishing at once. fairShare
+// reorders others.
 func fairShare(limit float64, own RateDemand, others []RateDemand) float64 {
 	weight := float64(max(own.Waiting, 1))
 	total := weight

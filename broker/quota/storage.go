@@ -1,10 +1,10 @@
 package quota
 
 const (
-	// recentIntervals is the number of intervals for which a node counts admitted bytes locally, including the current interval. After that
-	// time, the bytes are committed and appear in the queue leader's report.
+	// recentIntervals is how many intervals, including the current one, a node keeps counting the bytes that it admitted. This bridges the
+	// delay until those bytes are committed and appear in the queue leader's report.
 	recentIntervals = 4
-	// warmupTicks is the number of ticks needed for all reports about a new quota to arrive.
+	// warmupTicks is how many ticks a new storage quota blocks publishes, because usage is unknown until all nodes have reported.
 	warmupTicks = 2
 )
 
@@ -24,8 +24,8 @@ func (s *storage) tick() {
 
 func (s *storage) full(limit int64) bool { return limit >= 0 && s.reported >= uint64(limit) }
 
-// hasRoom reports whether this node has admitted less than its share of the remaining space. Each node can exceed its share by at most one
-// message.
+// hasRoom reports whether this node has recently admitted less than its share of the remaining space. The check ignores the size of the
+// next message, so each node can exceed its share by one message.
 func (s *storage) hasRoom(limit int64) bool {
 	if limit < 0 {
 		return true

@@ -40,7 +40,7 @@ type Queue struct {
 	NextSeq  uint64 `json:"next_seq,omitempty"` // set only for a stream
 	Paused   bool   `json:"paused,omitempty"`
 
-	// The following fields are accepted only by nodes that set Report.Format.
+	// Send the following fields only to a node whose Report.Format is nonzero. Older nodes do not accept them.
 	SessionNextSeq       uint64 `json:"session_next_seq,omitempty"` // set only for an MQTT session's queue
 	DeduplicationRecords uint64 `json:"deduplication_records,omitempty"`
 }
@@ -76,7 +76,7 @@ type State string
 const (
 	Missing  State = "missing"
 	Empty    State = "empty"
-	Occupied State = "occupied" // conflict: unrelated messages, offsets already used, a different type or another unfinished restore
+	Occupied State = "occupied" // the queue has other messages, offsets already in use, a different type, or another unfinished restore
 	Partial  State = "partial"  // the restore has begun
 	Complete State = "complete"
 	Failed   State = "failed"

@@ -49,9 +49,9 @@ func shovelsOf(t *topology.Topology) map[workerstate.Key]topology.Parameter {
 	return shovels
 }
 
-// Checkpoints returns the checkpoints of one virtual host, or of all if the name is empty. Call it before capturing the queues. A
-// checkpoint read afterward could count messages as forwarded that are missing from the destination queue's backup, and the restored shovel
-// would skip those messages.
+// Checkpoints returns the checkpoints of one virtual host, or of all if the name is empty. Call it before capturing the queues. Otherwise a
+// shovel could forward messages after its destination was captured but before its checkpoint was read. The backup of the destination would
+// lack those messages, and the restored shovel would not send them again.
 func (l *Links) Checkpoints(vhost string) (list []*backup.Checkpoint) {
 	l.Workers.Read(func(s *workerstate.State) {
 		for r := range s.Records() {
@@ -86,7 +86,7 @@ func exportShovel(t *topology.Topology, cluster string, p topology.Parameter, c 
 		}
 		return identity
 	})
-	if err == nil { // a malformed shovel must not fail the backup, so leave the error for the restore to report
+	if err == nil { // on error, back up the checkpoint unchanged rather than fail the backup; the restore reports the problem
 		c.Data = data
 	}
 }
@@ -154,7 +154,7 @@ func (l *checkpointLoader) importShovel(ctx context.Context, c *backup.Checkpoin
 	return err
 }
 
-// flush stores the pending checkpoints. A checkpoint must wait until the meta leader has assigned its shovel or federation link to a node.
+// flush stores the pending checkpoints. Saving one needs an owner, so flush waits for the meta leader to assign each worker to a node.
 func (l *checkpointLoader) flush(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -177,20 +177,20 @@ func (l *checkpointLoader) flush(ctx context.Context) error {
 	return nil
 }
 
-// plan returns the commands that store the pending checkpoints. Checkpoints that need no command are only counted.
+// plan returns the commands that store the pending checkpoints. It counts and drops those already stored or not to be overwritten.
 func (l *checkpointLoader) plan(s *workerstate.State) (batch []workerstate.Command) {
 	l.pending = slices.DeleteFunc(l.pending, func(c *backup.Checkpoint) (done bool) {
 		r, known := s.Record(c.Key)
 		switch {
 		case !known || r.Removed || r.Revision < l.revisions[c.Key]:
-		// Keep a federation link's existing checkpoint, because it reflects the current state of the upstream.
+		// Already restored, or a federation link has its own checkpoint, which describes the upstream better than the backup's does.
 		case bytes.Equal(r.Checkpoint, c.Data), len(r.Checkpoint) > 0 && c.Kind == workerstate.Federation:
 			l.counts.Restored++
 			return true
 		case len(r.Checkpoint) > 0 && !l.overwrite:
 			l.counts.Kept++
 			return true
-		default: // the maximum Sequence stops the running link from overwriting this checkpoint
+		default: // saves with a lower Sequence are refused, so the running worker cannot overwrite this one before it restarts
 			batch = append(batch,
 				workerstate.Command{Action: workerstate.Save, Key: c.Key, Assignment: r.Owner, Sequence: math.MaxUint64, Checkpoint: c.Data},
 				workerstate.Command{Action: workerstate.Restart, Key: c.Key})

@@ -177,13 +177,13 @@ func (b *batcher) next() ([]byte, error) {
 	for ; b.left > 0 && b.builder.Bytes() < batchBytes; b.left-- {
 		record, err := b.reader.Next()
 		m, ok := record.(*backup.Message)
-		if !ok { // err is neither nil nor io.EOF here, because the Reader verifies the message count
+		if !ok { // err is a real error here: the Reader fails if a queue has fewer messages than announced
 			return nil, fmt.Errorf("read the queue's messages: %w", err)
 		}
 		if m.State == backup.Queued {
 			b.queuedBytes += uint64(len(m.Body))
 		}
-		if b.converter != nil && !m.Died { // do not readdress a dead-lettered message, because it was meant for another session
+		if b.converter != nil && !m.Died { // update the session queue's ID in the message, except in a dead letter, which was meant for another session
 			m.Extensions = b.converter.Readdress(m.Extensions, b.session)
 		}
 		if b.skip > 0 {

@@ -52,8 +52,8 @@ func (l *mqttLoader) addSession(ctx context.Context, s *backup.Session) error {
 	return nil
 }
 
-// attachOutbound links a session's in-flight MQTT deliveries to the session's queue. If the queue was renumbered, the in-flight state would
-// refer to the wrong messages. In that case, the state is dropped and the messages are resent.
+// attachOutbound points a session's in-flight MQTT deliveries at the restored queue. They refer to messages by sequence number, so they are
+// valid only if the queue kept the backup's numbers. If it did not, they are dropped, and the client receives the messages again.
 func (l *mqttLoader) attachOutbound(ctx context.Context, s *backup.Session) error {
 	x := s.Exchanges
 	if len(x.Released)+len(x.Pinned) == 0 {

@@ -11,8 +11,8 @@ import (
 )
 
 // A restore preserves sequence numbers where clients see them: as stream offsets and as MQTT packet IDs. The exception is an MQTT session's
-// queue that has already held messages in this cluster. Its client has seen that queue's own numbers, so the queue keeps its numbering and
-// ignores the numbers in the backup.
+// queue that has already held messages in this cluster. Its client has seen packet IDs from that queue's current numbering, so the restored
+// messages continue that numbering instead.
 
 const renumberedWarning = "it has had other messages, so the restored ones have new MQTT packet IDs, and those that were in flight are delivered again; " +
 	"to keep the IDs, delete the queue and restore it with --overwrite"
@@ -28,15 +28,15 @@ func (s *Service) nextSeq(want Queue, have leader.RestoreStatus, backup uint64) 
 		return want.NextSeq
 	}
 	unused := have.NextSeq <= 1 && have.Stored == 0
-	// Below level 4, the leader may not report Numbered, so assume it is set. A wrong guess is harmless, because the restore's first
-	// command has already decided whether the queue keeps the backup's numbers.
+	// Keep the backup's numbers if the queue is unused, or if this restore began with them (Numbered). Below level 4, the leader may not
+	// report Numbered, so assume it. A wrong guess is harmless, because only the restore's first command decides the numbering.
 	if unused || (have.Backup == backup && (have.Numbered || s.requireLevel(level.Fourth) != nil)) {
 		return want.SessionNextSeq
 	}
 	return 0
 }
 
-// numberedQueue returns the queue's ID if the queue kept the backup's sequence numbers, and 0 otherwise. The check requires level 4.
+// numberedQueue returns the queue's ID if it kept the backup's sequence numbers, and 0 otherwise. Below level 4, it may return 0 anyway.
 func (s *Service) numberedQueue(ctx context.Context, name Name, backup uint64) (queue.ID, error) {
 	q, ok := s.find(name)
 	if !ok || q.Group == 0 {

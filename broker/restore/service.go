@@ -55,7 +55,7 @@ type Service struct {
 func (s *Service) Check(ctx context.Context, r Request) (Report, error) {
 	report, err := s.each(ctx, r, func(want Queue) (Status, error) {
 		switch q, err := s.findReplicated(want); {
-		case errors.Is(err, errOtherType): // the client cannot always find this conflict itself, since exported definitions omit exclusive queues
+		case errors.Is(err, errOtherType): // report it here: the client checks types against exported definitions, which omit exclusive queues
 			return Status{State: Occupied, Reason: otherType}, nil
 		case err != nil:
 			return Status{State: Missing}, nil
@@ -110,14 +110,14 @@ func (s *Service) Begin(ctx context.Context, r Request) (Report, error) {
 		if err != nil {
 			return Status{}, err
 		}
-		if want.Paused && !want.Exchange { // pause first, since s.begin may complete the restore, and a retry skips completed queues
+		if want.Paused && !want.Exchange { // pause first: if s.begin completed the restore and pausing then failed, a retry would skip the queue
 			if _, err := s.Definitions.Apply(ctx, topology.PauseQueue{VHost: q.VHost, Name: q.Name, Paused: true}); err != nil {
 				return Status{}, err
 			}
 		}
 		first := queue.Restore{Queue: q.ID, Backup: r.Backup, Next: cmp.Or(want.NextSeq, want.SessionNextSeq), Last: want.Records() == 0}
 		err = s.begin(ctx, first)
-		if errors.Is(err, leader.ErrRestoreRefused) && want.SessionNextSeq != 0 { // retry without the backup's sequence numbers; see numbers.go
+		if errors.Is(err, leader.ErrRestoreRefused) && want.SessionNextSeq != 0 { // a session queue that has held messages refuses the backup's sequence numbers, so retry without them
 			first.Next = want.NextSeq
 			err = s.begin(ctx, first)
 		}

@@ -18,7 +18,7 @@ type windowMapper struct {
 
 // partOf converts a backed-up window for this cluster. It returns the zero value if the cluster has no matching window.
 func (m *windowMapper) partOf(w *backup.Window) queue.WindowPart {
-	if w.ExchangeSerial != 0 && w.Exchange == "" { // a leftover window, whose exchange no longer deduplicated in the source cluster
+	if w.ExchangeSerial != 0 && w.Exchange == "" { // skip the window of an exchange that had already stopped deduplicating when the backup was taken
 		return queue.WindowPart{}
 	}
 	part := queue.WindowPart{Entries: w.Entries}

@@ -14,8 +14,8 @@ const (
 	maxCachedQueues = 16 << 10 // total queue IDs across all cached routes
 )
 
-// admitEvery makes the cache store only one in this many missed routes. Frequent routes are still cached soon, and one-off keys rarely pay
-// for an insertion.
+// admitEvery is the number of cache misses per insertion. A frequent route misses often, so it is still cached soon, while a routing key
+// that is used only once rarely costs an insertion.
 const admitEvery = 4
 
 // Cache caches the routes of one channel, so that a repeated route costs one lookup and no lock. A result stays valid

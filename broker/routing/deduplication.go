@@ -8,8 +8,8 @@ import (
 )
 
 // A deduplicating exchange does not drop messages itself. Instead, each downstream queue keeps a deduplication window for that exchange and
-// checks messages against the window. If several paths reach a queue, only the exchanges on the first path apply. Routing visits
-// deduplicating exchanges last, so a queue that an ordinary path also reaches runs no check.
+// checks messages against it. If several paths lead to a queue, only the exchanges on the path found first apply. Routing visits
+// deduplicating exchanges last, so if any path to the queue avoids them all, that path wins and no check applies.
 
 // checkFor returns the duplicate check to use when all of a message's routes pass through x. It returns nil if x does not deduplicate.
 func checkFor(x *topology.Exchange) *queue.DuplicateCheck {
@@ -22,7 +22,7 @@ func checkFor(x *topology.Exchange) *queue.DuplicateCheck {
 // deferredExchange is a deduplicating exchange whose traversal is postponed to the end of a walk.
 type deferredExchange struct {
 	x      *exchange
-	parent int      // 1-based index of the deferred exchange that led here; 0: none
+	parent int      // 1-based index of the previous deduplicating exchange on the path to x, or 0 if there is none
 	before progress // the walk's progress when it entered x
 }
 

@@ -9,9 +9,9 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// ring implements x-consistent-hash. Each destination owns a range of buckets. The key of the destination's first binding gives the number
-// of buckets. A jump hash picks each message's bucket. Adding a destination moves keys only to that destination. Removing a destination
-// shifts all later ranges.
+// ring implements x-consistent-hash. A jump hash picks a bucket for each message, and each destination owns a range of buckets. The range's
+// size is the weight given as the binding key of the destination's first binding. Adding a destination moves keys only to that destination.
+// Removing a destination shifts all later ranges.
 //
 // Destinations are sorted by the serial numbers of their bindings, so every node uses the same order.
 type ring struct {

@@ -42,8 +42,8 @@ func (t *Table) Exchange(vhost, name string) *topology.Exchange {
 	return nil
 }
 
-// route routes a message from exchange x and appends the destinations to out.Queues. It returns the uncacheable inputs that affected the
-// result, such as headers or randomness.
+// route routes a message from exchange x and appends the destinations to out.Queues. It returns the inputs that affected the result but
+// that the cache does not track, such as headers or randomness. A result that depends on any of them must not be cached.
 func (t *Table) route(v *vhost, x *exchange, r *request, out *Result) dependence {
 	out.Exchange = x.definition
 	if x.matcher == nil && len(r.also) == 0 { // fast path for the default exchange
@@ -76,7 +76,7 @@ type dependence uint8
 const (
 	onHeaders dependence = 1 << iota
 	onProperties
-	onQueueNames // which queues exist; uncacheable, since the default exchange's generation does not change with them
+	onQueueNames // the default exchange looked up a queue name; declaring or deleting a queue does not invalidate the cache
 	onChance     // randomness or leader placement
 )
 
@@ -84,7 +84,7 @@ const (
 type walk struct {
 	request
 	cfg   *Config
-	table topology.Arguments // the message's headers, valid once onHeaders is set
+	table topology.Arguments // the message's headers, loaded on first use; valid once w.on includes onHeaders
 	on    dependence
 
 	queues    []queue.ID // the result is queues[from:]

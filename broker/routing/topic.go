@@ -139,7 +139,7 @@ type topicScratch struct {
 	current, next []*node // reachable nodes before and after the current word, excluding # nodes
 	hashes        []*node // reachable # nodes with children; a # node stays reachable for all later words
 	marks         []uint32
-	stamp         uint32 // ID of the current match; stored in marks when a # node is reached
+	stamp         uint32 // ID of the current match, which has reached a # node if marks[node.slot] equals stamp
 }
 
 func (t *topic) match(w *walk) {
@@ -179,8 +179,8 @@ func (t *topic) matchKey(w *walk, key string) {
 	}
 }
 
-// enter adds n and its # child to the set of reachable nodes. A duplicate check for n is unnecessary, because n has only one parent. A #
-// matches all remaining words, so the bindings of the # child match immediately.
+// enter marks n as reachable, and its # child too, since # can match zero words. Only the child needs a duplicate check: n has a single
+// parent, so it is entered at most once per word. A # can also match all remaining words, so the child's bindings match at once.
 func (s *topicScratch) enter(n *node, w *walk) {
 	s.next = append(s.next, n)
 	h := n.hash

@@ -25,8 +25,8 @@ type value struct {
 	text    string  // value of a string or a symbol
 }
 
-// Booleans and the results of a division by zero are symbols. RabbitMQ represents them as Erlang atoms, which are
-// ordered by name and are greater than every number.
+// A symbol is the equivalent of an Erlang atom, which RabbitMQ uses for booleans and for the results of a division by zero. Like atoms,
+// symbols are ordered by name and are greater than every number.
 var (
 	null          = value{}
 	isTrue        = value{kind: kindSymbol, text: "true"}

@@ -6,9 +6,9 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// MoveCheckpoint converts a shovel's checkpoint for use in another cluster or a backup. The arguments "from" and "to" are the old and new
-// revisions of p. A backup has revision 0. The stream callback maps the source stream's old identity, if any, to its new identity.
-// MoveCheckpoint returns nil if nothing in the checkpoint applies to p.
+// MoveCheckpoint converts the checkpoint of shovel p for use in another cluster or a backup. A checkpoint refers to two things that differ
+// between clusters. The parameter's revision changes from "from" to "to", where a backup uses 0. The source stream's identity, if any, is
+// translated by the stream callback. MoveCheckpoint returns nil if nothing in the checkpoint applies to p.
 func MoveCheckpoint(p topology.Parameter, stored []byte, from, to uint64, stream func(identity string) string) ([]byte, error) {
 	d, err := Parse(p.Name, p.Value)
 	if err != nil {

@@ -23,8 +23,8 @@ type checkpoint struct {
 	Position    position `json:"position,omitzero"`
 }
 
-// usesJSON reports whether the checkpoint can be saved as JSON. Releases before level 4 cannot parse JSON checkpoints. Those releases read
-// a checkpoint only if the shovel has src-delete-after, so JSON is always safe for other shovels.
+// usesJSON reports whether the checkpoint can be saved as JSON, which releases before level 4 cannot parse. Below that level, JSON is used
+// only for shovels without src-delete-after, whose checkpoints those releases never read.
 func (d *Definition) usesJSON(clusterLevel uint64) bool {
 	return d.deleteAfter == never || clusterLevel >= level.Fourth
 }
@@ -46,8 +46,8 @@ func (d *Definition) loadCheckpoint(stored []byte) (c checkpoint, err error) {
 	if c.Position.Source != d.sourceFingerprint() {
 		c.Position = position{}
 	}
-	// A changed parameter normally resets the remaining count. Keep the count if it came from the length of a stream. Reading does not
-	// shorten a stream, so measuring it again would count the messages already forwarded.
+	// Editing the parameter normally resets the remaining count. Keep it for a stream with src-delete-after=queue-length: forwarded
+	// messages stay in a stream, so a new count taken from its length would include them.
 	continuesStream := c.QueueLength && d.deleteAfter == queueLength && c.Position.State == atOffset
 	if c.Revision != d.revision && !continuesStream {
 		c.Remaining = nil

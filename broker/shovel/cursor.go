@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/broker/internal/origin"
 )
 
-// rereadTimeout limits the wait for a stream to redeliver the last forwarded message. If the stream was replaced by a shorter one, that
-// offset does not exist and nothing arrives.
+// rereadTimeout limits the wait when a resuming shovel rereads its last forwarded message to verify the stream. If nothing arrives, the
+// shovel assumes that the stream was replaced by a shorter one, and starts from the beginning.
 const rereadTimeout = 30 * time.Second
 
 var errStreamReplaced = errors.New("the stream is not the one that the shovel read before; it will be read from its beginning")
@@ -24,20 +24,20 @@ var errStreamReplaced = errors.New("the stream is not the one that the shovel re
 type subscription struct {
 	forward.Source
 	origin   origin.Origin
-	reported bool // whether the source broker reported an origin; the origin says whether the source is a stream
-	isStream bool // whether the source is known to be a stream; an offset header alone is no proof
+	reported bool // whether the source broker supplied origin, which tells for certain whether the source is a stream
+	isStream bool // the source is certainly a stream; an offset header is no proof, since any publisher can set it
 }
 
 // subscribe opens the source. A non-nil start overrides the configured x-stream-offset.
 type subscribe func(ctx context.Context, start any, prefetch int, noAck bool) (subscription, error)
 
-// cursor tracks an attempt's position in a stream, because streams do not record acknowledgements. The cursor wraps the
-// source and never advances past an unacknowledged message.
+// cursor wraps a shovel's source and tracks where to resume reading. A stream does not record acknowledgements, so the shovel must keep
+// that position itself. The position never advances past an unacknowledged message.
 type cursor struct {
 	now func() time.Time // returns cluster time, because another node may resume from a saved timestamp
 
 	subscribe  subscribe
-	configured any // the configured x-stream-offset, for resuming in state atTime; nil in the first attempt
+	configured any // the definition's x-stream-offset, used to resume if only a start time was saved; nil in the first attempt
 	logger     *slog.Logger
 
 	// Set by open.
@@ -101,7 +101,7 @@ func (c *cursor) open(ctx context.Context, prefetch int, noAck bool) (_ forward.
 		*at = position{Source: at.Source, State: inQueue}
 		return c.Source, nil
 	case !c.reported && at.Stream != "":
-		at.Stream = "" // an older release reports no stream identity, so recognize the stream by the last message's digest
+		at.Stream = "" // the source no longer reports its identity (older release), so verify it by the last message's digest
 	case c.reported && (at.State == inQueue || (at.Stream != "" && at.Stream != c.origin.Stream)):
 		c.logger.Warn("shovel's source was replaced by a new stream; reading it from its beginning")
 		*at = at.rewound()
@@ -161,7 +161,7 @@ func (c *cursor) receiveFirst(ctx context.Context) ([]forward.Message, error) {
 			"saved_offset", at.Next, "offset", offset)
 	case offset != at.Next-1 || digest != at.Digest:
 		return nil, c.rewind()
-	case c.isStream: // skip the last forwarded message, which was read again; in a queue, it could be a new, identical message
+	case c.isStream: // drop the message reread for verification; only in a known stream, as a queue could hold an identical new one
 		if err == nil && !c.noAck {
 			err = c.Source.Ack([]uint64{messages[0].Tag})
 		}

@@ -29,7 +29,7 @@ const (
 
 // Definition is a validated shovel parameter.
 type Definition struct {
-	// Warnings has an entry for each key without effect, and another entry if the shovel publishes to its own source queue.
+	// Warnings describes problems that do not invalidate the shovel: keys that have no effect, and publishing to its own source queue.
 	Warnings []string
 
 	revision uint64 // the parameter's revision
@@ -199,7 +199,7 @@ func (d *Definition) parseDestination(f *fields) {
 	}
 }
 
-// sticky reports whether the shovel should stay on its node because it could miss messages during a move.
+// sticky reports whether the shovel should stay on its node. A move can lose messages with a temporary queue or without on-confirm acks.
 func (d *Definition) sticky() bool {
 	return d.hasTemporaryQueue() || d.ackMode != forward.OnConfirm
 }

@@ -17,13 +17,13 @@ import (
 
 const (
 	streamOffset = "x-stream-offset"
-	// sinceMargin moves a time-based stream offset earlier, to compensate for the latency of the request to the source.
+	// sinceMargin widens a request such as "the last 30s" of a stream, so that no messages are missed while the request is in transit.
 	sinceMargin = 5 * time.Second
 )
 
 // The values of position.State. They are persisted in checkpoints.
 const (
-	atTime   = "time"   // the source's queue type is not yet known
+	atTime   = "time"   // only the shovel's start time is saved; the source's queue type is not yet known
 	atOffset = "offset" // the source is a stream, or at least its messages carry stream offsets
 	inQueue  = "queue"  // the source is not a stream
 )
@@ -71,8 +71,8 @@ func (d *Definition) configuredStart() any {
 	return "next"
 }
 
-// sourceFingerprint summarizes the source settings. A changed fingerprint invalidates the saved position. Host names are left out, because
-// every node of a cluster serves the same stream. If a new host serves a different stream, the saved stream identity reveals that.
+// sourceFingerprint summarizes the source settings. A changed fingerprint invalidates the saved position. Host names are left out, so that
+// switching to another node of the same cluster keeps the position. A switch to another cluster is detected by the stream's identity.
 func (d *Definition) sourceFingerprint() string {
 	e := &d.source
 	if d.hasTemporaryQueue() {

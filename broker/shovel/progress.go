@@ -16,7 +16,7 @@ import (
 
 const (
 	countSaveInterval = time.Second
-	// ackDurableAfter is the time allowed for a source to make an acknowledgement durable.
+	// ackDurableAfter is how long the shovel waits before it assumes that the source has stored an acknowledgement durably.
 	ackDurableAfter = 5 * time.Second
 	saveTimeout     = 5 * time.Second
 	// staleConsumerTimeout is the time allowed for a source to remove a failed attempt's consumer and requeue its deliveries.
@@ -26,9 +26,9 @@ const (
 // progress saves a shovel's checkpoints and implements src-delete-after.
 //
 // The checkpoint lags behind the acknowledgements, so a failure makes a shovel move too many messages rather than too few. With
-// src-delete-after=queue-length, a shovel must not leave messages behind, so it counts an acknowledgement only after the source has made it
-// durable. After a failure, the saved count can therefore exceed the messages left. To avoid waiting forever, this kind of shovel also
-// finishes when the queue is empty.
+// src-delete-after=queue-length, it lags until the source has made them durable, so that no message is left behind. After a failure, the
+// saved count of remaining messages may then be higher than the queue's length and never reach zero. Such a shovel therefore also finishes
+// when the queue is empty.
 type progress struct {
 	*attempt
 	cursor *cursor
@@ -41,8 +41,8 @@ type progress struct {
 	emptyAcked int64     // ack count at emptySince
 }
 
-// loadProgress reads the checkpoint. On a shovel's first start, it saves the current time as the point from which to read a stream. The
-// shovel then also gets the messages published before it first manages to connect to the source and the destination.
+// loadProgress reads the checkpoint. On a shovel's first start, it saves the current time as the point from which to read a stream.
+// Otherwise a shovel that cannot connect right away would miss the messages published until it succeeds.
 func loadProgress(ctx context.Context, a *attempt) (*progress, error) {
 	saved, err := a.loadCheckpoint(a.handle.Checkpoint())
 	if err != nil {
@@ -83,7 +83,7 @@ func (p *progress) run(ctx context.Context, from subscribe, to forward.OpenDesti
 		if err != nil {
 			return nil, err
 		}
-		// A failed save is retried later. Ending the attempt instead would requeue the source's deliveries.
+		// Only warn if the save fails; it is retried later. Returning an error would requeue the deliveries already received.
 		p.warnIfUnsaved(saving, p.save(saving, 0))
 		opened = true
 		if p.deleteAfter != never || p.cursor.tracks() {
@@ -122,8 +122,8 @@ func (p *progress) save(ctx context.Context, acked int64) error {
 
 func (p *progress) savePeriodically(ctx context.Context, prefetch int64) {
 	for ctx.Err() == nil {
-		// Count only the acks that have certainly reached the source, which is all but the last prefetch window. If more were still in
-		// transit, the source would have stopped delivering.
+		// Count only acks that have certainly reached the source. It allows at most prefetch unacknowledged deliveries, so at most that
+		// many acks can still be in transit.
 		acked, wait := max(0, p.acked()-prefetch), ackDurableAfter
 		if p.deleteAfter != queueLength {
 			wait = countSaveInterval
@@ -146,9 +146,9 @@ func (p *progress) warnIfUnsaved(ctx context.Context, err error) {
 	}
 }
 
-// queueIsEmpty reports whether the source queue has nothing more to deliver. A second consumer may be left over from a failed attempt, and
-// its deliveries are requeued when the source removes it. If the queue has a second consumer, it must therefore stay empty for
-// staleConsumerTimeout.
+// queueIsEmpty reports whether the source queue has nothing more to deliver. If the queue has a second consumer, that may be a leftover
+// from a failed attempt, holding messages that will be requeued when the source removes it. The queue then counts as empty only after it
+// has had no ready messages for staleConsumerTimeout.
 func (p *progress) queueIsEmpty(ctx context.Context) (bool, error) {
 	queue, err := forward.EnsureQueue(ctx, p.conn, p.queue, false, nil)
 	if err != nil {

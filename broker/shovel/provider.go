@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/worker"
 )
 
-// disconnectTimeout limits the wait for the source connection to close. It is short, because no acks can be lost at that stage.
+// disconnectTimeout limits the wait for the source connection to close. The consumer is already closed, so giving up early loses no acks.
 const disconnectTimeout = 200 * time.Millisecond
 
 // Provider runs shovels for the worker supervisor.
@@ -159,8 +159,8 @@ func (a *attempt) sourceQueue(ctx context.Context, conn *amqpclient.Conn) (*wire
 	return queue, err
 }
 
-// connectDestination connects to the destination and checks the target queue or exchange. The check keeps the shovel from consuming
-// messages that it cannot publish.
+// connectDestination connects to the destination and checks the target queue or exchange. A missing target thus fails the attempt before
+// the shovel has consumed any messages.
 func (a *attempt) connectDestination(ctx context.Context) (*amqpclient.Conn, error) {
 	e := &a.destination
 	conn, err := dial(ctx, a, e, &a.destinationURI, amqpclient.Dial)

@@ -75,7 +75,7 @@ func (a *attempt) rewrite(m *forward.Message) error {
 	if !a.forwardHeaders && !a.timestampHeader {
 		return nil
 	}
-	// The headers are only informational, so the message is forwarded even if adding them fails.
+	// The shovel's forwarding and timestamp headers are only informational, so forward the message even if adding them fails.
 	if properties, err := a.withHeaders(m.Properties); err == nil {
 		m.Properties = properties
 	} else if !a.warnedOfHeaders {
@@ -103,7 +103,7 @@ func (a *attempt) withHeaders(properties []byte) ([]byte, error) {
 func (a *attempt) addHeaders(p *wire.PropertyPieces) error {
 	long := func(n int64) []byte { return binary.BigEndian.AppendUint64([]byte{'l'}, uint64(n)) }
 	if a.destination.protocol == local {
-		// RabbitMQ's local shovels set annotations. An AMQP 0-9-1 consumer receives those annotations as the headers below.
+		// RabbitMQ's local shovels add annotations, which AMQP 0-9-1 consumers see as headers. Add the same headers here.
 		if a.forwardHeaders {
 			for _, e := range a.hop()[:3] {
 				p.SetHeader("x-opt-"+e.Key, e.Value)

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// newSubscription builds a subscription from the source broker's report. A Warren broker reports whether the queue is a stream, and gives
-// the stream's identity. A broker without stream support needs no report, because it has only ordinary queues.
+// newSubscription wraps a source and records whether its queue is a stream. A Warren broker states this in report, along with the stream's
+// identity. If the broker does not support streams (hasStreams is false), the queue is known not to be one even without a report.
 func newSubscription(source forward.Source, report string, hasStreams bool) subscription {
 	o, reported := origin.Parse(report)
 	return subscription{Source: source, origin: o, reported: reported || !hasStreams, isStream: o.Stream != ""}

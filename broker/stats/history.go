@@ -62,8 +62,8 @@ func (h *History) Add(second int64, row []uint64, keep Retention) bool {
 	return true
 }
 
-// Shift adds an offset to every recorded row. It is used when counter values move between nodes. A negative offset may make samples
-// underflow, but their sum across nodes stays correct.
+// Shift adds by[c] to column c of every recorded row, for when counter values move between nodes. To subtract, pass the negated value. This
+// node's samples may then wrap below zero, but their sum across nodes stays correct.
 func (h *History) Shift(by []uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -131,7 +131,7 @@ func (h *History) downsample(now int64, keep Retention) {
 	for i, at := range h.times {
 		step := keep.step(now - at)
 		if i+1 < len(h.times) && (step == 0 || h.times[i+1]/step == at/step) {
-			if step == 0 { // fold the expired row into the baseline
+			if step == 0 { // the row has expired, so its values become h.first, which stands for all earlier times
 				for j, c := range h.changed {
 					h.first[c] = h.values[i*width+j]
 				}

@@ -73,7 +73,7 @@ func AppendQueueRow(row []uint64, ready, unacked, deadLetters uint64, t *Tally) 
 // ChurnSchema lists the fields of churn_rates, indexed by Churn.
 var ChurnSchema = func() (s Schema) {
 	for _, name := range churnNames {
-		s = append(s, Column{Name: name, Family: Lengths}) // as in RabbitMQ, the lengths_age parameter selects churn samples too
+		s = append(s, Column{Name: name, Family: Lengths}) // churn is not a length, but RabbitMQ selects its samples with lengths_age
 	}
 	return s
 }()

@@ -83,7 +83,7 @@ func (t *Filters[V]) Match(topic string, visit func(V)) {
 func (n *filterNode[V]) match(topic string, wildcards bool, visit func(V)) {
 	level, rest, more := strings.Cut(topic, "/")
 	var next [2]*filterNode[V]
-	if level != "+" && level != "#" { // another protocol's topic may contain a literal + or #, which must not be looked up as a filter level
+	if level != "+" && level != "#" { // a literal + or # in a topic from another protocol would find the wildcard child, which is handled below
 		next[0] = n.children[level]
 	}
 	if wildcards {

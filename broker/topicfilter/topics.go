@@ -65,9 +65,9 @@ func (t *Topics[V]) From(from string) iter.Seq2[string, V] {
 	}
 }
 
-// Match calls visit, in order, for each topic that matches a valid filter. It starts at the cursor "from", which is empty on the first
-// call. It examines at most limit topics and returns the next cursor, or "" at the end. The tree may change between calls, but not during a
-// call. The empty filter matches every topic, even a topic that begins with $.
+// Match calls visit, in order, for each topic that matches a valid filter. One call examines at most limit topics. Pass "" as from to
+// start, then pass each result as the next from, until the result is "". The tree may change between calls, but not during a call. The
+// empty filter matches every topic, even a topic that begins with $.
 func (t *Topics[V]) Match(filter, from string, limit int, visit func(V)) (next string) {
 	for from != pastEnd {
 		start := from
@@ -88,7 +88,7 @@ func (t *Topics[V]) Match(filter, from string, limit int, visit func(V)) (next s
 	return ""
 }
 
-// skip returns a lower bound for the next topic that matches filter. The given topic must not match.
+// skip returns where to resume the search after a topic that does not match filter. No topic between the two can match.
 func skip(filter, topic string) string {
 	if isSystem(topic) && startsWithWildcard(filter) {
 		return "%" // skip all topics that start with "$"; "%" is the next byte value
@@ -111,7 +111,7 @@ func skip(filter, topic string) string {
 		}
 		start += len(level) + 1
 	}
-	// No later topic under the parent topic[:start] can match.
+	// All later topics with the prefix topic[:start] also fail to match, so skip them. An empty prefix means that the search is over.
 	if start == 0 {
 		return pastEnd
 	}

@@ -122,8 +122,8 @@ func checkQueueArguments(q *Queue, at uint64) error {
 	return nil
 }
 
-// belongsToAType reports whether RabbitMQ 4.2 defines the named argument for at least one queue type. Only those arguments can be rejected
-// as belonging to another type, because RabbitMQ accepts an argument that it does not know on any queue.
+// belongsToAType reports whether RabbitMQ 4.2 defines the named argument for at least one queue type. Only such an argument may be rejected
+// for being used with the wrong type. RabbitMQ does not know the others, and therefore accepts them on every type.
 func belongsToAType(name string) bool {
 	return slices.Contains(typeArguments[classic], name) || slices.Contains(typeArguments[quorum], name) || slices.Contains(typeArguments[stream], name)
 }

@@ -39,8 +39,8 @@ func (w *writer) bool(b bool) {
 	}
 }
 
-// value writes the AMQP type tag and the value. An unsupported type is a bug in the caller, because checkArgumentsValid and
-// the wire decoder reject such types.
+// value writes the AMQP type tag and the value. The type must be supported, which is guaranteed for any value that came through
+// checkArgumentsValid or the wire decoder.
 func (w *writer) value(v any) {
 	switch v := v.(type) {
 	case nil:

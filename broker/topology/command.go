@@ -91,8 +91,8 @@ type DropTransient struct {
 	BeforeEpoch uint64
 }
 
-// DropVolatile removes each non-durable exchange with a serial number <= Through, along with its bindings. The command is used when every
-// node has stopped at least once since those exchanges were declared.
+// DropVolatile removes each non-durable exchange with a serial number <= Through, along with its bindings. Such exchanges must not survive
+// a restart of the cluster, so the command is used once every node has stopped at least once since their declaration.
 type DropVolatile struct{ Through uint64 }
 
 // Bind adds a binding, unless it already exists.

@@ -9,8 +9,8 @@ import (
 )
 
 // Below cluster level 3, deduplication arguments are stored but ignored. An upgrade must not make an existing queue or exchange start
-// dropping messages, so each declaration records whether the cluster had reached level 3. For an object declared below level 3, only a
-// policy can enable deduplication. That policy must have been set after the upgrade, since older policies could not contain these keys.
+// dropping messages, so each declaration records whether the cluster had reached level 3. If it had not, only a policy can enable
+// deduplication for the object. A policy is always a deliberate opt-in, because policies could not contain these keys before level 3.
 
 // Deduplication returns the effective settings of a queue's own deduplication window.
 func (t *Topology) Deduplication(q *Queue) queue.Deduplication {
@@ -50,8 +50,8 @@ func (x *Exchange) asksForDeduplication() bool {
 	return on || x.RoutingType() == Deduplicating
 }
 
-// exchangeDeduplication computes Exchange.Deduplication. A policy cannot enable deduplication on an ordinary exchange. If it could, a
-// policy meant for queues would often enable it on exchanges by accident, through apply-to=all.
+// exchangeDeduplication computes Exchange.Deduplication. A policy cannot enable deduplication on an ordinary exchange, because policies
+// meant for queues often have apply-to=all and would make matching exchanges deduplicate by accident.
 func (v *vhost) exchangeDeduplication(x *Exchange) queue.Deduplication {
 	if !x.asksForDeduplication() {
 		return queue.Deduplication{}
@@ -80,8 +80,8 @@ func (t *Topology) DeduplicatingExchanges() map[uint64]bool {
 	return serials
 }
 
-// checkDeduplication validates the deduplication arguments of a new queue or exchange, but only if the declaration requests deduplication.
-// Earlier cluster levels accepted any values, so a declaration with invalid but unused values must keep working after an upgrade.
+// checkDeduplication validates the deduplication arguments of a new queue or exchange. It skips a declaration that does not enable
+// deduplication: earlier cluster levels accepted any values, and an upgrade must not break a client over values that are never used.
 func checkDeduplication(args Arguments, byType bool, r resource, at uint64) error {
 	_, named := args[policy.MessageDeduplication]
 	on, source := policy.DeduplicationSwitch(args, nil, nil)
@@ -109,9 +109,9 @@ func (t *Topology) checkDeduplicatingExchange(x *Exchange, at uint64) error {
 	return checkDeduplication(x.Arguments, byType, exchangeNamed(x.VHost, x.Name), at)
 }
 
-// checkDeduplicationEquivalent rejects a redeclaration with different deduplication settings, because the new settings would not take
-// effect. A redeclaration may omit the arguments, as in RabbitMQ. For backward compatibility, queues declared below level 3 are not
-// checked.
+// checkDeduplicationEquivalent rejects a redeclaration with different deduplication settings. Accepting it would mislead the client,
+// because the queue keeps its old settings. A redeclaration may omit the arguments, as in RabbitMQ. For backward compatibility, queues
+// declared below level 3 are not checked.
 func checkDeduplicationEquivalent(old, declared *Queue) error {
 	if !old.sinceLevel3 {
 		return nil
@@ -127,7 +127,7 @@ func checkExchangeDeduplicationEquivalent(old, declared *Exchange) error {
 	if !old.sinceLevel3 {
 		return nil
 	}
-	current := Arguments{policy.MessageDeduplication: old.asksForDeduplication()} // the exchange type can enable deduplication without the argument
+	current := Arguments{policy.MessageDeduplication: old.asksForDeduplication()} // if the argument is absent, compare with the value that the exchange's type implies
 	maps.Copy(current, old.Arguments)
 	if name := policy.DeduplicationDifference(current, declared.Arguments); name != "" {
 		return checkArgumentEquivalent(name, exchangeNamed(old.VHost, old.Name), old.Arguments, declared.Arguments)

@@ -21,9 +21,8 @@ var typeArguments = map[string][]string{
 	stream: {"x-max-length-bytes", queueType, "x-max-age", segmentSize, "x-initial-cluster-size", "x-queue-leader-locator"},
 }
 
-// comparedArguments lists the arguments that must match when q is redeclared at the given cluster level. Unlike RabbitMQ, Warren lets
-// classic and quorum queues use each other's arguments. An argument borrowed from the other queue type is compared only if q was created
-// with it.
+// comparedArguments lists the arguments that must match when q is redeclared at the given cluster level. Unlike RabbitMQ, Warren allows
+// quorum queue arguments on classic queues and vice versa. Such an argument is compared only if q was created with it.
 func comparedArguments(q *Queue, at uint64) []string {
 	lacks := func(name string) bool {
 		_, has := q.Arguments[name]
@@ -45,7 +44,7 @@ func comparedArguments(q *Queue, at uint64) []string {
 	return names
 }
 
-// knownArguments are the queue arguments that Revise considers. At level 1, a redeclaration compares them in this order.
+// knownArguments are the queue arguments that Revise merges, unless immutable. At level 1, a redeclaration compares them in this order.
 var knownArguments = [...]string{
 	"x-expires", "x-message-ttl", deadLetterExchange, "x-dead-letter-routing-key", "x-max-length",
 	"x-max-length-bytes", "x-max-priority", "x-overflow", "x-queue-mode", "x-queue-version",

@@ -188,8 +188,8 @@ func (t *Topology) autoDelete(v *vhost, names []string, changes []Change) []Chan
 	return changes
 }
 
-// dropVolatile applies DropVolatile. A durable auto-delete exchange survives the loss of its last binding here, because the cause is a
-// restart rather than a client request.
+// dropVolatile applies DropVolatile. This may remove a durable auto-delete exchange's last binding, but does not trigger auto-delete: the
+// command stands for a restart, which a durable exchange must survive.
 func (t *Topology) dropVolatile(c DropVolatile) (Result, error) {
 	var changes []Change
 	for _, name := range t.VHosts() {

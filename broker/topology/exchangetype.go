@@ -86,7 +86,7 @@ func checkExchangeArguments(x *Exchange) error {
 		if err := checkExchangeType(inner); err != nil {
 			return err
 		}
-		if inner == Delayed || inner == RecentHistory || inner == FederationUpstream { // Delayed and RecentHistory would need a second hidden queue
+		if inner == Delayed || inner == RecentHistory || inner == FederationUpstream { // an exchange has only one hidden queue, and an inner Delayed or RecentHistory would need another
 			return refuse(ErrPreconditionFailed, "Invalid argument, '%s' can't be used for 'x-delayed-type'", inner)
 		}
 		kind = inner

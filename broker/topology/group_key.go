@@ -5,8 +5,8 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 )
 
-// Below level 3, x-group-key is stored unvalidated, like any unknown argument. A valid value takes effect when the cluster
-// reaches level 3. Unlike deduplication, message grouping needs no opt-in, because it never drops messages.
+// Below level 3, x-group-key is stored unvalidated, like any unknown argument. A valid value takes effect automatically when the cluster
+// reaches level 3. This is safe without an operator's opt-in because grouping, unlike deduplication, never drops messages.
 
 // checkGroupKey validates a queue's x-group-key argument.
 func checkGroupKey(q *Queue, at uint64) error {
@@ -21,8 +21,9 @@ func checkGroupKey(q *Queue, at uint64) error {
 	return nil
 }
 
-// checkGroupKeyEquivalent rejects a redeclaration that adds or changes x-group-key. If it were accepted, the client would not get the
-// expected message order. A redeclaration may omit the argument. For backward compatibility, queues declared below level 3 are not checked.
+// checkGroupKeyEquivalent rejects a redeclaration that adds or changes x-group-key. The queue keeps its old key, so success would promise
+// the client an ordering that it does not get. A redeclaration may omit the argument. For backward compatibility, queues declared below
+// level 3 are not checked.
 func checkGroupKeyEquivalent(old, declared *Queue) error {
 	if _, named := declared.Arguments[policy.GroupKeyArgument]; !named || !old.sinceLevel3 {
 		return nil
@@ -30,8 +31,8 @@ func checkGroupKeyEquivalent(old, declared *Queue) error {
 	return checkArgumentEquivalent(policy.GroupKeyArgument, queueNamed(old.VHost, old.Name), old.Arguments, declared.Arguments)
 }
 
-// revisableGroupKey returns ["x-group-key"] if a redeclaration may change that argument. It returns nil if the new value is invalid. The
-// queue then keeps its stored value, and the redeclaration fails the equivalence check.
+// revisableGroupKey returns ["x-group-key"] if revise may copy that argument from the redeclaration. It returns nil below level 3 or if the
+// new value is invalid. An invalid value is thus never stored, and fails the equivalence check as a mismatch instead.
 func revisableGroupKey(declared *Queue, at uint64) []string {
 	if v := declared.Arguments[policy.GroupKeyArgument]; at < level.Third || (v != nil && checkGroupKey(declared, at) != nil) {
 		return nil

@@ -5,8 +5,8 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 )
 
-// HasLegacyArguments reports whether the queue has a level 3 argument but was declared at a lower cluster level, which did not validate the
-// argument. Re-create such a queue with DeclareQueue.Legacy, because a normal declaration would enable deduplication or fail validation.
+// HasLegacyArguments reports whether the queue was declared below level 3 with an argument that only level 3 validates and interprets. To
+// re-create such a queue unchanged, set DeclareQueue.Legacy. A normal declaration would enable deduplication or fail validation.
 func (q *Queue) HasLegacyArguments() bool {
 	_, deduplicates := q.Arguments[policy.MessageDeduplication]
 	_, groups := q.Arguments[policy.GroupKeyArgument]

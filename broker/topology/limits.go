@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Limits holds the cluster-wide limits (compatibility row K9). Zero means unlimited. As in RabbitMQ, the limits are configured per node, so
-// nodes can disagree. The node that receives a declaration attaches its own limit to the command, and every replica applies that limit.
+// Limits holds the cluster-wide limits (compatibility row K9). Zero means unlimited. As in RabbitMQ, each node has its own configured
+// values. Replicas must reach the same result even if those differ, so each command carries the limit of the node that received it.
 type Limits struct {
 	VHosts    uint64 // vhost_max
 	Queues    uint64 // cluster_queue_limit
@@ -75,7 +75,7 @@ func (t *Topology) CheckQueueReplacement(q *Queue, limits Limits) error {
 	return t.checkQueueCount(v, q.Name, limits.Queues, 1)
 }
 
-// checkQueueCount checks that the limits allow one more queue in v. It first subtracts "deleted" from the queue counts.
+// checkQueueCount checks that the limits allow one more queue in v, assuming that "deleted" existing queues are removed first.
 func (t *Topology) checkQueueCount(v *vhost, name string, clusterMax uint64, deleted int) error {
 	if IsReplyQueue(name) {
 		return nil

@@ -84,7 +84,8 @@ func (t *Topology) HasLinks() bool {
 	return false
 }
 
-// reviseLink assigns a new revision to a parameter's Link. Call it before storing the parameter's new value.
+// reviseLink gives a parameter's Link a new revision. Call it before storing the parameter. Afterward, a new parameter would be mistaken
+// for one that predates level 3, and would be paused.
 func (t *Topology) reviseLink(key parameterKey) {
 	if t.level < level.Third || !IsLink(key.component) {
 		return
@@ -141,8 +142,8 @@ func (t *Topology) linksTurnedOn() (changes []Change) {
 	return changes
 }
 
-// appendLinks writes the last section of a snapshot: the state of each link, in parameter order. The section is omitted until a link has
-// been set or resumed at level 3. Older releases can therefore read snapshots taken at lower levels.
+// appendLinks writes the last section of a snapshot: the state of each link, in parameter order. Older releases cannot read this section,
+// so it is omitted until a link has been set or resumed at level 3.
 func (t *Topology) appendLinks(w *writer, parameters []Parameter) {
 	if t.linkRevision == 0 {
 		return

@@ -171,8 +171,8 @@ func (t *Topology) FindQueue(vhost, name, connection string) (*Queue, error) {
 	return q, nil
 }
 
-// FindExchange looks up an exchange for a passive declare. It fails with 403 for the default exchange, and with 404 if the
-// exchange is missing. A permission error takes precedence over the 404, but not over the 403.
+// FindExchange looks up an exchange for a passive declare. It fails with 403 for the default exchange, and with 404 if the exchange is
+// missing. The caller must report errors in this order: the 403, a failed permission check, the 404.
 func (t *Topology) FindExchange(vhost, name string) (*Exchange, error) {
 	if err := checkNotDefault(name); err != nil {
 		return nil, err

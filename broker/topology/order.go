@@ -57,7 +57,7 @@ func (t *Topology) orderBindings(c OrderBindings) (Result, error) {
 	}
 	slices.Sort(serials)
 	v := t.vhosts[c.VHost]
-	var removed, added []Change // report removals first: the serial numbers are reused, and routing identifies bindings by them
+	var removed, added []Change // removals go first: the bindings swap serial numbers, so a later removal could hit a binding just added
 	for i, old := range stored {
 		if old.Serial == serials[i] {
 			continue

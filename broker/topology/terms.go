@@ -15,7 +15,7 @@ import (
 
 var decimalType = reflect.TypeFor[Decimal]()
 
-// asDecimal converts any struct with the same fields as Decimal. This avoids an import of package wire.
+// asDecimal converts any struct with Decimal's fields, so that package wire's decimal type is accepted without importing that package.
 func asDecimal(v any) (Decimal, bool) {
 	if d, ok := v.(Decimal); ok {
 		return d, true

@@ -34,7 +34,7 @@ type Topology struct {
 	groups index // replicated queues by their group
 
 	parameters   map[parameterKey]Parameter
-	links        map[parameterKey]Link // shovels and upstreams that were set, paused or resumed at level 3
+	links        map[parameterKey]Link // state of shovels and upstreams; has no entry for one untouched since before level 3
 	linkRevision uint64                // the most recently assigned Link.Revision
 
 	lastID queue.ID
@@ -108,8 +108,8 @@ const (
 	ParametersChanged
 )
 
-// Change is one change to the definitions. Changes are ordered so that a resource never exists without its dependencies. For example, both
-// ends of a binding always exist.
+// Change is one change to the definitions. A subscriber that applies changes in order never sees a resource without its dependencies. For
+// example, a binding is added after its exchange and queue, and removed before them.
 type Change struct {
 	Kind     ChangeKind
 	VHost    string

@@ -98,8 +98,8 @@ func TestStreamKeepsItsTypeAndSettings(t *testing.T) {
 	}
 }
 
-// RabbitMQ supports some arguments only for certain queue types. For other types, a redeclaration compares such an argument only if the
-// existing queue has it (compatibility row E2).
+// A redeclaration may add an argument that RabbitMQ does not support for the queue's type. Such an argument is compared only if the
+// existing queue already has it (compatibility row E2).
 func TestRedeclareMayAddArgumentsUnknownToTheQueueType(t *testing.T) {
 	top := world(t)
 	for _, c := range []struct {

@@ -45,7 +45,7 @@ type Exchange struct {
 	hasAlternate bool
 
 	deduplication queue.Deduplication // effective settings, computed from arguments and policies
-	sinceLevel3   bool                // whether the exchange was declared at level 3 or later; see deduplication.go
+	sinceLevel3   bool                // declared at level 3 or later; if not, the arguments alone cannot enable deduplication
 }
 
 // AlternateExchange returns the exchange that receives x's unroutable messages. An exchange argument overrides a policy.
@@ -75,7 +75,7 @@ type Queue struct {
 	Delays string // name of the x-delayed-message exchange that owns this queue
 	Keeps  string // name of the x-recent-history exchange that owns this queue
 
-	sinceLevel3 bool // whether the queue was declared at level 3 or later; see deduplication.go
+	sinceLevel3 bool // declared at level 3 or later; if not, the arguments alone cannot enable deduplication
 }
 
 // Hidden reports whether q is the internal queue of an exchange.

@@ -62,8 +62,8 @@ func (t *Topology) declareVHost(c DeclareVHost) (Result, error) {
 	return Result{Created: true, Changes: t.addVHost(c.VHost, nil)}, nil
 }
 
-// QueueTypeName converts an Erlang module name to the corresponding queue type name. Any other text is returned unchanged. RabbitMQ may
-// store a vhost's default queue type under either name.
+// QueueTypeName converts an Erlang module name such as rabbit_quorum_queue to a queue type such as quorum, because RabbitMQ may store a
+// vhost's default queue type in either form. Any other text is returned unchanged.
 func QueueTypeName(text string) string {
 	for _, name := range [...]string{classic, quorum, stream} {
 		if text == "rabbit_"+name+"_queue" {

@@ -37,7 +37,7 @@ const (
 	every = time.Second
 	// exportTime is the timeout for one export.
 	exportTime = 5 * time.Second
-	// export is the method of OTLP's trace service.
+	// export is the full gRPC method name for sending spans to an OTLP collector.
 	export = "/opentelemetry.proto.collector.trace.v1.TraceService/Export"
 )
 

@@ -31,11 +31,12 @@ import (
 // sweepBytes is the number of appended or settled bytes that justifies another sweep. A sweep frees settled messages.
 const sweepBytes = 4 << 20
 
-// sweepRest throttles sweeps that would free little memory. Under memory pressure, the pause before such a sweep is sweepRest
-// times the duration of the previous sweep.
+// sweepRest keeps a full log from spending all its time on sweeps that free little memory. Such a sweep must wait for sweepRest times the
+// duration of the previous sweep.
 const sweepRest = 8
 
-// stepParts sets the headroom above the memory limit. A dead letter may exceed the limit by limit/stepParts per hop.
+// stepParts sets how far a dead letter from a transient queue may push memory use past the limit: limit/stepParts for each time it has been
+// dead-lettered. A dead letter that moves between this node's queues gets additional headroom equal to the limit.
 const stepParts = 16
 
 // entryBytes is the approximate memory overhead per entry.
@@ -57,10 +58,10 @@ type Log struct {
 	batches map[uint64][]byte // by entry index
 	index   uint64
 	kept    uint64    // total size of the batches, plus an overhead of entryBytes per batch
-	moved   uint64    // bytes appended plus bytes settled since the last sweep; unknown sizes count as 0
+	moved   uint64    // bytes appended or settled since the last sweep, used to time the next one; unknown sizes count as 0
 	live    uint64    // message count at the last sweep, plus messages appended since then
 	settled uint64    // messages settled since the last sweep
-	rested  time.Time // earliest time for a sweep that would free little memory
+	rested  time.Time // until this time, a sweep runs only if it would free enough memory; see sweepRest
 
 	proposing        sync.Mutex // keeps responses in proposal order; guards the fields below
 	waiting          []proposal // FIFO of publishes waiting for memory; short, since each edge limits its batches in flight
@@ -84,8 +85,8 @@ func NewLog(limit uint64, onApply func(touched []queue.ID)) *Log {
 	}
 }
 
-// Propose normally applies batch and calls done synchronously. If the log is full, a publish waits until settlements free memory. Dead
-// letters from transient queues are rejected instead of waiting.
+// Propose normally applies batch and calls done before returning. If the log is full, a publish is queued until memory is freed. A dead
+// letter from a transient queue is rejected instead, because it could be waiting for the memory that it occupies itself.
 func (l *Log) Propose(batch []byte, done func([]queue.Answer, error)) {
 	commands, err := queue.Decode(batch)
 	if err != nil {
@@ -126,8 +127,8 @@ func (l *Log) admit() {
 	l.scheduleRecheck()
 }
 
-// scheduleRecheck sets a timer to retry the waiting publishes. They may need a sweep that was postponed because it would free little
-// memory. If no further proposal arrived to trigger that sweep, they would wait forever. The caller holds the proposing mutex.
+// scheduleRecheck retries the waiting publishes once sweeps are no longer throttled (l.rested). Normally the next proposal triggers the
+// sweep that frees memory for them, but there may be no next proposal. The caller holds the proposing mutex.
 func (l *Log) scheduleRecheck() {
 	l.mu.Lock()
 	settled, rested := l.settled, l.rested
@@ -151,8 +152,8 @@ func (l *Log) run(p proposal) {
 	p.done(answers, nil)
 }
 
-// fits reports whether a batch fits within the memory limit plus headroom of steps*limit/stepParts. A batch of any size fits in a
-// half-empty log, so that large batches do not starve.
+// fits reports whether a batch fits within the memory limit plus headroom of steps*limit/stepParts. Any batch fits if at most half the
+// limit is in use. Otherwise a batch larger than the limit could never be accepted.
 func (l *Log) fits(steps uint8, size int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -177,8 +178,8 @@ func (p *proposal) moves() bool {
 	return ok && !slices.ContainsFunc(c.Sections, func(s queue.Section) bool { return !s.Moves })
 }
 
-// hops returns the hop count if the batch holds dead letters from transient queues, and 0 otherwise. The edge ensures that all messages in
-// a batch have the same hop count.
+// hops returns how often the batch's messages have been dead-lettered if they come from transient queues, and 0 otherwise. It reads only
+// the first message, because the edge never mixes hop counts in a batch.
 func (p *proposal) hops() uint8 {
 	m, err := queue.ReadMessage(p.batch, 0)
 	if err != nil {
@@ -202,7 +203,7 @@ func (l *Log) apply(batch []byte, commands []queue.Command) ([]queue.Answer, []q
 	answers, touched := l.state.Apply(queue.Entry{Index: l.index, AppendedAt: l.Clock.Now(), Commands: commands})
 	carried := queue.CarriedMessages(commands)
 	l.live += carried
-	l.settled += carried // assume that each carried message leaves garbage: the copy it replaces, or itself if not stored
+	l.settled += carried // assume that each message in a mixed batch leaves one to sweep: the original it replaces, or itself if skipped
 	if carried > 0 || stored(commands, answers) {
 		l.batches[l.index] = batch
 		l.kept += uint64(len(batch)) + entryBytes
@@ -246,18 +247,18 @@ func (l *Log) count(c queue.Command, a queue.Answer) {
 				}
 			}
 		}
-		l.settled += uint64(len(a.Refused)) + a.Count // refused messages and duplicates (a.Count) can be reclaimed at once
+		l.settled += uint64(len(a.Refused)) + a.Count // refused messages and duplicates (a.Count) take up memory in the batch, so count them for the next sweep
 	case queue.Settle:
 		l.settled += a.Count
 		if c.Bytes != queue.UnknownBytes {
 			l.moved += c.Bytes
 		}
 	case queue.Tx:
-		l.settled += 1 + a.Count // Count omits the prepared messages that an abort drops; add 1 so that a sweep can still be triggered
+		l.settled += 1 + a.Count // an abort frees prepared messages that Count omits; add 1, since a full log sweeps only if settled > 0
 	case queue.Purge, queue.DeadLettered, queue.CancelScheduled, queue.DropDeadLetters, queue.DropScheduled:
 		l.settled += a.Count
 	case queue.Forget:
-		l.settled += a.Count + 1 // Count omits the queue's pending dead letters; add 1 so that a sweep can still be triggered
+		l.settled += a.Count + 1 // Count omits the freed dead letters; add 1, since a full log sweeps only if settled > 0
 	}
 }
 
@@ -300,8 +301,8 @@ func (l *Log) Encoded(ref queue.Ref) ([]byte, error) {
 	return nil, fmt.Errorf("transient queues: no entry %d", ref.Index)
 }
 
-// HasRoom reports whether a transaction may add a batch now. Waiting publishes take memory as soon as it is freed, so a transaction, which
-// only retries, could starve. A transaction may therefore exceed the limit by limit/stepParts.
+// HasRoom reports whether a transaction may add a batch now. A transaction may exceed the memory limit by limit/stepParts. It does not
+// queue for memory as publishes do, so without this headroom, the queued publishes could take all freed memory before each retry.
 func (l *Log) HasRoom(bytes int) bool { return l.fits(1, bytes) }
 
 // Locked calls f with the state locked, so that no batch is applied concurrently.
@@ -317,8 +318,8 @@ func (l *Log) Leased() bool { return true }
 // Latency is 0: a batch is applied at once.
 func (l *Log) Latency() time.Duration { return 0 }
 
-// maybeSweep sweeps if enough memory can be reclaimed. It uses a lower threshold if adding the given number of bytes would exceed the
-// memory limit. The caller holds mu.
+// maybeSweep frees settled messages if there are enough of them to be worth a sweep. more is the size of a batch about to be added. If that
+// batch would exceed the memory limit, fewer settled messages are enough. The caller holds mu.
 func (l *Log) maybeSweep(more uint64) {
 	much := l.kept >= sweepBytes && ((l.moved >= sweepBytes && l.moved >= l.kept/2) || l.settled > l.live/2)
 	pressured := l.kept+more > l.limit && l.settled > 0

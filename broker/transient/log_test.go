@@ -183,7 +183,7 @@ func TestDroppedMessagesFreeMemory(t *testing.T) {
 	}
 }
 
-// A dead letter occupies memory until the target queues store it. Making it wait for free memory would therefore deadlock.
+// A dead letter's memory is freed only after its target queues store it. If storing it waited for free memory, a full log would deadlock.
 func TestDeadLettersCanMoveWithinAFullLog(t *testing.T) {
 	log := NewLog(1<<20, func([]queue.ID) {})
 	w := &writer{t: t, log: log}

@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	// fileBytesMax limits the size of a spill file. The file's last entry may exceed the limit.
+	// fileBytesMax is the size at which a spill file takes no more entries. An entry is never split, so the file may be larger.
 	fileBytesMax = 16 << 20
 	// checkEvery is the retry interval after a failed spill. It is also the pause between reclaim passes.
 	checkEvery = time.Second
-	// reclaimRest throttles disk space reclamation. If examining a file holds the log's lock for time d, the spiller then pauses for
-	// reclaimRest*d. Reclaiming a large backlog therefore blocks other queues at most 2% of the time.
+	// reclaimRest throttles disk space reclamation, which holds the log's lock and so blocks all transient queues. After holding the lock
+	// for time d, the spiller pauses for reclaimRest*d, so it holds the lock at most 2% of the time.
 	reclaimRest = 50
 )
 
@@ -43,7 +43,7 @@ type Spiller struct {
 	stalled atomic.Bool // whether the last spill failed
 
 	// Used only by Run.
-	examined uint64    // log index at the start of the last reclaim pass; 0 forces another pass
+	examined uint64    // log index when the last reclaim pass began; no new pass runs until the index differs, so 0 forces one
 	cursor   uint64    // next entry index for the current reclaim pass; 0 between passes
 	warned   time.Time // time of the last logged reclaim error
 }
@@ -141,8 +141,8 @@ func addEntries(entries []liveEntry, add spill.Add) error {
 	return nil
 }
 
-// reclaim removes the oldest files if they are fully consumed, then examines the next file of the current pass. It returns a timer for the
-// next step, or nil if the pass is complete.
+// reclaim performs one step of a pass over the spill files. It removes fully consumed files from the head, and then checks whether the file
+// at s.cursor can be removed or compacted. It returns a timer for the next step, or nil if the pass is complete.
 func (s *Spiller) reclaim() <-chan time.Time {
 	if s.cursor == 0 {
 		index := s.log.lastIndex()

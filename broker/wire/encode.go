@@ -16,8 +16,8 @@ func appendShort(dst []byte, v uint16) []byte    { return binary.BigEndian.Appen
 func appendLong(dst []byte, v uint32) []byte     { return binary.BigEndian.AppendUint32(dst, v) }
 func appendLonglong(dst []byte, v uint64) []byte { return binary.BigEndian.AppendUint64(dst, v) }
 
-// appendShortstr appends s, truncated to 255 bytes. Input validation should rule out longer strings, but one that slips through must not
-// crash the node.
+// appendShortstr appends s as a short string. Validation should have rejected strings over 255 bytes. If one slips through, it is truncated
+// rather than allowed to crash the node.
 func appendShortstr(dst []byte, s string) []byte {
 	s = s[:min(len(s), shortStringMax)]
 	dst = append(dst, byte(len(s)))

@@ -38,8 +38,8 @@ func (e *Error) ReplyText() string {
 	return cutReplyText(validText(text))
 }
 
-// validText converts text to valid UTF-8, interpreting each invalid byte as Latin-1 like RabbitMQ. A reply text needs this because clients
-// decode it as UTF-8, and it may quote an argument or routing key with arbitrary bytes.
+// validText converts text to valid UTF-8, interpreting each invalid byte as Latin-1 like RabbitMQ. Clients decode reply texts as UTF-8, but
+// a reply text may quote an argument or routing key that contains arbitrary bytes.
 func validText(text string) string {
 	if utf8.ValidString(text) {
 		return text

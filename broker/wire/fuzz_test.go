@@ -35,8 +35,8 @@ func allocated() uint64 {
 	return sample[0].Value.Uint64()
 }
 
-// checkAllocations fails if f allocates more than 64 KiB plus 4 times the input size. It retries, because other goroutines'
-// allocations are counted too.
+// checkAllocations fails if f allocates more than 64 KiB plus 4 times the input size. Other goroutines' allocations can inflate a
+// measurement, so it measures again before failing.
 func checkAllocations(t *testing.T, input int, f func()) {
 	t.Helper()
 	limit := uint64(4*input + 64<<10)

@@ -2,8 +2,8 @@ package wire
 
 import "slices"
 
-// brokerHeaders lists the headers added by the broker. One table entry for each of these names is exempt from TableEntriesMax. The
-// exemption lets the broker add headers to a full table, and lets a client republish any received message.
+// brokerHeaders lists the headers added by the broker. One entry with each name is exempt from TableEntriesMax. The broker can thus add
+// them to a message that already has the maximum number of headers, and a consumer can republish that message unchanged.
 var brokerHeaders = [...]string{
 	"x-death",
 	"x-first-death-exchange", "x-first-death-queue", "x-first-death-reason",
@@ -11,11 +11,11 @@ var brokerHeaders = [...]string{
 	"x-acquired-count", "x-delivery-count", "x-stream-offset",
 }
 
-// A decoded table may take four times its encoded size in memory, plus one of these allowances in bytes.
+// Decoding fails if a table would take more memory than four times its encoded size plus one of these allowances, in bytes.
 const (
 	tableSlack = 62 << 10
-	// acceptedSlack is enough to decode any headers that fit in a default-size frame. The broker accepts a message without decoding the
-	// headers. It may decode them later for routing or display, and must not hit the memory limit then.
+	// acceptedSlack applies to published messages, which the broker accepts without decoding their headers. Decoding them later for routing
+	// or display must not fail, so the allowance covers any headers that fit in a default-size frame.
 	acceptedSlack = 8 << 20
 )
 

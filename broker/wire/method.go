@@ -51,8 +51,8 @@ func ParseMethod(payload []byte) (Method, error) {
 	return m, nil
 }
 
-// AppendMethodFrame appends a method frame. An unencodable value is a bug in the caller, but must not crash the node. An overlong short
-// string is therefore truncated to 255 bytes. If AppendTable rejects a table, an empty table is sent instead.
+// AppendMethodFrame appends a method frame. It truncates a short string over 255 bytes, and sends an empty table in place of one that
+// AppendTable rejects. Such values are bugs in the caller, but must not crash the node.
 func AppendMethodFrame(dst []byte, channel uint16, m Method) []byte {
 	start := len(dst)
 	dst = beginFrame(dst, FrameMethod, channel)

@@ -36,7 +36,7 @@ var errPropertyFlags = errors.New("unknown property flags")
 // Properties holds decoded basic properties. Append writes a property if its flag is in Present or its value is nonzero. To remove a
 // property, clear both the flag and the value.
 type Properties struct {
-	Present         PropertyFlags // flags that distinguish empty properties from absent properties
+	Present         PropertyFlags // the properties to encode even if their value is empty or zero
 	ContentType     string
 	ContentEncoding string
 	Headers         Table

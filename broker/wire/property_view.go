@@ -91,8 +91,8 @@ func (v *PropertyView) parseHeaders(d *decoder) error {
 	return s.headers(content)
 }
 
-// SignLongs changes every type tag 'L' to 'l' in place. The table must be validated and length-prefixed. The py-amqp client tags 64-bit
-// integers with 'L', which most other clients do not support. RabbitMQ accepts 'L' but never sends it.
+// SignLongs changes every type tag 'L' to 'l' in a validated, length-prefixed table, in place. The py-amqp client tags 64-bit integers with
+// 'L', which most other clients cannot decode. Like RabbitMQ, Warren therefore accepts 'L' but delivers 'l'.
 func SignLongs(table []byte) {
 	if bytes.IndexByte(table, 'L') < 0 {
 		return

@@ -9,7 +9,7 @@ import (
 const (
 	readBufferMin = 4 << 10  // for a new or idle connection
 	readBufferMax = 64 << 10 // for a busy connection; exceeded only to fit a larger frame
-	quietReads    = 16       // number of consecutive small reads (under 25% of the buffer) before an empty buffer is halved
+	quietReads    = 16       // halve the buffer, once it is empty, after this many consecutive reads that fill under 25% of it
 	emptyReadsMax = 100      // give up after this many reads that return neither data nor an error
 
 	// frameSizeFudge is the number of bytes by which a frame may exceed frame-max. RabbitMQ has the same tolerance, because clients often
@@ -127,7 +127,7 @@ func (r *Reader) fill(n int) error {
 			r.quiet = 0
 		}
 		switch {
-		case r.end-r.start >= n: // enough bytes have arrived; any error will recur on the next read
+		case r.end-r.start >= n: // enough bytes have arrived, so ignore err for now; the next read will report it again
 		case err == io.EOF && r.end > r.start:
 			return io.ErrUnexpectedEOF
 		case err != nil:
@@ -157,8 +157,8 @@ func (r *Reader) prepare() {
 	r.move(size)
 }
 
-// makeRoom doubles the buffer when it fills up mid-frame. Memory use thus depends on the bytes actually received, not on the size announced
-// in the frame header.
+// makeRoom doubles the buffer when it fills up mid-frame. It does not grow straight to the size in the frame header, so that a client
+// cannot force a large allocation without sending the data.
 func (r *Reader) makeRoom() { r.move(max(readBufferMin, 2*len(r.buf))) }
 
 // move puts the unread octets at the front of a buffer of the given size.

@@ -42,7 +42,7 @@ func parseEntries(b []byte) (Table, error) {
 	return s.build(b, tableSlack)
 }
 
-// build decodes the table entries in b. The caller must first validate and count them with s.
+// build decodes the table entries in b. s must already have scanned b in counting mode, which validates and sizes the entries.
 func (s *scan) build(b []byte, slack int) (Table, error) {
 	if err := s.checkCost(len(b), slack); err != nil {
 		return nil, err
@@ -95,8 +95,8 @@ func parseValue(b []byte, whole int) (any, bool) {
 	return build.value(), true
 }
 
-// builder decodes entries already validated by a scan. The field s holds a copy of the encoded table, and all decoded keys and strings are
-// substrings of s.
+// builder decodes entries already validated by a scan. It copies the encoded table once, into s. All decoded keys and strings are
+// substrings of s, so their bytes need no further allocation.
 type builder struct {
 	s      string
 	pos    int

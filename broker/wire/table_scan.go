@@ -22,8 +22,8 @@ var (
 	errTableCost    = errors.New("the table would take too much memory when decoded")
 )
 
-// scan validates encoded entries without decoding them. In counting mode, it also records the entry count of each table and array, in
-// encoding order. That mode also estimates the memory use of the decoded values.
+// scan validates encoded entries without decoding them. If counting is set, it also prepares for decoding: it estimates the memory use of
+// the decoded values, and records the entry count of each table and array, in encoding order.
 type scan struct {
 	signing  bool // rewrite the type tag L to l; see SignLongs
 	counting bool

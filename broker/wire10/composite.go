@@ -12,7 +12,7 @@ type composite struct {
 	mark       int
 	count      int
 	keptCount  int // number of fields, excluding trailing nulls
-	keptLength int // len(b) just after the last non-null field
+	keptLength int // len(b) after the last non-null field; b is cut here to drop trailing nulls
 }
 
 func beginComposite(dst []byte, code uint64) composite {
@@ -31,7 +31,7 @@ func (w *composite) put(b []byte) {
 	w.b = b
 }
 
-// has writes a null if the field is absent. Otherwise it returns true, and the caller must write the field.
+// has handles an optional field. It returns present, and writes a null if that is false. If it is true, the caller writes the value.
 func (w *composite) has(present bool) bool {
 	if !present {
 		w.put(AppendNull(w.b))
@@ -116,7 +116,7 @@ func (f *fields) open(r Raw) {
 	}
 }
 
-// enter descends into the next field, which is a nested composite. It returns false if the field is null.
+// enter starts reading the next field as a nested composite, or returns false if it is null. outer is the position to return to.
 func (f *fields) enter() (code uint64, outer position, ok bool) {
 	r := f.next()
 	if r == nil {

@@ -258,7 +258,8 @@ func appendArray(dst []byte, a Array) []byte {
 	return endCompound(dst, mark, len(a.Items))
 }
 
-// widen re-encodes the value at dst[start:] as an array element. An element uses the widest encoding and has no format code.
+// widen re-encodes the value at dst[start:] as an array element. All elements share the array's format code, so widen drops the value's own
+// code and uses the widest encoding of its type.
 func widen(dst []byte, start int) []byte {
 	v := Raw(dst[start:])
 	switch code := v[0]; code {

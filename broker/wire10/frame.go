@@ -110,8 +110,8 @@ func EndFrame(dst []byte, mark int) []byte {
 	return dst
 }
 
-// AppendFrame appends an AMQP or SASL frame for p, or a heartbeat if p is nil. It makes p escape to the heap; use BeginFrame
-// and EndFrame to avoid the allocation.
+// AppendFrame appends an AMQP or SASL frame for p, or a heartbeat if p is nil. Passing p as an interface makes it escape to the heap, so
+// hot paths should use BeginFrame and EndFrame instead.
 func AppendFrame(dst []byte, channel uint16, p Performative, payload ...[]byte) []byte {
 	typ := FrameAMQP
 	if p != nil && p.Code() >= CodeSASLMechanisms {
@@ -144,8 +144,8 @@ type Decoder struct {
 	elements    int
 }
 
-// Elements returns the number of list, map and array elements copied by the last successful Decode. Use it to estimate memory use, which
-// the frame size understates because a decoded element is larger than its encoding.
+// Elements returns the number of list, map and array elements copied by the last successful Decode. Use it to estimate the memory of the
+// result. The frame size alone is too low an estimate, because a decoded element is larger than its encoding.
 func (d *Decoder) Elements() int { return d.elements }
 
 // Decode decodes one frame body with a new Decoder.

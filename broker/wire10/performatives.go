@@ -228,7 +228,7 @@ func (f *fields) flow() Flow {
 	}
 }
 
-// Transfer carries all or part of a message. The More flag does not affect the encoded size.
+// Transfer carries all or part of a message. Its encoded size does not depend on More, so a sender can measure it before setting More.
 type Transfer struct {
 	Handle                     uint32
 	DeliveryID                 Optional[uint32]

@@ -144,7 +144,7 @@ func validateElements(count uint32, b []byte, depth int) (rest []byte, err *Erro
 	}
 	code, b := b[0], b[1:]
 	if code>>4 == 0x4 {
-		count = min(count, 1) // zero-width elements are identical, so a huge count needs only one check
+		count = min(count, 1) // these elements take no bytes, so a tiny array can claim billions; checking one covers them all
 	}
 	for ; count > 0 && err == nil; count-- {
 		b, err = validateContent(code, b, depth)

@@ -5,8 +5,8 @@ import "fmt"
 const (
 	// MaxDepth is the maximum nesting depth of lists, maps, arrays and described values.
 	MaxDepth = 64
-	// MaxElements is the maximum number of values allocated by one decoding call. The number is also capped at len(input)+256, because an
-	// array of zero-width elements can declare a huge count in a few bytes. Neither cap applies to in-place reads through Raw.
+	// MaxElements is the maximum number of values allocated by one decoding call. A second cap, len(input)+256, protects against tiny
+	// arrays that declare a huge count of zero-width elements, such as nulls. Neither cap applies to in-place reads through Raw.
 	MaxElements = 65536
 )
 

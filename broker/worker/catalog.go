@@ -16,7 +16,7 @@ import (
 type defined struct {
 	Spec
 	topology.Link
-	since time.Time // time at which this node first saw the current value of Link
+	since time.Time // when this node first saw the current revision and pause state
 }
 
 // runnable reports whether the worker's owner should run it.

@@ -43,8 +43,8 @@ func (h *Handle) Running() {
 	}
 }
 
-// CleanedUp suppresses the warning that a deleted worker left resources on another broker (Spec.Leftovers). Call it if those resources were
-// removed, or are kept on purpose because they are still needed.
+// CleanedUp tells the supervisor that the worker has dealt with its resources on another broker (Spec.Leftovers), by removing them or
+// keeping them on purpose. Without this call, the supervisor warns about them when the worker is deleted.
 func (h *Handle) CleanedUp() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

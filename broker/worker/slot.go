@@ -19,7 +19,7 @@ import (
 const (
 	// maxBackoff is the longest delay between attempts, unless the worker's ReconnectDelay is longer.
 	maxBackoff = time.Minute
-	// stableAfter is the running time after which an attempt resets the retry backoff.
+	// stableAfter is how long an attempt must stay in the Running state for the retry backoff to be reset.
 	stableAfter = 10 * time.Second
 	// finishRetry is the delay between attempts to delete the parameter of a finished worker.
 	finishRetry = time.Second
@@ -43,7 +43,7 @@ type slot struct {
 	cleanedUp  bool // whether the last attempt called Handle.CleanedUp
 }
 
-// run is a series of attempts that share a definition and an assignment. A run never ends on its own and must be stopped.
+// run is a series of attempts with one definition and one assignment. Its goroutine exits only when the supervisor stops it.
 type run struct {
 	*defined
 	assignment workerstate.Assignment
@@ -116,7 +116,7 @@ func (sl *slot) try(ctx context.Context, r *run) (ranFor time.Duration, err erro
 	h.running = func() { sl.setRunning(h) }
 	var record workerstate.Record
 	sl.s.cfg.Store.Read(func(s *workerstate.State) { record, _ = s.Record(r.Key) })
-	if record.Owner != r.assignment { // the worker was reassigned, so do not use its checkpoint; wait for the supervisor to stop this run
+	if record.Owner != r.assignment { // reassigned: the stored checkpoint is now the new owner's, so just wait for the supervisor to stop this run
 		<-ctx.Done()
 		return 0, context.Cause(ctx)
 	}
@@ -234,7 +234,7 @@ func (sl *slot) report() Report {
 	sl.mu.Lock()
 	attempt, earlier := sl.attempt, sl.forwarded
 	r := Report{Key: sl.defined.Key, Generation: sl.assignment.Generation, State: sl.state, Reason: sl.reason, Since: sl.since, Failures: sl.failures}
-	sl.mu.Unlock() // unlock before Stats, which may need a provider lock whose holder waits for sl.mu in Handle.Running
+	sl.mu.Unlock() // unlock first to avoid deadlock: Stats may take a provider lock, which is held while Handle.Running takes sl.mu
 	if attempt != nil {
 		r.Stats = attempt.Stats()
 	}

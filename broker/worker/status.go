@@ -139,7 +139,7 @@ func (s *Supervisor) status(d *defined, r *workerstate.Record, reports map[uint6
 		status.Reason = reasonHandover
 	case !reported:
 		status.Reason = reasonNoReport
-	case report.State != Paused: // a Paused report is stale here: the worker was resumed, but its node does not know yet
+	case report.State != Paused: // ignore a Paused report: the worker has been resumed, but its node does not know yet
 		status.State, status.Reason = report.State, report.Reason
 	}
 	return status

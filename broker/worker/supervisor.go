@@ -133,8 +133,8 @@ func (s *Supervisor) verify() bool {
 // reconcile starts and stops workers to match the assignments and the definitions. It reports whether any worker
 // should run on this node.
 func (s *Supervisor) reconcile() (active bool) {
-	// This first read only decides whether to check the lease. The lease vouches only for data read after the check, so the assignments and
-	// definitions are read again below. The definitions are read last, so that they are at least as new as the assignments.
+	// Read once only to decide whether a lease check is needed. The check guarantees freshness only for later reads, so read again after
+	// it. Read the definitions after the assignments, so that an assignment never refers to a newer definition than the one read.
 	records := s.ownRecords()
 	workers, _ := s.catalog.current()
 	for key, r := range records {
@@ -196,7 +196,7 @@ func (s *Supervisor) stopCause(slot *slot, r *workerstate.Record, d *defined, ow
 	case run == nil:
 		return nil
 	case r.Key == Key{} && d != nil:
-		return ErrFenced // another node may already be running the worker
+		return ErrFenced // the worker still exists but its record no longer lists this process, so it may be running elsewhere
 	case d == nil:
 		return ErrDeleted
 	case d.Pause != topology.NotPaused:
@@ -307,8 +307,7 @@ func (s *Supervisor) Restart(ctx context.Context, key Key) error {
 	case d.Pause != topology.NotPaused:
 		return ErrNotRunnable
 	}
-	// Ignore whether the command was accepted. It is refused only if the worker has no assignment yet, and such a worker will start soon
-	// anyway.
+	// A refused Restart is not an error. It means that the worker has not been assigned yet, so the worker is about to start anyway.
 	_, err := s.cfg.Store.Apply(ctx, []workerstate.Command{{Action: workerstate.Restart, Key: key}})
 	return err
 }

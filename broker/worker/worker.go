@@ -79,8 +79,8 @@ type Spec struct {
 	KeepCheckpointPrefix string
 	// Sticky excludes the worker from rebalancing. Set it if the worker can miss messages while stopped.
 	Sticky bool
-	// Leftovers describes the worker's resources on another broker, and contains no secrets. The supervisor logs this text as a warning if
-	// a deleted worker has not called Handle.CleanedUp. That happens, for example, when a paused worker is deleted.
+	// Leftovers describes the worker's resources on another broker, and contains no secrets. The supervisor logs it as a warning if the
+	// worker is deleted without calling Handle.CleanedUp, for example because it was paused and had no chance to clean up.
 	Leftovers string
 	// Err is set if the definition is malformed. The worker is not run, and is shown as Failed.
 	Err error

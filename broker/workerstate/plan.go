@@ -11,7 +11,7 @@ type Wanted struct {
 	Revision       uint64
 	KeepCheckpoint bool
 	Sticky         bool // whether the worker is excluded from rebalancing
-	Runnable       bool // true unless paused or malformed; if true, the worker's node is expected to renew its metadata lease
+	Runnable       bool // neither paused nor malformed; only then can the worker's node be expected to renew its metadata lease
 
 	KeepCheckpointPrefix string // if set, like KeepCheckpoint, but only for checkpoints with this prefix
 }

@@ -19,8 +19,8 @@ import (
 // MaxCheckpointBytes is the size limit of a checkpoint.
 const MaxCheckpointBytes = 1 << 10
 
-// FenceAfter is the maximum time that a process may run its workers without the metadata lease. It must be the same on all nodes, because
-// the meta group's leader uses it to decide when an unreachable process must have stopped its workers.
+// FenceAfter is how long a process may keep running its workers after losing the metadata lease. The meta leader relies on it to conclude
+// that an unreachable process has stopped its workers, so the value must be the same on all nodes.
 const FenceAfter = 5 * time.Second
 
 // Kind is the type of a worker.

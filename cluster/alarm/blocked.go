@@ -3,8 +3,8 @@ package alarm
 import "github.com/warrenmq/warren/broker/queue"
 
 // Blocked reports whether a publish to the given queues must wait, and gives the reason. The caller should check again when the returned
-// channel is closed. It is closed within a second even if no alarm changes, because a queue may have moved to a node without an alarm. If
-// no node has an alarm, Blocked costs one atomic load.
+// channel is closed. That happens at least once a second, since a publish is also unblocked if its queue moves to a node without an alarm.
+// If no node has an alarm, Blocked costs one atomic load.
 func (a *Alarms) Blocked(to []queue.ID) (reason string, changed <-chan struct{}, blocked bool) {
 	s := a.alarmed.Load()
 	if s == nil {

@@ -59,7 +59,7 @@ func ParseDiskFreeLimit(s string) (Limit, error) {
 	if b, err := ParseBytes(s); err == nil && b > 0 {
 		return Limit{Bytes: b}, nil
 	} else if err == nil {
-		return Limit{Relative: true}, nil // a size of 0 disables the limit; express it as a fraction, since Limit{} selects the default
+		return Limit{Relative: true}, nil // a size of 0 disables the limit, but Limit{Bytes: 0} would select the default, so use the fraction 0
 	}
 	if f, err := strconv.ParseFloat(s, 64); err == nil && f >= 0 && f <= 1<<20 && strings.Contains(s, ".") {
 		return Limit{Relative: true, Fraction: f}, nil

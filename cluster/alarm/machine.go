@@ -118,8 +118,8 @@ func (m *Machine) machineMemory() (uint64, error) {
 	return 0, errNoTotal
 }
 
-// cgroupLimit returns the lowest memory limit of the process's cgroups (v1 and v2). In a container, /proc may report a cgroup path that
-// exists only on the host. The container's own cgroup is then the root of the cgroup mount, so the limit is read from there.
+// cgroupLimit returns the lowest memory limit of the process's cgroups (v1 and v2) and their ancestors. Including the root also covers
+// containers, where /proc may report a path that exists only on the host and the container's own cgroup is mounted as the root.
 func (m *Machine) cgroupLimit() uint64 {
 	limit := uint64(math.MaxUint64)
 	groups, err := fs.ReadFile(m.Root, "proc/self/cgroup")

@@ -17,8 +17,8 @@ import (
 const (
 	// measureEvery is how often a node measures its memory and disk.
 	measureEvery = time.Second
-	// fastestFill is the assumed maximum growth rate of memory use, in bytes per second. If memory could run out within a second at this
-	// rate, the node could be killed before its next regular measurement, so it makes extra memory checks.
+	// fastestFill is the assumed maximum growth rate of memory use, in bytes per second. If the free memory would not last until the next
+	// regular measurement at this rate, the node checks sooner, so that the alarm is raised before the process runs out of memory.
 	fastestFill = 2 << 30
 	// minMemoryCheckInterval is the minimum interval between the extra memory checks.
 	minMemoryCheckInterval = 20 * time.Millisecond
@@ -46,8 +46,8 @@ type Config struct {
 	// disabled.
 	DiskNeeded uint64
 
-	// Tell is called when this node's alarms change. It must arrange for the alarms to be sent to the other nodes repeatedly. It must not
-	// block.
+	// Tell is called when this node's alarms change, and must not block. Peers drop a report after reportTTL, so Tell must arrange for the
+	// alarms to be sent to them repeatedly.
 	Tell func(Kind)
 	// Locate returns a queue's leader and all nodes that store the queue's messages. A transient queue's leader is its home node. An
 	// unknown leader is returned as "".

@@ -75,7 +75,7 @@ func (s *Service) Register(r grpc.ServiceRegistrar) { pb.RegisterBackupServer(r,
 // source is an active capture of one group's replica. The replica may be local or remote.
 type source interface {
 	cut() (messages, bytes uint64, err error)
-	// step performs one step of Service.Cut. The last step copies the queues, so Service.Cut never calls source.cut.
+	// step performs one step of Service.Cut. The last step copies the queues, taking the place of the cut method.
 	step(*pb.BackupCaptureRequest) (*pb.BackupCaptureReply, error)
 	// read emits a backup section for each queue, in order. The caller fills in the queue names.
 	read(queues []queue.ID, emit func(backup.Record) error) error

@@ -23,8 +23,8 @@ const (
 	shortAttempts = 3
 	// maxAttempts limits the number of attempts per cut. An attempt that fails with errDeletedQueue does not count.
 	maxAttempts = 6
-	// retryPeriod is the time limit for retrying a cut. It must exceed 30 s, because a deleted queue's pending dead letters can block a cut
-	// for that long.
+	// retryPeriod is the time limit for retrying a cut. A cut fails while a deleted queue still has pending dead letters, which can last 30
+	// s, so the limit must be longer than that.
 	retryPeriod = 45 * time.Second
 	maxBackoff  = 2 * time.Second
 )
@@ -56,8 +56,8 @@ func (s *Service) Cut(ctx context.Context, expected []*topology.Queue, view func
 	return c, nil
 }
 
-// cutter takes a consistent cut, retrying on failure. Even groups without selected queues take part, because they may still hold a deleted
-// queue's dead letters that are bound for a selected queue. A group is skipped only if it is leaderless and absent from cutter.needed.
+// cutter takes a consistent cut, retrying on failure. Even groups with no queue in the backup take part, because they may hold a deleted
+// queue's dead letters bound for a queue that is in it. A group is skipped only if it is leaderless and not in cutter.needed.
 type cutter struct {
 	service    *Service
 	view       func(context.Context) ([]*topology.Queue, error)
@@ -116,7 +116,7 @@ func (a *attempt) run(ctx context.Context) error {
 	if err := a.start(ctx); err != nil {
 		return err
 	}
-	timeout := time.AfterFunc(stepTimeout, a.capture.cancel) // abort the attempt after stepTimeout, because the leaders' pauses have expired by then
+	timeout := time.AfterFunc(stepTimeout, a.capture.cancel) // by stepTimeout, the leaders' pauses have expired, so give up on this attempt
 	err := a.finishTransactions()
 	if err == nil {
 		err = a.cut(ctx)
@@ -162,7 +162,7 @@ func (a *attempt) finishTransactions() error {
 	if len(states.decided()) == 0 {
 		return a.check(states)
 	}
-	for { // poll at least once more: a group may have replied before it prepared a transaction that is now decided
+	for { // poll again before trusting states: one group may have replied before preparing a part that another then committed
 		states, err = a.step(pb.BackupStep_INSPECT, nil)
 		if err == nil {
 			err = a.check(states)

@@ -39,7 +39,7 @@ type localSource struct {
 	service *Service
 	group   *group.Group
 	capture *group.Capture
-	// ctx ends when the hold on log compaction is released. context.Cause gives the reason.
+	// ctx ends when the capture stops protecting the log from compaction. context.Cause gives the reason.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	ended  chan struct{}
@@ -102,9 +102,9 @@ func (s *Service) readIndex(ctx context.Context, g *group.Group, step *pb.Backup
 	}
 }
 
-// holdUntilEnd waits for the capture to end, then releases the hold on log compaction. A new disk alarm aborts the capture, because the
-// hold could prolong the alarm and keep publishers blocked. A preexisting alarm is ignored, because an operator may want a backup during an
-// alarm.
+// holdUntilEnd waits for the capture to end, then lets log compaction resume. If a disk alarm is raised meanwhile, it aborts the capture,
+// because compaction may be needed to clear the alarm and unblock publishers. An alarm that was already set at the start (alarmed) does not
+// abort it, so that an operator can still take a backup during an alarm.
 func (src *localSource) holdUntilEnd(alarmed bool) {
 	defer close(src.ended)
 	defer src.resume()
@@ -137,7 +137,7 @@ func (src *localSource) cut() (messages, bytes uint64, err error) {
 		src.copies, err = src.capture.Cut()
 		src.cutAt = time.Now()
 	}
-	if src.ctx.Err() != nil { // a released capture stops recording dead letters, so the copies may lack some
+	if src.ctx.Err() != nil { // fail if the capture has ended: it then stopped recording dead letters, so the copies may lack some
 		return 0, 0, context.Cause(src.ctx)
 	}
 	messages, bytes = src.size()

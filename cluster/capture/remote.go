@@ -128,7 +128,7 @@ func (src *remoteSource) read(queues []queue.ID, emit func(backup.Record) error)
 		}
 	}
 	if e, ok := errors.AsType[*backup.Error](err); ok && !errors.Is(e, backup.ErrCorrupt) {
-		return e.Cause // omit the offset in the gRPC stream, because users would mistake it for a backup file offset
+		return e.Cause // drop the error's offset: it refers to the gRPC stream, but users would look for it in the backup file
 	}
 	return err
 }

@@ -36,7 +36,7 @@ func (src *localSource) step(request *pb.BackupCaptureRequest) (*pb.BackupCaptur
 	src.pausedFor.Store(0)
 	reply.Messages, reply.Bytes = src.size()
 	err = src.capture.UnchangedThrough(barrier.Index)
-	if src.ctx.Err() != nil { // the capture was released, so UnchangedThrough may have missed a change
+	if src.ctx.Err() != nil { // an ended capture no longer tracks changes, so the result of UnchangedThrough cannot be trusted
 		return nil, context.Cause(src.ctx)
 	}
 	return reply, err
@@ -83,7 +83,7 @@ func leaderBarrier(ctx context.Context, g *group.Group, step *pb.BackupStep, for
 	if step.GetKind() == pb.BackupStep_CUT {
 		g.Pauses().Resume(step.Backup)
 	}
-	if err == nil && forFollower { // a follower learns that index is committed only from a later append, so append another barrier now
+	if err == nil && forFollower { // a follower learns that index is committed only from the next append, so append now to spare it the wait
 		_, err = g.ReadIndex(ctx, false)
 	}
 	return &pb.BackupReadIndexReply{Index: index, SupportsSteps: true}, err

@@ -26,14 +26,14 @@ type attachment struct {
 	events sync.Mutex
 
 	mu             sync.Mutex
-	over           bool // whether the queues' home node is gone; if so, new subscriptions fail
+	over           bool // the node that held these transient queues is gone, so new subscriptions fail
 	subs           map[uint64]*subscription
 	work           []*subscription // subscriptions with requests to send
 	urgent         bool            // whether to send pending requests without waiting for earlier settlements to commit
 	number         uint64          // sequence number of the last settlement
 	unsettled      []leader.Settle // uncommitted settlements, sent or unsent, in sequence order
 	rests          bool            // whether acknowledgements are being held back for batching; see settleRest
-	returns        bool            // a requeue or rejection is unsent; this skips settleRest, as another consumer may be waiting for the message
+	returns        bool            // a requeue or rejection is unsent; settleRest must not delay it, since another consumer may be waiting
 	link           *consumeLink
 	pendingCancels map[uint64]struct{} // ended subscriptions, kept until the engine confirms their cancellation
 	term           uint64              // highest term seen from a leader
@@ -53,8 +53,8 @@ type consumeLink struct {
 	pings  []time.Time   // send times of the unanswered pings; guarded by attachment.mu
 }
 
-// settleRest is how long the edge holds back new acknowledgements after a batch of them commits. Larger batches need fewer commits, each of
-// which costs a write and a sync on every replica and delays publishes. Urgent requests are sent immediately, as is the first
+// settleRest is how long the edge collects new acknowledgements after a batch of them commits. The delay reduces the number of commits,
+// each of which costs a write and a sync on every replica and slows publishes. Urgent requests are sent immediately, as is the first
 // acknowledgement after an idle period.
 const settleRest = 20 * time.Millisecond
 
@@ -150,7 +150,7 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 		requests = a.flush()
 		if len(requests) > 0 {
 			select {
-			case <-renew.C: // renew the lease even if the link is never idle
+			case <-renew.C: // check the timer here too, or a link that always has requests to send would never renew its lease
 				requests = append(requests, a.renewLease(link)...)
 			default:
 			}
@@ -172,9 +172,9 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 // resumption returns the first requests for a new link: Resume requests, which list the unacknowledged messages, and all unconfirmed
 // outcomes. The caller holds mu.
 //
-// Resending an outcome is safe, because the message's requeue count ties the outcome to one delivery. The exception is Unseen, the outcome
-// for a message that never reached a client. Unseen does not increment the count, so a resend could match a later delivery. Unseen outcomes
-// are therefore dropped. The leader still requeues those messages, because no Resume lists them.
+// Resending an outcome is safe, because it carries the message's requeue count and so cannot match a later delivery. The exception is
+// Unseen, which requeues a message that never reached a client without raising that count. Unseen outcomes are therefore dropped instead of
+// resent. The effect is the same, because the leader requeues the messages that no Resume lists.
 func (a *attachment) resumption() []leader.Request {
 	a.unsettled = slices.DeleteFunc(a.unsettled, func(u leader.Settle) bool { return u.Answer == leader.Unseen })
 	a.progressed()
@@ -201,7 +201,7 @@ func (a *attachment) resumption() []leader.Request {
 		case s.state == subscribing:
 			after = append(after, s.startRequest())
 			continue
-		case s.state == getting: // resend Get after the Resume, which requeues any message that the unanswered Get took
+		case s.state == getting: // the unanswered Get may have taken a message; the Resume requeues that message, so repeat the Get afterward
 			after = append(after, s.startRequest())
 		case s.state == cancelling:
 			after = append(after, leader.Cancel{Sub: id})
@@ -241,8 +241,8 @@ func appendSpan(spans []leader.Span, seq uint64, returned uint32) []leader.Span 
 	return append(spans, leader.Span{First: seq, Last: seq, Returned: returned})
 }
 
-// flush returns the requests to send now. It holds back new settlements until the earlier settlements have committed. An urgent request
-// overrides this delay.
+// flush returns the requests to send now. To batch settlements, it returns nothing while earlier ones are uncommitted or during the
+// settleRest after their commit, unless a request is urgent.
 func (a *attachment) flush() []leader.Request {
 	a.mu.Lock()
 	defer a.mu.Unlock()

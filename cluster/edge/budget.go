@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/confirm"
 )
 
-// budget limits a session's unconfirmed bytes. A completely unused budget admits one message of any size. Waiters are admitted in order, so
-// that small messages cannot starve a large message.
+// budget limits a session's unconfirmed bytes. A message larger than the limit is admitted once nothing else is unconfirmed. Waiters are
+// admitted in order, so that small messages cannot starve a large message.
 type budget struct {
 	mu      sync.Mutex
 	used    int

@@ -38,7 +38,7 @@ func fromCounts(r *pb.CallReply) leader.Counts {
 }
 
 // Purge drops a queue's ready messages and returns their number. If a response is lost, Purge retries, and the number omits the messages
-// purged by the first attempt. Purge still succeeds, because the queue was purged and an error would close an AMQP client's connection.
+// dropped by the first attempt. It returns that low number rather than an error, which would close an AMQP client's connection.
 func (e *Edge) Purge(ctx context.Context, id queue.ID) (uint64, error) {
 	r, interrupted, err := e.callCounting(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Purge{Purge: true}})
 	if interrupted && err == nil {
@@ -76,8 +76,8 @@ func (e *Edge) ForgetQueue(ctx context.Context, id queue.ID, t Target) error {
 	return err
 }
 
-// call sends a request to a queue's leader, and retries until ctx is canceled. If a response is lost, the request may run more than once.
-// This includes purge and seal requests.
+// call sends a request to a queue's leader, and retries until ctx is canceled. If a response is lost, the request may run more than once,
+// even if it changes the queue, as purge and seal do.
 func (e *Edge) call(ctx context.Context, id queue.ID, r *pb.CallRequest) (*pb.CallReply, error) {
 	t, ok := e.target(id)
 	if !ok {
@@ -123,7 +123,7 @@ func (e *Edge) callCounting(ctx context.Context, id queue.ID, r *pb.CallRequest)
 	return e.retryCall(ctx, t, id, r)
 }
 
-// tryTimeout is the time limit for one attempt, because a leader can fail without closing the connection.
+// tryTimeout limits one attempt to call a leader. A leader can fail without closing the connection, which would leave the call hanging.
 const tryTimeout = 1500 * time.Millisecond
 
 func (e *Edge) try(ctx context.Context, t Target, r *pb.CallRequest) (*pb.CallReply, error) {

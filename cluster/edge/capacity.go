@@ -17,9 +17,9 @@ func (e *Edge) HasCapacity(to []queue.ID, m *queue.Message) bool {
 	return true
 }
 
-// AwaitCapacity waits until each queue's session has had room for a message of the given size. Publishes that are already blocked go first.
-// The room is not reserved, so the caller should set Receipt.Admitted to avoid a second wait in Publish. If mayFail is set, AwaitCapacity
-// can time out with ErrUnanswered, like Publish.
+// AwaitCapacity waits for each queue's session in turn to have room for a message of the given size, behind any publishes already waiting.
+// It does not reserve the room, so Publish could block again unless the caller sets Receipt.Admitted. If mayFail is set, AwaitCapacity can
+// time out with ErrUnanswered, like Publish.
 func (e *Edge) AwaitCapacity(ctx context.Context, to []queue.ID, size int, mayFail bool) error {
 	for _, id := range to {
 		if s := e.sessionOf(id); s != nil {

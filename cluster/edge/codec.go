@@ -227,7 +227,7 @@ func fromSpans(rs []*pb.Span) []leader.Span {
 	return list
 }
 
-// refinedAnswer returns the wire code for a newer settlement outcome, or 0 if all releases support the outcome.
+// refinedAnswer returns the code that is sent in addition to a.Basic(), the outcome that older releases understand. It is 0 if a is basic.
 func refinedAnswer(a leader.Answer) uint32 {
 	if a == a.Basic() {
 		return 0
@@ -291,8 +291,8 @@ func fromConsumer(c *pb.Consumer) leader.Consumer {
 	return l
 }
 
-// pingSub is a reserved subscription number. On the wire, a Ping is a Cancel for pingSub and a Pong is the Cancelled
-// response. This encoding also works with leaders that predate pings.
+// pingSub is a subscription number that no consumer uses. A Ping is sent as a Cancel of this subscription, and the Cancelled response
+// serves as the Pong. Leaders on releases that predate pings therefore answer them too.
 const pingSub = 0
 
 // toRequest converts a request of broker/leader to its wire form. fromRequest is its inverse.

@@ -21,10 +21,10 @@ type Target struct {
 	Group uint64 // 0 for transient queues
 	Home  string // ServerID of a transient queue's node
 	Epoch uint64 // epoch of the process on Home that holds the queue
-	// Moves and Hops give dead letters from transient queues their own publishing sessions. Forwarding a dead letter frees memory, so it
-	// must not queue up behind publishes that are waiting for memory. Moves is set for a destination on this node. Hops is set for a remote
-	// destination, and counts how often the message has been dead-lettered. A remote node without free memory rejects the message instead
-	// of making it wait.
+	// Moves and Hops are set only for dead letters from transient queues, to give them separate publishing sessions. In a shared session, a
+	// dead letter could be stuck behind publishes that wait for the very memory that forwarding it would free. Moves is set for a
+	// destination on this node. For a remote destination, Hops is the number of times that the message has been dead-lettered. A remote
+	// node without free memory rejects the message instead of making it wait.
 	Moves bool
 	Hops  uint8
 }
@@ -55,8 +55,8 @@ type Config struct {
 	// HomeAlive reports whether a process hosting transient queues is considered alive. It returns false once the meta group has dropped
 	// that process's queues.
 	HomeAlive func(home leader.EdgeID) bool
-	// AnyGroup picks a queue group to store a transaction's commit decision. It is used when the transaction involves only transient
-	// queues. If AnyGroup is nil or finds no group, the failure of a participating node can lose the decision.
+	// AnyGroup picks a replicated group to store the commit decision of a transaction that involves only transient queues. If AnyGroup is
+	// nil or finds no group, the decision is not replicated, and the failure of a participating node can lose it.
 	AnyGroup func() (group uint64, ok bool)
 	// Caller returns the sender of an RPC.
 	Caller func(context.Context) (leader.EdgeID, bool)
@@ -90,7 +90,7 @@ type Edge struct {
 
 	mu          sync.RWMutex
 	targets     map[queue.ID]Target
-	forgets     uint64 // incremented whenever cached targets are dropped
+	forgets     uint64 // counts evictions from targets, so that a concurrent lookup does not cache a deleted queue again
 	sessions    map[Target]*session
 	attachments map[Target]*attachment
 	ctx         context.Context // Run's context; nil before Run
@@ -145,8 +145,8 @@ func (e *Edge) start(run func(context.Context)) (stop context.CancelFunc) {
 // checks that home nodes are alive.
 const followEvery = 400 * time.Millisecond
 
-// follow periodically closes links to former leaders. It also ends the sessions and attachments for dead home nodes. Polling is needed
-// because a node can fail without closing its connections, and a new leader's announcement can be lost.
+// follow periodically closes links to former leaders, and ends the sessions and attachments for transient queues on dead nodes. It polls
+// because no event is reliable: a node can fail without closing its connections, and a new leader's announcement can be lost.
 func (e *Edge) follow(ctx context.Context) {
 	for {
 		select {
@@ -172,7 +172,7 @@ func (e *Edge) follow(ctx context.Context) {
 	}
 }
 
-// Forget drops the cached Target of a deleted queue. It also confirms any messages published to the queue during the deletion.
+// Forget drops the cached Target of a deleted queue. It also releases the confirms that were held back until the deletion completed.
 func (e *Edge) Forget(id queue.ID) {
 	e.mu.Lock()
 	delete(e.targets, id)
@@ -190,8 +190,8 @@ func (e *Edge) ForgetAll() {
 	e.forgets++
 }
 
-// target returns the location of a queue. A queue's Target never changes, so the result is cached. Caching is skipped if the queue may have
-// been deleted during the lookup.
+// target returns the location of a queue. A queue's Target never changes, so it is cached until Forget. If Forget ran during the lookup,
+// the result is not cached, because it may be for the deleted queue and would then never be evicted.
 func (e *Edge) target(id queue.ID) (Target, bool) {
 	e.mu.RLock()
 	t, ok := e.targets[id]

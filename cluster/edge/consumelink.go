@@ -87,8 +87,8 @@ func (a *attachment) connectRemote(ctx context.Context, node string) (*consumeLi
 			m, err := stream.Recv()
 			if err != nil {
 				if status.Code(err) == codes.Unavailable {
-					// Revoke the lease now instead of letting it expire. The leader may take the broken connection to mean that this
-					// process has exited, and would then redeliver its messages without waiting for the lease.
+					// The leader may conclude from the broken connection that this process has exited, and redeliver its messages before
+					// the lease expires. Revoke the lease now, so that deliveries not yet written to clients are flagged as redelivered.
 					lease.Revoke()
 				}
 				return

@@ -15,8 +15,8 @@ func (e *Edge) homeGone(t Target) bool {
 	return t.Group == 0 && home != e.cfg.Self && !e.cfg.HomeAlive(home)
 }
 
-// endGone closes the sessions and attachments for exited processes' transient queues. An idle session or attachment would never detect the
-// exit itself.
+// endGone closes the sessions and attachments whose transient queues belonged to a process that has exited. They would notice the exit only
+// when trying to connect, so idle ones would otherwise never be freed.
 func (e *Edge) endGone() {
 	var sessions []*session
 	var attachments []*attachment

@@ -42,7 +42,7 @@ func frameDeliveries(term uint64, ev leader.Deliveries) deliveriesFrame {
 	b = protowire.AppendVarint(protowire.AppendTag(b, 3, protowire.BytesType), uint64(size))
 
 	whole := mem.NewBuffer(pooled, peer.Buffers())
-	defer whole.Free() // each slice holds its own reference to the buffer
+	defer whole.Free() // drop only this reference; each piece sliced from the buffer keeps it alive
 	var pieces deliveriesFrame
 	from := 0
 	for i := range ev.List {

@@ -12,9 +12,9 @@ type drainRequest struct {
 	done       func(leader.Drained)
 }
 
-// Drain calls done once the consumer has used its message credit or no more messages are available, after all preceding deliveries. Unused
-// credit is revoked unless keepCredit is set. Like Deliveries.Deliver, the callback must not block. It runs once, even across leader
-// changes, and never after deliveries have ended. Drain needs cluster level 3.
+// Drain calls done once the consumer has used up its message credit or the queue has no more messages for it. All deliveries up to that
+// point arrive first. Unused credit is revoked unless keepCredit is set. done must not block. It runs once, even across leader changes, but
+// not at all if the subscription's deliveries end first. Drain needs cluster level 3.
 func (h *Subscription) Drain(keepCredit bool, done func(leader.Drained)) {
 	s := h.s
 	s.a.mu.Lock()

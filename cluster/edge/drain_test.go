@@ -110,8 +110,8 @@ func TestAwaitCapacity(t *testing.T) {
 	})
 }
 
-// Lowering the credit while deliveries are in flight can make it negative. Resume treats negative credit as unlimited, so the edge must not
-// put the negative value in a Resume.
+// Lowering the credit while deliveries are in flight can make it negative. In a Resume request, a negative value means unlimited, so the
+// edge must send the deficit separately.
 func TestNegativeCreditSurvivesResume(t *testing.T) {
 	for _, interrupt := range []func(*consumerRig){(*consumerRig).change, func(r *consumerRig) { r.breakLink() }} {
 		synctest.Test(t, func(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// pingsMax limits a link's unanswered pings. At the limit the edge stops pinging, and the leader evicts the edge.
+// pingsMax limits a link's unanswered pings. At the limit the edge stops pinging, so the leader eventually evicts it as unresponsive.
 const pingsMax = 1024
 
 // newLease starts a link's delivery lease. Call it before attaching the link to the engine.

@@ -49,9 +49,9 @@ func (d *pendingDeletions) countUnstored(r confirm.Receipt, n int) {
 	}
 }
 
-// completeDeletedParts handles moved messages whose destination queues in this group were deleted. It completes each receipt as "not
-// stored" instead of "refused", and removes the receipt from the batch. The move can then still succeed if another group stored the
-// message.
+// completeDeletedParts handles moved messages that this group refused because their destination queues were deleted. A refusal would fail
+// the whole move, even if a queue in another group stored the message. It therefore reports them as merely not stored, which lets
+// movedMessage decide, and removes their receipts from the batch.
 func (e *Edge) completeDeletedParts(f *flight, refused []int) {
 	defined := func(id queue.ID) bool { _, ok := e.cfg.Locate(id); return ok }
 	for _, i := range refused {

@@ -11,16 +11,16 @@ import (
 )
 
 const (
-	// deletionTimeout limits a publisher's wait for a queue deletion to finish. If the queue is still defined after about this long, the
-	// reconciler unseals it.
+	// deletionTimeout limits how long a confirm waits for its queue's deletion to finish. After about this long, the reconciler treats the
+	// deletion as abandoned and unseals the queue.
 	deletionTimeout = 15 * time.Second
 	// maxDeferredConfirms limits the number of confirms waiting for queue deletions. Further messages are rejected.
 	maxDeferredConfirms = 1 << 16
 )
 
-// pendingDeletions defers the confirms for messages published to a sealed queue. A sealed queue is being deleted and stores no new
-// messages. As in RabbitMQ, the messages are confirmed once the queue is deleted. If the deletion is abandoned, the messages are rejected,
-// because a confirm would imply that the surviving queue has them.
+// pendingDeletions defers the confirms for messages published to a sealed queue, which is being deleted and stores nothing new. If the
+// deletion completes, the messages are confirmed, as in RabbitMQ. If it is abandoned, they are rejected, because the queue still exists and
+// a confirm would falsely claim that it has them.
 type pendingDeletions struct {
 	mu     sync.Mutex
 	queues map[queue.ID][]*deferredConfirms
@@ -92,7 +92,7 @@ func (d *pendingDeletions) gone(id queue.ID) {
 	}
 }
 
-// stayed times out the wait for a queue's deletion. It rejects each message deferred before the given time.
+// stayed handles a queue whose deletion has not completed. It rejects the messages that began waiting for it before the given time.
 func (d *pendingDeletions) stayed(id queue.ID, before time.Time) {
 	d.mu.Lock()
 	var over []*deferredConfirms

@@ -97,11 +97,12 @@ func (e *Edge) publish(ctx context.Context, t Target, to []queue.ID, m *queue.Me
 	return s.add(ctx, to, m, r)
 }
 
-// onward prepares a dead letter for publishing to a transient queue. It updates t to select the right session; see Target.Moves.
+// onward returns a copy of a dead letter bound for a transient queue. If its source queue is transient too, onward sets t.Moves or t.Hops,
+// which selects a session that is not blocked by publishes waiting for memory.
 func (e *Edge) onward(t *Target, m *queue.Message) *queue.Message {
 	on := *m
 	switch {
-	case !m.Moves: // a dead letter from a replicated queue can wait like any other publish
+	case !m.Moves: // the source queue is replicated, so forwarding frees no memory and can wait like any other publish
 		on.Hops = 0
 	case t.Home == e.cfg.Self.Node:
 		t.Moves = true

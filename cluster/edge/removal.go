@@ -23,8 +23,8 @@ func removalRequest(autoDelete bool) *pb.CallRequest {
 	return &pb.CallRequest{Call: &pb.CallRequest_Observe{Observe: true}, Removal: true, AutoDelete: autoDelete}
 }
 
-// removal is the leader's side of Removal. Clients may notice a node failure before the engine does, so the engine's consumer list can be
-// stale. A consumer therefore counts only if its node responds to a ping.
+// removal is the leader's side of Removal. After a node fails, its clients may redeclare an auto-delete queue before the engine has dropped
+// their old consumers. A consumer therefore counts as keeping the queue alive only if its node responds to a ping.
 func (e *Edge) removal(ctx context.Context, engine *leader.Engine, r *pb.CallRequest) (*pb.CallReply, error) {
 	removal, err := engine.Removal(ctx, queue.ID(r.Queue))
 	reply := &pb.CallReply{RemovalPending: removal.Pending}
@@ -34,8 +34,8 @@ func (e *Edge) removal(ctx context.Context, engine *leader.Engine, r *pb.CallReq
 	return reply, err
 }
 
-// responds reports whether a process is reachable and not shutting down. It pings the process by asking the transient queue engine about
-// the nonexistent queue 0.
+// responds reports whether a process is reachable and not shutting down. As a ping, it sends the process's transient queue engine a Removal
+// request for the nonexistent queue 0. The reply reports a pending removal only during shutdown.
 func (e *Edge) responds(ctx context.Context, process leader.EdgeID) bool {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()

@@ -115,7 +115,7 @@ func (r *restorer) attempt(ctx context.Context, t Target) (retry bool, err error
 			}
 			sent++
 		case r.ended == nil && len(r.flights) < restoreFlights && r.bytes < restoreBytes:
-			timeout.Stop() // suspend the timeout, because r.read may wait for input or for a resource alarm to clear
+			timeout.Stop() // time spent in r.read must not count against the leader; it may wait for input or a resource alarm
 			r.read()
 			timeout.Reset(restoreTimeout)
 		case len(r.flights) == 0 && r.ended == io.EOF:
@@ -159,7 +159,7 @@ func (r *restorer) handle(a queue.Answer) (retry bool, err error) {
 		r.flights = slices.Delete(r.flights, 0, 1)
 		r.confirmed, r.progressed = r.confirmed+1, time.Now()
 		return false, nil
-	case queue.NoQueue: // may be temporary: the group has not created the queue yet, or a deletion may be abandoned
+	case queue.NoQueue: // retry: the group may not have created the queue yet, or has sealed it for a deletion that may fail
 		return true, leader.ErrNoQueue
 	case queue.Stale:
 		return false, leader.ErrRestoreRefused

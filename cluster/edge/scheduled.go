@@ -34,8 +34,8 @@ var errOutcomeUnknown = fmt.Errorf("%w: the request was interrupted, and the mes
 	leader.ErrUnavailable)
 
 // ChangeScheduled asks the queue's leader to cancel or reschedule messages, and returns the number affected. It needs cluster level 3. If a
-// response is lost, the call retries, and the count omits the messages canceled by the lost attempt. If the count is then 0,
-// ChangeScheduled returns an error, because 0 would suggest that the cancellation came too late when it may have succeeded.
+// response is lost, the call retries, and the count omits the messages canceled by the lost attempt. A count of 0 is then ambiguous: the
+// messages were either canceled by that attempt or already released. ChangeScheduled returns an error in that case.
 func (e *Edge) ChangeScheduled(ctx context.Context, id queue.ID, c leader.ScheduleChange) (count uint64, err error) {
 	t, ok := e.target(id)
 	if !ok {

@@ -105,7 +105,7 @@ func (s *Server) Consume(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.C
 	defer cancel()
 	events := newOutbox(ctx, cancel, func(ev any) error {
 		if ev == nil {
-			return errEvicted // end the gRPC stream; the earlier events were already sent
+			return errEvicted // a nil event marks the edge's eviction; all events before it have been sent, so end the gRPC stream
 		}
 		return stream.SendMsg(ev)
 	})

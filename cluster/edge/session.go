@@ -16,11 +16,11 @@ const (
 	// batchBytes is the size at which a batch is closed. It keeps Raft entries small enough to replicate without
 	// delaying heartbeats.
 	batchBytes = 256 << 10
-	// eagerBytes is the minimum size for sending a batch while another batch is in flight. Large batches cost less per message.
+	// eagerBytes is the size at which a batch is sent even if another is in flight. Smaller batches wait and grow, which saves overhead.
 	eagerBytes = 64 << 10
 	// batchFlights is the maximum number of in-flight batches per session.
 	batchFlights = 8
-	// mix is a multiplier that scatters session IDs, so that they do not collide.
+	// mix is a hash multiplier for deriving session IDs. It spreads small counters over all 64 bits, to make collisions unlikely.
 	mix = 0x9e3779b97f4a7c15
 )
 
@@ -45,7 +45,7 @@ type session struct {
 	stop   context.CancelFunc // stops the run goroutine; guarded by e.mu until that goroutine starts
 
 	mu             sync.Mutex
-	over           bool // whether the queues' home node is gone; if so, nothing more is sent
+	over           bool // the node that held these transient queues is gone, so nothing more is sent
 	builder        queue.Builder
 	receipts       []confirm.Receipt // receipts of the open batch, in arrival order
 	bytes          int               // budget used by the open batch
@@ -55,21 +55,21 @@ type session struct {
 	seq            uint64            // sequence number of the last closed batch
 	link           *publishLink
 	disconnectedAt time.Time // time of the first link failure since the last response, or zero
-	silent         bool      // whether any publish has timed out since the leader was lost
+	silent         bool      // publishes have timed out since the leader was lost; avoids repeating the warning
 }
 
 func newSession(e *Edge, t Target) *session {
 	id := e.cfg.Session
 	if t.Group == 0 {
-		// For transient queues, change the session ID when the home node restarts (t.Epoch) or a session is abandoned (e.over). Batches
-		// from the earlier session can still reach that node. If the IDs were equal, those old batches would use up sequence numbers, and
-		// the new batches would be dropped as duplicates.
+		// A new session numbers its batches from 1, but late batches from an earlier session can still reach the home node. Under the same
+		// ID, they would use up those numbers, and the new batches would be dropped as duplicates. So vary the ID with both causes of a new
+		// session: a restart of the home node (t.Epoch) and an abandoned session (e.over).
 		id.Incarnation ^= (t.Epoch<<32 + e.over) * mix
 	}
 	if t.Moves {
 		id.Incarnation = ^id.Incarnation
 	}
-	id.Incarnation ^= uint64(t.Hops) << 56 // give each hop count its own ID; the top byte keeps it distinct from the IDs of other epochs
+	id.Incarnation ^= uint64(t.Hops) << 56 // each hop count has its own session, so it needs its own ID; the top byte avoids clashes with other epochs
 	return &session{e: e, target: t, id: id, budget: budget{limit: e.cfg.UnconfirmedBytes}, wake: make(chan struct{}, 1)}
 }
 
@@ -208,7 +208,7 @@ func (s *session) waitForWork(ctx context.Context) bool {
 		s.mu.Lock()
 		work := s.busy()
 		if !work {
-			s.link, s.disconnectedAt = idleLink, time.Time{} // use a placeholder link, because s.add does not wake a session whose link is nil
+			s.link, s.disconnectedAt = idleLink, time.Time{} // s.add wakes this goroutine only if s.link is not nil, so set a placeholder while idle
 		}
 		s.mu.Unlock()
 		if work {
@@ -232,7 +232,7 @@ func (s *session) moved(node string) {
 	}
 }
 
-// idleLink is the placeholder link of an idle session. It is needed because session.add does not wake a session with a nil link.
+// idleLink is a placeholder for a session that has no link and nothing to send. With a nil link, session.add would not wake it.
 var idleLink = &publishLink{}
 
 // use resends the unconfirmed batches, then sends new batches until the link breaks. It reports whether any response arrived.
@@ -250,7 +250,7 @@ func (s *session) use(ctx context.Context, link *publishLink) bool {
 		s.mu.Lock()
 		s.link = nil
 		if s.disconnectedAt.IsZero() || time.Since(began) >= s.e.cfg.PublishTimeout {
-			s.disconnectedAt = time.Now() // start the publish timeout; restart it after a long-lived link, whose connected time must not count
+			s.disconnectedAt = time.Now() // the publish timeout runs from here; a short-lived link does not restart it, but a long-lived one does
 		}
 		s.mu.Unlock()
 	}()
@@ -318,9 +318,9 @@ func (s *session) handleResponse(link *publishLink, a queue.Answer, seq uint64, 
 	complete(f.receipts, refused, nil)
 }
 
-// restartAfterRecovery switches to a new session ID when the group has lost confirmed batches in a forced recovery. The group
-// would otherwise wait forever for the missing sequence numbers. Resending the unconfirmed batches is safe: they come after
-// the gap, so they cannot have been applied.
+// restartAfterRecovery handles a group that lost confirmed batches in a forced recovery. The group expects those batches next, but the edge
+// no longer has them. The session therefore takes a new ID and renumbers its unconfirmed batches from 1. This creates no duplicates,
+// because those batches came after the gap and cannot have been applied.
 func (s *session) restartAfterRecovery(link *publishLink, seq uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -329,7 +329,7 @@ func (s *session) restartAfterRecovery(link *publishLink, seq uint64) {
 	}
 	s.e.logger.Warn("queue group lost confirmed messages in a forced recovery; publishing continues", "group", s.target.Group, "first_unconfirmed_batch", seq)
 	s.id.Incarnation += mix
-	s.seq, s.link = 0, nil // ignore responses for the old sequence numbers
+	s.seq, s.link = 0, nil // restart the numbering; clearing s.link makes handleResponse ignore responses with the old numbers
 	for _, list := range [][]*flight{s.flights, s.sealed} {
 		for i, f := range list {
 			s.seq++

@@ -293,8 +293,8 @@ func TestLargeMessageIsNotStarved(t *testing.T) {
 	})
 }
 
-// A restarted home node may receive batches meant for its previous process. These stale batches must not keep the node from appending
-// batches for its new queues.
+// A restarted home node may receive batches meant for its previous process. They must not use up the sequence numbers of the new session,
+// or batches for the node's new queues would be dropped as duplicates.
 func TestRestartedTransientQueueHostGetsANewSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}

@@ -35,7 +35,7 @@ func (s *subscription) settled() bool {
 	return s.state == released || (!s.hasUnsentOutcomes() && s.committed())
 }
 
-// hasUnsentOutcomes reports whether s has outcomes to send to the leader. It ignores Unseen outcomes. The caller holds a.mu.
+// hasUnsentOutcomes reports whether s has outcomes to send, apart from Unseen ones, which need no commit. The caller holds a.mu.
 func (s *subscription) hasUnsentOutcomes() bool {
 	for answer, spans := range s.outcomes {
 		if len(spans) > 0 && leader.Answer(answer) != leader.Unseen {

@@ -43,12 +43,12 @@ type subscription struct {
 	modified      []leader.Settle // unsent outcomes from Modify; they have no settlement numbers yet
 	drains        []drainRequest  // awaiting a response
 	drainSent     bool            // whether drains[0] was sent over the current link
-	peakCredit    int             // highest message credit so far; only for consumers that started with no credit
+	peakCredit    int             // highest message credit so far; for a consumer that started with none, half of this counts as low credit
 	activeChanged func(bool)      // may be nil
 
 	// resumed is set if the link changed while messages were unacknowledged. The leader may have given them to another consumer.
 	resumed bool
-	// heldUntilDeleted is set if the queue was deleted before another consumer could receive this subscription's messages.
+	// heldUntilDeleted is set if s still held its unacknowledged messages when the queue was deleted, so no other consumer got them.
 	heldUntilDeleted bool
 
 	outcome chan error      // result of Subscribe
@@ -212,8 +212,8 @@ func (h *Subscription) Release(held leader.Answer) {
 	s.release(held)
 }
 
-// Released waits until the leader has confirmed Release and stopped delivering to the subscription. It also returns if the link breaks.
-// That is safe, because a leader stops delivering to a disconnected edge, and the edge reports the release as soon as it reconnects.
+// Released waits until the leader has confirmed Release and stopped delivering to the subscription. If the link breaks, it returns without
+// confirmation: no leader delivers to a disconnected edge, and the edge reports the release as soon as it reconnects.
 func (h *Subscription) Released(ctx context.Context) error {
 	a := h.s.a
 	for {
@@ -259,11 +259,11 @@ func (s *subscription) recordOutcomes(kind leader.Answer, ranges []queue.Range) 
 		}
 	}
 	if s.state == holding && s.sink == nil && len(s.unacked) == 0 {
-		s.state = releasing // the message from basic.get is settled
+		s.state = releasing // this subscription existed only to hold a basic.get message, which is now settled
 		s.a.releasing++
 	}
 	s.a.returns = s.a.returns || kind.Basic() != leader.Ack
-	// Send a canceled consumer's last acknowledgement at once. Another consumer may be waiting to take over the message group.
+	// Send a canceled consumer's last acknowledgement at once, because its message groups cannot pass to another consumer until then.
 	last := s.state == holding && len(s.unacked) == 0
 	s.a.queue(s, last || (s.a.returns && s.a.rests))
 }
@@ -297,7 +297,7 @@ func (s *subscription) flush(requests []leader.Request) []leader.Request {
 		}
 	}
 	requests = s.flushCancel(requests)
-	if len(s.outcomes[leader.Unseen]) > 0 { // must follow the Cancel, or the leader could redeliver these messages to s
+	if len(s.outcomes[leader.Unseen]) > 0 { // requeue undelivered messages only after the Cancel, or the leader could send them straight back to s
 		requests = append(requests, s.newSettle(leader.Unseen))
 	}
 	if c := s.credit; c.Messages != 0 || c.Bytes != 0 {
@@ -354,9 +354,9 @@ func (s *subscription) startRequest() leader.Request {
 	return leader.Subscribe{Sub: s.id, Queue: s.queue, Consumer: s.takeCredit()}
 }
 
-// takeCredit returns the consumer's settings and current credit for a Subscribe or Resume request, and clears the unsent credit. Both
-// requests treat negative message credit as unlimited. A negative balance is therefore sent later, in a Credit request. The caller holds
-// a.mu.
+// takeCredit returns the consumer's settings and current credit for a Subscribe or Resume request, and clears the unsent credit. Those
+// requests treat negative message credit as unlimited. If the consumer has overdrawn its credit, takeCredit therefore reports 0 and leaves
+// the deficit for a later Credit request. The caller holds a.mu.
 func (s *subscription) takeCredit() leader.Consumer {
 	s.clearPendingCredit()
 	c := s.consumer

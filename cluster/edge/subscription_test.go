@@ -296,7 +296,7 @@ func TestRedeliveryKeepsItsConsumerIfLinkBreaksBeforeRequeueIsConfirmed(t *testi
 	})
 }
 
-// Unseen settlements are never resent. After a link failure, Release must therefore not wait for an Unseen settlement to commit.
+// If the link fails, the requeue of messages that never reached the client (Unseen) is not resent. Release must not wait for its commit.
 func TestConsumerReleaseDoesNotWaitForALostRequeueOfUnsentMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log := newSlowRig(t)
@@ -417,7 +417,7 @@ func TestConsumerReleaseCompletesOnlyAfterTheLeaderProcessesIt(t *testing.T) {
 	})
 }
 
-// Subscription.Released need not wait for a new leader. That leader will learn of the release before delivering anything.
+// Without a leader, Subscription.Released returns at once. The next leader learns of the release before it delivers anything.
 func TestConsumerReleaseCompletesImmediatelyWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)

@@ -74,8 +74,9 @@ func (e *Edge) commitWithRetries(ctx context.Context, messages []queue.Routed, h
 		case !ok, abort.Reason == queue.TxQueueDeleted && publishesTo(messages, abort.Queue):
 			return err
 		case abort.Reason == queue.TxQueueDeleted && (len(messages) == 0 || heldUntilDeleted(ctx, held, abort.Queue)):
-			// Settlements for a deleted queue have no effect, so retry without them. If the transaction also publishes, heldUntilDeleted
-			// must confirm that no other consumer received the messages being settled. That consumer could have published the same results.
+			// A queue that the transaction consumed from was deleted, so retry without its settlements. If the transaction also publishes,
+			// this is safe only if no other consumer received those messages, since it could have processed them and published the same
+			// results.
 			held = slices.DeleteFunc(slices.Clone(held), func(h heldDelivery) bool { return h.Queue == abort.Queue })
 			continue
 		case abort.Reason == queue.TxQueueDeleting && time.Since(began) < deletionTimeout:
@@ -152,8 +153,8 @@ func (e *Edge) beginPart(ctx context.Context, step queue.TxStep, id queue.TxID, 
 	return e.step(ctx, p.target, leader.TxRequest{Command: c, Messages: p.messages})
 }
 
-// prepare prepares a participant's part. Any failure, even a lost response, means that the transaction is aborted, because the coordinator
-// then never asks the primary to commit.
+// prepare prepares a participant's part. After any failure, the coordinator never asks the primary to commit. Even a lost response is
+// therefore a definite abort, not an unknown outcome.
 func (e *Edge) prepare(ctx context.Context, id queue.TxID, p, primary *txPart) error {
 	result, err := e.beginPart(ctx, queue.TxPrepare, id, p, []queue.TxTarget{primary.target.tx()})
 	switch {

@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// maxFinished limits the number of finished transactions not yet reported to one primary. Beyond the limit, the primary must discover on
-// its own that a transaction has finished.
+// maxFinished limits the finished transactions that wait to be reported to one primary, which can then drop their commit decisions. Further
+// ones are not reported, so the primary must find out on its own that they have finished.
 const maxFinished = 4096
 
 // coordinator assigns numbers to this process's transactions and keeps their statistics. The zero value is ready to use.
@@ -27,8 +27,8 @@ type TxStats struct {
 	Commits uint64
 	Aborts  [queue.TxReasons]uint64 // by reason
 	Unknown uint64                  // commits that timed out with an unknown outcome
-	// ResolvedCommits and ResolvedAborts count prepared parts whose coordinator stopped responding. In each case, a leader on this node got
-	// the outcome from the primary.
+	// ResolvedCommits and ResolvedAborts count the prepared parts that a leader on this node resolved by asking the primary for the
+	// outcome, because their coordinator had stopped responding.
 	ResolvedCommits, ResolvedAborts uint64
 }
 
@@ -76,7 +76,7 @@ func (c *coordinator) finished(primary Target, number uint64) {
 	}
 }
 
-// command builds the command for one transaction step on target t. The result also lists earlier transactions that t may forget.
+// command builds one transaction step for target t. It also sets Floor and Finished, so that t can drop earlier transactions' state.
 func (c *coordinator) command(step queue.TxStep, id queue.TxID, t Target) queue.Tx {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -15,8 +15,9 @@ type heldDelivery struct {
 	s *subscription
 }
 
-// heldDeliveries adds the requeue counts to a transaction's settlements. It omits stream settlements, which only free memory. It fails if a
-// subscription no longer holds a message, which happens when the message was redelivered and that later delivery was settled.
+// heldDeliveries tags a transaction's settlements with requeue counts, so that the leader can detect messages requeued since delivery. It
+// omits stream settlements, which only free memory. It fails if a subscription no longer holds a message, which happens when the message
+// was redelivered and that later delivery was settled.
 func heldDeliveries(settlements []Settlement) (held []heldDelivery, err error) {
 	for _, t := range settlements {
 		if s := t.Subscription.s; !s.reads() {
@@ -35,7 +36,7 @@ func (s *subscription) appendHeld(held []heldDelivery, t Settlement) ([]heldDeli
 	for _, r := range t.Ranges {
 		for seq := r.First; seq <= r.Last; seq++ {
 			returned, ok := s.unacked[seq]
-			if !ok && s.state != released { // if s has ended, let the leader report the reason, such as a deleted queue
+			if !ok && s.state != released { // an ended subscription holds nothing, so do not blame a redelivery; the leader reports the real cause
 				return nil, aborted(queue.TxRedelivered, s.queue)
 			}
 			if len(held) == first || held[len(held)-1].Returned != returned {
@@ -52,8 +53,8 @@ func (s *subscription) appendHeld(held []heldDelivery, t Settlement) ([]heldDeli
 	return held, nil
 }
 
-// forget removes h's deliveries from the subscription after the transaction has settled them. It skips a message whose requeue count has
-// changed. Such a message was requeued by the transaction and has been delivered again.
+// forget removes h's deliveries from the subscription after the transaction has settled them. If the transaction requeued a message, the
+// subscription may already have received it again. That new delivery has a different requeue count and is kept.
 func (h heldDelivery) forget() {
 	s := h.s
 	s.a.mu.Lock()
@@ -66,7 +67,7 @@ func (h heldDelivery) forget() {
 		}
 	}
 	if s.sink == nil && s.state == holding {
-		s.recordOutcomes(leader.Ack, nil) // end the temporary subscription of a basic.get
+		s.recordOutcomes(leader.Ack, nil) // acknowledges nothing, but releases a basic.get's subscription if it holds no more messages
 	}
 }
 

@@ -77,7 +77,7 @@ func (e *Edge) sendStep(ctx context.Context, node string, r *pb.TransactionStepR
 	return pb.NewTransactionsClient(conn).Step(ctx, r)
 }
 
-// repeat calls f periodically until ctx is done. The returned stop function works only before the first call of f.
+// repeat calls f periodically until ctx is done. stop only cancels the timer for the first call, so the caller must also cancel ctx.
 func repeat(ctx context.Context, interval time.Duration, f func()) (stop func() bool) {
 	return time.AfterFunc(interval, func() {
 		ticker := time.NewTicker(interval)
@@ -92,8 +92,8 @@ func repeat(ctx context.Context, interval time.Duration, f func()) (stop func() 
 	}).Stop
 }
 
-// keepPrepared sends the coordinator's keepalive to a participant. If keepalives fail repeatedly, the participant aborts the transaction,
-// and Commit starts over.
+// keepPrepared tells a participant that the coordinator is still working on the transaction. If these keepalives stop arriving, the
+// participant aborts the transaction, and Commit starts over.
 func (e *Edge) keepPrepared(ctx context.Context, t Target, id queue.TxID) {
 	ctx, cancel := context.WithTimeout(ctx, leader.KeepPreparedInterval)
 	defer cancel()

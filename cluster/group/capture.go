@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// capturePoll is the polling interval of a waiting capture. Unlike notifications, polling adds no cost to Apply.
+	// capturePoll is how often a waiting capture checks the replica's state. Captures poll so that Apply does not have to notify them.
 	capturePoll = 2 * time.Millisecond
 	// queuesPerLock is the number of queues to copy before releasing the state lock. Holding that lock blocks Apply.
 	queuesPerLock = 1024
@@ -36,7 +36,7 @@ func (g *Group) ReadIndex(ctx context.Context, forFollower bool) (uint64, error)
 		return 0, err
 	}
 	index := g.fsm.position()
-	if forFollower { // followers learn that index is committed only from a later append, so append another barrier now
+	if forFollower { // a follower learns that index is committed only from the next append, so append now to spare it the wait
 		return index, g.barrier(ctx)
 	}
 	return index, nil
@@ -93,8 +93,9 @@ func (g *Group) await(ctx context.Context, condition func() bool) error {
 //
 // For a consistent cut across groups, pass no queues to StartCapture, then call Mark, Copy and UnchangedThrough.
 //
-// To copy each group at its own time, pass the queues to StartCapture and call Cut. A dead letter could then reach a target queue that is
-// already copied, and leave a source queue that is not. To keep it in the backup, Capture records dead letters that leave before Cut.
+// To copy each group at its own time, pass the queues to StartCapture and call Cut. A dead letter that moves after its target queue is
+// copied, but before its source queue is, would be in neither copy. Capture therefore records the dead letters that leave a queue between
+// StartCapture and Cut, and includes them in that queue's copy.
 type Capture struct {
 	group *Group
 	hold  *log.Hold

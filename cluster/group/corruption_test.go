@@ -124,8 +124,8 @@ func TestNewGroupStartsDespiteEarlierLogCorruption(t *testing.T) {
 	})
 }
 
-// A node that has lost both log data and its Raft hard state must not treat a group without entries as new, because it may have lost all of
-// that group's entries.
+// After a node loses log data and its Raft hard state, a group that lost all its entries looks like a new group. The node must not
+// bootstrap such a group again.
 func TestReplicaThatMayHaveLostItsDataIsNotBootstrappedAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -137,8 +137,8 @@ func TestForgottenMemberIsRemovedBeforeItsReplacementJoins(t *testing.T) {
 	})
 }
 
-// A node may die after it was chosen for a group's new replica set, leaving that set without a live majority. The replica move must then
-// not remove a live voter.
+// If a node in a group's new replica set dies during the move, the new set may lack a live majority. The move must then keep the old live
+// voters, because removing one would make the group unavailable.
 func TestVoterIsNotRemovedIfTheRemainingOnesWouldLackAMajority(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -16,8 +16,8 @@ type entryTimes struct {
 	ledTerm uint64 // the latest term in which this replica stored entries as the leader
 }
 
-// stamp sets the time on entries created by this replica as leader. It cannot rely on r.State() alone: during a shutdown, Raft may still
-// store proposals after leaving the Leader state. It therefore remembers the replica's last term as leader.
+// stamp sets the time on entries that this replica created as leader, and leaves entries from other leaders alone. During a shutdown, Raft
+// may store its own proposals after r.State() has left Leader, so stamp checks whether this replica has led in the current term.
 func (t *entryTimes) stamp(r *raft.Raft, clock leader.TimeSource, entries []*raft.Log) {
 	term := r.CurrentTerm()
 	if r.State() == raft.Leader {

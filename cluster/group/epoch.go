@@ -40,7 +40,7 @@ var (
 func (h *Host) isStale(id uint64, stable raft.StableStore) (epoch Life, yes bool, err error) {
 	epoch = h.cfg.Life(id)
 	number, err := storedNumber(stable, keyEpoch)
-	if number > epoch.Number { // this node has not caught up with the meta group yet
+	if number > epoch.Number { // the replica is ahead of this node's copy of the meta group, so trust the replica's epoch
 		return Life{Number: number}, false, err
 	}
 	return epoch, number < epoch.Number, err
@@ -114,8 +114,8 @@ func (g *Group) beginEpoch(epoch Life, snapshots raft.SnapshotStore) error {
 	return g.host.enterEpoch(g.stable, epoch)
 }
 
-// lostSettled is a special value for keySettledBy after a forced recovery. It means that this replica may list messages without bodies. The
-// old group settled those messages and compacted their bodies, but the settlement entries were lost with the other replicas.
+// lostSettled is stored under keySettledBy after a forced recovery, if the replica may list messages whose bodies are gone. Normally, later
+// log entries settle such messages. Here those entries were lost with the other replicas, so the new leader must settle the messages again.
 const lostSettled = math.MaxInt64
 
 // settleLost redoes the lost settlements (see lostSettled) when the recovery source first becomes leader.
@@ -141,8 +141,9 @@ func (g *Group) settleLost(ctx context.Context) error {
 	return g.stable.SetUint64(keySettledBy, 0)
 }
 
-// authorizeWipe asks the leader of the current recovery epoch for permission to delete a replica's data. Until that leader exists, the data
-// may be needed for another recovery attempt. The isSource result is true if this replica is the recovery source and must be kept.
+// authorizeWipe asks the leader of the current recovery epoch for permission to delete a replica's data. Requiring a leader keeps the data
+// until the recovery has succeeded, in case another attempt needs it. isSource is true if this replica is the recovery source and must be
+// kept.
 func (h *Host) authorizeWipe(ctx context.Context, id uint64, stable raft.StableStore, corrupt bool) (isSource bool, err error) {
 	epoch, stale, err := h.isStale(id, stable)
 	switch {

@@ -37,9 +37,9 @@ type fsm struct {
 	captures []*Capture // captures that have not copied their queues yet; guarded by mu
 }
 
-// awaited lists log entries that a restored snapshot refers to, but whose message bodies are missing. The messages were settled after the
-// snapshot was taken. Compaction then removed the bodies, either on the snapshot's sender or on this node before a restart. The missing
-// bodies are never read: only a leader reads messages, and a leader has already applied the settlements.
+// awaited tracks the log entries that a restored snapshot refers to but that are no longer stored. This is normal if their messages were
+// settled after the snapshot and then compacted, on the sender or on this node before a restart. The replica only has to apply those
+// settlements. It reads no bodies until then, because only a leader reads them, and a leader first applies its whole log.
 type awaited struct {
 	settledBy uint64   // log index by which all messages with missing bodies must be settled
 	entries   []uint64 // ascending
@@ -132,8 +132,8 @@ func (f *fsm) stop(cause error) {
 	}
 }
 
-// checkAwaited verifies that all messages with missing bodies are settled. It does nothing until the applied index reaches settledBy. The
-// caller holds mu.
+// checkAwaited verifies that the restored snapshot's messages without bodies have since been settled. The check is due only once entry
+// settledBy is applied, so it does nothing before then. The caller holds mu.
 func (f *fsm) checkAwaited() error {
 	if f.halted != nil || f.awaited.settledBy == 0 || f.last < f.awaited.settledBy {
 		return nil
@@ -163,8 +163,8 @@ func (f *fsm) complete() error {
 	return nil
 }
 
-// settleBodiless returns commands to settle every message without a body. A body can be absent because its log entry is missing, or because
-// a snapshot payload omitted it. The method reads each affected entry, so that a corrupt body is not mistaken for a compacted body.
+// settleBodiless returns commands to settle every message without a body, because its log entry is missing or a snapshot payload omitted
+// it. It reads the entries to tell these apart from messages in corrupt records, which it keeps because they may be repaired.
 func (f *fsm) settleBodiless(ctx context.Context) ([]queue.Command, error) {
 	f.mu.Lock()
 	last, awaited := f.last, f.awaited.entries
@@ -225,8 +225,8 @@ func (f *fsm) live(index uint64) (found bool) {
 	return found
 }
 
-// LiveEntries implements log.Live. Unapplied entries count as live, because a resynchronizing replica receives the message bodies before
-// the snapshot. Compaction must not drop those bodies while the snapshot is still on its way.
+// LiveEntries implements log.Live. It reports all unapplied entries as live. A resynchronizing replica receives message bodies before the
+// snapshot that refers to them, and compaction would otherwise drop them as unused in between.
 func (f *fsm) LiveEntries(first, last uint64, yield func(index uint64, ordinals []uint32) bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -298,7 +298,7 @@ func (f *fsm) restore(r io.Reader) error {
 	return f.checkAwaited()
 }
 
-// awaitSettlement records that a restored state may refer to missing entries until the log has been applied up to settledBy.
+// awaitSettlement tolerates missing message bodies until entry settledBy is applied, by which time those messages must be settled.
 func (f *fsm) awaitSettlement(settledBy uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -68,7 +68,7 @@ type Group struct {
 	proposing sync.Mutex     // keeps the proposals channel in Raft submission order
 	stopping  bool           // whether new calls to Raft are refused
 	ended     bool           // whether the group is closed, so that new proposals cannot be queued
-	proposals chan *proposal // holds pointers to save memory, since a leader eventually touches every slot of the buffer
+	proposals chan *proposal // proposals awaiting results; pointers keep the buffer small, since a leader ends up touching all of it
 	calls     sync.WaitGroup // calls to Raft that have not completed
 	closed    chan struct{}
 	pauses    Pauses
@@ -103,8 +103,8 @@ func (g *Group) Propose(batch []byte, done func([]queue.Answer, error)) {
 	}
 }
 
-// enqueue submits a proposal to Raft and adds it to g.proposals to await the result. It returns false if the group is closed or has stepped
-// down because of a disk stall. In those cases, the result would never be delivered.
+// enqueue submits a proposal to Raft and adds it to g.proposals to await the result. If the group is closed or has stepped down because of
+// a disk stall, no result would be delivered, so enqueue returns false and the caller must fail the proposal.
 func (g *Group) enqueue(p *proposal, batch []byte) bool {
 	g.proposing.Lock()
 	defer g.proposing.Unlock()
@@ -124,8 +124,8 @@ func (g *Group) enqueue(p *proposal, batch []byte) bool {
 	return true
 }
 
-// begin registers a call to Raft, or returns false if calls are no longer allowed. After a registered call completes, the caller must call
-// g.calls.Done. Shutdown waits for registered calls, because a stopped Raft never completes some of its futures.
+// begin registers a call to Raft, or returns false if calls are no longer allowed. The caller must call g.calls.Done afterward. The group
+// stops Raft only after all registered calls have finished, because a stopped Raft leaves some futures pending forever.
 func (g *Group) begin() bool {
 	g.proposing.Lock()
 	defer g.proposing.Unlock()
@@ -309,8 +309,8 @@ func (g *Group) lead(ctx context.Context) {
 		if ctx.Err() != nil || g.raft.State() != raft.Leader {
 			return
 		}
-		// A leadership transfer is in progress, or nothing can be committed. Either another node takes over or a retry
-		// succeeds.
+		// This node is still the leader but cannot commit, for example during a leadership transfer. Retry until the barrier commits or
+		// another node takes over.
 		g.logger.Warn("new queue group leader cannot commit log entries yet; retrying", "error", err)
 		if !wait.Sleep(ctx, barrierPause) {
 			return
@@ -339,8 +339,8 @@ func (g *Group) lead(ctx context.Context) {
 
 // stop transfers leadership if this node has it, takes a final snapshot, and shuts Raft down.
 func (g *Group) stop() error {
-	// Disconnect the replica after responseTimeout, to make its pending Raft calls fail. A call could otherwise block forever, either on an
-	// unreadable entry or because the followers still accept this node as leader although it cannot commit.
+	// Stopping waits for pending Raft calls. These can block forever on an unreadable entry, or if this node stays leader although it
+	// cannot commit. After responseTimeout, disconnect the replica to make them fail.
 	defer time.AfterFunc(responseTimeout, func() {
 		g.isCutOff.Store(true)
 		g.closeTransport()
@@ -357,8 +357,8 @@ func (g *Group) stop() error {
 	if retire != nil {
 		retire()
 	}
-	// Disconnect if the log is corrupt. This leader cannot send missing entries to its followers, but its heartbeats would prevent a new
-	// election. The pending calls would then never complete.
+	// With a corrupt log, this leader may be unable to replicate, yet its heartbeats would keep it in office and the pending calls would
+	// never complete. Disconnect, so that it steps down and the calls fail.
 	if _, err := g.entries.LastIndex(); errors.Is(err, log.ErrCorrupt) || (g.repairer != nil && len(g.repairer.records.CorruptRecords()) > 0) {
 		g.closeTransport()
 	}

@@ -13,8 +13,8 @@ import (
 type growth struct {
 	limits SnapshotLimits
 	due    chan struct{} // signals that a snapshot is due
-	// cut truncates the log after each snapshot. It drops the entries up to index, but keeps those needed by a follower that is receiving a
-	// snapshot. Entries up to atLeast are dropped even if a follower needs them. A value of 0 drops nothing.
+	// cut truncates the log after each snapshot. It always drops the entries up to atLeast. It drops those up to index too, except for
+	// entries needed by a follower that is receiving a snapshot. A value of 0 drops nothing.
 	cut func(index, atLeast uint64)
 
 	mu               sync.Mutex
@@ -25,7 +25,7 @@ type growth struct {
 	marks            []mark    // sampled positions, ascending
 	idleCheckPending bool      // checkIdle is scheduled
 	empty            bool      // whether all of the group's queues are empty
-	idleAt           mark      // last position at which the group was idle and logUnneeded returned true
+	idleAt           mark      // where the group last went idle with no need for its log; a snapshot taken here releases the whole log
 	cleared          int64     // value of end.bytes when the whole log was last released
 }
 
@@ -42,8 +42,8 @@ const (
 	idleTime = 10 * time.Second
 	// marksKept is the number of sampled log positions per SnapshotLimits.Trailing bytes of log.
 	marksKept = 32
-	// stateShare makes snapshots of a large state less frequent. The entry threshold for the next snapshot is at least (last snapshot
-	// size)/stateShare. At startup, loading stateShare bytes of a snapshot costs as much as replaying one entry.
+	// stateShare is the number of snapshot bytes that take as long to load as one log entry takes to replay. The entry count triggers a
+	// snapshot only once it reaches (last snapshot size)/stateShare, so a large state is snapshotted less often.
 	stateShare = 256
 )
 
@@ -79,9 +79,9 @@ func (g *growth) checkDue(empty bool) {
 // signal reports that a snapshot is due.
 func (g *growth) signal() { wait.Signal(g.due) }
 
-// scheduleIdleCheck sets a timer to snapshot and truncate the log if the group stays idle. The group may be idle because a disk alarm
-// blocks its publishers until that space is freed. No timer is set if the log is too small for a snapshot to free anything. The caller
-// holds mu.
+// scheduleIdleCheck sets a timer to snapshot and truncate the log if the group stays idle. Waiting for the log to grow is not enough: a
+// disk alarm may be blocking the publishers until this very log is truncated. No timer is set if the log is too small for a snapshot to
+// free anything. The caller holds mu.
 func (g *growth) scheduleIdleCheck() {
 	worth := g.end.bytes-g.last.bytes >= max(g.limits.Trailing, int64(g.size)) || g.logUnneeded()
 	if g.idleCheckPending || !worth {
@@ -92,13 +92,13 @@ func (g *growth) scheduleIdleCheck() {
 	time.AfterFunc(idleTime, func() { g.checkIdle(entries) })
 }
 
-// logUnneeded reports whether the log can be dropped because a lagging follower would do better to catch up from a snapshot. That is the
-// case if the group has no messages and the snapshot is smaller than the log. The caller holds mu.
+// logUnneeded reports whether the group has no messages and its snapshot is smaller than its log. A lagging follower then catches up more
+// cheaply from the snapshot, so no trailing entries need to be kept. The caller holds mu.
 func (g *growth) logUnneeded() bool {
 	return g.empty && g.end.bytes-g.cleared >= max(g.limits.TrailingEmpty, int64(g.size))
 }
 
-// checkIdle requests a snapshot if the group has stayed idle. The argument is the entry count from the time of scheduleIdleCheck.
+// checkIdle requests a snapshot if nothing was applied since scheduleIdleCheck, which passes the entry count that it saw.
 func (g *growth) checkIdle(entries uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -168,7 +168,7 @@ func (g *growth) behind(index uint64) int64 {
 	if index >= g.end.index || g.end.entries == 0 {
 		return 0
 	}
-	from := mark{index: g.end.index - g.end.entries} // fallback: the estimated position at which byte counting began
+	from := mark{index: g.end.index - g.end.entries} // if no mark precedes index, interpolate from where byte counting began
 	if n := sort.Search(len(g.marks), func(i int) bool { return g.marks[i].index > index }); n > 0 {
 		from = g.marks[n-1]
 	}

@@ -14,9 +14,9 @@ import (
 // VotesLost re-creates a replica's lost hard state (term and vote). A sole voter keeps running, because no other replica can lead. Any
 // other replica is discarded and resynchronized as if it were corrupt.
 //
-// The replica may later vote a second time in the same term, but its forgotten vote cannot elect a second leader. The replica is removed
-// from the group before it rejoins, so a majority of the other replicas have the removal entry. The forgotten vote predates that entry, so
-// it went to a candidate without the entry, and the majority rejects any such candidate.
+// Having forgotten its vote, the replica may vote twice in one term, but this cannot elect two leaders. Before the replica rejoins, a
+// majority of the others commit an entry that removes it. The forgotten vote was cast before that entry existed, so its candidate's log
+// lacks the entry. That majority will not vote for such a candidate, so the forgotten vote can no longer help it win.
 func VotesLost(self string, stable raft.StableStore, entries Entries, snapshots raft.SnapshotStore) error {
 	term, servers, err := stored(entries, snapshots)
 	if err != nil && !errors.Is(err, log.ErrCorrupt) {

@@ -94,8 +94,8 @@ type Config struct {
 	Conn func(serverID string) (*grpc.ClientConn, error)
 	// Wipe deletes a group's log and snapshots, but keeps the Raft hard state (term and vote).
 	Wipe func(group uint64) error
-	// Forgot reports whether this node may have lost both a group's Raft hard state and part of the log. If so, the absence of a stored
-	// term does not prove that the group is new.
+	// Forgot reports whether this node may have lost both a group's Raft hard state and part of the log. Normally, a group without a stored
+	// term is new on this node. If Forgot returns true, it may instead be an old group whose data was lost.
 	Forgot func(group uint64) bool
 	// Preferred returns a group's preferred leader, or "" if unknown.
 	Preferred func(group uint64) string
@@ -141,7 +141,7 @@ type Host struct {
 	gone       map[uint64]bool          // groups that have no data on this node
 	tooNew     map[uint64]error         // replicas whose data requires a newer version
 	awaitsCopy map[uint64]error         // replicas that could not be opened because of errAwaitsCopy
-	salvaged   map[uint64]bool          // corrupt replicas reopened as recovery sources; removed once they become leader
+	salvaged   map[uint64]bool          // corrupt replicas reopened as the source of a forced recovery; an entry is deleted once its replica leads
 	ctx        context.Context          // Run's context; nil before Run
 	running    sync.WaitGroup
 	moving     sync.Mutex // serializes leadership transfers
@@ -317,7 +317,7 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 		err := g.stop()
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		h.endOpening(id) // the replica may be wiped from here on
+		h.endOpening(id) // a wipe waits for the open to end, so it may proceed from here on
 		return err
 	}
 	h.endOpening(id)
@@ -472,18 +472,18 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		if leader, ok := o.Data.(raft.LeaderObservation); ok && leader.LeaderID != "" {
 			g.elections.recordLeader(o.Raft.CurrentTerm(), time.Now())
 		}
-		return false // this filter does all the work, so pass nothing on to the observer's nil channel
+		return false // the filter is used only as a callback; false keeps Raft from sending the observation to a channel
 	}))
 	g.entries.SetLive(g.fsm)
 	return g, nil
 }
 
 // clearUnusedGroup clears the corruption mark of a group that is new on this node. If the log cannot trace corruption to one group, it
-// marks all groups, including future ones. If that happened on a majority of nodes, no new group could ever start. Clearing the mark is
-// safe for a group without a stored term, because that group had no entries to lose.
+// marks all groups, even those created later. Without this function, such marks on a majority of nodes would keep every new group from
+// starting. A group without a stored term never had entries here, so it cannot have lost any.
 func (h *Host) clearUnusedGroup(id uint64, entries Entries, stable raft.StableStore) error {
 	if _, err := entries.LastIndex(); !errors.Is(err, log.ErrCorrupt) || (h.cfg.Forgot != nil && h.cfg.Forgot(id)) {
-		return nil // any other error surfaces when the log is used
+		return nil // not marked corrupt, or not provably new; other LastIndex errors surface when the log is used
 	}
 	if term, err := storedNumber(stable, keyTerm); err != nil || term > 0 {
 		return err

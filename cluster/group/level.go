@@ -15,7 +15,7 @@ func (g *Group) raiseFor(commands []queue.Command) {
 	}
 	g.fsm.locked(func(s *queue.State) { g.level.Store(s.Level()) })
 	if needed > g.level.Load() {
-		// Ignore the result. If this proposal fails, the following batch either fails too or raises the level itself.
+		// Ignore the result: if this entry fails but the batch commits, applying the batch raises the level anyway.
 		g.Propose(queue.EncodeCommands(queue.Level{Level: needed}), func([]queue.Answer, error) {})
 	}
 }

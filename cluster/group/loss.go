@@ -23,8 +23,8 @@ func (r *repairer) requestLoss(ctx context.Context, record *log.CorruptRecord) e
 	l := loss{record.Index(), make(chan error, 1)}
 	select {
 	case r.losses <- l:
-		return <-l.done // on success, the next repair attempt finds no live messages in the record
-	case <-time.After(repairRetry): // Group.serve is not running on this node
+		return <-l.done // on success, the record has no live messages left, so the next repair attempt just forgets it
+	case <-time.After(repairRetry): // nothing receives losses unless this node is serving as leader
 		return errNoCopy
 	case <-ctx.Done():
 		return ctx.Err()
@@ -50,7 +50,7 @@ func (g *Group) serve(ctx context.Context, term uint64) {
 			stop()
 			return
 		case l := <-losses:
-			g.host.cfg.Resign(ctx, g.id) // keeps the next engine from flagging undelivered messages as redelivered
+			g.host.cfg.Resign(ctx, g.id) // record how far the engine has delivered, or its successor would flag undelivered messages as redelivered
 			stop()
 			<-stopped
 			l.done <- g.lose(ctx, l.index)
@@ -76,7 +76,7 @@ func (g *Group) lose(ctx context.Context, index uint64) error {
 	if len(commands) == 0 {
 		return nil
 	}
-	// Log the loss before proposing the removal. The removal may commit without this node seeing the result, and would then go unreported.
+	// Report the loss first. The removal can commit without this node learning the result, so a report afterward might never be made.
 	for _, attrs := range reports {
 		g.logger.Error("messages lost: their log entry is corrupt on every replica", append(attrs, "index", index)...)
 	}

@@ -84,9 +84,9 @@ func (g *Group) requestTransfer(to string) {
 	}
 }
 
-// transferCandidates returns the transfer targets for moving leadership toward the preferred node. Normally the only target is the
-// preferred node. If a transfer to that node has timed out, this leader may not try it again yet (see transfers). The targets are then the
-// caught-up followers, because a new leader is free to try.
+// transferCandidates returns the transfer targets for moving leadership toward the preferred node. Normally that is just the preferred
+// node. After a transfer to it times out, this leader must not try it again for a while (see transfers). The result is then the caught-up
+// followers, any of which can take over and pass leadership on to the preferred node.
 func (g *Group) transferCandidates(preferred string) []string {
 	term := g.raft.CurrentTerm()
 	if g.transfers.mayTry(term, preferred) || g.transfers.refused(term, preferred) {
@@ -128,8 +128,8 @@ func (l *learners) seen(term uint64, now []string) {
 	}
 }
 
-// learned reports whether a non-voter has caught up. It ignores responses from before the member became a non-voter, because the member may
-// have lost its log since then.
+// learned reports whether a non-voter has caught up. A member that was removed and added again may have been wiped in between, so learned
+// ignores the log positions that it reported before it became a non-voter.
 func (g *Group) learned(id string) bool {
 	since, known := g.learners.since[id]
 	_, at := g.transport.LastIndex(id)
@@ -149,7 +149,7 @@ func (g *Group) Move(ctx context.Context, target, gone []string) error {
 	g.learners.seen(s.Term, s.Learners)
 	for _, id := range slices.Concat(s.Learners, s.Replicas) {
 		if slices.Contains(gone, id) && id != g.host.cfg.Self {
-			return g.remove(id) // safe, because the member will never vote again
+			return g.remove(id) // no majority check is needed, because a member that is gone would never vote again anyway
 		}
 	}
 	waits := false
@@ -200,9 +200,9 @@ type voterRemoval struct {
 	since time.Time
 }
 
-// hasMajorityWithout reports whether a majority of the voters other than id is responsive. If not, removing id would leave the group unable
-// to elect a leader, because id loses its vote as soon as the removal entry is appended. A response counts only if it is recent and is from
-// after id's removal became pending.
+// hasMajorityWithout reports whether a majority of the voters other than id is responsive. A removal takes effect as soon as it is
+// appended, so without that majority, the group could neither commit nor elect a leader. To exclude voters that have just died, a response
+// counts only if it is recent and arrived after id's removal became pending.
 func (g *Group) hasMajorityWithout(id string, s *Status) bool {
 	if g.pendingRemoval.id != id || g.pendingRemoval.term != s.Term {
 		g.pendingRemoval = voterRemoval{id, s.Term, time.Now()}
@@ -235,7 +235,7 @@ func (g *Group) change(what, id string, how func(raft.ServerID) raft.Future) err
 func (g *Group) Members() (voters []string, term, index uint64, err error) {
 	s := g.Status()
 	index = g.raft.LastIndex()
-	// The barrier ensures that all earlier entries are committed.
+	// Raft reports the latest configuration even if it is uncommitted. The barrier proves that it has been committed.
 	if err := g.callRaft(func() raft.Future { return g.raft.Barrier(barrierTimeout) }); err != nil {
 		return nil, 0, 0, fmt.Errorf("group %d: %w", g.id, err)
 	}

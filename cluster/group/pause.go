@@ -147,8 +147,8 @@ func (ps *Pauses) submitLocked(p *proposal, batch []byte) raft.ApplyFuture {
 	return pending
 }
 
-// endIfFullLocked ends the pause if the proposal channel is full. This avoids a deadlock: the next proposal would block while holding the
-// lock, and ending the pause needs the same lock.
+// endIfFullLocked ends the pause if the proposal channel is full. The channel does not drain during a pause, so the next proposal would
+// block on it while holding group.proposing. That would deadlock, because ending the pause needs the same lock.
 func (ps *Pauses) endIfFullLocked() {
 	if len(ps.group.proposals) == cap(ps.group.proposals) {
 		ps.endLocked(&ps.proposals)

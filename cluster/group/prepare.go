@@ -33,7 +33,7 @@ func (g *Group) prepare(snapshots raft.SnapshotStore, initial []string) error {
 	if err != nil {
 		return wrapCorruption(err)
 	}
-	g.fsm.awaitSettlement(max(settledBy, last)) // a message whose body was compacted may look unsettled until the whole log is replayed
+	g.fsm.awaitSettlement(max(settledBy, last)) // the snapshot may list messages that were later settled and compacted, so allow missing bodies during replay
 	taken, err := snapshots.List()
 	switch {
 	case err != nil:
@@ -64,7 +64,7 @@ func (g *Group) prepare(snapshots raft.SnapshotStore, initial []string) error {
 	if err := g.entries.GetLog(newest.Index, &entry); err != nil {
 		return wrapCorruption(err)
 	}
-	if entry.Term != newest.Term { // another interrupted snapshot install: the old log conflicts with the snapshot
+	if entry.Term != newest.Term { // a leader's snapshot was installed, but the process stopped before deleting the conflicting log
 		return g.entries.DeleteRange(first, last)
 	}
 	return nil

@@ -21,7 +21,7 @@ type raftLog struct {
 	times entryTimes
 	raft  atomic.Pointer[raft.Raft] // nil while Raft starts
 	lost  atomic.Pointer[error]     // error that caused the replica's isolation
-	cut   sync.Once                 // makes readers wait until the replica is isolated, so that no peer gets the substitute no-op entry
+	cut   sync.Once                 // isolates the replica; readers wait for it, so a no-op that replaces a corrupt entry never reaches a peer
 }
 
 // readPause is the delay after a failed read. During a leadership transfer, Raft retries a failed read at once, so without the delay it
@@ -42,7 +42,7 @@ func (l *raftLog) GetLog(index uint64, entry *raft.Log) error {
 	}
 	if r := l.raft.Load(); r != nil && index <= r.AppliedIndex() {
 		time.Sleep(readPause)
-		return err // the read was for replication or a log comparison, so Raft tolerates the error
+		return err // safe to return: the read is for replication or a log comparison, where Raft does not panic on errors
 	}
 	err = fmt.Errorf("read committed entry %d: %w", index, err)
 	l.cut.Do(func() {
@@ -53,8 +53,8 @@ func (l *raftLog) GetLog(index uint64, entry *raft.Log) error {
 	return nil
 }
 
-// readRepaired waits for the repair of a corrupt record, then reads the entry. If Raft requires the entry and the repair takes too long,
-// the replica is reopened. The reopened replica keeps its data and waits for the repair.
+// readRepaired waits for the repair of a corrupt record, then reads the entry. If an unapplied entry is not repaired in time, an error
+// would make Raft panic. readRepaired then isolates the replica, returns a no-op entry, and reopens the replica with its data intact.
 func (l *raftLog) readRepaired(index uint64, entry *raft.Log, err error) error {
 	g, r := l.group, l.raft.Load()
 	applied := func() bool { return r != nil && index <= r.AppliedIndex() }
@@ -83,9 +83,9 @@ func (l *raftLog) readRepaired(index uint64, entry *raft.Log, err error) error {
 	return nil
 }
 
-// retryRead handles a read that failed for lack of file descriptors. If Raft would panic without the entry, retryRead keeps retrying. It
-// gives up if the replica is stopping, or if a leader has waited too long. It then isolates the replica and returns a no-op entry. An
-// isolated leader is reopened afterward.
+// retryRead handles a read that failed for lack of file descriptors. Raft panics if it cannot read an entry that it must apply, so
+// retryRead retries any unapplied entry. It gives up if the replica is stopping, or is a leader and has waited two heartbeat timeouts. It
+// then isolates the replica and returns a no-op entry instead of an error. An isolated leader is reopened afterward.
 func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 	r := l.raft.Load()
 	if r == nil {
@@ -97,10 +97,10 @@ func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 		leads := r.State() == raft.Leader && time.Since(began) > 2*g.host.cfg.HeartbeatTimeout
 		switch {
 		case index <= r.AppliedIndex():
-			return err // Raft tolerates the error, as in GetLog
+			return err // Raft panics only on entries that it must apply, and this one is already applied
 		case leads || r.State() == raft.Shutdown || g.isCutOff.Load():
 			g.isCutOff.Store(true)
-			g.closeTransport() // the substitute no-op must not reach another node
+			g.closeTransport() // disconnect first, so that the fake no-op entry returned below is never replicated
 			g.fsm.stop(err)
 			if leads { // the leader was isolated so that another node can be elected; reopen it so that it rejoins
 				go g.host.reopen(g, "no file descriptor is available to read the log")

@@ -187,7 +187,7 @@ func (r *repairer) repair(ctx context.Context, record *log.CorruptRecord) error 
 		return found.waiting()
 	}
 	r.fail(record, errNoCopy)
-	if g.raft.State() != raft.Leader { // only the leader removes lost messages; this node's request made it notice that its copy is corrupt too
+	if g.raft.State() != raft.Leader { // only the leader removes lost messages; asking it for a copy has already made it find its own corruption
 		return nil
 	}
 	return r.requestLoss(ctx, record)
@@ -248,7 +248,7 @@ func (r *repairer) logRepaired(record *log.CorruptRecord, from entryCopy) {
 	r.group.logger.Warn("corrupt log entry repaired from another replica", "index", record.Index(), "source", from.node)
 }
 
-// release ensures that Raft no longer needs an applied entry. A follower that lacks the entry gets a snapshot.
+// release snapshots and truncates the log through an applied entry, so Raft never reads it again. Lagging followers get the snapshot.
 func (r *repairer) release(index uint64) error {
 	g := r.group
 	first, err := g.entries.FirstIndex()
@@ -268,8 +268,8 @@ func (r *repairer) release(index uint64) error {
 	return g.entries.DeleteRange(first, index)
 }
 
-// replace overwrites a corrupt record with a copy that contains the live messages. If the copy is too large for the record, replace strips
-// it down to the live messages, which always fit.
+// replace overwrites a corrupt record in place with another node's copy, which may have been compacted less. If the copy is too large,
+// replace strips it down to the live messages. These always fit, because the record held them.
 func (r *repairer) replace(record *log.CorruptRecord, live []uint32, found search) error {
 	for _, c := range found.different {
 		missing, err := queue.Thinned(c.payload, live)

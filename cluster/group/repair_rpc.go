@@ -46,8 +46,8 @@ func (s repairServer) Entry(request *pb.RepairEntryRequest, stream pb.Repair_Ent
 	}
 	leader, _ := s.host.Leader(request.Group)
 	if errors.Is(err, raft.ErrLogNotFound) && leader == "" {
-		// If the log ends before the entry, this node cannot supply the entry or a snapshot that covers it. Report that like a corrupt
-		// copy. An empty log proves nothing, because a snapshot may cover the entry.
+		// A node whose log ends before the entry can supply neither the entry nor a snapshot that covers it, so it counts as having a
+		// corrupt copy. This does not apply to an empty log, which may have been replaced by such a snapshot.
 		last, err := entries.LastIndex()
 		if err != nil {
 			return err

@@ -57,12 +57,12 @@ func replayRange(entries Entries, snapshots raft.SnapshotStore) (snapshot raft.S
 	return snapshot, max(first, snapshot.Index, 1), last, errors.Join(errList, errFirst, errLast)
 }
 
-// prepareEntry makes a corrupt entry available to Raft. The entry cannot be skipped, because later entries would then refer to the wrong
-// message sequence numbers.
+// prepareEntry makes a corrupt entry available for replay. Skipping the entry would shift the sequence numbers of later messages, so later
+// settlements would remove the wrong ones.
 //
-// If all copies are corrupt, Raft gets a best guess (CorruptRecord.Reconstruct). Normally the stored record stays corrupt, so its messages
-// are not served, and the next leader removes them. But if Raft sends the guess to a follower that lacks the entry, that follower stores it
-// as intact, and the other replicas repair their records from it.
+// If all copies are corrupt, Raft gets a best guess (CorruptRecord.Reconstruct). The stored record stays corrupt, so its messages are not
+// served, and the next leader removes them. There is one exception: Raft may send the guess to a follower that lacks the entry. That
+// follower stores it as intact, and the other replicas then repair their records from it.
 func (r *repairer) prepareEntry(ctx context.Context, record *log.CorruptRecord, forced bool) error {
 	found := r.restore(ctx, record, nil)
 	switch {

@@ -114,7 +114,7 @@ func (h *Host) Discard(id uint64) error {
 	case gone:
 		return nil
 	case opening:
-		return errOpening // do not queue the discard, because the replica may be wanted again by the time it is open
+		return errOpening // let the caller retry; a queued discard could hit a replica that has been reassigned here meanwhile
 	}
 	if !open {
 		empty, err := h.empty(id)
@@ -146,7 +146,7 @@ func (h *Host) empty(id uint64) (bool, error) {
 		return false, nil
 	}
 	last, err := entries.LastIndex()
-	if err != nil || last > 0 || entries.Adopted() { // a replica in the middle of a snapshot transfer has only ingested bodies
+	if err != nil || last > 0 || entries.Adopted() { // ingested bodies count as data: a replica that is receiving a snapshot may have nothing else
 		return false, nil
 	}
 	snapshots, err := h.cfg.Snapshots(id)
@@ -202,8 +202,8 @@ func (h *Host) beginDiscard(id uint64, only *Group, l *discardState) error {
 	return err
 }
 
-// isOnlyReplica reports whether this node has a group's only replica. Discarding such a replica for corruption would gain nothing, since
-// there are no peers to copy from and none that its vote could harm. The node keeps the data and tries to read it again at the next start.
+// isOnlyReplica reports whether this node has a group's only replica. Such a replica is kept even if it is corrupt, and read again at the
+// next start. There is no peer to resynchronize from, and no other candidate that its vote could wrongly elect.
 func (h *Host) isOnlyReplica(id uint64) bool {
 	return slices.Equal(h.cfg.Replicas(id), []string{h.cfg.Self})
 }

@@ -12,9 +12,9 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A corrupt replica can be the source of a forced recovery, because most of its data may still be readable. The recovery uses the replica's
-// snapshot, plus the log up to the first unusable entry. A corrupt replica normally must not vote, but this use is safe because votes from
-// earlier recovery epochs do not matter.
+// A corrupt replica can be the source of a forced recovery, because most of its data may still be readable. The recovery uses its snapshot,
+// plus the log up to the first unusable entry. Normally a corrupt replica must not vote, since it may have lost entries that it
+// acknowledged. A recovery source may, because a new recovery epoch does not rely on earlier votes or acknowledgements.
 
 // ClosedReplica asks a node how much of its corrupt replica is still readable. The node may be local or remote.
 func (h *Host) ClosedReplica(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error) {

@@ -37,8 +37,8 @@ type liveEntry struct {
 // Send sends the bodies of the currently unsettled messages. It is safe to omit messages settled after the snapshot, because the receiver
 // reads no messages until it has applied those settlements.
 //
-// Send also skips an already compacted body, even if this replica has not applied the settlement yet. Waiting for the settlement could
-// deadlock, because committing it may need the receiver's acknowledgement.
+// A message can also look unsettled here although its body is compacted, if this replica has yet to apply the settlement. Send skips that
+// body too. Waiting for the settlement could deadlock, because committing it may need the receiver's acknowledgement.
 func (b *snapshotPayload) Send(serverID string, have, through uint64, to func(index, term uint64, payload []byte) error) (settledBy uint64, err error) {
 	g := b.group
 	g.holds.begin(serverID, through)
@@ -71,8 +71,8 @@ func (b *snapshotPayload) send(e liveEntry, to func(index, term uint64, payload 
 	return to(e.index, term, queue.Thin(payload, e.ordinals))
 }
 
-// Receive starts to ingest a snapshot payload. It resumes an interrupted transfer only within the same term. The old leader skipped settled
-// messages, but a new leader may still consider those messages unsettled and need to send them.
+// Receive starts to ingest a snapshot payload. It resumes an interrupted transfer only within the same term. A new leader may still
+// consider messages unsettled that the old leader skipped as settled, and resuming past them would leave them without bodies.
 func (b *snapshotPayload) Receive(term uint64) peer.BodySink {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -153,8 +153,8 @@ func (s *payloadSink) Finish(settledBy uint64) error {
 	return s.payload.group.awaitSettlement(settledBy)
 }
 
-// keySettledBy is the stable store key for a log index. All messages omitted from a snapshot payload are settled at or before that index.
-// Until the index is applied, the state may still list those messages as unsettled.
+// keySettledBy is the stable store key for the log index up to which missing bodies are tolerated. A snapshot payload omits messages that
+// were settled after the snapshot, but the restored state lists them until the replica has applied that index.
 var keySettledBy = []byte("SettledBy")
 
 // awaitSettlement stores settledBy durably, before Raft installs the snapshot.

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A snapshot transfer resumes only with the same leader. The old leader skipped settled messages, but a new leader may need to send their
-// bodies.
+// A snapshot transfer starts over after a leader change. The old leader skipped messages as settled that the new leader may still consider
+// unsettled, so resuming could leave them without bodies.
 func TestSnapshotTransferRestartsAfterLeaderChange(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
@@ -28,8 +28,8 @@ func TestSnapshotTransferRestartsAfterLeaderChange(t *testing.T) {
 	})
 }
 
-// After a power failure, the only up-to-date replica becomes leader. It cannot commit until a follower has caught up from a snapshot. It
-// must therefore send the snapshot before applying its own log.
+// After a power failure, the only up-to-date replica becomes leader. It can neither commit nor apply its log until a follower has caught up
+// from a snapshot. Sending the snapshot must therefore not wait for the log to be applied.
 func TestRestartedLeaderSendsASnapshotBeforeItCanCommit(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))

@@ -21,8 +21,8 @@ type SnapshotLimits struct {
 	Trailing int64  // log bytes kept after a snapshot; default 16 MiB
 	// TrailingEmpty limits the log bytes kept by an idle, empty group. The default is 256 KiB.
 	TrailingEmpty int64
-	// TrailingHeld limits the log bytes kept during a snapshot transfer. The receiving follower will need the entries that follow the
-	// snapshot. The default is 1 GiB.
+	// TrailingHeld replaces Trailing while a follower is receiving a snapshot. It is higher because the follower will next need every entry
+	// written since that snapshot. The default is 1 GiB.
 	TrailingHeld int64
 }
 
@@ -36,16 +36,15 @@ func (l SnapshotLimits) withDefaults() SnapshotLimits {
 }
 
 const (
-	// never is an interval long enough to disable Raft's own snapshot timer. That timer considers only the entry count, and would wake
-	// every group periodically.
+	// never is an interval long enough to disable Raft's own snapshot timer. The group triggers its own snapshots, because that timer
+	// ignores the log's size in bytes and would wake even idle groups.
 	never = 100 * 365 * 24 * time.Hour
 	// snapshotPause is the retry delay after a failed snapshot.
 	snapshotPause = time.Second
-	// holdTime is the grace period for a follower that receives a snapshot and then stops responding. During this period, the leader keeps
-	// the entries that follow the snapshot.
+	// holdTime is how long the leader keeps the entries after a snapshot for a follower that received the snapshot and then went silent.
 	holdTime = 30 * time.Second
-	// holdSlack is the number of extra entries to keep for a snapshot receiver. Raft counts retained entries from the end of the log. If
-	// the log grows just before Raft truncates it, Raft therefore drops more old entries than intended.
+	// holdSlack is the number of extra entries to keep for a snapshot receiver. Raft is told how many trailing entries to keep, not from
+	// which index. Each entry appended before Raft truncates would therefore push out an old entry that the receiver needs.
 	holdSlack = 256
 )
 
@@ -130,7 +129,7 @@ func (h *holds) end(serverID string, sent bool) {
 	h.byServer[serverID] = s
 }
 
-// lowest returns the index up to which the log may be truncated. It lowers the given index if a snapshot receiver needs earlier entries.
+// lowest returns the index up to which the log may be truncated: natural, or less if a follower catching up from a snapshot needs more.
 func (h *holds) lowest(natural uint64, progress func(string) (uint64, time.Time)) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// start starts Raft and classifies its failures. Raft panics on an unreadable entry, and fails if it cannot restore any
-// snapshot.
+// start starts Raft, and distinguishes corruption from temporary failures. It has to recover from panics, because Raft panics on an
+// unreadable entry. Raft returns an error if it cannot restore any snapshot.
 func (g *Group) start(conf *raft.Config, snapshots raft.SnapshotStore) (err error) {
 	taken := &openedSnapshots{SnapshotStore: snapshots}
 	defer func() {
@@ -75,8 +75,8 @@ func (h *Host) raftConfig(g *Group) *raft.Config {
 	conf.HeartbeatTimeout = h.cfg.HeartbeatTimeout
 	conf.ElectionTimeout = h.cfg.HeartbeatTimeout
 	conf.LeaderLeaseTimeout = h.cfg.HeartbeatTimeout
-	// CommitTimeout is the interval at which an idle leader sends the commit index. A busy leader sends the index with new entries.
-	// Followers do not need the index urgently, and a shorter interval would add Raft traffic for every idle group.
+	// CommitTimeout is how often an idle leader sends the commit index; a busy leader sends it with new entries. Make it long: followers do
+	// not need the index urgently, and a short interval would add Raft traffic for every idle group.
 	conf.CommitTimeout = 2 * h.cfg.HeartbeatTimeout
 	conf.MaxAppendEntries = maxAppendEntries // each entry is a batch of up to 256 KiB
 	conf.BatchApplyCh = true
@@ -90,8 +90,8 @@ func (h *Host) raftConfig(g *Group) *raft.Config {
 	return conf
 }
 
-// firstConfiguration writes the initial Raft configuration of a new group. It replaces raft.BootstrapCluster, which writes the term and
-// then the entry. After a crash between those writes, BootstrapCluster would fail permanently.
+// firstConfiguration writes the initial Raft configuration of a new group, and is safe to repeat after a crash. raft.BootstrapCluster is
+// not: after a crash between storing the term and the entry, it sees existing state and refuses to run again.
 func (g *Group) firstConfiguration(snapshots raft.SnapshotStore, initial []string) error {
 	last, err := g.entries.LastIndex()
 	if err != nil || last > 0 {
@@ -106,7 +106,7 @@ func (g *Group) firstConfiguration(snapshots raft.SnapshotStore, initial []strin
 		return err
 	}
 	if term > 1 {
-		return nil // the replica voted before it had a log; its leader will send the configuration
+		return nil // the group has already held an election, so do not reset the term; the leader will send the configuration
 	}
 	var first raft.Configuration
 	for _, id := range initial {

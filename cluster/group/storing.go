@@ -14,9 +14,9 @@ var errCutOff = errors.New("the replica is being closed and stores no more entri
 // StoreLog is StoreLogs for one entry.
 func (l *raftLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs appends entries. A failed append can leave Raft's in-memory state inconsistent with the disk. In that case, StoreLogs isolates
-// the replica before returning, and the host reopens the replica from disk. An isolated replica stores nothing, so it can neither commit an
-// entry nor snapshot the wrong configuration.
+// StoreLogs appends entries. After some failed appends, Raft continues with in-memory state that does not match the disk (see
+// divergesFromDisk). It could then commit with, or snapshot, a configuration that was never stored. To prevent that, StoreLogs isolates the
+// replica before returning and refuses further appends. The host then reopens the replica from disk.
 func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	g := l.group
 	if g.isCutOff.Load() {
@@ -41,8 +41,8 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	return nil
 }
 
-// firstAppend returns as many leading entries as fit in one log append, and always at least one entry. Splitting is needed because a leader
-// stores all waiting proposals at once. A few maximum-size messages are enough to exceed the append limit.
+// firstAppend returns as many leading entries as fit in one log append, and always at least one. A leader passes all waiting proposals to a
+// single StoreLogs call, and a few maximum-size messages are enough to exceed the append limit.
 func firstAppend(entries []*raft.Log) []*raft.Log {
 	size := 0
 	for i, e := range entries {
@@ -54,9 +54,9 @@ func firstAppend(entries []*raft.Log) []*raft.Log {
 	return entries
 }
 
-// divergesFromDisk reports whether a failure to store these entries leaves hashicorp/raft with incorrect state. There are two cases. A
-// leader adopts a new configuration even if the entry was not stored. A follower keeps its old last index even though it has truncated
-// conflicting entries.
+// divergesFromDisk reports whether a failure to store these entries leaves hashicorp/raft with incorrect state. On a leader, this happens
+// with a configuration entry, which Raft adopts even if storing it failed. On a follower, it happens with replacements for conflicting
+// entries: Raft has already deleted the old entries, but keeps their last index.
 func divergesFromDisk(r *raft.Raft, entries []*raft.Log) bool {
 	if r.State() == raft.Leader {
 		return slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type == raft.LogConfiguration })

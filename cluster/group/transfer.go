@@ -20,9 +20,9 @@ const (
 
 // transfers records the failed leadership transfers of the current term.
 //
-// A refused transfer is retried after a pause. A timed-out transfer must not be retried until the follower has caught up. The reason is in
-// hashicorp/raft (raft.go, leadershipTransfer): the abandoned request stays in a per-follower channel of capacity 1 until replication makes
-// progress. A second transfer would block on that channel, and the leader would refuse all proposals meanwhile.
+// A refused transfer is retried after a pause, but a timed-out transfer only once the follower has caught up. After a timeout,
+// hashicorp/raft leaves the request in a per-follower channel of capacity 1 until replication makes progress (raft.go, leadershipTransfer).
+// A second transfer would block on that full channel, and Raft refuses all proposals during a transfer.
 type transfers struct {
 	running atomic.Bool // a transfer is in progress
 
@@ -69,8 +69,8 @@ func (t *transfers) timedOut(term uint64, to string, index uint64) {
 	t.timeouts[to] = timeout{index, min(max(2*t.timeouts[to].pause, refusedPause), maxRetryPause)}
 }
 
-// progressed schedules the retry of a timed-out transfer once the follower has reached the index recorded by timedOut. The retry delay
-// gives Raft's replication goroutine time to drain the abandoned request from its channel.
+// progressed allows another transfer to a follower after a timeout, once the follower has caught up to the leader's last index at that
+// time. The retry is delayed a little more, so that Raft can first drain the abandoned request (see transfers).
 func (t *transfers) progressed(term uint64, to string, index uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -85,7 +85,7 @@ var errNoTransferTarget = errors.New("no replica is eligible for leadership tran
 // one election timeout.
 func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 	if g.isCutOff.Load() {
-		return errNoTransferTarget // Raft would busy-loop trying to send entries that it cannot read
+		return errNoTransferTarget // the replica is isolated; if its log is unreadable, Raft would busy-loop trying to update the target
 	}
 	if g.steppedDown() {
 		return errNoTransferTarget // the transport has given up leadership, and Raft may be blocked
@@ -97,7 +97,7 @@ func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 			if !eligible || (onlyCaughtUp && !g.follows(to)) {
 				continue
 			}
-			allowPauses := g.pauses.suspend() // a backup pause would keep Resign from committing the last acknowledgements
+			allowPauses := g.pauses.suspend() // lift any backup pause, which would keep Resign from committing the last acknowledgements
 			stay := g.host.cfg.Resign(ctx, g.id)
 			err := g.transferTo(to)
 			allowPauses()
@@ -115,8 +115,8 @@ func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 	return errNoTransferTarget
 }
 
-// transferTo attempts one leadership transfer and records any failure. A concurrent transfer to the same follower may have just failed. So
-// transferTo first locks out other transfers, then checks again that the follower may be tried.
+// transferTo attempts one leadership transfer and records any failure. It repeats the caller's mayTry check after locking out other
+// transfers, because a concurrent transfer to the same follower may have failed in between.
 func (g *Group) transferTo(to string) error {
 	if !g.transfers.running.CompareAndSwap(false, true) {
 		return raft.ErrLeadershipTransferInProgress
@@ -132,7 +132,7 @@ func (g *Group) transferTo(to string) error {
 	if err == nil || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		return err
 	}
-	if time.Since(began) < g.host.cfg.HeartbeatTimeout { // a failure before the election timeout means a refusal
+	if time.Since(began) < g.host.cfg.HeartbeatTimeout { // the failure came too early to be a timeout, so treat it as a refusal
 		g.transfers.fail(term, to, time.Now().Add(refusedPause))
 	} else {
 		g.transfers.timedOut(term, to, g.raft.LastIndex())

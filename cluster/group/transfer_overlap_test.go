@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// After a leadership transfer times out, a second transfer to the same follower would block Raft's transfer goroutine, and
-// the leader would reject all further proposals.
+// The leader must not start a second leadership transfer to a follower right after one timed out. It would block inside Raft, and the
+// leader would reject all further proposals.
 func TestOverlappingTransfersDoNotBlockProposals(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps := newWorld(t).startThree()

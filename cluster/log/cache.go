@@ -24,7 +24,7 @@ type cache struct {
 	first  uint64              // slot number of blocks[0][0]
 	head   uint64              // number of the oldest slot
 	tail   uint64              // number of the next slot to fill
-	seen   uint64              // value of tail at the last call to rest() or age()
+	seen   uint64              // tail at the last call to rest or age; if tail still equals it, nothing was added since
 }
 
 type cacheKey struct {

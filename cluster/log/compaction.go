@@ -29,7 +29,7 @@ type compaction struct {
 
 // move describes how a compaction changes a group's extents.
 type move struct {
-	spanned uint64 // entries up to this index may now have gaps (spans); later entries are unchanged
+	spanned uint64 // compaction may have dropped any entry up to this index; later entries were copied unchanged
 	gone    uint64 // all entries up to this index were removed
 }
 
@@ -91,7 +91,7 @@ func (w *compaction) abandon(err error) error {
 	if failed != nil {
 		return fmt.Errorf("clean up after failed compaction: %w", errors.Join(failed, err))
 	}
-	if again := r.prepare(); !NoDescriptor(again) { // a descriptor shortage must not mask err; prepare is retried later
+	if again := r.prepare(); !NoDescriptor(again) { // prepare a new output file; a descriptor shortage is retried later, so do not let it mask err
 		err = errors.Join(err, again)
 	}
 	return err
@@ -113,9 +113,9 @@ func (w *compaction) write(ctx context.Context) error {
 		}
 	}
 	w.out.end = w.pos
-	w.out.lost = w.segs[0].lost // checking the first source is enough, since a segment with lost data is always compacted alone
+	w.out.lost = w.segs[0].lost // a segment with lost data is always compacted alone, so only segs[0] can have the flag
 	w.out.left, w.out.sealed = w.out.lost, !w.out.lost
-	if w.out.sealed { // a segment with lost data stays unsealed, so that every startup rescans it and finds the loss
+	if w.out.sealed { // write a footer unless data was lost; without one, every startup rescans the segment and finds the loss
 		record, trailer := w.out.footer(w.out.index, w.pos)
 		w.buf = append(append(w.buf, record...), trailer...)
 		w.pos += int64(len(record) + len(trailer))
@@ -190,7 +190,8 @@ func (w *compaction) group(ctx context.Context, id uint64) error {
 	return nil
 }
 
-// span writes a group's records for the index range in s. Entries released by Raft may be omitted. All other entries are copied unchanged.
+// span writes the surviving entries of the index range in s, plus span records that account for the omitted indexes. Entries released by
+// Raft may be omitted. Unreleased survivors are copied unchanged.
 func (w *compaction) span(ctx context.Context, g *Group, s step, released uint64, left []survivor) error {
 	next := s.first
 	gap := func(last uint64) {
@@ -205,7 +206,7 @@ func (w *compaction) span(ctx context.Context, g *Group, s step, released uint64
 	for i := range left {
 		c := &left[i]
 		if c.index > released {
-			gap(c.index - 1) // omit truncated entries; replaying the later truncate record would discard them anyway
+			gap(c.index - 1) // unreleased entries missing before c were truncated by a later record, so a span can stand in for them
 			next = c.index + 1
 		}
 		if err := w.entry(ctx, g, c); err != nil {

@@ -12,21 +12,21 @@ import (
 )
 
 const (
-	// compactDelay is the delay between a change and the next liveness computation. It allows time to apply the new entries. If nothing
-	// else changes, the compactor computes liveness once more after compactRecheck.
+	// compactDelay is the wait between a change to the log and the next liveness computation, so that the new entries are applied first. If
+	// nothing else changes, the compactor computes liveness once more after compactRecheck.
 	compactDelay    = 500 * time.Millisecond
 	compactRecheck  = 10 * time.Second
 	livenessShare   = 50              // the compactor spends about 1/50 of its time computing liveness
 	compactMaxPause = 2 * time.Second // caps the pause derived from livenessShare, so that compaction keeps up with writes
 
-	// Normally, a segment is compacted when its live fraction is below mostlyDead. Compaction waits while the live data is still shrinking,
-	// because there may soon be nothing to copy. If less than half of the entire log is live, freeing space is more urgent, so the
-	// threshold rises to somewhatDead and compaction does not wait.
+	// A segment is normally compacted once its live fraction is below mostlyDead and has stopped falling. Waiting often leaves nothing to
+	// copy. If less than half of the entire log is live, freeing space is more urgent, so any segment below somewhatDead is compacted
+	// without waiting.
 	mostlyDead     = 0.3
 	somewhatDead   = 0.85
 	shrinkingDelay = 3 * time.Second
 
-	corruptHoldTime = time.Hour // compaction delay for a corrupt segment that a group still uses
+	corruptHoldTime = time.Hour // how long a corrupt segment is left uncompacted if a group still uses it
 	joinMax         = 64        // maximum number of segments compacted into one
 	reserveBytes    = 64 << 10  // disk space reserved for one small compacted segment
 )
@@ -37,9 +37,9 @@ type compactor struct {
 	pulse    *watchdog.Pulse
 	pace     pace
 	spare    File // output file for the next compaction, preallocated in case the disk fills up; may be nil
-	diskFull bool // if set, run only compactions that need no free space
+	diskFull bool // the disk is full, so compact only segments without live data, along with small, already compacted neighbors
 	deferred bool // whether this pass skipped a segment because its live data was still shrinking
-	swept    int  // position in the segment list at which the next pass continues recounting live entries
+	swept    int  // each pass recounts live entries in only some segments; the next pass starts at this list position
 }
 
 // wakeCompactor signals that there may be something to compact.
@@ -224,7 +224,8 @@ func (r *compactor) selectForCount(segments []*segment, counts counts) map[*segm
 	return asked
 }
 
-// measureAll measures the live bytes of each candidate whose live count has dropped since the last measurement.
+// measureAll updates the candidates' live bytes. This is costly, so it measures a segment again only if its live count has dropped enough
+// (see count.fewer).
 func (r *compactor) measureAll(ctx context.Context, candidates []candidate) ([]candidate, error) {
 	measured := 0
 	for i := range candidates {

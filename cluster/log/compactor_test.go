@@ -149,8 +149,8 @@ func (s *liveSet) check(g *log.Group, e *raft.Log) error {
 	return nil
 }
 
-// only keeps just the given entries in the set. The others were truncated from the log, so a real state machine would never have applied
-// them.
+// only removes all entries except acked from the live set. The removed entries were truncated from the log, so a real state machine would
+// never have applied them.
 func (s *liveSet) only(acked []*raft.Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -196,7 +196,7 @@ func (m *model) install(g *log.Group) error {
 	return nil
 }
 
-// again makes es consistent with earlier snapshots. If an index is already committed, again substitutes the committed entry.
+// again replaces each entry in es whose index an earlier snapshot covered with that snapshot's entry, as committed entries never change.
 func (m *model) again(es []*raft.Log) {
 	for i, e := range es {
 		if c := m.committed[e.Index]; c != nil {

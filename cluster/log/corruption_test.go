@@ -280,8 +280,8 @@ func TestNewerFormatIsRefused(t *testing.T) {
 	}
 }
 
-// A torn write can leave stale records beyond the end of the log. They must not reappear, even if new records later end exactly at the
-// first stale record.
+// A torn write can leave valid but unacknowledged records beyond the end of the log. If later writes end exactly where such a record
+// begins, it would look like the next record. Recovery must therefore erase these records.
 func TestTornTailIsWiped(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
@@ -292,7 +292,7 @@ func TestTornTailIsWiped(t *testing.T) {
 	b := peek(t, disk, name)
 	third := int64(strings.Index(string(b), string(content(1, 3, 1, 1000)))) - 56
 	sixth := int64(strings.Index(string(b), string(content(1, 6, 1, 1000))))
-	// Only the fourth and fifth entries of that write reached the disk, and no mark record follows.
+	// Erase all of that write except entries 4 and 5, along with the mark record that would prove that the write was synced.
 	for at, n := range map[int64]int64{third: 512, sixth: int64(len(b)) - sixth} {
 		must(t, disk.Poke(name, make([]byte, n), at))
 	}

@@ -140,8 +140,8 @@ func TestFullDiskRejectsAppendsUntilSpaceIsFreed(t *testing.T) {
 	})
 }
 
-// After truncating conflicting entries, the log must stop if it cannot store the replacements. Otherwise Raft would continue with a wrong
-// last index.
+// The log must stop if it truncates conflicting entries and then cannot store their replacements. If it only returned an error, Raft would
+// continue as if the truncated entries still existed.
 func TestLogStopsIfDiskFillsWhileReplacingConflictingEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
@@ -160,8 +160,8 @@ func TestLogStopsIfDiskFillsWhileReplacingConflictingEntries(t *testing.T) {
 	})
 }
 
-// A follower with a full disk installs a snapshot, then fails to store the next entries. Raft no longer relies on the deleted entries, so
-// the failure is not fatal. The log accepts the new entries once there is space.
+// A follower with a full disk installs a snapshot, which deletes its log, and then fails to store the next entries. Unlike after a
+// conflict, this is not fatal, because Raft no longer relies on the deleted entries. The append succeeds once there is space.
 func TestFullDiskAfterSnapshotRejectsAppendsUntilSpaceIsFreed(t *testing.T) {
 	for _, first := range []uint64{51, 60} {
 		synctest.Test(t, func(t *testing.T) {
@@ -190,8 +190,8 @@ func TestFullDiskAfterSnapshotRejectsAppendsUntilSpaceIsFreed(t *testing.T) {
 	}
 }
 
-// A conflict at the first entry deletes the whole log, just as a snapshot does. After a conflict, however, a failure to store the next
-// entries is fatal.
+// A conflict at the first entry deletes the whole log, just as installing a snapshot does. The log must tell the two apart, because only
+// after a conflict is it fatal if the next entries cannot be stored.
 func TestLogStopsIfDiskFillsWhileReplacingAllEntriesAfterAConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)

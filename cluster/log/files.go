@@ -57,8 +57,8 @@ func (f *files) acquire(s *segment) (File, error) {
 	return f.add(s, file)
 }
 
-// retire marks a segment as replaced by compaction. Later calls to acquire fail, so those readers repeat their lookup. Current readers keep
-// the file, and the last reader closes it.
+// retire marks a segment as replaced by compaction. Later calls to acquire fail, which makes readers look up the entry's new segment.
+// Readers that already have the file can finish, and the last one closes it.
 func (f *files) retire(s *segment) {
 	f.mu.Lock()
 	s.gone = true
@@ -69,14 +69,14 @@ func (f *files) retire(s *segment) {
 	}
 }
 
-// alone reports whether the caller is the last user of a retired segment's file. A retired file gets no new users.
+// alone reports whether the caller is the only user of a retired segment's file. A true result stays true, as no new user can acquire it.
 func (f *files) alone(s *segment) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return s.gone && s.handle != nil && s.handle.refs == 1
 }
 
-// idleLocked removes a retired segment's file from the cache and returns the file. It returns nil if the file is in use.
+// idleLocked takes s's file out of the cache for the caller to close, if s is retired and unused. Otherwise it returns nil.
 func (f *files) idleLocked(s *segment) File {
 	if !s.gone || s.handle == nil || s.handle.refs > 0 {
 		return nil

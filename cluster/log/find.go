@@ -72,8 +72,8 @@ func (l *Log) loadRepaired(s *segment) (found, error) {
 	return load(l.fs, l.dir, s.number, s.generation)
 }
 
-// blank reports whether a segment was preallocated but never used. A blank segment has a header, followed by a page of zeros. If the header
-// is all zeros too, the disk has probably lost both pages, so blank returns false.
+// blank reports whether a segment was preallocated but never used, which leaves a header followed by a page of zeros. A segment whose
+// header is zeroed too is not blank: a header is always written, so the disk has probably lost both pages.
 func (l *Log) blank(s *segment) bool {
 	zeros := func(from, to int64) bool {
 		return l.walk(s, from, min(to, s.size), func(_ File, b []byte, _ int64) error {
@@ -184,13 +184,13 @@ func load(fs FS, dir string, number uint64, generation uint32) (out found, err e
 		return found{}, err
 	}
 	out.scan.short = size < seg.allocated
-	if generation > 0 { // a compacted segment is fully synced before it is renamed, so it cannot end in a torn write
+	if generation > 0 { // a compacted segment was fully synced before its rename, so a bad record in it is never a torn write
 		out.scan.synced = max(out.scan.synced, out.scan.end)
 		if n := len(out.scan.items); n > 0 {
 			last := out.scan.items[n-1]
 			out.scan.synced = max(out.scan.synced, last.at+last.size)
 		}
-		out.scan.short = true // the footer is missing, so records may be missing too
+		out.scan.short = true // a compacted segment normally has a footer; without one, assume that records are missing too
 	}
 	return out, nil
 }

@@ -23,14 +23,14 @@ type Group struct {
 	id  uint64
 
 	tail         bounds // index range including unsynced writes; owned by the writer
-	short        bool   // whether the log was truncated with no append since then; owned by the writer
-	possibleLoss error  // corruption that may have destroyed all of the group's entries; used by recovery; a drop clears it
+	short        bool   // entries were deleted and not yet replaced; a full disk is fatal if it blocks their replacements; owned by the writer
+	possibleLoss error  // set during recovery if lost records may have been this empty group's first entries; a drop clears it
 
 	mu       sync.RWMutex
 	bounds            // the durable entries
 	extents  []extent // locations of all entries, released or not; ascending and disjoint
 	ingested []extent // locations of snapshot payloads, in record order
-	held     bool     // whether compaction is paused; true from a snapshot payload ingest until Raft's next write
+	held     bool     // compaction is paused from an ingest until Raft's next write, since ingested bodies look dead meanwhile
 	corrupt  error
 	changed  uint64 // counts truncates and drops
 	live     Live   // nil until SetLive
@@ -178,7 +178,7 @@ type location struct {
 	group    *Group
 	index    uint64
 	seg      *segment
-	last     uint64 // last index of the valid range that contains this entry in seg
+	last     uint64 // last index up to which the entries after this one are also current in seg
 	changed  uint64
 	ingested bool
 }

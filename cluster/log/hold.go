@@ -19,7 +19,7 @@ const (
 // A Hold keeps a group's entries readable even after their messages are settled. It pins whole segments, so that they are neither freed nor
 // compacted until Release. Reads through a Hold do not fill the log's caches.
 //
-// If an entry is live at any time after Group.Hold returns, the entry stays readable until Release.
+// The guarantee covers every entry that is live at some time after Group.Hold returns. Entries that were already dead may still vanish.
 type Hold struct {
 	group   *Group
 	through uint64 // index of the last pinned entry; guarded by group.mu
@@ -30,7 +30,7 @@ type Hold struct {
 	limit  int64 // end of the segment's records
 	base   int64 // offset of window
 	window []byte
-	// Separate buffers for a Raft entry and an ingested body. One index can have both, and Group.body then needs them together.
+	// Read buffers for a Raft entry and for an ingested body. They are separate because Group.body may read both for the same index.
 	own, ingested []byte
 }
 

@@ -19,8 +19,8 @@ type groupIndex struct {
 	bytes    uint64 // size of the group's entries, including record heads
 }
 
-// event is one item in a groupIndex. It describes a run (consecutive entries), a span (a range with gaps from compaction), a control record
-// (truncate, release or drop), or all ingested bodies. Later events override earlier events.
+// event describes what some of a segment's records do to one group's log. It is a run of consecutive entries, a span (a range with gaps
+// from compaction), a truncate, release or drop record, or the set of all ingested bodies. Later events override earlier ones.
 type event struct {
 	kind    kind // kindEntry means a run
 	first   uint64
@@ -136,7 +136,7 @@ func (e *event) cut(index uint64) {
 	e.count = uint32(at)
 }
 
-// find returns the event that contains an entry. The event is valid below the index "next", where it ends or is overridden.
+// find returns the newest event that contains an entry. next is the first later index that the event lacks or a newer event overrides.
 func (x index) find(group, index uint64) (e event, next uint64, ok bool) {
 	g := x[group]
 	if g == nil {
@@ -251,8 +251,8 @@ func (e *event) readPairs(f File, seed uint32, at, count int) ([]pair, error) {
 	return pairs, nil
 }
 
-// appendPair appends a pair with a checksum. Without the checksum, a lookup would miss a corrupt pair and wrongly conclude that its entry
-// was compacted.
+// appendPair appends an index/offset pair with a checksum. Without the checksum, a corrupt index would make a lookup find nothing, and the
+// entry would look compacted rather than corrupt.
 func appendPair(b []byte, p pair, seed uint32) []byte {
 	at := len(b)
 	b = binary.LittleEndian.AppendUint64(b, p.index)

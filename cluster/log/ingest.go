@@ -32,9 +32,9 @@ func (g *Group) bodyAgain(index uint64, fetch fetchFunc) (e raft.Log, fromDisk b
 // epochShift is the bit position of the recovery epoch within a Raft term. Each forced recovery of a group starts a new epoch.
 const epochShift = 32
 
-// body reads the newest ingested body for an index, and falls back to the Raft entry. Preferring the ingested body is safe: a Raft entry
-// with the same term has the same content, and an entry with another term was never committed. The exception is a Raft entry from a later
-// recovery epoch. It takes precedence, because the ingested body is then left over from a snapshot that was never restored.
+// body reads the entry at index. The group may have both a Raft entry and a body ingested from a snapshot payload. The newest ingested body
+// normally wins: the Raft entry either has the same term and content, or has another term and was never committed. The Raft entry wins only
+// if it is from a later recovery epoch, because the ingested body is then left over from a snapshot that was never restored.
 func (g *Group) body(index uint64, fetch fetchFunc) (e raft.Log, fromDisk bool, err error) {
 	ingested, ingestedDisk, err := g.ingestedBody(index, fetch)
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
@@ -47,7 +47,7 @@ func (g *Group) body(index uint64, fetch fetchFunc) (e raft.Log, fromDisk bool, 
 		own, ownDisk, errOwn = fetch(p)
 	}
 	if errOwn != nil && !errors.Is(errOwn, raft.ErrLogNotFound) {
-		return raft.Log{}, false, errOwn // the unreadable Raft entry might be from a later recovery epoch, which would make the ingested body stale
+		return raft.Log{}, false, errOwn // do not fall back to the ingested body: the unreadable Raft entry might supersede it (later recovery epoch)
 	}
 	if err == nil && (errOwn != nil || own.Term>>epochShift <= ingested.Term>>epochShift) {
 		return ingested, ingestedDisk, nil

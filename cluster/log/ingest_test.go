@@ -148,8 +148,8 @@ func TestIngestedBodiesAreDurableAfterSync(t *testing.T) {
 	}
 }
 
-// When Raft deletes a whole log, even the uncommitted indexes become eligible for compaction. Bodies ingested at those indexes look dead
-// until the snapshot is restored. The log must therefore keep those bodies until Raft appends again.
+// When Raft deletes a whole log, all its indexes count as released, even uncommitted ones. Bodies ingested at those indexes look dead until
+// the snapshot is restored, so compaction could remove them. The log must keep them until Raft appends again.
 func TestIngestedBodiesStayUntilRaftAppendsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1), dir, small)

@@ -13,8 +13,8 @@ type Live interface {
 
 // SetLive registers the group's Live and thereby enables compaction for the group. Call it after restoring the newest snapshot.
 //
-// A restored snapshot may list messages that were later settled and compacted. Some seemingly live messages are therefore unreadable until
-// the state machine has caught up to its previous applied index.
+// The restored state may list messages that were settled and compacted after the snapshot. They cannot be read, and disappear from the
+// state once the log is replayed up to the previously applied index.
 func (g *Group) SetLive(live Live) {
 	g.mu.Lock()
 	g.live = live

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// queryMaxOrdinals limits the ordinals collected per LiveEntries call, because the callee may hold a lock.
+	// queryMaxOrdinals limits the ordinals collected per LiveEntries call, so that the state machine's lock is held only briefly.
 	queryMaxOrdinals = 16 << 10
 	queryMaxEntries  = 4 << 10
 
@@ -28,7 +28,7 @@ const (
 type liveness struct {
 	known bool
 	need  int64 // estimated live bytes
-	live  count // the count at the time of the byte estimate
+	live  count // the live count when need was last estimated
 
 	counted bool
 	last    count     // the most recent count
@@ -47,7 +47,7 @@ type count struct {
 // total returns the sum of the counters. The sum decreases whenever the live data shrinks.
 func (c count) total() uint64 { return c.entries + c.ordinals + c.kept }
 
-// fewer reports whether the given count is far enough below c to justify measuring the segment again.
+// fewer reports whether now is more than 1/16 below c, which is enough of a drop to justify measuring the segment again.
 func (c count) fewer(now count) bool {
 	was, is := c.total(), now.total()
 	return is < was-was/16 || now.entries+now.kept < c.entries+c.kept-(c.entries+c.kept)/16
@@ -244,15 +244,15 @@ func (v *view) survivors(segs []*segment, files []File) ([]survivor, error) {
 	if v.pinned {
 		return nil, errPinned
 	}
-	slices.SortStableFunc(own, compareSurvivor) // a later segment may have lower indexes
+	slices.SortStableFunc(own, compareSurvivor) // after a Raft truncation, a later segment can hold lower indexes than an earlier one
 	slices.SortStableFunc(bodies, compareSurvivor)
 	if n := len(bodies); n > 0 && bodies[n-1].index > v.released {
 		return nil, errPinned
 	}
-	oldest := slices.Concat(own[:min(1, len(own))], bodies[:min(1, len(bodies))]) // copy now, because filterLive overwrites its input
+	oldest := slices.Concat(own[:min(1, len(own))], bodies[:min(1, len(bodies))]) // the oldest entry of each list, for the Hold check below; copy now, as filterLive overwrites its input
 	live := append(v.filterLive(own), v.filterLive(bodies)...)
-	// A Hold taken after this check loses nothing. It promises only the entries that are still live, and this compaction copies all of
-	// those.
+	// Check for Holds only after querying liveness. A Hold taken later covers only entries that are still live then, and all of those are
+	// in the list that compaction copies.
 	if slices.ContainsFunc(oldest, v.group.isHeld) {
 		return nil, errPinned
 	}

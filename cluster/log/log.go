@@ -189,8 +189,8 @@ func (l *Log) Close() error {
 	return errors.Join(l.files.close(), l.lock.Close())
 }
 
-// Group returns the log of one group. An unknown group normally starts empty. If the log has unattributed corruption (see Damaged), a group
-// may be unknown only because all its entries were lost. An unknown group then counts as corrupt until DropGroup is called.
+// Group returns the log of one group. A group without records normally starts empty. But if the log has lost data of an unknown group (see
+// Damaged), that data may have been all of this group's entries. The group then counts as corrupt until DropGroup is called.
 func (l *Log) Group(id uint64) *Group {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -8,8 +8,8 @@ type step struct {
 	first, last uint64 // last is set only for a span
 }
 
-// mergedSteps lists a group's spans and control records from consecutive segments. Records that cancel out are omitted. From any starting
-// state, replaying the list must have the same effect as replaying the original records.
+// mergedSteps lists the spans and control records that a compacted segment keeps for one group. It omits records that cancel each other
+// out. Replaying the list must have the same effect as replaying the source segments, whatever older segments precede them.
 type mergedSteps []step
 
 func (p *mergedSteps) add(e event) {
@@ -25,8 +25,8 @@ func (p *mergedSteps) add(e event) {
 	}
 }
 
-// tail returns the last step, and the span that new entries may extend (nil if there is none). A span can be extended if it is the last
-// step. It can also be extended if only a release step follows, and that release does not reach beyond the span.
+// tail returns the last step, and the span that new entries may extend (nil if there is none). That span is either the last step, or is
+// followed only by a release whose index is not past the span's end.
 func (p mergedSteps) tail() (last, span *step) {
 	n := len(p)
 	if n == 0 {
@@ -52,7 +52,7 @@ func (p *mergedSteps) span(first, last uint64) {
 
 func (p *mergedSteps) release(index uint64) {
 	if last, _ := p.tail(); last != nil && last.kind == kindRelease {
-		last.first = max(last.first, index) // keep the higher index: mergedSteps.head may already have released more
+		last.first = max(last.first, index) // merge the two releases; the earlier one can be higher if mergedSteps.head created it from dead spans
 		return
 	}
 	*p = append(*p, step{kind: kindRelease, first: index})
@@ -87,8 +87,8 @@ func (p *mergedSteps) truncate(index uint64) {
 	}
 }
 
-// head simplifies the steps for a segment at the front of the log. It removes leading drop and truncate steps, which have no older data to
-// affect. All released spans before the first surviving entry become a single release step.
+// head simplifies the steps for a segment at the front of the log. Leading drop and truncate steps go, because there is no older data for
+// them to void. Spans that are released and precede firstLeft, the first surviving entry, collapse into one release step.
 func (p *mergedSteps) head(released, firstLeft uint64) {
 	for len(*p) > 0 && ((*p)[0].kind == kindDrop || (*p)[0].kind == kindTruncate) {
 		*p = (*p)[1:]

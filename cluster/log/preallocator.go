@@ -65,8 +65,8 @@ func (k *preallocator) run(ctx context.Context) error {
 	return err
 }
 
-// make creates the next segment, waiting for a file descriptor if necessary. If the disk is full, the returned offer carries the error. Any
-// other error is returned directly.
+// make creates the next segment, waiting for a file descriptor if necessary. A full disk is not fatal, so that error goes to the writer
+// inside the offer. Any other error is returned directly.
 func (k *preallocator) make(ctx context.Context) (offer, error) {
 	seg := k.spare
 	k.spare = nil

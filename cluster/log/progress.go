@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/stall"
 )
 
-// activity tracks foreground disk operations. It excludes compaction and scrubbing, which can be slow without delaying a caller.
+// activity tracks the disk operations that callers wait for. Compaction and scrubbing are excluded, because no caller waits for them.
 type activity struct {
 	writer, preallocator watchdog.Pulse
 	awaitsSegment        atomic.Bool // whether the writer is waiting for the preallocator

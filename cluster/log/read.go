@@ -110,8 +110,8 @@ func readWritten(f File, b []byte, off int64) error {
 	return err
 }
 
-// readStart fills b, starting at a record's offset. If the read fails, readStart retries with only the record's head, because the bad
-// sector may belong to another record.
+// readStart fills b, starting at a record's offset. b may extend into later records, whose bad sectors must not fail this one. If the read
+// fails, readStart therefore retries with only the record's head.
 func readStart(f File, b []byte, off int64) ([]byte, error) {
 	if err := readFull(f, b, off); err == nil {
 		return b, nil
@@ -211,9 +211,9 @@ func (s *segment) entryInto(buf []byte, f File, b []byte, offset int64, p locati
 	return h.entry(body), nil
 }
 
-// reportCorruption handles a read error at p. If the entry was removed or moved since the lookup, the group is intact, and the result
-// errGone tells the caller to repeat the lookup. If the entry is still at p, and the error is corruption that cannot be confined to one
-// record, the group is marked corrupt.
+// reportCorruption handles a read error at p, and returns errors other than ErrCorrupt unchanged. It first tries to confine the corruption
+// to one record. Failing that, it marks the group corrupt, but only if the entry is still at p. If the entry has since been moved or
+// removed, the corrupt data no longer matters, and errGone tells the caller to repeat the lookup.
 func (l *Log) reportCorruption(p location, err error) error {
 	if !errors.Is(err, ErrCorrupt) {
 		return err
@@ -236,10 +236,10 @@ func (l *Log) reportCorruption(p location, err error) error {
 	return err
 }
 
-// reportBackgroundCorruption is like reportCorruption, but for the scrubber and the compactor. It marks the group corrupt only if the group
-// can run without this replica. A replica that the group depends on keeps serving its intact entries, and compaction of the segment is
-// postponed. That group is marked later if a reader needs the corrupt entry, or if the corruption is found again while the other replicas
-// are healthy.
+// reportBackgroundCorruption is like reportCorruption, but for the scrubber and the compactor. Marking a group corrupt takes the local
+// replica out of service, so it does that only if the group can run without the replica. Otherwise the replica keeps serving its intact
+// entries, and compaction of the segment is postponed. The group is marked later, when a reader needs the corrupt entry or when the
+// corruption is found again while the other replicas are healthy.
 func (l *Log) reportBackgroundCorruption(p location, err error) error {
 	if !errors.Is(err, ErrCorrupt) || p.group.check() != nil || l.cfg.Spare(p.group.id) {
 		return l.reportCorruption(p, err)

@@ -57,8 +57,9 @@ func (l *Log) recover() error {
 	return nil
 }
 
-// sealRepaired queues a corrupt segment for sealing once all affected groups have been dropped. The corrupt entries no longer matter then,
-// and the rest of the segment can be trusted. A CorruptRecord does not prevent sealing, because every read detects that corruption again.
+// sealRepaired queues a corrupt segment for sealing once no group with a bad record in it is still marked corrupt. Until then it stays
+// unsealed, so that every startup rescans it and finds the corruption. A CorruptRecord does not prevent sealing, because every read detects
+// it again.
 func (l *Log) sealRepaired(all []found) {
 	for _, f := range all {
 		if f.scan == nil || f.seg == l.start.tail || f.seg.lost || !f.scan.corrupt() || len(f.scan.unread) > 0 {
@@ -149,8 +150,8 @@ func (l *Log) settle(all []found, i int) error {
 	return nil
 }
 
-// precedes updates f from the next segment's "begin" record, which says where f's valid records end. Unreadable pages beyond that offset
-// hold no valid records, so they do not count as corruption.
+// precedes takes the end of f's valid records from the "begin" record of the next segment. Unreadable pages beyond that offset cannot hide
+// any valid records, so they do not count as corruption.
 func (f *found) precedes(next *found) {
 	if next.prev == f.seg.number {
 		f.scan.synced = max(f.scan.synced, int64(min(next.prevEnd, maxFileBytes)))
@@ -161,7 +162,7 @@ func (f *found) precedes(next *found) {
 // settleTail syncs the valid records of the last segment, zeroes the rest of the file, and prepares the segment for the writer.
 //
 // If the segment is corrupt or partly unreadable, appending to it could fail or hide the corruption, so the writer starts a new segment.
-// The new segment's "begin" record holds the highest possible end offset of the old records.
+// Its "begin" record gives the highest offset that the old records may have reached, so later startups still see the loss as corruption.
 func (l *Log) settleTail(seg *segment, sc *scan, proven int64) error {
 	for _, part := range sc.readable(proven, sc.end) {
 		if err := l.rewrite(seg, part.from, part.to); err != nil {
@@ -190,8 +191,8 @@ func (l *Log) settleTail(seg *segment, sc *scan, proven int64) error {
 	return nil
 }
 
-// rewrite writes a range again and syncs it. The data may be only in the page cache. After a failed sync, the kernel may consider those
-// pages clean, so another sync alone would not write them.
+// rewrite makes a range durable by writing it again and syncing it. A sync alone is not enough: if an earlier process's sync failed, the
+// kernel may have marked the cached pages clean although they never reached the disk.
 func (l *Log) rewrite(seg *segment, from, to int64) error {
 	return l.walk(seg, from, to, func(f File, b []byte, at int64) error {
 		return f.WriteV([][]byte{b}, at)
@@ -288,7 +289,7 @@ func (l *Log) replay(f found) {
 func (g *Group) replay(seg *segment, k kind, first, last uint64) {
 	startsLog := first == 1 && (k == kindEntry || k == kindSpan || k == kindTruncate)
 	if g.possibleLoss != nil && !g.used() && k != kindDrop && !startsLog {
-		g.markCorrupt(g.possibleLoss) // the group's first entries may have been in the lost data
+		g.markCorrupt(g.possibleLoss) // the group's first surviving record does not start a log, so earlier records may have been in the lost data
 	}
 	if k == kindDrop {
 		g.possibleLoss = nil
@@ -316,9 +317,9 @@ func (g *Group) replay(seg *segment, k kind, first, last uint64) {
 	g.appendedLocked(seg, first, last-first+1)
 }
 
-// markAllCorrupt handles lost records whose group is unknown. It marks every nonempty group corrupt. A group that is empty because it was
-// dropped may have been re-created, with its first new entries among the lost records. Group.replay decides when it sees that group's next
-// record. It marks the group corrupt unless the record starts at index 1 or is another drop.
+// markAllCorrupt handles lost records whose group is unknown. It marks every nonempty group corrupt. A dropped group is empty, but may have
+// been re-created within the lost records, so the decision is left to Group.replay. If that group's next surviving record starts at index 1
+// or is another drop, the group lost nothing. Any other record makes it corrupt.
 func (l *Log) markAllCorrupt(err error) {
 	l.unattributed = errors.Join(l.unattributed, err)
 	for _, g := range l.groups {

@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// corruptRecordsMax limits a group's list of corrupt records. A record found while the list is full is not added, but a later read finds it
-// again.
+// corruptRecordsMax limits a group's list of corrupt records. Leaving further records off the list is safe, because every read verifies its
+// record and so finds the corruption again.
 const corruptRecordsMax = 1024
 
 var (
@@ -94,9 +94,9 @@ func (r *CorruptRecord) Restore(body []byte) error {
 	return r.overwrite(patch{r.offset + headBytes, body})
 }
 
-// Replace durably overwrites the record with a differently compacted copy. The copy must contain all live messages. Replace returns
-// ErrCopyDiffers if the copy is larger than the record, or if Raft has not released the entry. A smaller copy is padded through the
-// Extensions field. The padding is never seen, because only Raft reads that field, and Raft has released the entry.
+// Replace durably overwrites the record with a differently compacted copy, which must contain all live messages. It returns ErrCopyDiffers
+// if the copy is larger than the record, or if Raft has not released the entry. The record must keep its size, so a smaller copy is padded
+// in the Extensions field. Only Raft uses that field, and it never reads a released entry.
 func (r *CorruptRecord) Replace(payload []byte) error {
 	h := r.head
 	if h.kind == 0 || len(payload) > int(h.bodyBytes) || (!r.at.ingested && r.at.index > r.at.group.view().released) {
@@ -140,7 +140,8 @@ func (r *CorruptRecord) Reconstruct() (raft.Log, error) {
 	if err := readWritten(f, body, r.offset+headBytes); err != nil {
 		return raft.Log{}, err
 	}
-	// A CRC is linear: the effect of a flipped bit depends only on its distance from the end.
+	// A CRC is linear, so flipping a bit changes it by a value that depends only on the bit's distance from the end. Compute that value for
+	// each bit, from the end backward, until it equals the observed difference.
 	difference, effect := checksum(body)^r.head.bodyCRC, uint32(1)
 	for bit := int64(len(body))*8 - 1; bit >= 0; bit-- {
 		effect = effect>>1 ^ effect&1*crc32.Castagnoli
@@ -246,7 +247,7 @@ func (l *Log) isolateScanned(all []found) {
 		for _, it := range f.scan.items {
 			if l.isolates(it) {
 				p := location{group: l.groups[it.group], index: it.index, seg: f.seg, ingested: it.kind == kindIngested}
-				_ = l.isolate(p, fmt.Errorf("%w in segment %d: %w", errBodyChecksum, f.seg.number, ErrCorrupt)) // on failure, the next read detects the corruption again
+				_ = l.isolate(p, fmt.Errorf("%w in segment %d: %w", errBodyChecksum, f.seg.number, ErrCorrupt)) // ignore the result: if the record is not listed for repair now, the next read finds it again
 			}
 		}
 	}

@@ -79,8 +79,8 @@ func (s *segment) structurePatches(f File, withFooter bool) (patches []patch, er
 	}
 }
 
-// footerPatches recomputes the footer from the records, and returns patches for the parts that differ on disk. It trusts the recomputed
-// footer only if it matches the checksum in the stored footer's head, and returns no patches if it does not.
+// footerPatches recomputes the footer from the records, and returns patches for the parts that differ on disk. The stored footer's head
+// holds the original checksum. If the recomputed footer does not match that head, it is not the original, and no patches are returned.
 func (s *segment) footerPatches(f File, x index, end int64, stored head) (patches []patch, err error) {
 	record, trailer := s.footer(x, end)
 	if h, _ := parseHead(record, s.seed); h != stored {
@@ -127,9 +127,9 @@ func (s *scanner) hasBody(pos int64, h *head) bool {
 	return sum == h.bodyCRC
 }
 
-// overwrite writes and syncs patches in order. The caller must have acquired the segment, which keeps the file from being reused. The
-// patches go through their own file descriptor, because the kernel reports a sync error only once per descriptor. On a shared descriptor,
-// this sync could consume an error that the log's writer needs to see.
+// overwrite writes and syncs patches in order. The caller must have acquired the segment, which keeps the file from being reused. overwrite
+// opens its own file descriptor, because the kernel reports a write error only to the first sync on each descriptor. On a shared one, this
+// sync could receive the error, and the log writer's sync would then falsely succeed.
 func (l *Log) overwrite(seg *segment, patches ...patch) error {
 	seg.faulty.Store(true)
 	f, err := l.fs.Open(seg.name)

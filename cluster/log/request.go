@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// directBytes is the minimum body size for a zero-copy write. A smaller body is copied into the same buffer as its head. That copy is
-	// cheaper than an extra buffer in the vectored write.
+	// directBytes is the body size from which a body is written straight from the caller's memory. A smaller body is copied next to its
+	// record head, because the copy is cheaper than an extra buffer in the vectored write.
 	directBytes = 4 << 10
 	// keptBytes is the maximum buffer size retained when a request is recycled.
 	keptBytes = 1 << 20
@@ -38,8 +38,8 @@ type request struct {
 	done   chan error
 }
 
-// frame is one record of a request. On disk, the record is buf[head:cut], followed by frame.direct, followed by the padding that starts at
-// buf[cut].
+// frame locates one record in request.buf. A large body is not copied into buf, so the record is written in three pieces: buf[head:cut],
+// the body in frame.direct, and the padding that starts at buf[cut].
 type frame struct {
 	head, cut int
 	direct    []byte

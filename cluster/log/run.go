@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// cacheAge is the age after which a newly written entry is evicted from the cache. A full cache evicts it sooner. Caught-up followers
-	// and consumers read the entry within this time. Without aging, a trickle of small entries would fill the cache for no benefit.
+	// cacheAge is the longest that a newly written entry needs to stay cached, since caught-up followers and consumers read it sooner.
+	// Evicting by age keeps a trickle of small entries from gradually filling the cache with data that is not read again.
 	cacheAge = 10 * time.Second
 	// cacheRest is the idle time after which the read-ahead cache is emptied.
 	cacheRest = 30 * time.Second

@@ -19,11 +19,11 @@ type scan struct {
 	items  []item
 	synced int64 // highest synced offset in any intact record
 	end    int64 // offset after the last record
-	stray  bool  // whether fragments of this segment's records lie beyond the end offset
+	stray  bool  // data beyond end could be mistaken for records, so it must be zeroed before the segment is appended to
 	short  bool  // the file is truncated
 
 	unread []int64 // pages that the disk cannot read, ascending
-	blind  int64   // offset below which unreadable pages may hide synced records of any group
+	blind  int64   // end of the unreadable pages that may hide synced records, whose groups are unknown; 0 if there are none
 }
 
 // item is a record, or a range of bytes that is not a valid record.
@@ -188,7 +188,7 @@ func scanSegment(f File, seed uint32, size int64) (*scan, error) {
 			}
 			out.items = append(out.items, item{at: pos, size: at - pos, state: noHead})
 			pos = at
-		case h.kind == kindFooter: // even a corrupt footer is harmless, because it can be rebuilt from the preceding records
+		case h.kind == kindFooter: // the records end here; the footer need not be intact, because it can be rebuilt from them
 			out.stray = true
 			return out, nil
 		default:
@@ -199,9 +199,9 @@ func scanSegment(f File, seed uint32, size int64) (*scan, error) {
 	return out, nil
 }
 
-// checkUnreadableGap examines [pos, at), a range without intact records. It sets out.blind if unreadable pages in that range may hide
-// synced records. Records are contiguous, so the first hidden record would start at pos. Readable zeros at pos therefore prove that nothing
-// is hidden.
+// checkUnreadableGap examines [pos, at), a range without intact records. It sets out.blind if unreadable pages there may hide synced
+// records. Records are written back to back, so if the range held any, the first would start at pos. If the bytes at pos are readable
+// zeros, the range therefore holds none.
 func (s *scanner) checkUnreadableGap(out *scan, pos, at int64) error {
 	end := s.missed(pos, at)
 	if end == 0 {
@@ -232,11 +232,11 @@ func (s *scan) add(pos int64, h *head, bodyOK, unread bool) {
 	s.synced = max(s.synced, int64(h.synced))
 }
 
-// bound returns the offset up to which data may have been synced. Any missing data below that offset counts as corruption.
+// bound returns the offset up to which data may have been synced. A bad record below it is corruption, not a torn write.
 func (s *scan) bound() int64 { return max(s.synced, s.blind) }
 
-// cut drops the torn tail and reports whether there was one. The tail starts at the first bad item at or above the synced offset. An
-// unreadable item never starts the tail, because it may have been synced and must count as corruption.
+// cut drops the torn tail of an unacknowledged write, and reports whether there was one. The tail starts at the first bad item at or above
+// s.bound. An item with an unreadable page counts as corruption instead, because that page may hide the evidence of a sync.
 func (s *scan) cut() bool {
 	for i, it := range s.items {
 		if it.state != intact && !it.unread && it.at >= s.bound() {

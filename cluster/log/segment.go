@@ -57,7 +57,7 @@ type segment struct {
 	size      int64     // file size
 	sealed    bool      // whether the segment is closed to further writes
 	checked   time.Time // time of the last complete read or write; zero if there was none since Open
-	corruptAt time.Time // last time that corruption was found but marking the group was postponed
+	corruptAt time.Time // when a background read last found corruption here but could not take the replica out of service
 	liveness  liveness
 
 	faulty atomic.Bool // whether corruption was found; if so, the file is not reused

@@ -28,7 +28,7 @@ type Stats struct {
 }
 
 // spareSegments is the free disk space that the log needs, measured in segments. Preallocation takes one segment, and compaction output
-// takes another. The other four absorb the messages that arrive before publishers are blocked.
+// takes another. The other four hold the messages that arrive between crossing this limit and the disk alarm blocking publishers.
 const spareSegments = 6
 
 // Needs returns the minimum free disk space, in bytes, for the log to keep running reliably.

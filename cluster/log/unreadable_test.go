@@ -116,8 +116,8 @@ func TestUnreadableTailSectorCausesNoSilentLoss(t *testing.T) {
 	}
 }
 
-// After a crash during a write, there may be no record to prove that the previous write was synced. Even then, an unreadable sector causes
-// no silent loss.
+// Proof that a write was synced is stored in the next write, which a crash can lose. Even without that proof, an unreadable sector must be
+// reported as corruption rather than silently dropped as a torn write.
 func TestUnreadableSectorAfterACrashCausesNoSilentLoss(t *testing.T) {
 	corrupt, well := 0, 0
 	for seed := range uint64(200) {
@@ -369,10 +369,10 @@ func TestCorruptSegmentIsEventuallyRemoved(t *testing.T) {
 	}
 }
 
-// Open reads the end of each sealed segment to get the footer, and that read also covers the last entry. A bad sector in that entry must
-// not make the footer count as unreadable.
+// Open reads more than the footer from the end of each sealed segment, so a bad sector in the last entry fails that read. The footer must
+// still be loaded, so that only the entry's group is affected.
 func TestUnreadableSectorBeforeAFooterAffectsOnlyItsGroup(t *testing.T) {
-	const size = 1200 // large enough to contain any 512-byte sector that starts in the entry's first half
+	const size = 1200 // large enough that a 512-byte sector starting in the entry's first half lies entirely within it
 	w := writeGroups(t, 150, size)
 	b := peek(t, w.disk, tailName)
 	last := uint64(150)

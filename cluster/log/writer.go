@@ -11,18 +11,18 @@ import (
 	"github.com/warrenmq/warren/cluster/log/internal/watchdog"
 )
 
-// writeMax is the maximum number of bytes written between syncs. A larger request is synced in parts. This lets a slow disk show progress,
-// so that it is not reported as stalled.
+// writeMax is the maximum number of bytes written between syncs. A larger request is synced in parts, because one huge sync on a slow but
+// healthy disk could take long enough to be reported as a stall.
 const writeMax = 4 << 20
 
 const (
-	// markDelay is the maximum delay between a sync and its mark record (see writer.mark). It is also the minimum interval between mark
-	// records.
+	// markDelay is the longest that a sync goes without a mark record, which tells recovery that the earlier records were synced. At most
+	// one mark record is written per markDelay.
 	markDelay = 20 * time.Millisecond
 
-	// The first write to a preallocated block is slow to sync, because the file system must also update metadata. When a write of up to
-	// smallWrite bytes reaches such a block, the writer therefore also zeroes the next zeroAhead bytes. The next few writes then overwrite
-	// existing blocks and sync faster.
+	// The first write to a preallocated block is slow to sync, because the file system must also update metadata. To pay that cost less
+	// often, a write of up to smallWrite bytes that reaches such a block also zeroes the next zeroAhead bytes. The following writes then
+	// overwrite existing blocks.
 	smallWrite = 16 << 10
 	zeroAhead  = 256 << 10
 )
@@ -39,9 +39,9 @@ type writer struct {
 	file   File
 	pos    int64    // offset of the next record
 	synced int64    // offset below which all data is synced
-	marked bool     // whether a record on disk holds the current value of w.synced
+	marked bool     // whether some record already stores the current w.synced; if not, a mark record is due
 	filled int64    // offset below which every block has been written, with records or zeros
-	ready  *segment // next segment from the preallocator; kept for a retry if the file cannot be extended
+	ready  *segment // next segment from the preallocator; kept here if growing its file for a large request fails
 
 	start   int64 // offset of the pending write
 	gather  [][]byte
@@ -129,8 +129,8 @@ func (w *writer) stage(ctx context.Context, r *request) error {
 		r.done <- err
 		return nil
 	case err != nil:
-		// Even a full disk is fatal if these entries replace truncated ones. Until the replacements are stored, Raft assumes that the
-		// truncated entries still exist (raft.appendEntries), so it would continue with a wrong last index.
+		// ErrNoSpace gets here only if these entries replace truncated ones. It is fatal then, because after a failed append, Raft would
+		// continue as if the truncated entries still existed (raft.appendEntries).
 		return err
 	}
 	if k != 0 {
@@ -155,8 +155,8 @@ func (w *writer) stage(ctx context.Context, r *request) error {
 	return nil
 }
 
-// replaces reports whether the request's entries may be replacements for truncated entries. It returns false if the whole log was deleted
-// and the new entries come after the deleted range, because that deletion came from a snapshot and not from a conflict.
+// replaces reports whether an append that follows a deletion may be replacing conflicting entries. The only other cause of such a deletion
+// is a snapshot install, which is recognizable: the log is empty, and the new entries start beyond its old end.
 func (r *request) replaces() bool {
 	t := r.group.tail
 	return r.kind == requestAppend && (t.released != t.last || r.logs[0].Index <= t.last)
@@ -190,16 +190,16 @@ func (r *request) plan() (kind, uint64, error) {
 	case empty && first > t.last:
 		return kindRelease, first - 1, nil // Raft continues after a snapshot
 	case empty:
-		return kindTruncate, first, nil // the whole log was deleted because of a conflict
+		return kindTruncate, first, nil // reused indexes show that the log was emptied by a conflict, so void the old entries from here on
 	}
 	return 0, 0, fmt.Errorf("group %d: cannot append entry %d after entry %d: %w", r.group.id, first, t.last, ErrOrder)
 }
 
-// controlRoom returns the space in a segment that is reserved for control records. Even on a full disk, the log must be able to record that
-// entries were released, because compaction depends on those records to free space.
+// controlRoom returns the space in a segment that only control records may use. Compaction can free entries only after their release is
+// recorded, so without this space, a full disk could never be freed.
 func controlRoom(size int64) int64 { return min(64<<10, size/16) }
 
-// room ensures that the active segment has space for the given number of bytes. It switches to the next segment if necessary.
+// room makes space for the given bytes, starting the next segment if necessary. Entries (stores is true) may not use the controlRoom.
 func (w *writer) room(ctx context.Context, bytes int64, stores bool) error {
 	if w.file != nil {
 		free := w.seg.size - w.pos
@@ -340,8 +340,8 @@ func (w *writer) gathered() {
 	w.gather, w.control, w.start = w.gather[:0], w.control[:0], w.pos
 }
 
-// padded returns the staged buffers plus zeros up to a page boundary. The padding overwrites any stale data right after the last record,
-// and saves the kernel from reading the page's old content.
+// padded returns the staged buffers plus zeros up to a page boundary. The zeros erase any stale data right after the last record. They also
+// complete the page, which the kernel would otherwise have to read from disk before modifying it.
 func (w *writer) padded() [][]byte {
 	end := w.pos + blockBytes - w.pos%blockBytes
 	if !w.seg.recycled && end > w.filled && w.pos-w.start <= smallWrite {
@@ -429,8 +429,8 @@ func (e *effect) show(seg *segment) {
 	}
 }
 
-// mark writes a record stating that all earlier records are synced. The mark record itself is not synced. Without it, recovery would
-// mistake corruption in the last write for a torn write.
+// mark writes a record stating that all earlier records are synced. Normally the next write states this. If none follows, recovery would
+// mistake corruption in the last write for a torn write, and silently drop acknowledged entries. The mark itself is not synced.
 func (w *writer) mark() error {
 	if w.marked || !w.canMark() {
 		return nil

@@ -20,8 +20,8 @@ import (
 const label = "warren"
 
 const (
-	// rejoinInterval is the interval between attempts to contact the seeds and last known peers. It applies while any of them is missing.
-	// These attempts are needed because memberlist cannot heal a partition after it has forgotten the other side.
+	// rejoinInterval is how often the node contacts its seeds and last known peers while any of them is missing. memberlist eventually
+	// forgets dead members, so after a long partition it would never contact the other side by itself.
 	rejoinInterval = 5 * time.Second
 	// calmInterval is the interval between seed lookups while no member is missing.
 	calmInterval = 30 * time.Second
@@ -87,7 +87,7 @@ func (c *Config) Validate() error {
 		}
 	}
 	self := c.self()
-	self.ClusterID = strings.Repeat("0", clusterIDBytes) // use a placeholder ID to check that the metadata will still fit after joining a cluster
+	self.ClusterID = strings.Repeat("0", clusterIDBytes) // the cluster ID is added after joining, so check now that the metadata will fit with one
 	if _, err := encodeMeta(self); err != nil {
 		return err
 	}

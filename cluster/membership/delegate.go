@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// delegate implements memberlist's callbacks. Most of them run under memberlist's lock, so calling back into memberlist could deadlock.
-// They use only the member table and the logger.
+// delegate implements memberlist's callbacks. Most of them run under memberlist's lock, so they must not call back into memberlist, which
+// could deadlock. They use only the member table and the logger.
 type delegate struct {
 	table      *table
 	log        *throttledLog
@@ -62,7 +62,7 @@ func (d *delegate) examine(n *memberlist.Node) (Member, error) {
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	m, err := d.examine(n)
 	if why, ok := err.(*refusal); ok && why.reason == otherCluster {
-		d.table.drop(m.ID) // the member may have been admitted earlier, before both sides had a cluster ID
+		d.table.drop(m.ID) // the member may be in the table already, admitted while it or this node had no cluster ID yet
 	}
 	return err
 }

@@ -28,7 +28,7 @@ func (t *socketTransport) StreamCh() <-chan net.Conn { return t.streams }
 
 // Shutdown implements memberlist.Transport.
 func (t *socketTransport) Shutdown() error {
-	defer t.end() // keep admitting streams until NetTransport.Shutdown returns, since it waits for them to be consumed
+	defer t.end() // stop accepting streams last: NetTransport.Shutdown blocks until its pending streams have been received
 	return t.NetTransport.Shutdown()
 }
 
@@ -113,8 +113,8 @@ func (c *boundConn) Close() error {
 	return c.Conn.Close()
 }
 
-// bindAddr parses BindAddr. It resolves host names, because memberlist treats anything but an IP address as "all
-// interfaces".
+// bindAddr parses BindAddr and resolves its host name. Given a name instead of an IP address, memberlist would silently listen on all
+// interfaces.
 func (m *Membership) bindAddr(ctx context.Context) (netip.Addr, int, error) {
 	host, portText, err := net.SplitHostPort(m.cfg.BindAddr)
 	if err != nil {

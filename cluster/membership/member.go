@@ -35,8 +35,8 @@ const (
 
 var errNodeName = errors.New("invalid node name")
 
-// nodeName returns a process's gossip name, ServerID#epoch. The epoch makes a restarted process a new gossip member. Peers therefore see
-// the new process immediately, even at a new address. The new process also ignores pings meant for its predecessor.
+// nodeName returns a process's gossip name, ServerID#epoch. The epoch makes a restarted process a new gossip member, which peers accept
+// immediately, even at a new address. It also ignores pings for the old name, so peers still notice that the old process is gone.
 func nodeName(id string, epoch uint64) string {
 	return id + "#" + strconv.FormatUint(epoch, 10)
 }

@@ -143,8 +143,8 @@ func (m *Membership) announcements(ctx context.Context, list *memberlist.Memberl
 	}
 }
 
-// SkipFarewell makes Run return without sending a leave notice. Use it when another process has the same name and epoch, because peers
-// would take the notice to mean that the other process has left.
+// SkipFarewell makes Run return without sending a leave notice. Use it if another running process has the same name and epoch. The notice
+// cannot distinguish the two, so peers would conclude that the surviving process has left.
 func (m *Membership) SkipFarewell() { m.silent.Store(true) }
 
 // leave sends a leave notice to every live member and then leaves the gossip cluster.

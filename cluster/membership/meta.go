@@ -13,8 +13,8 @@ import (
 // Every gossip announcement of a node carries the node's metadata, in at most memberlist.MetaMaxSize (512) bytes. The encoding starts with
 // a version byte. Each field follows as a tag byte, a length byte and a UTF-8 value of that length.
 //
-// A tag appears at most once. Readers skip unknown tags, so newer nodes may add tags. The version changes only if it would be wrong to skip
-// a new tag.
+// A tag appears at most once. Readers skip unknown tags, so adding a tag normally needs no new version. Raise the version only for a tag
+// that older nodes must not ignore.
 const metaVersion = 1
 
 const (

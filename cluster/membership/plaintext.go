@@ -14,9 +14,9 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Before v0.7.0, three kinds of input can make memberlist panic or allocate unbounded memory: compressed messages, user messages on a
-// stream, and node states with a short version list. Warren sends none of them. With a cluster secret, memberlist decodes only input
-// encrypted by another node. Without a secret, any local process can reach the decoder, so the code in this file validates the input first.
+// This file validates unencrypted gossip before memberlist decodes it. Before v0.7.0, three kinds of input can make memberlist panic or
+// allocate unbounded memory: compressed messages, user messages on a stream, and node states with a short version list. Warren sends none
+// of them, but without a cluster secret, any local process could. With a secret, memberlist decodes only input from other nodes.
 
 // memberlist's message types.
 const (
@@ -91,7 +91,7 @@ func readMessageType(r *bufio.Reader) (byte, error) {
 	return r.ReadByte()
 }
 
-// plaintextConn runs checkStream during the first Read, so memberlist's deadline applies. It then replays the checked bytes to the reader.
+// plaintextConn validates a stream, then replays it to memberlist. It waits for the first Read, by which time a read deadline is set.
 type plaintextConn struct {
 	net.Conn
 	checked io.Reader

@@ -62,8 +62,8 @@ func probeResult(seed, addr string, members []Member) Sight {
 	return s
 }
 
-// probe performs a full state exchange with addr through a temporary memberlist. The only member of that list is marked as having left, so
-// the remote node does not treat the probe as a join.
+// probe performs a full state exchange with addr through a temporary memberlist. An exchange normally joins the two lists. To prevent that,
+// the temporary list's only member is marked as having left.
 func (m *Membership) probe(ctx context.Context, addr string) ([]Member, error) {
 	if security.RequireLoopback(addr) != nil {
 		if len(m.cfg.Key) == 0 {

@@ -19,8 +19,8 @@ const (
 	tooMany                        // the table is full
 )
 
-// refusalMark is the prefix of every refusal message. It tells callers that a join failure has already been logged. They cannot check the
-// error type, because memberlist preserves only an error's text.
+// refusalMark starts the text of every refusal. Refusals are logged where they occur, so callers look for this prefix to avoid logging a
+// failed join twice. They cannot check the error's type, because memberlist preserves only its text.
 const refusalMark = "refused: "
 
 // refusal is the error that table.check returns.

@@ -16,7 +16,7 @@ type rejoiner struct {
 	list      *memberlist.Memberlist
 	lastFull  time.Time            // time of the last seed lookup
 	complete  bool                 // whether all members were present at the last seed lookup
-	contacted map[string]time.Time // addresses that responded but belong to no member
+	contacted map[string]time.Time // when each address that belongs to no member last responded; see skipAliases
 	alone     int                  // consecutive rounds that ended with no other live member
 }
 
@@ -76,8 +76,8 @@ func (r *rejoiner) peers() (lost []string, living map[string]bool) {
 	return lost, living
 }
 
-// skipAliases removes aliases from targets. An alias is an address that responded recently but belongs to no member. Examples are a load
-// balancer and a second address of this node.
+// skipAliases removes from targets the addresses that responded recently but belong to no member, such as a load balancer or a second
+// address of this node. They always look like missing members, and would otherwise be contacted in every round.
 func (r *rejoiner) skipAliases(targets map[string]bool) {
 	for addr, at := range r.contacted {
 		if !targets[addr] || time.Since(at) >= repeatAfter {
@@ -120,7 +120,7 @@ func (r *rejoiner) contact(ctx context.Context, targets map[string]bool) error {
 	return errors.Join(errs...)
 }
 
-// plain returns the only error in a single-element memberlist error list. The list itself would print on several lines.
+// plain unwraps a memberlist error list that has a single element, because even such a list prints on several lines.
 func plain(err error) error {
 	if list, ok := err.(interface{ WrappedErrors() []error }); ok && len(list.WrappedErrors()) == 1 {
 		return list.WrappedErrors()[0]

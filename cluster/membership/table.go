@@ -143,8 +143,8 @@ func (t *table) gone(id string, epoch uint64) {
 	t.notify()
 }
 
-// markLeaving records a process's leave notice. The notice alone cannot remove a live member: it has no effect until gossip reports the
-// process as gone.
+// markLeaving records a process's leave notice, but does not remove the member. The notice determines whether the member is reported as
+// Left or Dead once gossip finds it gone.
 func (t *table) markLeaving(id string, epoch uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

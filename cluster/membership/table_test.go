@@ -157,8 +157,8 @@ func TestNodesWithUndecodableAnnouncementsAreRefused(t *testing.T) {
 	}
 }
 
-// A seed in another cluster may list nodes that are still joining it. Those nodes have no cluster ID yet, so admitting them would pull them
-// into the wrong cluster.
+// A seed in another cluster may list nodes that are still joining it. Without a cluster ID, those nodes look compatible with this cluster.
+// They must be refused anyway, or they could end up joining the wrong one.
 func TestNodesJoiningAnotherClusterAreNotAdmitted(t *testing.T) {
 	node := func(m Member) *memberlist.Node {
 		m.PeerAddr, m.AMQPAddr = "10.0.0.9:7947", "10.0.0.9:5672"

@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// A peer is authenticated only after its whole message has been read, so any client can make this node buffer data. The following limits
-// cap the buffered data. They are just high enough for a large cluster.
+// A peer is authenticated only after its whole message has been read, so any client can make this node buffer data. These limits cap that
+// memory, while still allowing the full state exchanges of a large cluster.
 const (
 	maxUnauthenticated      = 64
 	maxUnauthenticatedBytes = 1 << 20

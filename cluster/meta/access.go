@@ -167,14 +167,14 @@ func (m *Meta) SetUserLimits(ctx context.Context, user string, limits map[string
 	var err error
 	m.View(func(t *topology.Topology) { err = t.RequireQuotas(limits) })
 	if err != nil {
-		return err // the cluster level is too low, and an older node would store the quota without enforcing it
+		return err // refuse quotas until all nodes support them, because an older node would store one without enforcing it
 	}
 	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetUserLimits{
 		SetUserLimits: &pb.MetaUserLimits{User: user, Limits: limits}}})
 }
 
-// checkExpressions validates regular expressions before they are proposed. A stored expression is compiled again when it is used. If that
-// compilation fails, the expression grants no access.
+// checkExpressions rejects invalid regular expressions before they are proposed. If an invalid one is stored anyway, it fails to compile
+// when it is used, and grants no access.
 func checkExpressions(expressions ...string) error {
 	for _, e := range expressions {
 		if err := auth.CheckExpression(e); err != nil {

@@ -159,7 +159,7 @@ func (m *Meta) candidacy(seen []*pb.MetaStatusResponse) ([]string, bool) {
 	})
 	var others []string
 	for _, s := range seen[:expect-1] {
-		if s.GetName() < m.cfg.Self.Name && !late { // let a node with a smaller name go first, but only for a while: it may be configured only to join
+		if s.GetName() < m.cfg.Self.Name && !late { // the smallest name should form the cluster; stop waiting for it once late, since it may be join-only
 			return nil, false
 		}
 		others = append(others, s.GetServerId())
@@ -167,7 +167,7 @@ func (m *Meta) candidacy(seen []*pb.MetaStatusResponse) ([]string, bool) {
 	return others, true
 }
 
-// promised requests a bootstrap promise from each of the other nodes, and reports whether all of them agreed.
+// promised asks each of the other nodes to promise that it will support no other bootstrap candidate. It reports whether all agreed.
 func (m *Meta) promised(ctx context.Context, others []string, attempt *pb.MetaAttempt) bool {
 	ctx, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
 	defer cancel()

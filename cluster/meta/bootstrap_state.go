@@ -145,8 +145,8 @@ func (l *bootstrapState) promise(candidate string, attempt *pb.MetaAttempt) (*pb
 	return &pb.MetaPromiseResponse{Granted: true}, nil
 }
 
-// release drops a promise if the candidate reports that its attempt is over, or if the candidate has restarted with a new
-// data directory.
+// release frees this node from its promise to let a candidate form the cluster, if status s shows that the attempt can no longer succeed.
+// That is the case if the candidate reports the attempt as over, or has restarted with a new data directory.
 func (l *bootstrapState) release(s *pb.MetaStatusResponse) error {
 	defer l.lockWrites()()
 	held := l.stored.GetAttempt()
@@ -196,7 +196,7 @@ func (l *bootstrapState) join(clusterID string) error {
 		return fmt.Errorf("this node belongs to cluster %s and cannot join cluster %s", have, clusterID)
 	}
 	next := &pb.MetaLedger{ClusterId: clusterID, Forming: l.stored.GetForming(), Level: l.stored.GetLevel(), Lost: l.stored.GetLost()}
-	if next.Lost { // after metadata loss, this may be the wrong cluster, so keep the ID in memory until clearLost persists it
+	if next.Lost { // a node that lost its metadata may have found the wrong cluster, so do not persist the ID until clearLost
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.stored = next

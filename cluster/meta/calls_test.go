@@ -18,7 +18,7 @@ func (slowFSM) Apply(*raft.Log) any {
 	return nil
 }
 
-// A call that commits while the node is stopping still completes. Otherwise its caller would block the shutdown.
+// A call that commits while the node is stopping must still return. If it hung, the shutdown would wait for its caller forever.
 func TestPendingCallsCompleteWhenRaftStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()

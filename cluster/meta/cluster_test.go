@@ -314,7 +314,7 @@ func (c *simCluster) list() (nodes []*simNode) {
 	for _, n := range c.nodes {
 		nodes = append(nodes, n)
 	}
-	slices.SortFunc(nodes, func(a, b *simNode) int { return strings.Compare(a.id(), b.id()) }) // read only the ID, because tests modify other fields of cfg.Self
+	slices.SortFunc(nodes, func(a, b *simNode) int { return strings.Compare(a.id(), b.id()) }) // compare IDs only: reading all of cfg.Self would race with tests that modify its other fields
 	return nodes
 }
 

@@ -103,8 +103,8 @@ type Config struct {
 
 	Clock leader.TimeSource // nil: the system clock
 
-	// ClockReady is closed once Clock can be trusted. No MQTT state expires while the channel is open. If it is nil, Clock is always
-	// trusted.
+	// ClockReady is closed once Clock can be trusted. Until then no MQTT state expires, because a wrong clock could expire it early. If
+	// ClockReady is nil, Clock is always trusted.
 	ClockReady <-chan struct{}
 }
 

@@ -23,8 +23,8 @@ func newDatabase(path string, options *bbolt.Options) (*database, error) {
 	return &database{store}, nil
 }
 
-// GetLog returns ErrCorrupt for an entry that cannot be decoded. Decoding errors have no distinct type, so any unrecognized
-// error counts as a decoding error.
+// GetLog returns ErrCorrupt for an entry that cannot be decoded. The store's decoding errors have no distinct type, so GetLog treats every
+// error that it does not recognize as corruption.
 func (d *database) GetLog(index uint64, e *raft.Log) error {
 	err := d.BoltStore.GetLog(index, e)
 	if err == nil || errors.Is(err, raft.ErrLogNotFound) ||

@@ -9,9 +9,9 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// eventSource publishes events only for the commands proposed by this process. Each command has one proposer and is applied once, so other
-// replicas do not duplicate the events. Log replay does not duplicate them either, because a restarted node has a new process epoch. Only
-// Raft's FSM goroutine uses an eventSource.
+// eventSource publishes the events of commands. Every replica applies every command, so to avoid duplicates, it handles only commands
+// proposed by this process. That also excludes commands replayed after a restart, which carry an earlier process epoch. Only Raft's FSM
+// goroutine uses an eventSource.
 type eventSource struct {
 	to        events.Publisher // nil if events are disabled
 	proposals *proposals
@@ -34,7 +34,7 @@ func (e *eventSource) begin(s *state, b *pb.MetaBatch, c *pb.MetaCommand) (end f
 	}
 }
 
-// flush publishes an entry's events. It runs after the watchers, so any bindings added by the entry apply to the events.
+// flush publishes an entry's events. It runs after the watchers have updated routing, so the events use any bindings added by the entry.
 func (e *eventSource) flush() {
 	if e != nil {
 		e.recorder.Flush(e.to)

@@ -72,7 +72,7 @@ func TestCommandsTakeEffectOnceUnderFaults(t *testing.T) {
 			}
 		}
 		c.awaitReady(60 * time.Second)
-		for i := 0; ; i++ { // retry: Apply fails if the node catches up through a snapshot that includes the command
+		for i := 0; ; i++ { // retry: if the node learns of the command from a snapshot, it has no result to return, so Apply fails
 			_, err := watched.running().Apply(t.Context(), declare(fmt.Sprint("last", i)))
 			if err == nil {
 				break

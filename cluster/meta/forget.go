@@ -47,7 +47,7 @@ func (m *Meta) Forgotten() (ids []string) {
 	return ids
 }
 
-// maxForgotten is the maximum length of the list of forgotten servers. A server evicted from the list can come back as a new node.
+// maxForgotten limits the list of forgotten servers, which are refused if they rejoin. A server evicted from it is accepted as a new node.
 const maxForgotten = 4096
 
 // forget permanently removes a server and its transient definitions. Queue groups continue to list the server until its
@@ -145,8 +145,8 @@ func (m *Meta) HandOver() error {
 	if len(m.Status().Voters) < 2 {
 		return nil
 	}
-	// Request at most one leadership transfer per term. If a follower leaves the first transfer unanswered, a second transfer hangs forever
-	// in hashicorp/raft and blocks all proposals.
+	// Request at most one leadership transfer per term. If a follower never answered the first, a second one would hang forever inside
+	// hashicorp/raft, which refuses all proposals while a transfer is in progress.
 	if term := r.CurrentTerm(); m.transferTerm.Swap(term) == term {
 		return nil
 	}

@@ -44,7 +44,7 @@ type fsm struct {
 
 	mu     sync.RWMutex
 	state  *state
-	shrunk time.Time // time of the last node removal; the removed node may still hold a lease
+	shrunk time.Time // when a node was last forgotten; changes wait until any lease of that node has expired
 	halted error     // accessed only by Raft's FSM goroutine
 }
 
@@ -96,8 +96,8 @@ func lastForgotten(s *state) string {
 	return s.forgotten[len(s.forgotten)-1]
 }
 
-// halt permanently stops the FSM if err is not nil. If one entry requires a newer Warren version, this node cannot interpret later entries
-// either.
+// halt permanently stops the FSM if err is not nil. It cannot just skip an entry that needs a newer Warren version, because later entries
+// may depend on it.
 func (f *fsm) halt(err error) bool {
 	if err == nil {
 		return false
@@ -160,8 +160,8 @@ func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 	f.progress.reach(index)
 }
 
-// Snapshot encodes the state synchronously, which is acceptable because the state is small. Its only messages are MQTT retained and Last
-// Will messages, and their size is limited.
+// Snapshot encodes the state synchronously, which blocks Apply. That is acceptable because the state is small: the only message bodies in
+// it are MQTT retained and will messages, whose size is limited.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.halted != nil {
 		return nil, f.halted // refuse, because Raft would label the snapshot with an index that the halted state never applied

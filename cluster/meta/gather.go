@@ -6,10 +6,10 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Even a log entry with a single command costs two fsyncs and several requests on every node. Clients that send one command at a time tend
-// to fall out of step, until every command gets its own entry. To preserve batching, the leader delays the next entry briefly, like
-// PostgreSQL's commit_delay. If n commands were in flight during the last commit, the leader waits for n commands. It does not wait if n is
-// less than gatherClients.
+// Even a log entry with a single command costs two fsyncs and several requests on every node. Concurrent clients that each wait for one
+// command at a time tend to drift apart, until every command gets its own entry. To keep them batched, the leader delays the next entry
+// briefly, like PostgreSQL's commit_delay. If n commands were in flight during the last commit, it assumes n active clients and waits for n
+// commands. It does not wait if n is less than gatherClients.
 const (
 	// gatherWindow is the maximum wait for more commands, measured from the last commit.
 	gatherWindow = 5 * time.Millisecond

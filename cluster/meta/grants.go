@@ -13,8 +13,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// grants records the leases granted by the meta leader. It is only an optimization. Without it, every change would have to assume that a
-// node that is down still holds a lease, and wait leaseBound for that lease to expire.
+// grants records the leases granted by the meta leader. A change must wait for each node to apply it or lose its lease. The record lets it
+// skip nodes known to hold no lease. This is only an optimization: without it, a node that is down would delay every change by leaseBound.
 type grants struct {
 	mu     sync.Mutex
 	term   uint64
@@ -31,9 +31,9 @@ func (g *grants) begin(term uint64) {
 	}
 }
 
-// record notes a node's lease request. Call it before reading the commit index for the response, so that the node cannot miss a change. A
-// change committed before that read is covered by the index, which the node must apply. A change committed after it finds the lease in
-// grants.remaining and waits for the node.
+// record notes a node's lease request. Call it before reading the commit index for the response. In the opposite order, a change could
+// commit between the two steps. It would be above the index that the node must apply, and would not wait for the node either, because
+// grants.remaining would show no lease yet.
 func (g *grants) record(term uint64, id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -79,8 +79,8 @@ func (m *Meta) leaderTerm() (*raft.Raft, uint64, error) {
 }
 
 // watchElections starts tracking lease grants as soon as this node is elected. A new leader does not know the leases of earlier terms, so
-// it assumes that they are valid for leaseBound after tracking starts. Starting at once means that this period is usually over before the
-// first change has to wait for it.
+// for leaseBound after tracking starts, it assumes that every node holds one. If tracking started only with the first change, that change
+// could have to wait out the whole period.
 func (m *Meta) watchElections(ctx context.Context, r *raft.Raft) {
 	events := make(chan raft.Observation, 1)
 	observer := raft.NewObserver(events, false, func(o *raft.Observation) bool { return o.Data == raft.Leader })
@@ -98,9 +98,9 @@ func (m *Meta) watchElections(ctx context.Context, r *raft.Raft) {
 	}
 }
 
-// grantedLeases runs on the leader. It returns the maximum remaining time of the leases granted before index was committed. It need not
-// verify leadership. A deposed leader would miss the leases granted by a newer leader, but a node can use such a lease only after it has
-// applied the entry at index.
+// grantedLeases runs on the leader. It returns the maximum remaining time of the leases granted before index was committed. The result is
+// correct even if this leader has been deposed. It then omits the newer leader's leases, but those were granted after index was committed,
+// so their holders must apply that entry before using them.
 func (m *Meta) grantedLeases(index uint64) (*pb.MetaLeasesResponse, error) {
 	r, term, err := m.leaderTerm()
 	if err != nil {
@@ -142,7 +142,8 @@ func (m *Meta) requestLeases(ctx context.Context, index uint64) (*pb.MetaLeasesR
 	}
 	resp, err := pb.NewMetaLeasesClient(conn).Remaining(ctx, &pb.MetaLeasesRequest{Index: index})
 	if status.Code(err) == codes.Unimplemented {
-		// The leader runs a version without leases. The lease guarantee applies only once every node is upgraded.
+		// The leader runs an older version that grants no leases, so report none. The lease guarantee holds only once all nodes are
+		// upgraded.
 		return &pb.MetaLeasesResponse{}, nil
 	}
 	return resp, err

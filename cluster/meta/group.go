@@ -19,7 +19,7 @@ const (
 	leaseTimeout         = time.Second      // must exceed the 400 ms between heartbeat batches (see peer.link)
 	commitTimeout        = time.Second      // only a fallback, because the commit notice is faster
 	maxAppend            = 64               // maximum entries per request; an entry holds up to 256 KiB
-	snapshotPollInterval = time.Second      // kept short, because the database file grows between snapshots and never shrinks
+	snapshotPollInterval = time.Second      // short, because the database file grows until the next snapshot truncates the log, and never shrinks
 	snapshotRetry        = 10 * time.Second // delay after a failed snapshot, because each failure logs an error
 )
 
@@ -85,8 +85,8 @@ func unreadable(s raft.SnapshotStore) error {
 	return err
 }
 
-// firstConfiguration writes the group's first entry if it is missing. raft.BootstrapCluster is unsuitable: it makes two writes, and a crash
-// between them makes every later call fail.
+// firstConfiguration writes the group's first entry if it is missing, and is safe to repeat after a crash. raft.BootstrapCluster is not:
+// after a crash between storing the term and the entry, it sees existing state and refuses to run again.
 func (m *Meta) firstConfiguration(conf *raft.Config) error {
 	st := m.cfg.Stores
 	last, err := st.Log.LastIndex()

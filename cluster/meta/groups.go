@@ -21,9 +21,9 @@ func (t *leaderState) groups(ctx context.Context, v view) error {
 		return nil
 	}
 	if v.replacing() {
-		// A node has rejoined with an empty disk, and the groups still list its old ServerID. Skip balancing, which would move intact
-		// replicas to the empty node instead of rebuilding the lost replicas. Also leave the old ServerID's groups unchanged until that ID
-		// is forgotten, so that the rejoined node can then become their preferred leader.
+		// A node has rejoined with an empty disk and a new ServerID, but groups still list its old ServerID. Leave those groups unchanged
+		// until the old ID is forgotten, so that the rejoined node can then take its place as preferred leader. Skip balancing too: it
+		// would fill the empty node with other groups' intact replicas instead of the ones that it lost.
 		v.groups = slices.DeleteFunc(slices.Clone(v.groups), func(g GroupInfo) bool {
 			return slices.ContainsFunc(g.Target, func(id string) bool { return superseded(v.nodes, id) })
 		})
@@ -40,8 +40,8 @@ const (
 	moveTime = 10 * time.Minute
 	// movePollInterval is the interval for polling the progress of new replicas.
 	movePollInterval = time.Minute
-	// maxMoveRestarts limits how many restarts of a move count as progress. A move starts over when its target node restarts. Without the
-	// limit, a move to a node that keeps crashing would never count as stuck.
+	// maxMoveRestarts limits how often a move gets a fresh moveTime because its target node restarted and the transfer began again. Without
+	// the limit, a move to a node that keeps crashing would never count as stuck.
 	maxMoveRestarts = 5
 )
 
@@ -201,7 +201,7 @@ func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.N
 		if missing <= 0 {
 			continue
 		}
-		// The command must list all of the node's groups, so add a placeholder for each existing group.
+		// The command skips as many sets as the node has groups, which makes it idempotent. Add an empty set for each existing group.
 		c := &pb.MetaEnsureGroups{Node: n.ID, Size: uint32(t.m.cfg.Replicas)}
 		for range have[n.ID] {
 			c.Sets = append(c.Sets, &pb.MetaReplicas{})
@@ -218,9 +218,9 @@ func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.N
 	return errs
 }
 
-// surplus picks a group to reassign to the destination node. The source is the node with the most groups. The source must have more than
-// its share, and at least two groups more than the destination. surplus skips moving and pinned groups, and prefers a group with a replica
-// on the destination.
+// surplus picks a group whose preferred leadership should move to node "to". It takes the group from the node with the most groups, but
+// only if that node has more than its share and at least two more than "to". It skips moving and pinned groups, and prefers a group that
+// already has a replica on "to".
 func (t *leaderState) surplus(v view, have map[string]int, to string) (best GroupInfo, ok bool) {
 	for _, g := range v.groups {
 		from := have[g.Preferred]
@@ -301,7 +301,7 @@ func (t *leaderState) target(v view, g GroupInfo, nodes []placement.Node) []stri
 		switch {
 		case !slices.ContainsFunc(v.nodes, func(n Node) bool { return n.ID == id }):
 		case t.m.cfg.RebuildAfter > 0 && t.deadFor(id, t.m.cfg.RebuildAfter),
-			!slices.Contains(g.Replicas, id) && t.deadFor(id, t.m.cfg.ReplaceAfter): // a dead node that has no replica yet can be replaced sooner
+			!slices.Contains(g.Replicas, id) && t.deadFor(id, t.m.cfg.ReplaceAfter): // the dead node had not received its replica yet, so there is no data worth waiting RebuildAfter for
 			lost = append(lost, id)
 		default:
 			kept = append(kept, id)

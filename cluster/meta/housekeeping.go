@@ -15,8 +15,8 @@ import (
 
 const (
 	housekeepingInterval = time.Second
-	// firstWait is the maximum wait for the expected nodes before the first groups are created. The wait lets the groups start with all
-	// their replicas.
+	// firstWait is how long a new cluster waits for all expected nodes before creating its first queue groups. Groups created earlier would
+	// start with too few replicas.
 	firstWait = 15 * time.Second
 )
 
@@ -69,7 +69,7 @@ func (m *Meta) lead(ctx context.Context, r *raft.Raft) {
 func (t *leaderState) housekeep(ctx context.Context) error {
 	v := t.inspect(ctx)
 	if v.clusterID == "" {
-		// Raise the cluster level first, so that the newest behavior already applies to the first definitions and clients.
+		// The cluster is new. Raise its level before writing the initial definitions, so that they are applied under the newest rules.
 		v.expect = t.m.cfg.Expect
 		if t.awaitsNodes(v) {
 			return nil
@@ -188,9 +188,9 @@ func (t *leaderState) form(ctx context.Context) error {
 	return err
 }
 
-// transients deletes the transient queues of dead nodes, normally after DropAfter. It skips that delay if the process is known to have
-// exited. The process's clients are about to reconnect and redeclare the queues, and a publish to an old queue blocks until the queue is
-// deleted.
+// transients deletes the transient queues of dead nodes. It normally waits DropAfter, in case the node is only unreachable. If the process
+// is known to have exited, it deletes them at once: their clients are about to reconnect and redeclare them, and a publish to an old queue
+// blocks until that queue is deleted.
 func (t *leaderState) transients(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {

@@ -36,8 +36,8 @@ func (m *Meta) register(ctx context.Context) error {
 	return m.watchRemoval(ctx)
 }
 
-// watchRemoval returns an error once the cluster has removed this node. A node that is removed during a partition is never notified.
-// Without this check, it would keep serving stale users and definitions.
+// watchRemoval checks whether the cluster has removed this node, and returns an error once it has. A node removed during a partition never
+// receives the log entry that says so, and would otherwise keep serving stale users and definitions.
 func (m *Meta) watchRemoval(ctx context.Context) error {
 	for ctx.Err() == nil {
 		wait.Sleep(ctx, waitReport)
@@ -158,15 +158,15 @@ func (m *Meta) joinThrough(ctx context.Context, req *pb.MetaJoinRequest, ids []s
 	return nil, err
 }
 
-// admit runs on the leader. It registers the joining node and adds it as a non-voter. The node becomes a voter only after catching up,
-// because a voter that crashed while joining could leave the group without a majority.
+// admit runs on the leader. It registers the joining node and adds it as a non-voter, to be promoted once it has caught up. Adding a voter
+// at once can raise the size of a majority, so a crash during the join could leave the group without one.
 func (m *Meta) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoinResponse, error) {
 	r, err := m.leads()
 	if err != nil {
 		return nil, err
 	}
 	if m.bootstrap.standalonePending() && req.GetNode().GetId() != m.cfg.Self.ID {
-		// Refuse the join for now. The pending recovery would remove the new node and ban its ServerID.
+		// The forced recovery is about to forget all other nodes. A node admitted now would be forgotten too, and could not rejoin.
 		return nil, errors.New("the cluster is still completing a forced recovery")
 	}
 	if req.GetLost() {

@@ -17,11 +17,11 @@ const (
 	leaseTerm = 900 * time.Millisecond
 	// leaseBound is the lease duration assumed by other nodes. It exceeds leaseTerm to allow for clock drift.
 	leaseBound = time.Second
-	// leaseRenewal is the age at which a lease is renewed. Renewing early lets the lease outlast a meta leader failover.
+	// leaseRenewal is the age at which a lease is renewed. It is low, so that the remaining lease time can cover a meta leader failover.
 	leaseRenewal = 200 * time.Millisecond
 	// leaseIdle is the idle time after which a lease is no longer renewed.
 	leaseIdle = 10 * time.Second
-	// offlineAfter is the offline threshold. A node is offline once its requests to the meta leader have failed for this long.
+	// offlineAfter is how long requests to the meta leader must fail before AwaitUnlessOffline stops waiting for a lease.
 	offlineAfter = 1500 * time.Millisecond
 )
 
@@ -66,14 +66,14 @@ func (l *Lease) Covers(t time.Time) bool {
 // Await waits until Covers(t). It fails with ErrUnavailable when ctx ends first.
 func (l *Lease) Await(ctx context.Context, t time.Time) error { return l.await(ctx, t, false) }
 
-// AwaitUnlessOffline is like Await, but also returns nil while the meta leader is unreachable. It is for operations that must work without
-// a majority. A lagging node still waits if it can reach the leader.
+// AwaitUnlessOffline is like Await, but returns nil without a lease once the meta leader has been unreachable for offlineAfter. It is for
+// operations that must work without a majority, even on stale metadata. A node that lags but can reach the leader still waits.
 func (l *Lease) AwaitUnlessOffline(ctx context.Context, t time.Time) error {
 	return l.await(ctx, t, true)
 }
 
-// AwaitVisible waits until every lease holder has caught up with this node's current definitions. If a read calls AwaitVisible before
-// responding, no later read can return older definitions.
+// AwaitVisible waits until every lease holder has caught up with this node's current definitions. This node may have applied a change
+// before the others. If a read calls AwaitVisible before responding, a later read on another node cannot return older definitions.
 func (l *Lease) AwaitVisible(ctx context.Context) error { return l.visible(ctx) }
 
 func (l *Lease) await(ctx context.Context, t time.Time, unlessOffline bool) error {
@@ -113,8 +113,8 @@ func (l *Lease) leaderResponded() {
 	l.unreachable = 0
 }
 
-// leaderFailed adds the duration of a failed request to l.unreachable, capped at a third of offlineAfter. Without the cap, a process pause
-// during one request could mark the node as offline.
+// leaderFailed adds the duration of a failed request to l.unreachable. One request counts for at most a third of offlineAfter, so a single
+// request that spans a process pause cannot make the node consider itself offline.
 func (l *Lease) leaderFailed(took time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

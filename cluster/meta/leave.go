@@ -15,11 +15,10 @@ import (
 // ErrStays means that a node cannot leave because the remaining nodes could not continue without it.
 var ErrStays = errors.New("this node cannot leave the cluster")
 
-// ErrParting means that Leave did not complete its last step, the removal of the node. No group depends on the node anymore.
+// ErrParting means that Leave could not confirm its last step, the node's removal. In any case, no group depends on the node anymore.
 var ErrParting = errors.New("this node may already have been removed from the cluster")
 
-// leaveRetryTime is the time for which Leave retries before returning ErrStays. Without retries, a single slow response would make Leave
-// fail.
+// leaveRetryTime is how long Leave retries before returning ErrStays, so that one slow response does not make it fail.
 const leaveRetryTime = 5 * time.Second
 
 // removalTimeout bounds the last step of Leave, which cannot be undone.
@@ -44,7 +43,7 @@ func (m *Meta) Leave(ctx context.Context) error {
 		well = time.Now()
 		// A leader cannot remove itself, so wait until another node leads the meta group. Maintenance mode transfers the leadership.
 		if leader := m.Leader(); held == 0 && leader != "" && leader != m.cfg.Self.ID {
-			// Demote this node before removing it. A removed node cannot rejoin after a crash, so if it crashed while still one of two
+			// Become a non-voter before being forgotten. A forgotten node cannot rejoin, so if it crashed while it was still one of two
 			// voters, the other voter would never regain a majority.
 			if _, err := m.demoteSelf(ctx); err != nil {
 				return fmt.Errorf("%w: %w", ErrUnavailable, err)
@@ -89,12 +88,12 @@ func (m *Meta) moveReplicasAway(ctx context.Context) (held int, err error) {
 		placement.Hold(nodes, slices.DeleteFunc(slices.Clone(targets[i]), func(id string) bool { return slices.Contains(kept, id) }))
 	}
 	for i, g := range groups {
-		// Let a move to this node finish first. The new replica can become a voter before it appears in g.Replicas, so canceling the move
-		// could leave a voter here that Leave does not know about.
+		// Skip a group that is still moving to this node, and retarget it once the move is done. The new replica can become a voter before
+		// g.Replicas lists it, so canceling the move could leave a voter here that Leave does not wait for.
 		if !slices.Contains(g.Target, self) || !slices.Contains(g.Replicas, self) {
 			continue
 		}
-		// Keep g.Preferred even if it is this node, because the meta leader will then choose another preferred leader.
+		// Pass g.Preferred unchanged even if it is this node. The meta leader replaces a preferred leader that is not in the target.
 		if err := m.retarget(ctx, g, targets[i], g.Preferred, false); err != nil && !errors.Is(err, errChanged) {
 			return 0, err
 		}
@@ -122,7 +121,7 @@ func (m *Meta) removeSelf(ctx context.Context) error {
 	defer cancel()
 	if _, known := m.Node(m.cfg.Self.ID); known {
 		if err := m.forget(ctx, m.cfg.Self.ID); err != nil {
-			// The leader can commit without this node, so the removal may have succeeded despite the error.
+			// The removal may have committed without this node hearing of it. Ask the leader: its reply to a demotion says if it has.
 			if resp, demoteErr := m.demoteSelf(ctx); demoteErr != nil || !resp.GetForgotten() {
 				return fmt.Errorf("remove this node from the cluster: %w", err)
 			}

@@ -33,8 +33,8 @@ func tooOld(cluster, known uint64) error {
 // admits returns an error if n does not support the cluster level.
 func (s *state) admits(n Node) error { return tooOld(s.level, n.Level) }
 
-// raise raises the cluster level if every registered node supports the new level. The proposer has checked this too, but an older node may
-// have registered since then. If the check passes but the local version does not support the level, this replica halts.
+// raise raises the cluster level if every registered node supports the new level. It repeats the proposer's check, because an older node
+// may have registered since. This process may itself be too old, for example after a downgrade. Its replica then halts.
 func (s *state) raise(to uint64) (r topology.Result, err error) {
 	if len(s.nodes) == 0 {
 		return r, fmt.Errorf("cluster level %d: %w: no node is registered", to, errLevel)
@@ -52,8 +52,8 @@ func (s *state) raise(to uint64) (r topology.Result, err error) {
 	return r, s.unsupported
 }
 
-// raise enables the highest level supported by all nodes. It first waits for the expected nodes to register. Otherwise a new cluster with
-// mixed versions could lock out its older nodes.
+// raise enables the highest level supported by all registered nodes. In a new cluster, it first waits for all expected nodes to register.
+// Otherwise the newer nodes could raise the level before an older one arrives, which would then be refused.
 func (t *leaderState) raise(ctx context.Context, v view) error {
 	if t.awaitsNodes(v) {
 		return nil

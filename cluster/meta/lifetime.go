@@ -7,12 +7,12 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A non-durable exchange exists as long as the cluster runs without interruption. More precisely, a chain of processes with overlapping
-// lifetimes must reach from the exchange's declaration to a running process.
+// A non-durable exchange survives rolling restarts, but not a moment at which all nodes are down. More precisely, a chain of processes with
+// overlapping lifetimes must reach from the exchange's declaration to a running process.
 //
-// Definitions get increasing serial numbers. A process keeps an exchange alive if the exchange's number is greater than the process's
-// Node.Since. At registration, Node.Since is set to the latest serial number. Processes that run at the same time then all take the lowest
-// Node.Since among them, so a new process also keeps the older processes' exchanges alive.
+// Definitions get increasing serial numbers, and a process keeps alive the exchanges numbered above its Node.Since. Registration sets
+// Node.Since to the latest serial number, so a new process covers only future exchanges. Processes found running at the same time then all
+// take the lowest Node.Since among them, which passes the older exchanges on to the new process.
 
 // overlap records that the processes were alive at the same time.
 func (s *state) overlap(processes []*pb.MetaProcess) {
@@ -30,8 +30,8 @@ func (s *state) overlap(processes []*pb.MetaProcess) {
 	}
 }
 
-// end marks a process as ended after it has been unreachable for a long time. The process may still come back. Its non-durable exchanges
-// survive if an overlapping process keeps them alive.
+// end marks a long-unreachable process as ended, although it may still come back. It then drops the non-durable exchanges that no other
+// process keeps alive.
 func (s *state) end(p *pb.MetaProcess) (topology.Result, error) {
 	n, ok := s.nodes[p.GetId()]
 	if !ok || n.Epoch != p.GetEpoch() {

@@ -10,9 +10,10 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// If a node's meta group store is corrupt, the node has lost the record of its votes and acknowledged entries. It starts with empty stores
-// and stays out of Raft until the other voters have committed its demotion to non-voter. It then catches up and is promoted like a new
-// member. The node may vote twice in one term: once before the loss and once after. group.VotesLost explains why that is harmless.
+// If a node's meta group store is corrupt, the node has lost the record of its votes and acknowledged entries. Its vote could elect a
+// leader that lacks those entries. It therefore starts with empty stores, and stays out of Raft until the other voters have committed its
+// demotion to non-voter. It then catches up and is promoted like a new member. The node may still vote twice in one term, once before the
+// loss and once after. group.VotesLost explains why that is harmless.
 
 // Lose records that the node has lost its previous stores. st must be the new, empty stores.
 func Lose(st Stores) error {
@@ -54,7 +55,7 @@ func (m *Meta) demoteNode(r *raft.Raft, id string) (*pb.MetaJoinResponse, error)
 	switch {
 	case forgotten && id == m.cfg.Self.ID:
 		return &pb.MetaJoinResponse{Forgotten: true}, nil
-	case !known && !forgotten: // the node has contacted the wrong cluster; its queue data belongs to another cluster
+	case !known && !forgotten: // a node that lost its metadata has found the wrong cluster, and must not join with another cluster's queue data
 		return nil, fmt.Errorf("node %s is not a member of this cluster", id)
 	}
 	// Demote the node even if it is already listed as a non-voter, because that earlier demotion may not be committed yet.

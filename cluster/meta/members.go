@@ -109,7 +109,7 @@ func (t *leaderState) remove(id string) *memberChange {
 func (t *leaderState) spare(ctx context.Context, v view, voters, others []string) (string, bool) {
 	applied := t.m.fsm.progress.now()
 	for _, id := range v.nextVoters(voters, others) {
-		// Never make a drained node the second voter. If it then left the cluster, the other voter would have no majority.
+		// Skip dead nodes. Also never make a drained node the second voter: if it then stopped, the other voter would have no majority.
 		if !v.alive[id] || (len(voters) == 1 && v.node(id).Drained) {
 			continue
 		}

@@ -14,7 +14,7 @@ import (
 // expireRounds limits the Expire commands per housekeeping round, so that a mass expiry does not delay other work.
 const expireRounds = 8
 
-// errOvertaken rejects an MQTT batch that timed out and reached the log after a later batch from the same node.
+// errOvertaken keeps a node's MQTT commands in order. It rejects a timed-out batch that reached the log after the node's next batch.
 var errOvertaken = errors.New("a later MQTT batch of the same node was already applied")
 
 var errRestoreLevel = errors.New("restoring MQTT state requires cluster level 3; upgrade all nodes")
@@ -42,7 +42,7 @@ func (s *state) applyMQTT(origin *session, c *pb.MetaCommand, eff *effects) (r t
 	outcomes, effects := s.mqtt.Apply(batch, func(name string) bool { return s.topology.VHost(name) != nil })
 	eff.evictions = append(eff.evictions, effects.Evictions...)
 	for _, ref := range effects.Delete {
-		// Keep exclusive queues: they may already belong to a new connection of the same client.
+		// Never delete an exclusive queue here. The client may have reconnected and declared it under the same name for its new session.
 		if q := s.topology.Queue(ref.VHost, ref.Name); q != nil && !q.Exclusive {
 			deleted, err := s.topology.Apply(topology.DeleteQueue{VHost: ref.VHost, Name: ref.Name})
 			if err != nil {

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// maxQueuedMQTT and maxQueuedMQTTBytes limit the send queue. A full queue still accepts Close and Abort commands, which must not be
-	// lost. The queue stays bounded, because there is at most one such command per connection.
+	// maxQueuedMQTT and maxQueuedMQTTBytes limit the send queue. Close and Abort commands are exempt, because losing one would leave its
+	// session connected forever. The queue still stays bounded, because each connection has at most one such command.
 	maxQueuedMQTT      = 1 << 17
 	maxQueuedMQTTBytes = 64 << 20
 	// maxMQTTCommandBytes leaves room for the header of the batch.
@@ -49,7 +49,7 @@ type mqttRequest struct {
 	queued     time.Time
 	retry      bool             // resend until applied; a lost Close or Abort would leave its session connected forever
 	everywhere bool             // complete the request only once it is visible on every node
-	abort      *mqttstate.Abort // for an Open: the Abort to send if the Open's outcome is unknown
+	abort      *mqttstate.Abort // for an Open: undoes it if its outcome is unknown, so the session is not left marked as connected
 }
 
 // appliedMQTT holds requests and their outcomes from one applied batch. The requests wait until the batch is visible on every node.
@@ -184,8 +184,9 @@ func (p *mqttPipeline) send(ctx context.Context, requests []mqttRequest) {
 	}
 }
 
-// requeue handles a batch with an unknown outcome. Requests marked for retry go to the front of the queue, along with an Abort for each
-// Open. The result holds the rest of the batch and any timed-out requests from the queue. The caller must fail those requests.
+// requeue handles a batch with an unknown outcome. It puts the requests marked for retry back at the front of the queue. For each Open, it
+// queues an Abort, in case the Open was applied. It returns the requests that the caller must fail: those of the batch that are not
+// retried, and any that have timed out in the queue.
 func (p *mqttPipeline) requeue(sent []mqttRequest) (failed []mqttRequest) {
 	var queue []mqttRequest
 	for _, r := range sent {

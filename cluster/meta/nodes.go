@@ -47,9 +47,9 @@ func byID(a, b Node) int { return strings.Compare(a.ID, b.ID) }
 // GroupInfo is the meta group's record of a queue group. Copies share its slices, so never modify a slice in place.
 type GroupInfo struct {
 	ID uint64
-	// Initial lists the group's original replicas. Only these replicas may bootstrap the group, using this list as the Raft configuration.
-	// The list is cleared once the group has had a leader. If a replica later loses its log, it cannot bootstrap the group again and must
-	// resynchronize from the leader.
+	// Initial lists the group's original replicas. Only these may bootstrap the group, using this list as the Raft configuration. The list
+	// is cleared once the group has had a leader. Otherwise a replica that later lost its log would bootstrap the group a second time,
+	// instead of resynchronizing from the leader.
 	Initial []string
 	// Replicas lists the current replicas, as the group's leader last reported them.
 	Replicas []string

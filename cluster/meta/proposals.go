@@ -108,8 +108,8 @@ func (p *proposals) finish(results []commandResult) {
 	}
 }
 
-// restored is called after a snapshot is installed. It fails every pending command included in the snapshot. This node skipped the log
-// entries of those commands, so their results are unknown.
+// restored is called after a snapshot is installed. It fails every pending command that the snapshot includes. Those commands were applied,
+// but this node never saw their log entries, so it has no results to return.
 func (p *proposals) restored(o sessions) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

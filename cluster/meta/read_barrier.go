@@ -13,12 +13,12 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// barrierEvery is the minimum interval between a node's read barriers. It limits the load on the leader, no matter how often
-// clients retry rejected requests.
+// barrierEvery is the minimum interval between a node's read barriers. A rejected client request can trigger a barrier, so without this
+// limit, clients that retry in a loop could overload the leader.
 const barrierEvery = 5 * time.Millisecond
 
-// barriers implements read barriers, which make reads linearizable. While a barrier is in flight, new callers wait and share the next
-// barrier.
+// barriers implements read barriers, which make reads linearizable. A caller cannot join a barrier already in flight, which may miss a
+// change made just before the call. All such callers share the next barrier instead.
 type barriers struct {
 	wake  chan struct{}
 	index uint64 // commit index in the leader's latest response; owned by run
@@ -116,9 +116,9 @@ func (m *Meta) catchUp(ctx context.Context) error {
 	return fmt.Errorf("%w: %w (%w)", ErrUnavailable, err, ctx.Err())
 }
 
-// leaseHolder returns this node's ID if the node may request a lease, and otherwise "". The node must be registered, because changes do not
-// wait for an unregistered node's lease. It must also have applied the previous barrier's index. A node that lags, for example because of a
-// stalled disk, could not use its lease, yet changes would still have to wait for it.
+// leaseHolder returns this node's ID if the node may request a lease, and otherwise "". An unregistered node may not, because changes would
+// not wait for it, so its lease would guarantee nothing. Nor may a node that has not applied the previous barrier's index, for example
+// because of a stalled disk. It could not use the lease, yet every change would have to wait for the lease to expire.
 func (m *Meta) leaseHolder() string {
 	if !m.registered() || m.fsm.progress.now() < m.barriers.index {
 		return ""
@@ -235,8 +235,9 @@ func (m *Meta) termOf(ctx context.Context, id string) uint64 {
 	return resp.GetTerm()
 }
 
-// lastChange returns the index of the last command entry at or before index. A read barrier should not wait for other entries, such as
-// no-ops. Followers apply those entries late, because the leader sends no commit notice for them (notice.go).
+// lastChange returns the index of the last command entry at or before index. A read barrier needs to wait only for that entry, because
+// later ones, such as no-ops, change no state. Waiting for them would also be slow: the leader sends no commit notice for them (notice.go),
+// so followers apply them late.
 func (m *Meta) lastChange(index uint64, e *raft.Log) uint64 {
 	for applied := m.fsm.changed.Load(); index > applied; index-- {
 		if err := m.cfg.Stores.Log.GetLog(index, e); err != nil {

@@ -19,9 +19,9 @@ type GroupLoad struct {
 // groups. It returns the new leaders of the reassigned groups and of all groups with selected queues. A group is omitted if no eligible
 // node can lead it.
 //
-// Each new leader is stored as the group's preferred leader, which makes the current leader transfer the leadership. A group whose
-// preferred leader is ineligible keeps that preference, so that leadership moves back when the node is available again. Nothing triggers a
-// transfer for such a group, so the caller must request it.
+// Normally the new leader is stored as the group's preferred leader, which triggers a leadership transfer. If the current preferred leader
+// is ineligible, the preference is kept, so that leadership returns to that node later. The caller must then request the transfer to the
+// new leader itself.
 func (m *Meta) SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad, eligible func(serverID string) bool) (map[uint64]string, error) {
 	v := view{alive: m.living(), queues: make(map[uint64]int)}
 	m.fsm.view(func(s *state) {
@@ -52,8 +52,8 @@ func (m *Meta) SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad, el
 	return leaders, nil
 }
 
-// changeTogether proposes commands in one batch, if they fit, and waits until they are visible on every node. The batch makes a swap of two
-// groups atomic. After half a swap, one node would have too few groups, and the meta leader would assign it another group.
+// changeTogether proposes commands in one batch, if they fit, and waits until they are visible on every node. A swap of two groups must be
+// atomic: if the meta leader saw only half of it, one node would appear to have too few groups and would be assigned another.
 func (m *Meta) changeTogether(ctx context.Context, commands []*pb.MetaCommand) error {
 	if len(commands) == 0 {
 		return nil
@@ -135,9 +135,9 @@ func (p *leaderPlan) leadership(g GroupInfo) (placement.Leadership, bool) {
 	return l, true
 }
 
-// pin marks a group with selected queues as Chosen if automatic balancing (leaderState.even) would otherwise undo the plan. Automatic
-// balancing can disagree with the plan because it ignores queue name patterns, groups with a non-default replica count, and the groups of
-// unavailable nodes.
+// pin keeps automatic balancing (leaderState.even) from undoing the plan. It simulates that balancing, and marks as Chosen each group with
+// selected queues that would be swapped. The two can disagree because automatic balancing ignores queue name patterns, groups with a
+// non-default replica count, and the groups of unavailable nodes.
 func (p *leaderPlan) pin() {
 	var (
 		infos  []*GroupInfo
@@ -160,7 +160,7 @@ func (p *leaderPlan) pin() {
 				infos[i].Chosen, groups[i].Chosen = true, true
 			}
 		}
-		if !groups[a].Chosen && !groups[b].Chosen { // neither group has selected queues, so simulate the swap and examine the next one
+		if !groups[a].Chosen && !groups[b].Chosen { // this swap moves no selected queues, so allow it and continue the simulation
 			groups[a].Preferred, groups[b].Preferred = groups[b].Preferred, groups[a].Preferred
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// outbox decides which messages to send to a client, and when. Messages come from the session's queue, shared subscription
-// queues, the feed, and the retained store.
+// outbox decides which messages to send to a client, and when. Messages come from the session's queue, shared subscription queues, the
+// retained store, and the feed, which serves the QoS 0 subscriptions that have no queue of their own.
 type outbox struct {
 	conn *conn
 
@@ -22,7 +22,7 @@ type outbox struct {
 	queue   *sessionQueue // nil until a subscription needs it
 	sources []*source     // consumers of the session's queue and of shared queues
 	turn    int           // index of the source to serve next, for round-robin
-	running bool          // false before CONNACK, and while subscriptions change
+	running bool          // whether messages may be sent; false before CONNACK and while subscriptions change
 	closed  bool
 	counted bool // whether the metrics count this client as a subscriber
 
@@ -87,7 +87,7 @@ func (b *outbox) countSubscriber() {
 	}
 }
 
-// flush forwards the client's acknowledgements to the queues, and sends the messages that now fit in the window.
+// flush forwards the client's acknowledgements to the queues, then sends as many messages as the client's in-flight limit allows.
 func (b *outbox) flush() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -162,8 +162,8 @@ func (b *outbox) counts() (unacknowledged, subscriptions int, dropped uint64) {
 	return len(b.flights), b.subs.len(), b.backlog.dropped
 }
 
-// expired reports whether an unsent message is past its expiry time. A small margin allows for clock skew between nodes. The margin also
-// lets connected subscribers receive a message whose Message Expiry Interval is 0.
+// expired reports whether an unsent message's expiry time has passed by more than a small margin, which allows for clock skew. Without the
+// margin, a message with a Message Expiry Interval of 0 would also expire before it reached even the connected subscribers.
 func (b *outbox) expired(at time.Time) bool {
 	const margin = 500 * time.Millisecond
 	return !at.IsZero() && b.conn.server.node.Clock.Now().Sub(at) > margin

@@ -26,7 +26,7 @@ type item struct {
 	topic       string
 	properties  packet.Properties
 	payload     []byte
-	from        *source // source whose credit is charged; if nil, the backlog is charged
+	from        *source // consumer whose byte credit the message uses; if nil, the message counts toward the backlog
 	cost        int64   // bytes charged to the source's credit or to the backlog
 }
 
@@ -109,7 +109,7 @@ func (o *output) Encode(out *socket.Output, it *item) {
 // addAlias adds a topic alias to p. Aliases are assigned first come, first served. If the client already knows the alias, the topic is
 // omitted.
 func (o *output) addAlias(p *packet.Publish, topic string) {
-	const aliasBytes, growth = 3, 5 // size of the property, and maximum growth of two length fields
+	const aliasBytes, growth = 3, 5 // bytes that an alias adds: the property alone, and with 1 more byte in each of two length prefixes
 	if o.maxAliases == 0 || len(topic) <= aliasBytes {
 		return
 	}

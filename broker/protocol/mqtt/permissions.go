@@ -14,8 +14,8 @@ func (c *conn) checkTopic(a auth.Access, topic string) error {
 	return c.client.Identity().CheckTopicAccess(a, exchange, c.server.converter.RoutingKey(topic))
 }
 
-// checkSubscription checks read permission on a subscription's topics and the given permissions on its queue. A subscription served by the
-// QoS 0 feed has no queue of its own. It still requires the same queue permissions as in RabbitMQ.
+// checkSubscription checks read permission on a subscription's topics and the given permissions on its queue. If a QoS 0 subscription has
+// no queue of its own, the check uses the name of the queue that RabbitMQ would create, so that the same permissions apply.
 func (c *conn) checkSubscription(s *subscription, queueAccess ...auth.Access) error {
 	name := qos0QueueName(c.key.ClientID)
 	if s.share != "" {

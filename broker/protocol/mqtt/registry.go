@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
 
-// takeoverTimeout limits the wait for the cleanup of a client ID's previous connection. It is safe to proceed after the timeout, because
-// the session record fences off the old connection.
+// takeoverTimeout limits how long a new connection waits for the previous connection with its client ID to clean up. Proceeding after the
+// timeout is safe: once the session has a new owner, its record rejects updates from the old connection.
 const takeoverTimeout = 2 * time.Second
 
 // registry holds this node's connections by client ID.
@@ -28,8 +28,8 @@ type registration struct {
 	done chan struct{} // closed when the connection has cleaned up
 }
 
-// takeOver closes all other connections with c's client ID on every reachable node. The last argument is true for a server-generated ID,
-// which is known to be unique.
+// takeOver closes all other connections with c's client ID on every reachable node. If generated is true, the server chose the ID, so it is
+// unique and takeOver does not contact the other nodes.
 func (s *Server) takeOver(ctx context.Context, c *conn, generated bool) error {
 	r := &s.clients
 	const tieBreak = 1<<10 - 1
@@ -54,8 +54,8 @@ func (s *Server) takeOver(ctx context.Context, c *conn, generated bool) error {
 	return c.stopReason()
 }
 
-// Yield closes the local connection with clientID in favor of a new connection on another node, and waits for the cleanup. It
-// returns false if the local connection is also taking over the ID and has a higher rank.
+// Yield closes the local connection with clientID in favor of a new connection on another node, and waits for the cleanup. If the local
+// connection is itself in the middle of a takeover and has a higher rank, it stays open and Yield returns false.
 func (s *Server) Yield(ctx context.Context, vhost, clientID string, rank uint64) bool {
 	r := &s.clients
 	r.mu.Lock()

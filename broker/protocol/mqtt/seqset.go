@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// maxSeqRanges limits the number of ranges in a seqSet. Messages mostly finish in order, so a few ranges are enough.
+// maxSeqRanges limits the ranges in a seqSet. Few are needed, because messages mostly finish in order and adjacent numbers share a range.
 const maxSeqRanges = 128
 
 // seqSet is a set of sequence numbers, as ascending ranges. When it is full, it forgets the lowest range.

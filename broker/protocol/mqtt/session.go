@@ -31,7 +31,7 @@ type session struct {
 	finalExpiry *uint32 // the session expiry interval sent in DISCONNECT, if any
 }
 
-// qos0QueueName returns RabbitMQ's queue name for a client's QoS 0 subscriptions. In Warren, this queue exists only after an import.
+// qos0QueueName returns RabbitMQ's queue name for a client's QoS 0 subscriptions. The queue exists only if imported from RabbitMQ.
 func qos0QueueName(clientID string) string { return "mqtt-subscription-" + clientID + "qos0" }
 
 // durableQueue returns the named queue, or nil if it is missing or exclusive. An exclusive queue cannot hold a stored session.
@@ -49,7 +49,7 @@ func (c *conn) openSession(ctx context.Context, w *packet.Will) (present bool, e
 	if err != nil {
 		return false, err
 	}
-	if _, err := c.findSession(ctx); err != nil { // check permissions first, so that an unauthorized client cannot evict the session's owner
+	if _, err := c.findSession(ctx); err != nil { // findSession checks permissions; without this call, an unauthorized client could disconnect the session's owner
 		return false, err
 	}
 	if err := c.server.takeOver(ctx, c, c.settings.assignedID); err != nil {
@@ -85,7 +85,7 @@ func (c *conn) openSession(ctx context.Context, w *packet.Will) (present bool, e
 	return true, c.resume(ctx, record, imported)
 }
 
-// findSession reports whether the client ID has a record or a queue. It fails if the user may not use the session's queues.
+// findSession reports whether a session record or queue exists for the client ID. It fails if the user may not use the session's queues.
 func (c *conn) findSession(ctx context.Context) (stored bool, err error) {
 	store := c.server.cluster.Store
 	ctx, cancel := c.client.CallContext(ctx)
@@ -105,8 +105,8 @@ func (c *conn) findSession(ctx context.Context) (stored bool, err error) {
 	return record != nil || len(queues) > 0, err
 }
 
-// queueIsLost reports whether an operator or a policy deleted the session's queue. The deletion also removes the subscriptions. Such a
-// session must not be resumed, because the client would see Session Present and would not resubscribe.
+// queueIsLost reports whether an operator or a policy deleted the session's queue, and with it the bindings that store the subscriptions.
+// Such a session must not be resumed, because the client would see Session Present and would not resubscribe.
 func (c *conn) queueIsLost() bool {
 	var record *mqttstate.Session
 	c.server.cluster.Store.Read(func(s *mqttstate.State) { record, _ = s.Session(c.key) })
@@ -236,8 +236,8 @@ func (c *conn) mayPublishWill() bool {
 	return err == nil
 }
 
-// dropRevokedWill removes the will message from the session record if the user has lost permission to publish it. A check at disconnect is
-// not enough: if this node fails, the cluster releases the stored will, and may retain it, without this connection's check.
+// dropRevokedWill removes the will message from the session record if the user has lost permission to publish it. closeSession makes the
+// same check, but never runs if this node fails. The cluster would then trigger the will and might store it as a retained message.
 func (c *conn) dropRevokedWill() {
 	s := &c.session
 	if s.generation == 0 || s.dropWill || c.settings.willTopic == "" || c.mayPublishWill() {
@@ -255,7 +255,7 @@ func (c *conn) awaitWills(ctx context.Context) {
 	}
 }
 
-// closeSession releases the session record and thereby triggers the will message. The Store keeps retrying even after ctx is done.
+// closeSession records that the client has disconnected, which triggers its will. If ctx ends first, the Store still retries the command.
 func (c *conn) closeSession(ctx context.Context) error {
 	s := &c.session
 	if s.generation == 0 {
@@ -273,7 +273,8 @@ func (c *conn) closeSession(ctx context.Context) error {
 	}
 }
 
-// unlessFenced returns nil for ErrFenced, and err otherwise. A fenced connection has lost its session, so the new owner finishes the work.
+// unlessFenced returns nil for ErrFenced, and err otherwise. ErrFenced means that this connection no longer owns the session, so it is not
+// responsible for the cleanup.
 func unlessFenced(err error) error {
 	if errors.Is(err, mqttstate.ErrFenced) {
 		return nil

@@ -18,25 +18,25 @@ const sweepDelay = 50 * time.Millisecond
 
 // sessionQueue consumes from a session's own queue. It is guarded by outbox.mu.
 //
-// A durable session's record lists two kinds of message. A released message has been acknowledged with PUBREC, so a resend must use PUBREL
-// instead of PUBLISH. A pinned message was in flight when the subscriptions changed, so a resend must use its original QoS. A message stays
-// in the record until it is known to have left the queue, because until then it can be redelivered.
+// A durable session's record lists the messages that need special treatment if the queue redelivers them. A "released" message has been
+// acknowledged with PUBREC, so a resend must use PUBREL instead of PUBLISH. A "pinned" message was in flight when the subscriptions
+// changed, so a resend must use its original QoS. Each stays listed until it is known to have left the queue.
 type sessionQueue struct {
 	*source
 
-	// resuming is true while the queue may be redelivering messages sent by an earlier connection. Afterward, a redelivered message is
-	// treated as new, unless this connection has already sent it (see source.absorb).
+	// resuming is true while the queue may be redelivering messages that an earlier connection sent. These are resent with the DUP flag.
+	// Later redeliveries are sent as new messages, except that source.absorb drops those that this connection has already sent.
 	resuming bool
-	before   *subscriptions   // subscriptions at CONNECT time; set only if they change while resuming
-	pinned   map[uint64]uint8 // QoS of each unsent pinned message, by sequence number
+	before   *subscriptions   // subscriptions as of CONNECT, for matching resent messages; set only if they change while resuming
+	pinned   map[uint64]uint8 // original QoS of the messages still to be resent after a subscription change, by sequence number
 
-	acknowledged []completion        // released or pinned messages whose acknowledgement may not be committed yet
-	uncertain    map[uint64]struct{} // released or pinned messages that may or may not still be in the queue
-	gone         []uint64            // released or pinned messages that have left the queue
+	acknowledged []completion        // messages listed in the session record whose acknowledgement the queue may not have committed yet
+	uncertain    map[uint64]struct{} // messages listed in the session record that may or may not still be in the queue
+	gone         []uint64            // messages that have left the queue; the next sweep removes them from the session record
 	sweeping     bool
 
-	// floor is the lowest sequence number among the sent messages that may still be redelivered. It is 0 before the first send. A
-	// redelivery uses the message's original packet ID, so an ID can be reused only when its previous message is below the floor.
+	// floor is the lowest sequence number of a sent message that the queue may still redeliver, or 0 before the first send. Packet IDs are
+	// derived from sequence numbers and wrap around, so an ID can be reused only once the last message that had it is below the floor.
 	floor     uint64
 	nextFloor uint64 // the floor that the next sweep will set
 }
@@ -48,7 +48,7 @@ type completion struct {
 
 // openQueue starts consuming from the session's queue. The record is nil unless the session is being resumed.
 func (c *conn) openQueue(ctx context.Context, name string, record *mqttstate.Session) error {
-	// Prefetch twice the window, so that more messages are ready as soon as the client acknowledges.
+	// Prefetch twice the client's in-flight limit, so that the next messages are already on this node when the client acknowledges.
 	s, err := c.newSource(ctx, name, core.ConsumeOptions{Exclusive: true, Prefetch: 2 * c.settings.window})
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (c *conn) openQueue(ctx context.Context, name string, record *mqttstate.Ses
 	return nil
 }
 
-// restore loads the released and pinned messages from the session record. Entries with another queue ID are from a deleted queue.
+// restore loads the session record's Released and Pinned lists. It skips entries with another queue ID, whose queue has been deleted.
 func (q *sessionQueue) restore(record *mqttstate.Session) {
 	q.pinned = make(map[uint64]uint8, len(record.Pinned))
 	for _, p := range record.Pinned {
@@ -101,9 +101,9 @@ func (q *sessionQueue) markUncertain(seq uint64) {
 	q.uncertain[seq] = struct{}{}
 }
 
-// arrived updates q.uncertain for a new delivery. The queue delivers in order, so an uncertain message older than d would have arrived
-// first, and must have left the queue. arrived assumes this only if d was published over MQTT, because other protocols can set a priority
-// that lets d overtake older messages.
+// arrived uses a new delivery to determine which messages in q.uncertain have left the queue. The queue delivers in order, so any message
+// older than d that was still queued would have arrived before d. This holds only if d was published over MQTT, because other protocols can
+// set a priority that lets d overtake older messages.
 func (q *sessionQueue) arrived(d *leader.Delivery) {
 	if len(q.uncertain) == 0 {
 		return
@@ -148,7 +148,8 @@ func (q *sessionQueue) send(d *leader.Delivery) bool {
 	return true
 }
 
-// grant matches a message against the subscriptions. There may be no match, because a binding key can match more topics than its filter.
+// grant decides whether to send a queued message to the client, and with which options. A queued message may match no subscription, because
+// the binding key derived from a topic filter can match more topics than the filter does.
 func (q *sessionQueue) grant(d *leader.Delivery, m *convert.Message, dup bool) grant {
 	c := q.box.conn
 	if m.Direct.Queue == q.subscriber.Queue.ID {
@@ -163,12 +164,12 @@ func (q *sessionQueue) grant(d *leader.Delivery, m *convert.Message, dup bool) g
 	if !g.matched && d.Message.Exchange != c.server.cfg.Exchange { // deliver despite no subscription: it was published directly to the queue or routed by an operator's binding
 		return grant{matched: true, qos: min(m.QoS, 1)}
 	}
-	g.matched = g.queued || (g.matched && d.Message.Exchange == "") // skip a routed message that matches only feed subscriptions; the feed delivers it
+	g.matched = g.queued || (g.matched && d.Message.Exchange == "") // a subscription without a queue gets routed messages from the feed, so do not send this copy too
 	return g
 }
 
-// idIsFree reports whether the packet ID derived from seq is free. An ID stays in use while another message with that ID can still be
-// delivered.
+// idIsFree reports whether the packet ID derived from seq is free. IDs wrap around, so an earlier message may have the same ID. That
+// message occupies the ID while it is in flight and, in a durable session, while the queue may still redeliver it.
 func (q *sessionQueue) idIsFree(seq uint64) bool {
 	if _, used := q.box.flights[queueID(seq)]; used {
 		return false
@@ -189,8 +190,8 @@ func (q *sessionQueue) idIsFree(seq uint64) bool {
 	return false
 }
 
-// completed records the client's final acknowledgement of a released or pinned message. The last argument reports whether the message was
-// also settled in the queue. Settling is possible only if the queue has delivered the message to this connection.
+// completed records the client's final acknowledgement of a message listed in the session record. settled is false if the acknowledgement
+// could not be forwarded to the queue, because the queue has not delivered the message to this connection.
 func (q *sessionQueue) completed(seq uint64, lease *leader.Lease, settled bool) {
 	switch {
 	case !q.box.conn.session.durable:
@@ -256,8 +257,9 @@ func (q *sessionQueue) sweep(ctx context.Context) error {
 	return nil
 }
 
-// removals returns an update for the session record, to be applied after the first n acknowledgements commit. If a delivery's lease has
-// expired, the queue may have requeued the message and ignored the acknowledgement. That message is added to q.uncertain instead of q.gone.
+// removals returns an update that removes finished messages from the session record. The first n entries of q.acknowledged must be
+// committed. If an entry's delivery lease has expired, the queue may have requeued the message and ignored the acknowledgement. That
+// message is therefore added to q.uncertain instead of q.gone.
 func (q *sessionQueue) removals(n int, floor uint64) mqttstate.Update {
 	now := time.Now()
 	for _, c := range q.acknowledged[:n] {
@@ -306,8 +308,8 @@ func (c *conn) pinInFlight(ctx context.Context) error {
 	return c.update(ctx, mqttstate.Update{Pin: pins})
 }
 
-// pinPending records the QoS of pending redeliveries if the subscriptions have changed since CONNECT. An earlier connection may have sent
-// these messages at the old QoS. It returns the entries to add to the session record.
+// pinPending fixes the QoS of redeliveries that wait to be sent, if the subscriptions have changed since CONNECT. An earlier connection may
+// have sent these messages, and a resend must use the same QoS. pinPending returns the entries to add to the session record.
 func (q *sessionQueue) pinPending() (pins []mqttstate.Pinned) {
 	if q.before == nil || q.sub == nil {
 		return nil

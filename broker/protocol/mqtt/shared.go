@@ -15,8 +15,8 @@ func (s *subscription) asShare() []mqttstate.Share {
 	return []mqttstate.Share{{Name: s.share, Filter: s.filter, Options: uint8(s.options), ID: s.id}}
 }
 
-// joinShare adds the session to a shared subscription. If old is not nil, it updates that existing membership's options instead. It records
-// the membership before declaring the queue, because a shared queue without members is deleted.
+// joinShare adds the session to a shared subscription, or only updates its options if old is not nil. It records the membership before
+// declaring the queue. In the opposite order, the new queue would briefly have no members and could be deleted as unused.
 func (c *conn) joinShare(ctx context.Context, old, s *subscription) error {
 	if c.session.generation == 0 {
 		if _, err := c.openRecord(ctx, mqttstate.Open{IfAbsent: true}); err != nil {
@@ -69,15 +69,15 @@ func (c *conn) openShare(ctx context.Context, s *subscription) (err error) {
 	return nil
 }
 
-// confirmMembership checks that the connection still owns its session, unless the shared queue is already bound. If the session ended
-// before the queue was declared, the session's cleanup missed the queue. Binding that queue would make it collect messages forever.
+// confirmMembership checks that the connection still owns its session, before an unbound shared queue is bound. If the session ended before
+// the queue was declared, its cleanup found no queue to delete. Once bound, the abandoned queue would collect messages forever.
 func (c *conn) confirmMembership(ctx context.Context, s *subscription, queueName string) error {
 	if c.server.bound(new(c.binding(s, queueName))) {
 		return nil
 	}
 	err := c.update(ctx, mqttstate.Update{})
 	if errors.Is(err, mqttstate.ErrFenced) {
-		c.submit(mqttstate.Update{Leave: s.asShare()}) // deletes the queue, unless it has members
+		c.submit(mqttstate.Update{Leave: s.asShare()}) // leaving deletes the shared queue, unless other sessions are members
 	}
 	return err
 }

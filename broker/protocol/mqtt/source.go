@@ -168,7 +168,7 @@ func (s *source) absorb(d *leader.Delivery) bool {
 		return false
 	}
 	s.bytes += d.Cost()
-	if f.held { // the original delivery still holds a message credit, so refund the duplicate's credit
+	if f.held { // the message has now used two message credits, but its acknowledgement will refund only one
 		s.credit++
 	}
 	f.held, f.lease = true, d.Lease
@@ -208,12 +208,13 @@ func (s *source) sendNext() bool {
 	return true
 }
 
-// send sends or discards a message. If dup is set, an earlier connection may have sent the message. If noted is set, the session record
-// lists the message.
+// send sends a message, or discards it if it is unmatched, expired or too large. dup means that an earlier connection may have sent the
+// message. noted means that the session record lists the message, so the record needs an update when the message is finished.
 func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, noted bool) {
 	b := s.box
 	it := publishItem(m, g, b.conn.server.node.Clock)
-	// Treat a redelivered QoS 0 message as new. It may never have been sent, since a new leader marks even unsent messages as redelivered.
+	// Send a redelivered QoS 0 message as new, without DUP. It may never have been sent: a new leader marks unsent messages redelivered
+	// too.
 	dup = dup && g.qos > 0
 	it.from, it.cost, it.dup = s, d.Cost(), dup
 	switch {
@@ -303,7 +304,7 @@ func (s *source) finishLeaving() bool {
 	return done
 }
 
-// release ends the consumer. Any unsettled messages never reached the client, so they are requeued as undelivered.
+// release ends the consumer and requeues its remaining messages as undelivered. The caller must first settle those sent to the client.
 func (s *source) release() {
 	s.released = true
 	if s.sub != nil {

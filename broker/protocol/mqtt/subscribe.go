@@ -46,7 +46,7 @@ func (c *conn) handleSubscribe(ctx context.Context, p *packet.Subscribe) error {
 	return fatal
 }
 
-// parseFilters returns a subscription for each filter in the packet. Overlong filters are rejected later, one by one.
+// parseFilters returns a subscription for each filter. An overlong filter does not fail the packet; only that filter is rejected later.
 func (c *conn) parseFilters(p *packet.Subscribe) ([]*subscription, error) {
 	subs := make([]*subscription, len(p.Filters))
 	for i, f := range p.Filters {

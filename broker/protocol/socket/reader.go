@@ -24,8 +24,8 @@ const (
 	PacketProgress = 16 << 10
 )
 
-// lastCheck is the timeout for a final read before a client is considered idle. If this process was paused, the client's data
-// may already be waiting in the socket.
+// lastCheck is the timeout of one extra read after the read deadline has passed. The deadline may have passed only because this process was
+// paused, so the extra read looks for data waiting in the socket before the client is declared idle.
 const lastCheck = 50 * time.Millisecond
 
 // Reader reads a client's socket on the client's goroutine.
@@ -88,7 +88,7 @@ func (r *Reader) read(ctx context.Context, p []byte, timeout time.Duration) (int
 		if err := r.Conn.SetReadDeadline(deadline); err != nil {
 			return 0, err
 		}
-		// SetReadDeadline may have undone a concurrent Interrupt, so check the context and the wake flag afterward.
+		// Interrupt sets a past deadline, which SetReadDeadline may just have overwritten. Check for the causes of an interrupt here.
 		if ctx.Err() != nil {
 			return 0, context.Cause(ctx)
 		}

@@ -156,8 +156,8 @@ func (w *Writer[T]) run() {
 	}
 }
 
-// take records the bytes just written, and returns the queued items and their response bytes. If it returns nil, run
-// must exit.
+// take subtracts the response bytes just written from w.pending. It returns the next items to write and the size of the responses among
+// them. If there are none, it marks the writer goroutine as stopped and returns nil, so run must exit.
 func (w *Writer[T]) take(written int) (queue *[]T, bytes int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

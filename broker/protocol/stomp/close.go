@@ -50,8 +50,8 @@ func (c *conn) disconnect(ctx context.Context, f *frame.Frame) error {
 		return err
 	}
 	c.encoder.closing.Store(true)
-	// Close the consumers of randomly named auto-delete queues before Shutdown, which would delete those queues one at a time. That is too
-	// slow if there are many queues.
+	// Close the consumers of randomly named auto-delete queues first. If they were still open, Shutdown would wait for the deletion of each
+	// queue in turn, which is too slow with many queues.
 	for _, list := range c.subscriptions {
 		for _, s := range list {
 			if s.randomQueue && s.consumer.Queue.AutoDelete {
@@ -64,7 +64,7 @@ func (c *conn) disconnect(ctx context.Context, f *frame.Frame) error {
 		e.cause = err
 		return e
 	}
-	if ctx.Err() != nil { // an earlier SEND may have been refused; if it had no receipt header, only ctx reports that
+	if ctx.Err() != nil { // a refused SEND cancels ctx; receipts.await misses the refusal if the SEND requested no receipt
 		return ctx.Err()
 	}
 	c.client.DeleteExclusiveQueues()

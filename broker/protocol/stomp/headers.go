@@ -82,13 +82,13 @@ func parseQueueSpec(f *frame.Frame, kind destinationKind) (o core.QueueSpec, err
 	return o, nil
 }
 
-// isGroupKeyArgument reports whether a header is the queue argument that enables message groups. On a SEND, x-group-key may instead hold
-// the message's own key. A SEND header is therefore treated as the argument only if it has a valid argument value.
+// isGroupKeyArgument reports whether a header is the x-group-key queue argument, which enables message groups. On a SEND, the same header
+// may instead name the message's own group, so there it counts as the argument only if its value is a valid queue.GroupKey.
 func isGroupKeyArgument(f *frame.Frame, name, value []byte) bool {
 	return string(name) == "x-group-key" && (string(f.Command) == "SUBSCRIBE" || queue.GroupKey(value).Valid())
 }
 
-// isWindowArgument reports whether a header is a queue argument for deduplication. On a SEND, the same names are message headers.
+// isWindowArgument reports whether a header configures the queue's deduplication. Only SUBSCRIBE can: on SEND, it applies to the message.
 func isWindowArgument(f *frame.Frame, name string) bool {
 	return string(f.Command) == "SUBSCRIBE" && (name == "x-cache-ttl" || name == queue.DeduplicationHeader)
 }

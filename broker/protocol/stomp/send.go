@@ -38,7 +38,7 @@ func (c *conn) declare(ctx context.Context, f *frame.Frame, kind destinationKind
 	return c.session.DeclareQueue(ctx, spec)
 }
 
-// declareOnce declares the queue for a /queue destination, once per connection. It reports whether the declaration was skipped.
+// declareOnce declares the queue for a /queue destination. If this connection has already declared it, it only returns true.
 func (c *conn) declareOnce(ctx context.Context, f *frame.Frame, d destination) (remembered bool, err error) {
 	if d.kind != kindQueue {
 		return false, nil
@@ -86,7 +86,7 @@ func (c *conn) send(ctx context.Context, f *frame.Frame) error {
 		tag = c.receipts.add(receiptID, false)
 	}
 	if err = c.session.Publish(ctx, p, tag); err != nil && hasReceipt {
-		c.receipts.Confirmed([]uint64{tag}, err) // the core does not call Confirmed for this error
+		c.receipts.Confirmed([]uint64{tag}, err) // fail the receipt here, because the core never calls Confirmed when Publish returns an error
 	}
 	return err
 }

@@ -130,7 +130,7 @@ func (c *conn) consumeNamedQueue(ctx context.Context, f *frame.Frame, s *subscri
 		if err == nil || !remembered || core.Classify(err).Kind != core.NotFound {
 			return err
 		}
-		delete(c.declared, d.key) // the queue was deleted after this connection declared it
+		delete(c.declared, d.key) // the queue was deleted since its declaration; forget it, so that the retry declares it again
 	}
 }
 
@@ -145,8 +145,8 @@ func ownQueueName(f *frame.Frame, key string) (name string, chosen bool) {
 	return subscriptionQueueName(key, core.RandomName()), false
 }
 
-// consumeOwnQueue declares and binds the queue for a topic or exchange subscription, and then consumes from it. Bind must come first
-// because it checks the topic permission. Otherwise an unauthorized client could receive an existing queue's messages.
+// consumeOwnQueue declares and binds the queue for a topic or exchange subscription, and then consumes from it. Bind checks the topic
+// permission, so consuming before binding could deliver an existing queue's messages to an unauthorized client.
 func (c *conn) consumeOwnQueue(ctx context.Context, f *frame.Frame, s *subscription, o core.ConsumeOptions) error {
 	d := s.destination
 	name, chosen := ownQueueName(f, d.key)

@@ -68,8 +68,8 @@ func newConn(g *Gateway, nc net.Conn, state *tls.ConnectionState) *conn {
 	return c
 }
 
-// open logs in to the broker and then performs the XMPP handshake. This order keeps the XMPP server from routing stanzas to an unusable
-// gateway.
+// open logs in to the broker and then performs the XMPP handshake. The XMPP server starts routing stanzas after the handshake, so in the
+// opposite order they could reach a gateway whose login then fails.
 func (c *conn) open(ctx context.Context) error {
 	id, err := c.host.Identify(ctx, c.cfg.User, c.nc.RemoteAddr())
 	if err != nil {
@@ -158,8 +158,8 @@ func (c *conn) read(inputs chan<- input) {
 	}
 }
 
-// run handles stanzas and returns the reason to disconnect. Before an orderly disconnect, it waits for a final ping, so that
-// in-flight stanzas are handled and all sent deliveries are acknowledged.
+// run handles stanzas and returns the reason to disconnect. Before an orderly disconnect, it sends a final ping and handles stanzas until
+// the reply arrives. The reply acknowledges all deliveries sent before the ping.
 func (c *conn) run(ctx context.Context, inputs <-chan input, stopping <-chan error) (reason error) {
 	if err := c.findSubscribers(ctx); err != nil {
 		return err

@@ -16,8 +16,8 @@ import (
 // prefetch limits the unacknowledged deliveries per subscriber. Unwritten deliveries are also limited by the core's byte credit.
 const prefetch = 32
 
-// A feed consumes from a subscriber's queue. It implements core.Sink. A stopped feed writes no more deliveries. When the next ping returns,
-// the feed's written deliveries are acknowledged and the feed is closed.
+// A feed consumes from a subscriber's queue. It implements core.Sink. A stopped feed writes no more deliveries, but stays open until the
+// next ping returns from the XMPP server, because only then can the deliveries already written be acknowledged.
 type feed struct {
 	c          *conn
 	owner      *subscriber
@@ -25,7 +25,7 @@ type feed struct {
 	to         atomic.Pointer[stanza.JID] // the recipient; nil once the feed is stopped
 	cancelled  atomic.Bool                // the broker has canceled the consumer
 	bounced    map[uint64]bool            // tags of bounced deliveries; used only by the conn.serve goroutine
-	outOfOrder bool                       // set after a bounce; messages sent after the bounced one are also requeued, to keep message groups in order
+	outOfOrder bool                       // a delivery bounced and the queue has message groups, so later deliveries are requeued to keep their order
 }
 
 func (f *feed) Deliver(ds []core.Delivery) {
@@ -55,7 +55,7 @@ type output struct {
 	isPing  bool
 }
 
-// sentDelivery is a delivery already written to the server. It is settled when the next ping returns.
+// sentDelivery is a delivery written to the XMPP server. It is settled once the reply to a later ping shows that the server handled it.
 type sentDelivery struct {
 	feed    *feed
 	tag     uint64
@@ -103,7 +103,7 @@ func (e *encoder) encodeDelivery(out *socket.Output, o *output) {
 	start, outcome := len(out.B), leader.Ack
 	out.B = m.Append(out.B)
 	if max(len(out.B)-start, o.bodyBytes) > c.cfg.MaxStanzaSize {
-		// Reject the message. Otherwise every delivery attempt would make the server close the stream because of the oversized stanza.
+		// An oversized stanza would make the XMPP server close the stream. Reject the message, since a redelivery would do the same.
 		c.client.Logger().Warn("message rejected: its stanza is larger than xmpp.max_stanza_size",
 			"queue", d.Consumer.Queue.Name, "bytes", o.bodyBytes, "limit", c.cfg.MaxStanzaSize)
 		notice := fmt.Sprintf("A message of %d bytes was not delivered, because stanzas are limited to %d bytes.", o.bodyBytes, c.cfg.MaxStanzaSize)

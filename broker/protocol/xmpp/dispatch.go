@@ -132,8 +132,8 @@ func (c *conn) address(exchange, key string) stanza.JID {
 	return stanza.JID{Local: stanza.EscapeLocal(exchange), Domain: c.cfg.Domain, Resource: stanza.EscapeResource(key)}
 }
 
-// parseAddress is the inverse of c.address. It rejects noncanonical spellings of an exchange name, because a roster would treat each
-// spelling as a separate contact.
+// parseAddress is the inverse of c.address. It rejects an exchange name that is escaped differently than EscapeLocal would escape it,
+// because each spelling of the same exchange would appear as a separate contact in the user's roster.
 func parseAddress(j stanza.JID) (exchange, key string, err error) {
 	if exchange, err = parseName("exchange name", j.Local); err != nil {
 		return "", "", err

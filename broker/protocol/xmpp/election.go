@@ -7,22 +7,22 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 )
 
-// The election needs no consensus. Nodes take turns in rank order. On its turn, a node connects unless a reachable peer is already
-// connected. A node skips its turn if it has no gateway configuration or cannot reach the XMPP server. If two nodes connect anyway, either
-// the XMPP server refuses one connection or the later-ranked node disconnects. During the overlap, both nodes consume from the same queues,
-// so no messages are lost.
+// The election picks the node that connects to the XMPP server, and needs no consensus. Nodes take turns in rank order. On its turn, a node
+// connects unless a reachable peer is already connected. A node without a gateway configuration, or unable to reach the server, skips its
+// turn. If two nodes connect anyway, either the server refuses one or the later-ranked node disconnects. The overlap loses no messages,
+// because both nodes consume from the same queues.
 
 const (
 	electionPoll = 250 * time.Millisecond
-	// rankDelay is the delay between the turns of two nodes. It is long enough to connect and announce the connection.
+	// rankDelay separates the nodes' turns to connect. It lets one node connect and announce its connection before the next node tries.
 	rankDelay = 750 * time.Millisecond
-	// leaderlessLimit is the time after which a node without a majority disconnects. It is longer than a Raft election.
+	// leaderlessLimit is how long the gateway stays connected without a majority. It is long enough to ride out a Raft election.
 	leaderlessLimit = 5 * time.Second
 )
 
 // Cluster is the gateway's view of the other nodes.
 type Cluster interface {
-	// Standing reports this node's position. It must be cheap.
+	// Standing reports this node's current state in the gateway election. It is polled, so it must be cheap.
 	Standing() Standing
 	// Announce tells the other nodes whether this node's gateway is connected.
 	Announce(connected bool)

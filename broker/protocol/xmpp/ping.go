@@ -69,7 +69,7 @@ func (c *conn) handleEcho(ctx context.Context, env *envelope) {
 	closing := p.closing
 	p.closing = nil
 	for _, f := range closing {
-		f.consumer.Close(leader.Unseen) // the remaining deliveries were skipped or bounced
+		f.consumer.Close(leader.Unseen) // requeue the unsettled deliveries as unseen: they were never written, or they bounced
 		f.owner.feed = nil
 		c.updateFeed(ctx, f.owner)
 	}

@@ -33,8 +33,8 @@ type subscriber struct {
 // resource is one client of a subscriber.
 type resource struct {
 	priority int
-	// exchanges is the set of exchanges that see this resource as available. Presence is tracked per exchange, because an unsubscribing
-	// user sends "unavailable" to only one exchange.
+	// exchanges is the set of exchanges to which this resource has reported itself available. A single flag would not do: a user who
+	// unsubscribes from one exchange sends "unavailable" to that exchange, but is still online for the others.
 	exchanges map[string]bool
 }
 
@@ -54,7 +54,7 @@ func (c *conn) handlePresence(ctx context.Context, env *envelope, e *stanza.Elem
 		}
 	case err != nil:
 		if env.kind != "subscribed" {
-			return nil // presence is broadcast to all of the user's contacts, so ignore it instead of sending an error
+			return nil // send no error, because clients send presence to all their contacts automatically
 		}
 	case env.kind == "subscribed":
 		err = c.handleSubscribed(ctx, user, exchange, key)
@@ -86,7 +86,7 @@ func (c *conn) handleSubscribed(ctx context.Context, user stanza.JID, exchange, 
 	if err := c.client.RequireLease(ctx); err != nil {
 		return err
 	}
-	if key != "" || len(c.bindings(user, exchange)) == 0 { // with no key and an existing binding, the user is only approving an earlier bind command
+	if key != "" || len(c.bindings(user, exchange)) == 0 { // skip the bind if the user is only approving an earlier bind command (no key, and a binding exists)
 		if err := c.bind(ctx, user, exchange, key, topology.Arguments{approvedArgument: true}); err != nil {
 			return err
 		}
@@ -162,7 +162,7 @@ func (c *conn) handleBounce(env *envelope) {
 // updateFeed starts, redirects or stops a subscriber's deliveries, and forgets a subscriber who is offline.
 func (c *conn) updateFeed(ctx context.Context, s *subscriber) {
 	switch {
-	case s.feed != nil && s.feed.to.Load() == nil: // wait for the old feed to requeue its messages, or a new feed would deliver out of order
+	case s.feed != nil && s.feed.to.Load() == nil: // the feed is stopping; a new feed must wait until its messages are requeued, to keep them in order
 	case s.feed != nil && len(s.resources) == 0:
 		c.stopFeed(s)
 	case s.feed != nil:
@@ -197,7 +197,7 @@ func (c *conn) startFeed(ctx context.Context, s *subscriber) (err error) {
 	if f.consumer, err = c.session.Consume(ctx, s.jid.String(), core.ConsumeOptions{Tag: "xmpp:" + core.RandomName(), Prefetch: prefetch}, f); err != nil {
 		return err
 	}
-	if !c.isSubscription(f.consumer.Queue) { // the queue was replaced in the meantime
+	if !c.isSubscription(f.consumer.Queue) { // the gateway's queue has been replaced by an unrelated queue with the same name
 		f.consumer.Close(leader.Unseen)
 		return errForeignQueue(s.jid)
 	}
@@ -225,7 +225,7 @@ func (c *conn) retrySubscribers(ctx context.Context) {
 		}
 		c.updateFeed(ctx, s)
 		if time.Since(now) > tickInterval {
-			return // updateFeed can block on each leaderless queue, so read the stream now and retry the rest later
+			return // updateFeed can block on leaderless queues; leave the rest for the next tick, so that stanzas are read
 		}
 	}
 }
@@ -243,7 +243,7 @@ func (c *conn) probeSome() {
 			if approved[exchange] {
 				c.sendPresence("", exchange, user)
 				c.sendPresence("probe", exchange, user)
-			} else { // ask for approval again, since a probe would get the reply "unsubscribed", which deletes the queue
+			} else { // not approved yet, so ask again; a probe would get the reply "unsubscribed", which deletes the queue
 				c.sendPresence("subscribe", exchange, user)
 			}
 		}

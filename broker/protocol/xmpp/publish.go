@@ -43,7 +43,7 @@ func (c *conn) publish(ctx context.Context, env *envelope, e *stanza.Element, bo
 		return err
 	}
 	if err := c.session.Publish(ctx, p, tag); err != nil {
-		c.publishes.Confirmed([]uint64{tag}, err) // the core does not call Confirmed for this error
+		c.publishes.Confirmed([]uint64{tag}, err) // report the failure here, because the core never calls Confirmed when Publish returns an error
 		c.abort(err)
 	}
 	return nil

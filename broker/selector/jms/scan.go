@@ -36,7 +36,7 @@ func (p *parser) Scan(text string) (t syntax.Token, size int, problem string) {
 	case startsName(c):
 		name := leadingName(text)
 		switch upper := strings.ToUpper(name); {
-		case !keywords[upper] || len(upper) != len(name): // a changed length means that ToUpper turned a non-ASCII letter, such as U+0131, into ASCII
+		case !keywords[upper] || len(upper) != len(name): // the length check rejects non-ASCII names that ToUpper turns into a keyword (U+0131 becomes I)
 			t.Value = Name{Text: name}
 		case upper == "TRUE" || upper == "FALSE":
 			t.Value = upper == "TRUE"

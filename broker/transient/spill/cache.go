@@ -10,7 +10,7 @@ type cacheKey struct {
 	offset int64
 }
 
-// cache keeps the most recently loaded blocks. Queues are read in order, so the oldest block is the best one to evict.
+// cache keeps the most recently loaded blocks. It evicts in load order, because queues are read sequentially and rarely revisit a block.
 type cache struct {
 	mu     sync.Mutex
 	blocks map[cacheKey][]byte

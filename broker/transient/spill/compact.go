@@ -2,12 +2,12 @@ package spill
 
 import "github.com/warrenmq/warren/broker/queue"
 
-// Live yields the live messages in the entry range [first, last], like queue.State.LiveEntries. If one call omits a message, all later
-// calls must omit it too.
+// Live yields the messages in log entries [first, last] that are still needed, like queue.State.LiveEntries. The store may delete any
+// message that a call omits, so a later call must not yield that message again.
 type Live func(first, last uint64, yield func(index uint64, ordinals []uint32) bool)
 
-// TrimHead removes the oldest files, stopping at the first file with a live message. This is cheap, and sufficient for a
-// single queue that is consumed in order.
+// TrimHead removes the oldest files, stopping at the first file with a live message. It is cheaper than Reclaim, and finds every unused
+// file if the store holds a single queue that is consumed in order.
 func (s *Store) TrimHead(live Live) error {
 	for len(s.files) > 0 {
 		needed := false
@@ -25,8 +25,8 @@ func (s *Store) TrimHead(live Live) error {
 	return nil
 }
 
-// Reclaim examines the first file that ends at or after the given entry index. It removes a file without live messages, and compacts a file
-// with at most 50% live data. It returns the index for the next call, even on error. That index is 0 if there was no file to examine.
+// Reclaim examines one file, the first that ends at or after entry index from. It removes the file if it has no live messages, and compacts
+// it if at most 50% is live. Even on error, next is the value of from for the following file. It is 0 if no file was left.
 func (s *Store) Reclaim(from uint64, live Live) (next uint64, err error) {
 	i := s.search(from)
 	if i == len(s.files) {
@@ -42,8 +42,8 @@ func (s *Store) Reclaim(from uint64, live Live) (next uint64, err error) {
 	return f.last + 1, err
 }
 
-// liveBytes estimates the total size of the file's live messages. It assumes that all messages in a block have the same size. Any
-// overestimate is less than blockBytes per live message.
+// liveBytes estimates the total size of the file's live messages, using the average message size of each block. The estimate exceeds the
+// true size by less than blockBytes per live message.
 func (f *file) liveBytes(live Live) (total int64) {
 	n := 0
 	live(f.first, f.last, func(index uint64, ordinals []uint32) bool {

@@ -146,7 +146,7 @@ func (s *Store) search(index uint64) int {
 	return sort.Search(len(s.files), func(i int) bool { return s.files[i].last >= index })
 }
 
-// replace swaps file i for its compacted version and deletes the old file from disk. The compacted version may be nil.
+// replace swaps file i for its compacted version, or just drops it if compacted is nil. It deletes the old file from disk.
 func (s *Store) replace(i int, compacted *file) error {
 	old := s.files[i]
 	s.mu.Lock()

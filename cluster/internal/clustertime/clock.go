@@ -25,8 +25,8 @@ type Reading struct {
 	Cluster int64 // estimated cluster time; 0 until the node has synchronized
 }
 
-// Clock is one node's estimate of the cluster time. Internally, each node's clock is represented by a "base": the clock's value
-// extrapolated back to Clock.origin, in Unix nanoseconds. A base is constant unless the clock drifts or jumps.
+// Clock is one node's estimate of the cluster time. To compare readings taken at different times, it reduces each clock to a "base": the
+// Unix nanoseconds that the clock would have shown at Clock.origin. A base is constant unless the clock drifts or jumps.
 type Clock struct {
 	wall   func() time.Time
 	origin time.Time
@@ -41,15 +41,15 @@ type Clock struct {
 	synchronized bool
 }
 
-// sample is a Reading taken at an unknown moment in the interval [from, to]. Both bounds are durations since Clock.origin.
+// sample is a peer's Reading, taken at some moment between the request (from) and the response (to). Both count from Clock.origin.
 type sample struct {
 	Reading
 	from, to time.Duration
 }
 
-// baseOf returns the base (see Clock) of a clock that showed t during the sample's interval. The exact moment is unknown, so a range of
-// bases is possible, and baseOf picks the one closest to "near". A network delay or a pause only widens that range, so it is never mistaken
-// for skew.
+// baseOf returns the base (see Clock) of a clock that showed t at an unknown moment in the sample's interval. Of the possible bases, it
+// picks the one closest to near, so it reports only skew that is certain. A network delay or a pause widens the interval, and therefore
+// never looks like skew.
 func (s sample) baseOf(t, near int64) int64 { return min(max(near, t-int64(s.to)), t-int64(s.from)) }
 
 // New returns a Clock. Until it has synchronized with its peers, the Clock follows the given wall clock.
@@ -101,9 +101,9 @@ func (c *Clock) SetMembers(n int) {
 
 // Decide forces the clock to become ready when no peer knows the cluster time and no majority agrees.
 //
-// The argument is the newest timestamp in this node's data. Any clock behind that timestamp is provably wrong and is ignored. Decide picks
-// the earliest remaining clock, because that choice expires the fewest messages. Without readings from a majority, the node keeps its own
-// wall clock and synchronizes later.
+// lastStored is the newest timestamp in this node's data, so any clock behind it is ignored as wrong. Decide picks the earliest remaining
+// clock, because a clock that is ahead would expire messages too soon. Without readings from a majority, the node keeps its own wall clock
+// and synchronizes later.
 func (c *Clock) Decide(lastStored time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

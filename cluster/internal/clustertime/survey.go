@@ -14,8 +14,8 @@ type survey struct {
 	olderPeers int     // number of connected peers whose release does not report a clock
 }
 
-// medians returns the known clocks that could be the cluster-wide median. If the cluster size is odd and all clocks are known, there is
-// exactly one candidate. If fewer than a majority of the clocks are known, the result is empty.
+// medians returns the known clocks that could be the cluster-wide median, depending on what the unknown clocks show. There is exactly one
+// if all clocks of an odd-sized cluster are known. The result is empty if fewer than a majority are known.
 func (v survey) medians() []int64 {
 	if len(v.bases) < v.majority {
 		return nil
@@ -32,9 +32,9 @@ func (v survey) agreed() (base int64, ok bool) {
 	return m[0], true
 }
 
-// follow returns the new estimate of the cluster time. It picks the element of v.medians() closest to the current estimate, so a minority
-// of wrong clocks cannot move the estimate far. If the local clock agrees with that element, follow prefers the local clock, which has no
-// network delay.
+// follow returns the new estimate of the cluster time. Of the clocks that could be the median, it picks the one closest to the current
+// estimate, so a minority of wrong clocks cannot move the estimate far. If the local clock is within tolerance of that choice, follow uses
+// the local clock instead, because reading it involves no network delay.
 func (v survey) follow(current int64) int64 {
 	next := current
 	if m := v.medians(); len(m) > 0 {

@@ -20,8 +20,8 @@ type Store struct {
 	running atomic.Bool
 }
 
-// Arm enables the guard. Call it only after raft.NewRaft. The guard ends the goroutine whose write failed, and during NewRaft that would be
-// the caller's own goroutine.
+// Arm enables the guard, which terminates any goroutine that fails to store the term. Call it only after raft.NewRaft, because NewRaft
+// stores the term on the caller's own goroutine.
 func (s *Store) Arm() { s.running.Store(true) }
 
 // SetUint64 stores a value. If the term cannot be stored, SetUint64 terminates Raft's main goroutine. Returning an error would make Raft

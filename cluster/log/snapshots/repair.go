@@ -20,8 +20,8 @@ import (
 // metaBytesMax is the size of the largest metadata file to search for a flipped bit. The search takes quadratic time.
 const metaBytesMax = 4 << 10
 
-// EnableRepair lets List and Open repair a single flipped bit in a snapshot. Each repair is logged. A single-replica group has no other way
-// to recover, because the log entries before the snapshot are gone. Call EnableRepair before using the store.
+// EnableRepair lets List and Open repair a single flipped bit in a snapshot, logging each repair. For a single-replica group, this is the
+// only remedy: no peer has a copy, and the log entries that the snapshot covers are gone. Call EnableRepair before using the store.
 func (s *Store) EnableRepair(logger *slog.Logger) { s.repairer = &repairer{logger: logger} }
 
 // readMeta reads a snapshot's metadata file. If the metadata is inconsistent and repair is enabled, it tries a repair first.
@@ -44,7 +44,7 @@ func (s *Store) readMeta(id string) ([]byte, error) {
 }
 
 type repairer struct {
-	mu     sync.Mutex // serializes repairs; two concurrent repairs would flip the bit twice
+	mu     sync.Mutex // serializes repairs, because a second concurrent repair would flip the corrected bit back
 	logger *slog.Logger
 }
 

@@ -1,7 +1,7 @@
 // Package snapshots stores the snapshots of one Raft group in a directory, in hashicorp/raft's format.
 //
-// Unlike hashicorp/raft's store, this store distinguishes temporary read errors from corruption, so a group never skips an intact snapshot
-// at startup. This store also removes unfinished snapshots.
+// The library's own store skips any snapshot that it cannot read, so a temporary error could start a group from an older snapshot. This
+// store skips only corrupt snapshots and reports other errors. It also removes unfinished snapshots.
 package snapshots
 
 import (

@@ -77,8 +77,9 @@ func readFile(path string) (v values, s sum, err error) {
 	return v, s, errors.Join(err, db.Close())
 }
 
-// Layout of bbolt's two meta pages. Both pages must be verified. If the newer page is corrupt, bbolt silently uses the older page and could
-// lose a vote. Each meta record fits in one sector and cannot be torn by a crash, so a bad hash always means corruption.
+// Layout of bbolt's two meta pages, which must both be verified. If the newer page is corrupt, bbolt silently falls back to the older one,
+// undoing the last write and perhaps a vote. A bad hash always means corruption and never an interrupted write, because each meta record
+// fits in one sector.
 const (
 	metaOffset   = 16 // after the page header
 	metaBytes    = 64 // the last 8 bytes are the FNV-1a hash of the rest
@@ -146,7 +147,7 @@ func writeFile(path string, v values, s sum) (*bbolt.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	log.Reserve(unfinished, roomBytes) // best effort; without the reservation, a write to a full disk stops the process
+	log.Reserve(unfinished, roomBytes) // best effort: the file works without the reservation, but a full disk would then stop the process
 	err = db.Update(func(tx *bbolt.Tx) error { return fill(tx, v, s) })
 	if err == nil {
 		err = os.Rename(unfinished, path)

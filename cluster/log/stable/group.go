@@ -14,7 +14,7 @@ type group struct {
 	id    uint64
 }
 
-// Set durably stores a value. A vote's term is the exception: it is buffered, then written with the candidate (see VoteBuffer).
+// Set durably stores a value. A vote's term is only buffered, and becomes durable together with the vote's candidate (see VoteBuffer).
 func (g group) Set(key, value []byte) error {
 	var changes []*change
 	for _, p := range g.store.votes.Writes(g.id, key, value) {

@@ -28,8 +28,8 @@ const (
 	maxTreeDepth = 64
 )
 
-// CheckPages verifies the page tree of a bbolt file. The file must have passed CheckMetas and must not be open for writing. The check is
-// needed because these pages have no checksums. A corrupt page makes bbolt panic in a separate goroutine, where the caller cannot recover.
+// CheckPages verifies the page tree of a bbolt file before bbolt opens it. bbolt has no checksums for these pages, and a corrupt one makes
+// it panic in a separate goroutine, where the caller cannot recover. The file must have passed CheckMetas and must not be open for writing.
 func CheckPages(path string) error {
 	f, err := os.Open(path)
 	if err != nil {

@@ -16,9 +16,9 @@ type Pair struct{ Key, Value []byte }
 
 // VoteBuffer makes the two writes of a vote atomic. The zero value is ready to use.
 //
-// hashicorp/raft first stores the vote's term and then the candidate. A crash in between would leave a vote for the previous candidate in
-// the new term. If that candidate then asked for a vote, Raft would treat the request as a repeat and grant it without comparing logs. Raft
-// acts on a vote only after the second write, so the first write can safely be buffered in memory.
+// hashicorp/raft first stores the vote's term and then the candidate. After a crash in between, the node would appear to have voted for its
+// previous candidate in the new term. Raft would then grant that candidate's request as a repeat, without comparing logs. VoteBuffer
+// therefore holds the term in memory until the candidate is stored. This is safe, because Raft sends its vote only after both writes.
 type VoteBuffer struct {
 	mu    sync.Mutex
 	terms map[uint64][]byte // by group

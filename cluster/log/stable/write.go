@@ -142,7 +142,7 @@ func (s sum) after(v values, changes []*change) sum {
 	return s
 }
 
-// toggle adds values to the sum or removes them. The last argument is 1 to add, or -1 (as a uint32) to remove.
+// toggle adds values to the sum or removes them. XOR works both ways, so only the count differs: one is 1 to add, or -1 to remove.
 func (s *sum) toggle(group uint64, keys map[string][]byte, one uint32) {
 	for k, value := range keys {
 		s.crc ^= recordCRC(recordKey(group, []byte(k)), value)

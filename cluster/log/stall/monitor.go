@@ -24,7 +24,7 @@ const (
 	DefaultThreshold = time.Second
 
 	pollInterval = 200 * time.Millisecond
-	// recoveryTime is the duration of the Recovering state. This delay keeps leadership away from a node whose disk stalls repeatedly.
+	// recoveryTime is how long a node stays Recovering after a stall, so that it does not regain leadership between repeated stalls.
 	recoveryTime = 10 * time.Second
 )
 
@@ -109,7 +109,7 @@ func (m *Monitor) Run(ctx context.Context, cfg Config) error {
 		for i := range watches {
 			w := &watches[i]
 			w.poll()
-			if limit := max(timeout, w.Threshold); w.blocked > limit { // never exit before the source counts as stalled
+			if limit := max(timeout, w.Threshold); w.blocked > limit { // a timeout below the source's threshold would exit on an operation that is not even a stall yet
 				return fmt.Errorf("disk stalled for more than %v (%s); check the volume, or raise stall_timeout", limit, w.Name)
 			}
 			if w.blocked >= w.Threshold {

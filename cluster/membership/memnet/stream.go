@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// giveUp is the timeout after which the remote end resets a stream. It applies if the network loses the close notification.
+// giveUp is how long the remote end of a closed stream stays open if the network loses the close notification.
 const giveUp = 30 * time.Second
 
 // streamConn is one end of a simulated TCP connection. It is a pipe to a relay, and the relay simulates the network.
@@ -28,8 +28,8 @@ func newStream(from, to *Transport) (near, far *streamConn) {
 		&streamConn{Conn: farEnd, local: to.at, remote: from.at}
 }
 
-// relay forwards data in one direction. A stream must not have gaps, so after a partition or a dead transport causes a loss, relay drops
-// all later data too.
+// relay forwards data in one direction. Once a partition or a dead transport has lost some data, relay drops all later data too, because
+// TCP never delivers bytes after a gap.
 func relay(from, to *Transport, source, target net.Conn) {
 	buf := make([]byte, 16<<10)
 	stalled := false

@@ -12,20 +12,20 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 )
 
-// Publisher publishes will messages through the core. It rechecks permissions only for internal users, because other auth backends need the
-// client's credentials. For other users, it relies on the last check before the client disconnected.
+// Publisher publishes will messages through the core. It rechecks an internal user's permissions first. Other auth backends need the
+// disconnected client's credentials for that, so for their users Publisher relies on the last check made during the connection.
 type Publisher struct {
 	Broker    *core.Broker
 	Users     *auth.Checker
 	Converter convert.Converter
 }
 
-// Publish implements Config.Publish. After a temporary failure, such as a resource alarm or an exceeded quota, it fails the remaining
-// messages without trying them. Each could wait for the same cause, which would delay the wills of other virtual hosts.
+// Publish implements Config.Publish. If one will fails temporarily, for example on a resource alarm or a quota, Publish fails the remaining
+// wills without trying them. Each attempt could block for the same reason, while other virtual hosts wait for their turn.
 func (p Publisher) Publish(ctx context.Context, vhost string, wills []Will, outcomes confirm.Hearer) {
 	ctx, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)
-	// Do not open the client. Opening enforces the connection limits, which must not block will messages.
+	// Skip client.Open, because it enforces the connection limits. Wills must be published even when those limits are reached.
 	client := p.Broker.NewClient(conn{interrupt}, core.Info{Name: "MQTT wills", ProtocolLabel: "mqtt50", VHost: vhost, Internal: true})
 	defer client.Close()
 	client.SetIdentity(auth.Trusted("mqtt-wills", func(string) bool { return true }))

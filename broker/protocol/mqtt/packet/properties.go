@@ -230,7 +230,7 @@ func (d *decoder) properties(v Version, t Type) Properties {
 	return list
 }
 
-// checkProperty validates p's value and position. The bit set "seen" contains the IDs of the preceding properties.
+// checkProperty checks that p is allowed in this packet and has a valid value. seen, a bit set of earlier property IDs, detects repeats.
 func (d *decoder) checkProperty(p Property, seen uint64) {
 	row := &propertyTable[p.ID]
 	repeatable := p.ID == UserProperty || (p.ID == SubscriptionIdentifier && d.of == PUBLISH)

@@ -21,8 +21,8 @@ const maxHeaderBytes = 4096
 
 // Reader reads the XMPP stream sent by the server.
 //
-// All users share the stream, so one user's bad stanza must not terminate it. The Reader therefore finds the end of each stanza using
-// constant memory. It parses only stanzas that are within the limits.
+// All users share the stream, so the Reader must be able to skip one user's bad stanza and continue. It first scans for the end of each
+// stanza, using constant memory, and then parses the stanza only if it is within the limits.
 type Reader struct {
 	in      *bufio.Reader
 	maxSize int

@@ -163,8 +163,8 @@ func (p *Parser) predicate() Operand {
 	return Operand{e, Condition, left.At}
 }
 
-// between expands BETWEEN to two comparisons, as JMS specifies. The operand o is therefore evaluated twice. The cost cannot grow
-// exponentially: o is numeric, so it cannot contain another BETWEEN.
+// between expands BETWEEN to two comparisons, as JMS specifies, so the operand o is evaluated twice. Nested BETWEENs would double the cost
+// at each level, but cannot occur, because o must be numeric.
 func (p *Parser) between(o Operand, negated bool) selector.Expr {
 	low := p.Sum()
 	p.Expect("AND")

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// ticks is the number of timer ticks after which an operation counts as stalled. A low value limits idle wakeups.
+// ticks is the number of timer ticks after which an operation counts as stalled. Few, long ticks mean fewer wakeups on an idle node.
 const ticks = 6
 
 // Interval returns the tick interval needed to detect a stall after the given timeout.
