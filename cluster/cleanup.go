@@ -27,8 +27,9 @@ const (
 	// The pause between probes doubles from the minimum to the maximum.
 	firstCleanupPause = 5 * time.Millisecond
 	lastCleanupPause  = 250 * time.Millisecond
-	// maxScannedBindings and maxProbes limit the search for a bound queue that will survive a node failure, and so keep an auto-delete
-	// exchange alive. If all the queues found are about to be deleted, a redeclaration of the exchange waits for those deletions.
+	// maxScannedBindings and maxProbes limit the work of redeclaring an auto-delete exchange. The exchange survives a node failure if a
+	// bound queue does, so the declaration searches for such a queue. If it finds only queues that are about to be deleted, it waits for
+	// those deletions.
 	maxScannedBindings = 64
 	maxProbes          = 4
 )
@@ -43,7 +44,7 @@ func (d *Definitions) AwaitQueueCleanup(ctx context.Context, vhost, name string)
 	})
 }
 
-// AwaitExchangeCleanup is AwaitQueueCleanup for an exchange.
+// AwaitExchangeCleanup blocks while the named exchange is about to be removed. It returns the same errors as AwaitQueueCleanup.
 func (d *Definitions) AwaitExchangeCleanup(ctx context.Context, vhost, name string) error {
 	return d.awaitCleanup(ctx, "exchange", name, func() bool {
 		var (
@@ -73,8 +74,8 @@ func (d *Definitions) AwaitExchangeCleanup(ctx context.Context, vhost, name stri
 
 func (d *Definitions) awaitCleanup(ctx context.Context, kind, name string, pending func() bool) error {
 	for pause := firstCleanupPause; ; pause = min(2*pause, lastCleanupPause) {
-		// Set the read barrier's deadline before probing, so that time spent in probes counts against it. Without a majority, the
-		// declaration then takes no longer to fail than any other definition change.
+		// Without a majority, the declaration should fail as quickly as any other definition change. The probes in pending can be slow, so
+		// start the read barrier's timeout before them.
 		deadline := time.Now().Add(metadataTimeout * 9 / 10)
 		if !pending() {
 			return nil
@@ -103,8 +104,8 @@ func (d *Definitions) removalPending(ctx context.Context, q *topology.Queue) boo
 	defer cancel()
 	r, err := d.cfg.Edge.Removal(ctx, q.ID, q.AutoDelete)
 	if err != nil {
-		// Assume that the queue's leader has failed. That removes a transient queue, but not a replicated one, even with auto-delete:
-		// consumers that disappear together with the leader do not trigger auto-deletion.
+		// Assume that the queue's leader has failed. A transient queue is lost with its leader. A replicated queue survives, even with
+		// auto-delete, because consumers that disappear together with the leader do not trigger auto-deletion.
 		return q.Group == TransientGroup
 	}
 	return r.Pending || r.Abandoned

@@ -12,7 +12,7 @@ import (
 // trimAtOnce is the approximate number of IDs that one log entry removes from deduplication windows.
 const trimAtOnce = 8 * queue.TrimLimit
 
-// trimWindows frees deduplication state that no publish will free: the expired IDs of idle queues, and the windows of exchanges that no
+// trimWindows frees deduplication state that publishing never cleans up: the expired IDs of idle queues, and all IDs of exchanges that no
 // longer deduplicate. It costs nothing in a group without deduplication windows.
 func (r *reconciler) trimWindows(ctx context.Context) error {
 	var ids uint64

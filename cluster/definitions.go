@@ -71,7 +71,7 @@ func NewDefinitions(cfg DefinitionsConfig) *Definitions {
 	return d
 }
 
-// Changed handles the meta group's changes, in order.
+// Changed updates the cached queue locations and counts after the definitions change. Changes must be passed in order.
 func (d *Definitions) Changed(changes []topology.Change) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -172,8 +172,8 @@ func (d *Definitions) declareQueue(ctx context.Context, c topology.DeclareQueue)
 	if err != nil || !r.Created {
 		return r, err
 	}
-	// Create the queue in its group by sending its settings. A publish would also create it there, but without settings. If this fails, the
-	// reconciler configures the queue later.
+	// Send the settings to the queue's group, which creates the queue there. A publish would also create the queue, but without settings.
+	// If sending fails, the reconciler configures the queue later.
 	if err := d.configure(ctx, r.Queue); err != nil {
 		return r, fmt.Errorf("queue %q was declared but is not ready yet: %w", r.Queue.Name, err)
 	}
@@ -200,7 +200,7 @@ func (d *Definitions) reconfigure(ctx context.Context, q *topology.Queue) error 
 		}
 		sent := q
 		d.View(func(t *topology.Topology) { q = t.QueueByID(sent.ID) })
-		if q == sent { // done, unless the definition changed while its settings were being sent
+		if q == sent { // the settings just sent are still current, so there is nothing to resend
 			break
 		}
 	}
@@ -232,8 +232,8 @@ func (d *Definitions) declareExchange(ctx context.Context, c topology.DeclareExc
 	return r, nil
 }
 
-// place decides where a queue lives. A durable queue goes to a replicated group. The default is the locally led group with the fewest
-// queues. Other queues stay in this node's memory, unless ReplicateTransient applies.
+// place chooses the group or node that hosts a new queue. A durable queue goes to a replicated group, by default the locally led one with
+// the fewest queues. Other queues stay in this node's memory, unless ReplicateTransient applies.
 func (d *Definitions) place(ctx context.Context, q *topology.Queue) error {
 	if q.Exclusive || (!q.Durable && !d.cfg.ReplicateTransient) {
 		q.Home, q.HomeEpoch = d.cfg.Self.Node, d.cfg.Self.Epoch
@@ -245,8 +245,8 @@ func (d *Definitions) place(ctx context.Context, q *topology.Queue) error {
 	return err
 }
 
-// placementOptions returns the leader locator and replica count requested by a queue's arguments and policies. The values may be invalid.
-// That is harmless, because the declaration is validated, and then rejected, after placement.
+// placementOptions returns the leader locator and replica count requested by a queue's arguments and policies. It does not validate them,
+// because a declaration with invalid values is rejected after placement.
 func (d *Definitions) placementOptions(q *topology.Queue) (locator string, size int) {
 	d.View(func(t *topology.Topology) {
 		kind := policy.KindOf(q.Arguments)
@@ -326,8 +326,8 @@ func (d *Definitions) emptiest(groups []uint64) (best uint64) {
 // sealTimeout is the time limit for sealing a queue. It leaves part of a delete request's 5 s timeout for removing the definition.
 const sealTimeout = 3 * time.Second
 
-// Delete deletes a queue and its definition. The leader first checks the if-unused and if-empty conditions and seals the queue, so that
-// they stay true until the definition is gone. As in RabbitMQ, an unconditional delete succeeds even if the queue has no leader.
+// Delete deletes a queue and its definition. The leader first checks if-unused and if-empty, and seals the queue so that these conditions
+// hold until the definition is gone. As in RabbitMQ, an unconditional delete succeeds even if the queue has no leader.
 func (d *Definitions) Delete(ctx context.Context, q topology.Queue, ifUnused, ifEmpty bool, connection string) (uint64, error) {
 	sealing, cancel := context.WithTimeout(ctx, sealTimeout)
 	defer cancel()

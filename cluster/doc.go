@@ -29,13 +29,13 @@ type Meta interface {
 // TransientGroup is the group ID of a node's own transient queues. No replicated group has this ID.
 const TransientGroup = 0
 
-// settingsOf returns the settings that a queue's group needs.
+// settingsOf returns the effective settings of q, in the form that is sent to its group.
 func settingsOf(m Meta, q *topology.Queue) (s queue.Settings) {
 	m.View(func(t *topology.Topology) { s = t.Settings(q) })
 	return s
 }
 
-// targetOf returns where a queue is served.
+// targetOf returns the replicated group that serves q or, for a transient queue, the process that hosts it.
 func targetOf(q *topology.Queue) edge.Target {
 	if q.Group != 0 {
 		return edge.Target{Group: q.Group}
@@ -43,7 +43,7 @@ func targetOf(q *topology.Queue) edge.Target {
 	return edge.Target{Home: q.Home, Epoch: q.HomeEpoch}
 }
 
-// Locate finds where a queue is served.
+// Locate returns the group or process that serves a queue. It returns false if the queue is not defined.
 func Locate(m Meta, id queue.ID) (t edge.Target, ok bool) {
 	m.View(func(top *topology.Topology) {
 		if q := top.QueueByID(id); q != nil {
@@ -53,7 +53,7 @@ func Locate(m Meta, id queue.ID) (t edge.Target, ok bool) {
 	return t, ok
 }
 
-// here reports whether q lives in the memory of the process self.
+// here reports whether q is a transient queue hosted by the given process.
 func here(q *topology.Queue, self leader.EdgeID) bool {
 	return q.Group == 0 && q.Home == self.Node && q.HomeEpoch == self.Epoch
 }

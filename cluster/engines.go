@@ -49,7 +49,8 @@ func (e *Engines) Resign(ctx context.Context, group uint64) (stay func()) {
 	return engine.Stay
 }
 
-// LowerMarks calls leader.Engine.LowerMarks on all engines, and waits for at most resignTime.
+// LowerMarks makes all engines commit how far they have delivered, so that the next leaders flag fewer messages as redelivered. It waits
+// for at most resignTime.
 func (e *Engines) LowerMarks(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, resignTime)
 	defer cancel()

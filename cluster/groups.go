@@ -148,7 +148,8 @@ func (g *Groups) lead(ctx context.Context, r *group.Group, info meta.GroupInfo) 
 	}
 	target := slices.DeleteFunc(slices.Clone(info.Target), g.forgotten) // exclude forgotten nodes without waiting for the meta group to update the target
 	if len(target) < len(info.Target) {
-		// The target has lost a node. Remove no healthy replica, even one outside the target, until the meta leader picks a replacement.
+		// The target replica set has lost a node. Until the meta leader picks a replacement, keep every replica whose node is still a
+		// member.
 		for _, id := range s.Replicas {
 			if g.known(id) && !slices.Contains(target, id) {
 				target = append(target, id)

@@ -50,8 +50,8 @@ func (l *Liveness) Dead(serverID string) {
 	l.dead[serverID] = epoch
 }
 
-// Up records that serverID is responding again, and undoes an earlier call to Dead. Dead marks whichever process is in the membership list,
-// so after a quick restart it may have marked the new process instead of the one that exited.
+// Up records that serverID is responding again, and undoes an earlier call to Dead. That call may have been wrong: Dead marks the process
+// that is in the membership list, which after a quick restart is already the new one.
 func (l *Liveness) Up(serverID string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -93,7 +93,7 @@ func (l *Liveness) Exited(e leader.EdgeID) bool {
 		slices.ContainsFunc(l.Peers(), func(p Peer) bool { return p.ID.Node == e.Node && p.ID.Epoch > e.Epoch })
 }
 
-// Holders lists the processes that may hold unacknowledged deliveries, so that a new leader must wait for them. It includes this process.
+// Holders lists the processes that a new leader must wait for, because they may hold unacknowledged deliveries. It includes this process.
 // It omits a process that has exited, or that is both declared dead by the meta group and unreachable from this node.
 func (l *Liveness) Holders() []leader.EdgeID {
 	newest := make(map[string]Peer)

@@ -75,8 +75,8 @@ func one(b bool) float64 {
 	return 0
 }
 
-// raft adds RabbitMQ's standard metrics for a Raft log. It exports them as gauges to keep RabbitMQ's names. If they were counters,
-// OpenMetrics would append _total to each name.
+// raft adds RabbitMQ's standard metrics for a Raft log. It exports them as gauges, because OpenMetrics appends _total to counter names,
+// which would then differ from RabbitMQ's.
 func raft(f *metrics.Families, term, committed, last, applied uint64, labels ...string) {
 	f.Gauge("rabbitmq_raft_term", "Current term of the Raft group.", float64(term), labels...)
 	f.Gauge("rabbitmq_raft_commit_index", "Index of the last committed entry of the Raft group.", float64(committed), labels...)

@@ -18,8 +18,8 @@ import (
 // policyTimeout is the time limit for pushing a policy change to one queue. It is longer than an election takes.
 const policyTimeout = 3 * time.Second
 
-// affectedQueues returns the queues whose leaders must acknowledge a command. A SetPolicy that changes nothing still affects the policy's
-// queues, because it may be the retry of a request that stored the policy but did not reach every leader.
+// affectedQueues returns the queues whose leaders must acknowledge a command. It includes a policy's queues even if a SetPolicy changes
+// nothing, because the command may be a retry: the first attempt may have stored the policy without reaching every leader.
 func (d *Definitions) affectedQueues(c topology.Command, changes []topology.Change) (queues []*topology.Queue) {
 	for _, change := range changes {
 		if change.Kind == topology.QueueChanged {
@@ -44,8 +44,8 @@ func (d *Definitions) affectedQueues(c topology.Command, changes []topology.Chan
 	return queues
 }
 
-// pushSettings sends the queues' current settings to their leaders. It returns policy.ErrPending unless every leader acknowledges. A group
-// that seems to be down is no exception: its leader may only be partitioned, and still discard messages under the old settings.
+// pushSettings sends the queues' current settings to their leaders, and returns policy.ErrPending unless all of them acknowledge. That
+// includes leaders that seem to be down, because a partitioned leader may still be discarding messages under the old settings.
 func (d *Definitions) pushSettings(ctx context.Context, queues []*topology.Queue) error {
 	byTarget := make(map[edge.Target][]queue.ID) // grouped by target, so that an unreachable target does not delay other targets
 	for _, q := range queues {
@@ -82,7 +82,7 @@ func (d *Definitions) pushSettings(ctx context.Context, queues []*topology.Queue
 
 func (d *Definitions) sendRevised(ctx context.Context, id queue.ID) error {
 	c, defined := currentSettings(d.cfg.Meta, id)
-	if !defined || c.Revision == 0 { // do not push settings without a revision, because a delayed request could overwrite newer settings
+	if !defined || c.Revision == 0 { // the queue is gone, or its settings have no revision, so a delayed push could overwrite newer settings
 		return nil
 	}
 	if ctx.Err() != nil {

@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	// reconcileSoon is the short interval between full passes. It applies while any queue differs from its definition, or is being created
-	// or deleted. Deletions and settings changes reported to the reconciler are handled immediately.
+	// reconcileSoon is how often all queues are compared with their definitions while any queue differs, or is being created or deleted.
+	// Deletions and settings changes that are reported to the reconciler do not wait for this interval.
 	reconcileSoon = 5 * time.Second
-	// reconcileEvery is the normal interval between full passes, which compare every queue with its definition. They are only a safety net
-	// and are expensive with many queues, so an idle group skips them.
+	// reconcileEvery is how often all queues are normally compared with their definitions. This full pass is only a safety net and is
+	// expensive with many queues, so an idle group skips it.
 	reconcileEvery = 5 * time.Minute
 	// reconcileAtOnce is the maximum number of concurrent queue changes. The engine batches concurrent changes into a few log entries. This
 	// lets the reconciler keep up when clients delete many queues.
@@ -49,7 +49,7 @@ type reconciler struct {
 	wake  chan struct{}
 	mu    sync.Mutex
 	noted map[queue.ID]struct{} // queues deleted or changed since the last pass
-	all   bool                  // set if a full pass is needed
+	all   bool                  // set if the next pass must compare all queues with their definitions
 
 	clock leader.TimeSource
 }
@@ -111,7 +111,7 @@ func (r *reconciler) run(ctx context.Context) {
 	}
 }
 
-// due reports whether a full pass is due. That requires both enough time and some activity in the group since the last full pass.
+// due reports whether to compare all queues with their definitions again: reconcileEvery has passed, and the group was not idle.
 func (r *reconciler) due(now time.Time) (yes bool) {
 	if now.Sub(r.lastFullPass) >= reconcileEvery {
 		r.log.Locked(func(s *queue.State) { yes = s.Applies() != r.seen })
@@ -152,9 +152,9 @@ func (r *reconciler) pass(ctx context.Context) error {
 	return err
 }
 
-// unseal reopens queues whose deletion has failed. It runs a read barrier first, because a timed-out deletion may have committed after all.
-// If reopened, such a queue would confirm new messages and then lose them when it is dropped. One risk remains: the deletion could still be
-// uncommitted in a meta leader's log and commit after the barrier.
+// unseal reopens queues whose deletion has failed. It first refreshes the definitions, because a timed-out deletion may have committed
+// after all. A queue reopened by mistake would confirm new messages and then lose them when it is dropped. This can still happen if the
+// deletion is uncommitted in a meta leader's log and commits after the refresh.
 func (r *reconciler) unseal(ctx context.Context, queues []queue.ID) error {
 	if len(queues) == 0 {
 		return nil
@@ -211,7 +211,7 @@ func (r *reconciler) raise(ctx context.Context) error {
 	}
 }
 
-// changes builds the plan for the noted queues.
+// changes plans the updates and removals for the given queues, whose definitions were reported as changed.
 func (r *reconciler) changes(noted map[queue.ID]struct{}) (p plan) {
 	p.configure = make(map[queue.ID]queue.Settings)
 	r.meta.View(func(t *topology.Topology) {
@@ -234,8 +234,8 @@ func (r *reconciler) changes(noted map[queue.ID]struct{}) (p plan) {
 	return p
 }
 
-// differences compares all queues with their definitions. The local definitions may lag, so a queue without a definition may be new rather
-// than deleted. The queue counts as deleted only if the local definitions show its ID as already allocated.
+// differences compares all queues with their definitions. A queue without a definition counts as deleted only if the local definitions have
+// already allocated its ID. A higher ID means that the queue is new and the local definitions lag.
 func (r *reconciler) differences(now time.Time) (p plan) {
 	missing, given := r.defined()
 	r.log.Locked(func(s *queue.State) {

@@ -99,13 +99,13 @@ func TestIdleGroupSkipsFullReconciliation(t *testing.T) {
 	}
 }
 
-// behind is the Meta of a node that cannot reach a majority.
+// behind is a fake Meta whose read barriers fail, as on a node that cannot reach a majority.
 type behind struct{ definedHere }
 
 func (behind) Current(context.Context) error { return leader.ErrUnavailable }
 
 // A deletion may commit late, so the queue must accept no messages until the outcome is known.
-func TestQueueAcceptsNoMessagesWhileItsDeletionMayStillCommit(t *testing.T) {
+func TestReconcilerDoesNotReopenAQueueUntilItKnowsThatDeletionFailed(t *testing.T) {
 	top := topology.New()
 	for _, c := range []topology.Command{
 		topology.DeclareVHost{VHost: topology.VHost{Name: "v"}},
@@ -124,7 +124,7 @@ func TestQueueAcceptsNoMessagesWhileItsDeletionMayStillCommit(t *testing.T) {
 		}
 	})
 	r.sealed[q.ID] = time.Now().Add(-time.Minute)
-	if err := r.pass(t.Context()); !errors.Is(err, leader.ErrUnavailable) { // the pass must stop at the read barrier; unsealing would call the nil engine
+	if err := r.pass(t.Context()); !errors.Is(err, leader.ErrUnavailable) { // the failed read barrier must keep the queue sealed; unsealing it would panic, as there is no engine
 		t.Errorf("%v", err)
 	}
 }

@@ -16,8 +16,8 @@ import (
 // works even if the group's leader has not seen the new definition yet. Second, the leader's reconciler applies any missed updates. Every
 // update carries a revision, and the highest revision wins.
 
-// configure sends a queue's current settings to its group. A queue that has been deleted in the meantime is not an error, because the
-// caller's change to the definition succeeded before the deletion.
+// configure sends a queue's current settings to its group. It returns nil if the queue has been deleted in the meantime, because the
+// caller's change to the definition had already succeeded by then.
 func (d *Definitions) configure(ctx context.Context, q *topology.Queue) error {
 	c, defined := currentSettings(d.cfg.Meta, q.ID)
 	if !defined {
@@ -42,15 +42,15 @@ func currentSettings(m Meta, id queue.ID) (c queue.Revise, defined bool) {
 	return c, defined
 }
 
-// configureCurrent runs a read barrier and then configures the queues. The barrier is needed although updates carry revisions. Suppose that
-// a policy was set and then removed, and neither change reached the group. A node that has seen only the first change would send the
-// removed policy, and the group would accept it as the newest revision.
+// configureCurrent refreshes the definitions with a read barrier, then configures the queues. Revisions alone do not keep stale settings
+// out. Suppose that a policy was set and then removed, and neither change reached the group. A node that has seen only the first change
+// would send the removed policy, and the group would accept it as the newest revision.
 func (r *reconciler) configureCurrent(ctx context.Context, queues map[queue.ID]queue.Settings) error {
 	if len(queues) == 0 {
 		return nil
 	}
-	// A forced recovery can shorten the meta group's log, leaving the current definitions with a lower revision than a queue already has.
-	// The queue would ignore such an update, so use the queue's own revision as a minimum.
+	// Never send a lower revision than the queue already has, because the queue would ignore the update. The current definitions can have a
+	// lower revision after a forced recovery has shortened the meta group's log.
 	floors := make(map[queue.ID]uint64, len(queues))
 	r.log.Locked(func(s *queue.State) {
 		for id := range queues {

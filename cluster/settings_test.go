@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 )
 
-func TestTheReconcilerWritesOnlyCurrentSettings(t *testing.T) {
+func TestReconcilerDoesNotApplyQueueSettingsFromStaleDefinitions(t *testing.T) {
 	top := topology.New()
 	declared, err := top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "q", Durable: true, Group: 7}})
 	if err != nil {

@@ -36,7 +36,7 @@ type deletion struct {
 	failures int
 	expired  bool
 	inFlight bool
-	again    bool // set if the queue is reported again during a deletion attempt, whose result may then be stale
+	again    bool // set if the queue is reported unused again during an attempt, so that another attempt follows
 }
 
 func newUnused(try func(ctx context.Context, id queue.ID, expired bool) error, logger *slog.Logger) *unused {

@@ -59,7 +59,7 @@ func TestDeletionOfAnUnusedQueueIsRetried(t *testing.T) {
 	}
 }
 
-func TestQueueThatBecomesUnusedDuringACheckIsCheckedAgain(t *testing.T) {
+func TestQueueIsRecheckedIfItBecomesUnusedDuringADeletionAttempt(t *testing.T) {
 	var mu sync.Mutex
 	tries := 0
 	runUnused(t, func(context.Context, queue.ID, bool) error {

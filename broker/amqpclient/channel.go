@@ -14,13 +14,13 @@ type Channel struct {
 	id       uint16
 	calling  chan struct{} // a lock held during each call, because AMQP allows one call at a time
 	done     chan struct{}
-	released chan struct{} // closed once the channel is gone on the server
+	released chan struct{} // closed when the server closes the channel or confirms the client's close
 
 	in incoming // used only by the reader
 
 	mu        sync.Mutex // held while a frame is added to the outbox, so that no frame can be added after channel.close
 	err       error
-	reply     chan<- reply // nil unless a call is waiting
+	reply     chan<- reply // receives the server's reply to the current call; nil if no call is waiting
 	consumers map[string]*Consumer
 	lastTag   int // counter for generated consumer tags
 	confirms  confirms
@@ -51,7 +51,7 @@ func (ch *Channel) Err() error {
 	return ch.err
 }
 
-// Send buffers a method that has no reply.
+// Send buffers an AMQP method that the server does not reply to.
 func (ch *Channel) Send(m wire.Method) error {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
@@ -98,7 +98,7 @@ func (ch *Channel) call(ctx context.Context, request wire.Method) (r reply, err 
 	return r, nil
 }
 
-// roundTrip sends a request and waits for its reply. The caller must have locked ch.calling by sending to it.
+// roundTrip sends a request and waits for its reply. The caller must hold the ch.calling lock.
 func (ch *Channel) roundTrip(ctx context.Context, request wire.Method) (reply, error) {
 	replies := make(chan reply, 1)
 	ch.mu.Lock()
@@ -109,7 +109,7 @@ func (ch *Channel) roundTrip(ctx context.Context, request wire.Method) (reply, e
 		return reply{}, err
 	}
 	ch.conn.StartFlush()
-	// The error cases leave ch.calling locked on purpose. The reply may still arrive, and a later call would mistake it for its own.
+	// If the wait ends without a reply, keep ch.calling locked. The reply may still arrive, and a later call would take it for its own.
 	select {
 	case r := <-replies:
 		<-ch.calling
@@ -141,7 +141,7 @@ func (ch *Channel) Close(ctx context.Context) error {
 	return nil
 }
 
-// startClose ends the channel and sends channel.close. It does nothing if the channel has already ended.
+// startClose sends channel.close and marks the channel as ended without waiting for close-ok. It does nothing on an ended channel.
 func (ch *Channel) startClose(reason error) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
@@ -155,7 +155,7 @@ func (ch *Channel) closedByServer(m *wire.ChannelClose) error {
 	reason := &Error{Code: m.ReplyCode, Text: m.ReplyText}
 	ch.mu.Lock()
 	if ch.err == ErrClosed {
-		ch.err = reason // the client was already closing the channel; make Close report that the server rejected an earlier method
+		ch.err = reason // Channel.Close is in progress; make it report the server's error instead of success
 	}
 	ch.endLocked(reason)
 	ch.mu.Unlock()

@@ -45,7 +45,7 @@ func withContent(m wire.Method, properties, body []byte) []byte {
 	return wire.AppendContent(wire.AppendMethodFrame(nil, 1, m), 1, 4096, wire.ClassBasic, properties, body)
 }
 
-// expect skips other frames until an M arrives.
+// expect reads frames from the client until a method of type M arrives, and returns that method.
 func expect[M wire.Method](s *script) (none M) {
 	for {
 		f, err := s.frames.ReadFrame()
@@ -73,7 +73,7 @@ func (s *script) greet() *wire.ConnectionStartOk {
 	return login
 }
 
-// answer replies to the next M in the background.
+// answer waits in the background for the client's next method of type M, and then sends reply.
 func answer[M wire.Method](s *script, reply wire.Method) {
 	go func() {
 		expect[M](s)
@@ -88,7 +88,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// scripted runs a test in virtual time, with channel 1 open.
+// scripted runs test in virtual time against a scripted server, with channel 1 already open.
 func scripted(t *testing.T, test func(*testing.T, *script, *Channel)) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server := net.Pipe()
@@ -244,7 +244,7 @@ func TestUnreadDeliveriesOfACanceledConsumerDoNotPauseReading(t *testing.T) {
 	})
 }
 
-func TestAServerThatDoesNotReadBlocksOnlyPublishing(t *testing.T) {
+func TestBlockedConnectionStallsPublishesButStillReceivesConfirms(t *testing.T) {
 	scripted(t, func(t *testing.T, s *script, ch *Channel) {
 		confirms := s.enableConfirms(ch)
 		_, changed := ch.Conn().Blocked()
@@ -287,7 +287,7 @@ func TestASilentServerIsDetected(t *testing.T) {
 	})
 }
 
-func TestAnAbandonedCallClosesItsChannel(t *testing.T) {
+func TestChannelIsClosedWhenARequestTimesOut(t *testing.T) {
 	scripted(t, func(t *testing.T, s *script, ch *Channel) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -327,7 +327,7 @@ func TestServerCloseIsAnsweredWithCloseOk(t *testing.T) {
 	})
 }
 
-func TestAnOversizedMessageIsRefusedAtItsHeader(t *testing.T) {
+func TestOversizedMessageIsRejectedBeforeItsBodyIsRead(t *testing.T) {
 	scripted(t, func(t *testing.T, s *script, ch *Channel) {
 		consumer := s.consume(ch)
 		s.write(withContent(&wire.BasicDeliver{ConsumerTag: "c"}, noProperties, make([]byte, 2<<20+1))[:100])

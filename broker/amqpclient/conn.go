@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// closeTimeout is how long either side's connection.close may take.
+// closeTimeout limits the connection.close handshake, whichever side starts it.
 const closeTimeout = 3 * time.Second
 
 // Conn is an open connection. Its methods are safe for concurrent use.
@@ -35,7 +35,7 @@ type Conn struct {
 	frames *wire.Reader
 
 	out        *outbox
-	backlog    atomic.Int64  // bytes of the deliveries in all inboxes
+	backlog    atomic.Int64  // bytes of deliveries that have arrived but that no consumer has taken yet
 	readerWake chan struct{} // signaled when the backlog shrinks or c.closing is set
 	closing    atomic.Bool
 	running    sync.WaitGroup
@@ -100,8 +100,8 @@ func (c *Conn) Channel(ctx context.Context) (*Channel, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Send channel.open even if ctx has ended. The error path below sends channel.close, and closing an unopened channel is a connection
-	// error.
+	// Send channel.open even if ctx has already ended. In that case the error path below sends channel.close, and the server would close
+	// the whole connection if the channel had never been opened.
 	ch.calling <- struct{}{}
 	if _, err := ch.roundTrip(ctx, &wire.ChannelOpen{}); err != nil {
 		ch.startClose(err)
@@ -160,7 +160,7 @@ func (c *Conn) Err() error {
 	return c.err
 }
 
-// errCloseConfirmed is the result of an orderly close.
+// errCloseConfirmed ends the connection when the server confirms the client's connection.close.
 var errCloseConfirmed = fmt.Errorf("connection %w", ErrClosed)
 
 // Close writes the buffered frames and closes the connection within closeTimeout. A nil result means that the server
@@ -190,7 +190,7 @@ func (c *Conn) fail(err error) {
 	c.socket.Close()
 }
 
-// end ends the connection and its channels. Only the first error is kept.
+// end marks the connection and its channels as ended, but leaves the socket open. Only the first call's error is kept.
 func (c *Conn) end(err error) {
 	c.mu.Lock()
 	if c.err != nil {

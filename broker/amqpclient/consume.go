@@ -16,7 +16,7 @@ type Message struct {
 	Body       []byte
 }
 
-// Delivery is a message from the server. It owns its memory.
+// Delivery is a message from the server. Its byte slices are not reused, so the caller may keep them.
 type Delivery struct {
 	Message
 	Tag         uint64
@@ -72,7 +72,7 @@ func (ch *Channel) consume(ctx context.Context, m wire.BasicConsume) (*Consumer,
 	return k, nil
 }
 
-// adoptTag assigns the server-generated tag to a consumer. It runs before the consumer's first delivery is read.
+// adoptTag gives the server-generated tag to the consumer that was started without one. It runs before the first delivery is read.
 func (ch *Channel) adoptTag(tag string) {
 	if k := ch.consumers[""]; k != nil && ch.consumers[tag] == nil {
 		delete(ch.consumers, "")
@@ -83,7 +83,7 @@ func (ch *Channel) adoptTag(tag string) {
 // Tag returns the consumer tag.
 func (k *Consumer) Tag() string { return k.tag }
 
-// Cancel sends basic.cancel and does not wait. The inbox yields the in-flight deliveries, and then ErrCanceled.
+// Cancel sends basic.cancel without waiting for a reply. The consumer still receives the deliveries in flight, then ErrCanceled.
 func (k *Consumer) Cancel() error {
 	defer k.ch.conn.StartFlush()
 	return k.ch.Send(&wire.BasicCancel{ConsumerTag: k.tag})

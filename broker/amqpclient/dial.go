@@ -29,7 +29,7 @@ type LocalDialer interface {
 	DialLocal(ctx context.Context, r LocalRequest) (net.Conn, error)
 }
 
-// LocalRequest describes a connection for a URI without a host.
+// LocalRequest describes a connection to the broker in this process, which a URI requests by omitting the host.
 type LocalRequest struct {
 	Name        string
 	VHost       string
@@ -43,7 +43,7 @@ type Config struct {
 	Dialer         Dialer      // nil: TCP
 	Local          LocalDialer // dials URIs without a host; if nil, such URIs are refused
 	Name           string      // shown in the server's list of connections
-	TrustUserID    bool        // a local connection may publish with any user-id
+	TrustUserID    bool        // lets a local connection publish with any user-id property
 	MessageSizeMax int         // the largest body that the server may send; 0: wire.BodySizeMax
 	// UncheckedProperties allows 0-9-1 deliveries with malformed properties. By default, they fail the connection.
 	UncheckedProperties bool

@@ -26,7 +26,7 @@ type uriOptions10 struct {
 	hostname, containerID string
 }
 
-// ParseURI10 is ParseURI for an AMQP 1.0 connection. It also takes the parameters of RabbitMQ's AMQP 1.0 client.
+// ParseURI10 parses a URI for an AMQP 1.0 connection. Unlike ParseURI, it also accepts the parameters of RabbitMQ's AMQP 1.0 client.
 func ParseURI10(s string) (URI, error) {
 	u, err := parseURI(s, true)
 	if err == nil && u.vhost != "" && u.amqp10.hostname != "" {
@@ -168,8 +168,8 @@ func (l *link) handshake(u URI, name string, attach *wire10.Attach) (*wire10.Att
 	return reply, nil
 }
 
-// expectHeader checks the protocol header. Its errors omit the received bytes: if the URI points to a non-AMQP service, they would expose
-// that service's data.
+// expectHeader reads and checks the server's protocol header. Errors never quote the received bytes, because a URI that points to a
+// non-AMQP service could then expose that service's data.
 func expectHeader(in io.Reader, want string) error {
 	got := make([]byte, len(want))
 	_, err := io.ReadFull(in, got)

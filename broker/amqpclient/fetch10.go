@@ -8,8 +8,8 @@ import (
 // Fetch requests up to n currently available messages and passes them to the callback as they arrive. The receiver's prefetch must be 0, so
 // that only Fetch grants credit.
 //
-// After a Fetch, Close sends no outcome for unsettled deliveries, so the server requeues them at the front of the queue. The usual
-// "released" outcome could reorder them, because RabbitMQ can move a released message to the back of a quorum queue.
+// Close does not send the "released" outcome for fetched messages that are still unsettled, because RabbitMQ can move a released message to
+// the back of a quorum queue. Without an outcome, the server requeues them at the front, which preserves their order.
 func (r *Receiver) Fetch(ctx context.Context, n int, each func([]Transfer) error) error {
 	r.mu.Lock()
 	r.credit = uint32(n)

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Login is the client's part of an AMQP 0-9-1 handshake. A zero limit leaves the choice to the server.
+// Login holds the settings that the client sends in an AMQP 0-9-1 handshake. If a limit is zero, the server chooses it.
 type Login struct {
 	Product, Name         string // shown in the server's list of connections
 	User, Password, VHost string
@@ -100,7 +100,7 @@ func (l Login) startOk(offered []string) (*wire.ConnectionStartOk, error) {
 	return m, nil
 }
 
-// exchange writes frames and reads the next method, which must be an M.
+// exchange performs one handshake step: it writes frames and reads the server's reply, which must have type M.
 func exchange[M wire.Method](c *Conn, frames []byte) (reply M, err error) {
 	if _, err := c.stream.Write(frames); err != nil {
 		return reply, fmt.Errorf("connection lost: %w", err)
@@ -117,7 +117,7 @@ func exchange[M wire.Method](c *Conn, frames []byte) (reply M, err error) {
 	case M:
 		return m, nil
 	case *wire.ConnectionClose:
-		_, _ = c.stream.Write(wire.AppendMethodFrame(nil, 0, &wire.ConnectionCloseOk{})) // a write error matters less than the close reason
+		_, _ = c.stream.Write(wire.AppendMethodFrame(nil, 0, &wire.ConnectionCloseOk{})) // ignore a write error and report the server's reason for closing
 		return reply, &Error{Code: m.ReplyCode, Text: m.ReplyText, Connection: true}
 	}
 	return reply, protocolError("unexpected %s", m.Name())

@@ -61,7 +61,8 @@ func (b *Inbox[T]) put(item T, bytes int) {
 	wait.Signal(b.ready)
 }
 
-// end closes the inbox. Its items stop counting toward the connection's backlog, so an abandoned inbox cannot pause socket reads.
+// end closes the inbox and subtracts its unread items from the connection's backlog. Socket reads pause while the backlog is too large, so
+// an abandoned inbox could otherwise stall the connection.
 func (b *Inbox[T]) end(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -19,7 +19,7 @@ const (
 	sessionWindow = math.MaxInt32
 	// sectionBytesMax is the size allowance for a message's non-body sections.
 	sectionBytesMax = 1 << 20
-	// terminusDurable requests a durable queue from servers that create the queue on attach.
+	// terminusDurable marks a link's source or target as durable. A server that creates the queue on attach then makes it durable.
 	terminusDurable = 1
 
 	mainHandle  = 0
@@ -52,7 +52,7 @@ type link struct {
 
 	nextOutgoing, nextIncoming, remoteWindow uint32 // session flow control state
 	deliveryCount, credit                    uint32
-	backlog                                  int // bytes that were received and not yet taken
+	backlog                                  int // bytes of received messages that the caller has not yet taken
 	detaching, detached                      bool
 }
 

@@ -14,8 +14,8 @@ const (
 	flushBytes = 64 << 10 // buffer size that triggers an automatic flush
 	// publishBytesMax is the buffer size at which Publish blocks. Each channel can overshoot it by one message.
 	publishBytesMax = 1 << 20
-	// methodBytesMax limits the total size of buffered method frames. Sending a method never blocks, so the buffer keeps growing if the
-	// server keeps sending but stops reading. At this limit, the connection fails.
+	// methodBytesMax is the total size of buffered method frames at which the connection fails. Sending a method never blocks, so without
+	// this limit the buffer would grow forever if the server kept sending but stopped reading.
 	methodBytesMax = 16 << 20
 )
 
@@ -26,7 +26,7 @@ type outbox struct {
 	mu          sync.Mutex
 	buf         []byte
 	methodBytes int           // bytes in buf, excluding published messages
-	taken       uint64        // bytes that the writer has taken from buf
+	taken       uint64        // total bytes handed to the writer goroutine, including a write in progress
 	written     uint64        // bytes written to the socket
 	advanced    chan struct{} // closed when o.taken or o.written changes; nil if there are no waiters
 	ended       bool          // the connection's final frame has been buffered
@@ -104,7 +104,7 @@ func (o *outbox) nextAdvance() <-chan struct{} {
 	return o.advanced
 }
 
-// take marks all previously taken bytes as written, replaces the buffer with spare and returns the old buffer.
+// take hands the buffered frames to the writer and makes spare the new buffer. It also counts the previous call's bytes as written.
 func (o *outbox) take(spare []byte) []byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()

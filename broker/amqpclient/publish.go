@@ -14,7 +14,7 @@ const shortStringMax = 255
 type Confirm struct {
 	Seq      uint64
 	Ack      bool // false for basic.nack
-	Returned bool // the message was mandatory and unroutable; see confirms.returned
+	Returned bool // the server returned this mandatory message, or one that confirms.returned cannot tell apart from it
 }
 
 // EnableConfirms puts the channel in confirm mode. Do not call Publish until EnableConfirms has returned. The inbox yields exactly one
@@ -76,7 +76,7 @@ type confirms struct {
 
 type publish struct {
 	mandatory, returned, settled bool
-	// These hashes are set only for a mandatory message. The content hash covers the exchange, routing key and body.
+	// Hashes for matching a basic.return to this publish, set only if it is mandatory. content covers exchange, routing key and body.
 	content, headers uint64
 }
 

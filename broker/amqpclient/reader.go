@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// backlogBytesMax limits the total size of the deliveries in all inboxes. The reader pauses at this limit.
+// backlogBytesMax limits the total size of the deliveries that wait for a connection's consumers. Socket reads pause at this limit.
 const backlogBytesMax = 16 << 20
 
 // source reads the socket, and fails if the server misses two heartbeats.
@@ -116,7 +116,7 @@ func (c *Conn) confirmClose() {
 	_, _ = c.stream.Write(wire.AppendMethodFrame(nil, 0, &wire.ConnectionCloseOk{}))
 }
 
-// incoming is a message whose frames are arriving.
+// incoming assembles a message from its method, header and body frames.
 type incoming struct {
 	method    wire.Method // nil between messages
 	hasHeader bool

@@ -12,7 +12,7 @@ import (
 
 var errReclaimed = errors.New("the server took back unsettled deliveries, probably because of its consumer timeout")
 
-// Transfer is a message that a Receiver got. It owns its memory.
+// Transfer is a message received over AMQP 1.0. Its bytes are not reused, so the caller may keep them.
 type Transfer struct {
 	ID      uint32
 	Payload []byte // the encoded sections
@@ -28,9 +28,9 @@ type Receiver struct {
 	// Guarded by mu.
 	partial   *Transfer // the partially received delivery
 	inbox     []Transfer
-	unsettled map[uint32]bool // unsettled delivery IDs, inbox included; true if the server expects an outcome
+	unsettled map[uint32]bool // IDs of unsettled deliveries, even unread ones; the value is true if the server expects an outcome
 	draining  bool
-	reclaimed bool // the server has settled a delivery before the caller did
+	reclaimed bool // the server has taken back a delivery by settling it before the caller did
 }
 
 // DialReceiver attaches to an address, and keeps at most prefetch deliveries unsettled. With noAck, the server
@@ -92,7 +92,7 @@ func (r *Receiver) handle(p wire10.Performative, payload []byte) error {
 	case *wire10.Transfer:
 		return r.transfer(p, payload)
 	case *wire10.Flow:
-		// After a drain, the server advances its delivery count by the unused credit.
+		// The server completes a drain by advancing its delivery count past the unused credit. Apply the same change here.
 		if skipped := p.DeliveryCount.Value - r.deliveryCount; r.draining && p.DeliveryCount.Set && int32(skipped) > 0 {
 			r.deliveryCount, r.credit = p.DeliveryCount.Value, remaining(r.credit, skipped)
 		}
@@ -165,7 +165,7 @@ func (r *Receiver) transfer(t *wire10.Transfer, payload []byte) error {
 }
 
 // Receive waits for at least one message. After Cancel, it returns the remaining messages and then ErrCanceled. Receive and Accept fail
-// once the server has taken back a delivery.
+// once the server has taken back a delivery by settling it before the caller did.
 func (r *Receiver) Receive(ctx context.Context) ([]Transfer, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -226,8 +226,8 @@ func (r *Receiver) settleLocked(ids []uint32, outcome wire10.DeliveryState) {
 	r.grantLocked()
 }
 
-// Cancel starts to drain the link and does not wait. It uses a drain because the server's response marks the end of the deliveries. If
-// Cancel only revoked the credit, it would get no response and could not tell which delivery is the last.
+// Cancel asks the server to stop delivering, and does not wait. It drains the link instead of revoking the credit, because only a drain
+// gets a response from the server. That response marks the end of the deliveries.
 func (r *Receiver) Cancel() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -247,7 +247,7 @@ func (r *Receiver) drainLocked() {
 // received all outcomes.
 func (r *Receiver) Close(ctx context.Context) error {
 	r.mu.Lock()
-	if r.drained() { // until the link is drained, the server could send released messages straight back to this receiver
+	if r.drained() { // release only after a drain, or the server could send the messages straight back to this receiver
 		r.settleLocked(slices.Collect(maps.Keys(r.unsettled)), wire10.Released{})
 	}
 	r.draining = true

@@ -30,7 +30,7 @@ type Sender struct {
 	sent              uint64
 	unsettled         map[uint32]uint64 // sequence numbers by delivery ID
 	settlements       []Settlement
-	released, probing []Settlement // "released" outcomes held until a probe link attaches; probing awaits the current probe, released the next
+	released, probing []Settlement // "released" outcomes held until the next (released) or current (probing) probe shows that the target exists
 	probes            int
 	probeAttached     bool // the server has accepted the current probe
 	blocked           bool
@@ -93,7 +93,7 @@ func (s *Sender) Flush(ctx context.Context) error {
 	return s.waitLocked(ctx, func() bool { return len(s.out) == 0 && !s.writing })
 }
 
-// Settlements waits for at least one outcome. It returns an error only after returning all received outcomes.
+// Settlements waits for at least one outcome. If the link has failed, it first returns the outcomes already received, then the error.
 func (s *Sender) Settlements(ctx context.Context) ([]Settlement, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

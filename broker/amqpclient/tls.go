@@ -98,7 +98,7 @@ func (o *tlsOptions) config(base *tls.Config, host string) (*tls.Config, error) 
 		cfg.ServerName = ""
 	}
 	if !cfg.InsecureSkipVerify && (cfg.ServerName == "" || o.chainMax > 0) {
-		cfg.InsecureSkipVerify = true // verify with verifyChain instead: crypto/tls cannot limit the chain length or skip only the name check
+		cfg.InsecureSkipVerify = true // verifyChain does the verification, because crypto/tls cannot limit chain length or skip only the name check
 		cfg.VerifyConnection = func(s tls.ConnectionState) error { return o.verifyChain(cfg, s.PeerCertificates) }
 	}
 	return cfg, nil
@@ -125,7 +125,7 @@ func (o *tlsOptions) loadCertificate() (tls.Certificate, error) {
 	return tlsfiles.KeyPair(certificate, key, *cmp.Or(o.keyPassword, new("")))
 }
 
-// readPEMFile rejects devices, pipes and the zero-size files in /proc, because reading them can block.
+// readPEMFile reads a certificate or key file. It rejects devices, pipes and zero-size files (as in /proc), where a read can block.
 func readPEMFile(path string) ([]byte, error) {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
 		return nil, cmp.Or(err, os.ErrInvalid)

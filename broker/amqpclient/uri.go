@@ -30,8 +30,8 @@ type URI struct {
 	vhost      string // "" if not given
 	path       string // the vhost as written, for printing; tools expect the reported URI to match the configured one
 	user       string
-	// Secrets are pointers, so that fmt prints only their addresses. This matters for a URI in an unexported field, where fmt does not call
-	// Format.
+	// Secrets are stored as pointers to keep them out of logs. When a URI is in an unexported struct field, fmt bypasses URI.Format and
+	// prints the raw fields, but it prints a pointer only as an address.
 	password *string // nil if not given
 
 	heartbeat      time.Duration // 0: the server's choice

@@ -8,7 +8,7 @@ import (
 	"sync"
 )
 
-// sourcesMax limits the number of tracked sources. When it is reached, the per-source counts are reset.
+// sourcesMax limits the tracked sources (combinations of protocol, address and user). At the limit, all per-source counts are reset.
 const sourcesMax = 10_000
 
 // userNameMax is the maximum length of an AMQP short string. Longer user names are truncated.
@@ -29,7 +29,7 @@ type Source struct{ Protocol, Address, User string }
 // Tally counts login attempts by outcome.
 type Tally struct{ Succeeded, Failed uint64 }
 
-// SourceTally is a Source with its Tally.
+// SourceTally holds the numbers of successful and failed logins from one source.
 type SourceTally struct {
 	Source
 	Tally
@@ -43,8 +43,8 @@ func (a *Attempts) Count(protocol string, peer net.Addr, user string, ok bool) {
 		a.protocols, a.sources = make(map[Source]Tally), make(map[Source]Tally)
 	}
 	add(a.protocols, Source{Protocol: protocol}, ok)
-	// Count by the name's Prometheus label, which is truncated and valid UTF-8. Two raw names can have the same label, and counting them
-	// separately would produce duplicate series. Clone the name, because it may share a buffer with the password and keep it in memory.
+	// The user name becomes a Prometheus label, so it is truncated and made valid UTF-8. Do this before counting, or two names with the
+	// same label would produce duplicate series. Clone the name so that it cannot keep a buffer with the password in memory.
 	user = strings.ToValidUTF8(user[:min(len(user), userNameMax)], "\uFFFD")
 	source := Source{protocol, (Credentials{Peer: peer}).Address(), strings.Clone(user)}
 	if !a.Sources || (source.Address == "" && user == "") {
@@ -69,7 +69,7 @@ func add(to map[Source]Tally, s Source, ok bool) {
 // Protocols returns the totals for each protocol.
 func (a *Attempts) Protocols() []SourceTally { return a.sorted(&a.protocols) }
 
-// BySource returns the totals for each source.
+// BySource returns the totals for each combination of protocol, client address and user name.
 func (a *Attempts) BySource() []SourceTally { return a.sorted(&a.sources) }
 
 func (a *Attempts) sorted(from *map[Source]Tally) []SourceTally {

@@ -262,7 +262,7 @@ func TestPasswordRules(t *testing.T) {
 	}
 }
 
-func TestLoginAttemptSourcesAreBounded(t *testing.T) {
+func TestLoginStatisticsTrackALimitedNumberOfSources(t *testing.T) {
 	a := &Attempts{Sources: true}
 	for i := range 2 * sourcesMax {
 		a.Count("amqp091", nil, strconv.Itoa(i), i%2 == 0)

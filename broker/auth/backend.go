@@ -24,7 +24,7 @@ type Credentials struct {
 	// Proven means that the user was authenticated without a password, for example by a client certificate.
 	Proven bool
 	Peer   net.Addr
-	// Tags are the tags from the authenticating backend. They are set for Authorize.
+	// Tags holds the user's tags from the authentication backend. It is set only in calls to Authorize.
 	Tags []string
 	// ClientID and VHost are known at login only for MQTT clients. ClientID fills {client_id} in topic permissions.
 	ClientID, VHost string
@@ -70,7 +70,7 @@ type Refusal struct{ Text string }
 
 func (r *Refusal) Error() string { return r.Text }
 
-// Step is one element in the chain of backends. The zero Step uses the internal backend.
+// Step pairs an authentication backend with its authorization backends. The zero Step uses the internal backend for both.
 type Step struct {
 	// Authenticates is the authentication backend. nil means the internal backend.
 	Authenticates Backend
@@ -91,7 +91,7 @@ func (s *Step) internal(own Backend) {
 	}
 }
 
-// login runs one step for a client.
+// login authenticates a client and collects its permissions from the step's authorization backends.
 func (s *Step) login(ctx context.Context, c Credentials) (account Account, grants []grant, err error) {
 	account, err = s.Authenticates.Authenticate(ctx, c)
 	if err != nil {

@@ -138,7 +138,7 @@ func (e expiringRights) Expires() time.Time                            { return 
 func (e expiringRights) Renew(context.Context, string) (Rights, error) { return e, nil }
 
 // Renewing a secret drops the old secret's tags, even if the old secret never expires.
-func TestB19RenewalDropsTagsOfTheOldSecret(t *testing.T) {
+func TestB19UpdatingASecretDropsUserTagsGrantedByTheOldSecret(t *testing.T) {
 	for name, c := range map[string]struct {
 		rights Rights
 		stay   bool

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/pattern"
 )
 
-func TestTopicVariableValuesMatchLiterally(t *testing.T) {
+func TestVariablesInTopicPermissionsAreExpandedAsLiteralText(t *testing.T) {
 	for _, c := range []struct {
 		expression, user, key string
 		want                  bool

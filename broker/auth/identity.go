@@ -40,7 +40,7 @@ func (c *Checker) InternalIdentity(user, clientID string) *Identity {
 	return &Identity{Name: user, vhost: c.cfg.VHost, grants: []grant{{c.Name(), &stored{c, user, clientID}}}}
 }
 
-// Internal reports whether the internal backend authorizes the client directly, not through a cache.
+// Internal reports whether the internal backend is one of the client's authorization backends. It does not count if wrapped in a Cache.
 func (id *Identity) Internal() bool {
 	return slices.ContainsFunc(id.grants, func(g grant) bool {
 		s, ok := g.permissions.(*stored)
@@ -89,7 +89,7 @@ func (id *Identity) CheckAccess(a Access, r Resource) error {
 // CheckAnyAccess returns an error if the user has no permission at all on the resource. Passive declares use this check.
 func (id *Identity) CheckAnyAccess(r Resource) error {
 	var err error
-	for _, a := range [...]Access{Read, Write, Configure} { // Configure comes last, so its error is returned if all three checks fail
+	for _, a := range [...]Access{Read, Write, Configure} { // if all three checks fail, report the Configure error, which comes last
 		if err = id.CheckAccess(a, r); err == nil {
 			return nil
 		}
@@ -115,7 +115,7 @@ func (id *Identity) AnyTopic(exchange Resource) bool {
 	})
 }
 
-// check queries all backends. If any of them denies access, it returns an error with the given kind and text.
+// check calls granted with each backend's permissions. On a denial or failure, it returns an error with the given kind and text.
 func (id *Identity) check(kind error, granted func(Rights) (bool, error), text func() string) error {
 	for _, g := range id.grants {
 		ok, err := granted(g.permissions)

@@ -13,14 +13,14 @@ import (
 
 // Attempt is a client's login request.
 type Attempt struct {
-	Protocol  string // label for Config.Attempts; "" disables counting
+	Protocol  string // protocol under which Config.Attempts counts this login; if "", the login is not counted
 	Mechanism string
 	Response  []byte
 	Peer      net.Addr             // the client's real address, even behind a proxy
 	TLS       *tls.ConnectionState // nil without TLS
 
-	// WithoutSASL is set for protocols that do not negotiate a mechanism. In that case, Mechanism is not checked against the offered
-	// mechanisms, and PLAIN reads User and Password instead of Response.
+	// WithoutSASL is set for protocols that do not negotiate a SASL mechanism. Mechanism then need not be one that the broker offers, and
+	// PLAIN takes the credentials from User and Password instead of Response.
 	WithoutSASL    bool
 	User, Password string
 	// ClientID and VHost are set only for MQTT clients. See Credentials.
@@ -55,7 +55,7 @@ func refusedLogin(mechanism string, reason error) error {
 		"Login was refused using authentication mechanism %s. For details see the broker logfile.", mechanism)}
 }
 
-// LoginPassword is like Login, for protocols without SASL. It ignores Config.Mechanisms and does not update Config.Attempts.
+// LoginPassword logs in a client of a protocol without SASL. Unlike Login, it ignores Config.Mechanisms and does not count the attempt.
 func (c *Checker) LoginPassword(ctx context.Context, user, password string, peer net.Addr) (*Identity, error) {
 	id, err := c.identify(ctx, Credentials{User: user, Password: password, Peer: peer})
 	if err != nil {
@@ -76,7 +76,7 @@ func (c *Checker) identify(ctx context.Context, claim Credentials) (*Identity, e
 			refusals = append(refusals, err.Error())
 			continue
 		}
-		if !utf8.ValidString(account.User) { // listings and requests to other nodes require valid UTF-8
+		if !utf8.ValidString(account.User) { // the name appears in listings and in requests to other nodes, which require valid UTF-8
 			return nil, fmt.Errorf("user name %q is not valid UTF-8", account.User)
 		}
 		if slices.Contains(c.cfg.LoopbackUsers, account.User) && !isLoopback(claim.Peer) {

@@ -30,8 +30,8 @@ func (m *Memory[K, V]) Find(key K) (value V, ok bool) {
 	return value, false
 }
 
-// Keep caches a value for the duration d. If end is nonzero, the value expires no later than end. Keep removes expired entries periodically
-// and when the cache is full. If the cache is still full, Keep clears it.
+// Keep caches a value for the duration d, but not beyond end if end is nonzero. Expired entries are removed periodically and when the cache
+// is full. If removing them frees no space in a full cache, all entries are dropped.
 func (m *Memory[K, V]) Keep(key K, value V, d time.Duration, end time.Time) {
 	now := time.Now()
 	until := now.Add(d)

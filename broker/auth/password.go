@@ -17,7 +17,7 @@ const (
 	PBKDF2 = "rabbit_password_hashing_pbkdf2_sha256"
 )
 
-// The salt precedes the hash. These parameters match RabbitMQ's and are not stored with the hash.
+// A stored password hash is the salt followed by the digest. It does not record the parameters below, which match RabbitMQ's.
 const (
 	saltBytes        = 4
 	pbkdf2SaltBytes  = 16
@@ -69,7 +69,7 @@ func saltedHash(algorithm string, salt []byte, password string) []byte {
 	case PBKDF2:
 		h, err := pbkdf2.Key(sha256.New, password, salt, pbkdf2Iterations, sha256.Size)
 		if err != nil {
-			panic(err) // only invalid lengths fail, and the lengths are constants
+			panic(err) // unreachable: only an invalid length causes an error, and the lengths are constants
 		}
 		return h
 	default:

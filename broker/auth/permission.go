@@ -61,7 +61,7 @@ func (c *Checker) grants(expression, name string) bool {
 	return p != nil && p.Match(name)
 }
 
-// compiled returns a cached pattern. The cache is keyed by expression, so a permission change takes effect immediately.
+// compiled returns the compiled expression, or nil if it is invalid. Results are cached by expression text, so they cannot go stale.
 func (c *Checker) compiled(expression string) *pattern.Pattern {
 	c.mu.Lock()
 	defer c.mu.Unlock()

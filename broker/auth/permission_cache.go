@@ -33,7 +33,7 @@ type checkResult struct {
 // network. Denials are cached only if refusals is true, and errors are never cached.
 func Remember(r Rights, d time.Duration, refusals bool) Rights {
 	if inner, is := r.(*cachedPermissions); is {
-		r = inner.Rights // unwrap, or the TTLs of nested caches would add up
+		r = inner.Rights // replace the existing cache instead of wrapping it, or results could stay cached for both TTLs combined
 	}
 	return &cachedPermissions{Rights: r, time: d, refusals: refusals, results: Memory[checkKey, checkResult]{Max: maxCachedChecks}}
 }
@@ -86,7 +86,7 @@ func (r *cachedPermissions) Renew(ctx context.Context, secret string) (Rights, e
 	return Remember(next, r.time, r.refusals), nil
 }
 
-// fromSecret reports whether r comes from a renewable secret. If r is a cache, fromSecret checks the wrapped Rights.
+// fromSecret reports whether r, or the Rights that r caches, comes from a renewable secret such as an OAuth 2 token.
 func fromSecret(r Rights) bool {
 	if kept, is := r.(*cachedPermissions); is {
 		r = kept.Rights

@@ -14,7 +14,7 @@ const (
 	refusalsMax  = 100              // refusals logged per window
 )
 
-// Refusals logs a listener's refusals as rate-limited warnings. The zero value is ready to use.
+// Refusals logs rate-limited warnings about the clients that a listener refuses. The zero value is ready to use.
 type Refusals struct {
 	mu     sync.Mutex
 	began  time.Time // start of the current window
@@ -37,8 +37,8 @@ func (r *Refusals) Log(to *slog.Logger, text string, args ...any) {
 	}
 }
 
-// count records a refusal and reports in ok whether to log it. left is the number of refusals suppressed since the previous log line. last
-// is true for the final refusal that the rate limit allows to be logged in this window.
+// count records a refusal. ok reports whether the rate limit allows logging it. left is the number of refusals suppressed since the
+// previous log line. last reports that any further refusals in this window will be suppressed.
 func (r *Refusals) count(now time.Time) (left int, last, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -55,5 +55,5 @@ func unsupportedField() error {
 	return malformed("AMQPLAIN auth info uses unsupported type for LOGIN or PASSWORD field")
 }
 
-// malformed returns an ErrMalformed. The SASL response contains a password, so unlike RabbitMQ's error, the text omits it.
+// malformed returns an ErrMalformed with the given text. Unlike RabbitMQ, it does not quote the SASL response, which holds a password.
 func malformed(text string) error { return &Error{Kind: ErrMalformed, Text: text} }

@@ -16,9 +16,9 @@ type verified struct {
 	salt  [32]byte
 	right Memory[[sha256.Size]byte, struct{}]
 
-	// Only the holder of the hashing lock computes a PBKDF2 hash, so a brute-force attack uses at most one CPU core. A login first takes
-	// the byName lock that its user name maps to. A flood of attempts against one account therefore queues on that byName lock, and delays
-	// only the few accounts that share it.
+	// To compute a PBKDF2 hash, a login takes the byName lock for its user name and then the hashing lock. The hashing lock limits a
+	// brute-force attack to one CPU core. The byName lock makes a flood of attempts on one account wait in its own line, so it delays only
+	// the few accounts that share that lock.
 	hashing fifoLock
 	byName  [64]fifoLock
 	names   maphash.Seed
@@ -47,7 +47,7 @@ func newVerified() *verified {
 	return v
 }
 
-// check is like u.CheckPassword but cached. It returns ErrUnavailable if ctx ends during the wait to compute the hash.
+// check verifies a user's password and caches a success. It returns ErrUnavailable if ctx ends while waiting for its turn to hash.
 func (v *verified) check(ctx context.Context, u *User, password string) (bool, error) {
 	key := v.key(u, password)
 	if _, ok := v.right.Find(key); ok {

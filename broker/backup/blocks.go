@@ -74,7 +74,7 @@ func (b *blockWriter) flush() {
 	b.block = b.block[:blockHeaderBytes]
 }
 
-// blockReader returns the data of verified blocks.
+// blockReader reads a backup's blocks as one byte stream. It verifies each block's checksums before returning its data.
 type blockReader struct {
 	r      io.Reader
 	offset int64  // bytes read

@@ -117,7 +117,7 @@ func (c *coder) fixed(v []byte) {
 func (c *coder) text(v *string) {
 	if !c.decoding {
 		c.buf = append(binary.AppendUvarint(c.buf, uint64(len(*v))), *v...)
-	} else if b := c.take(); *v != string(b) { // allocate only if the string has changed: consecutive messages often have the same exchange and key
+	} else if b := c.take(); *v != string(b) { // reuse the previous string if it is equal, as exchange names and routing keys often are, to save an allocation
 		*v = string(b)
 	}
 }

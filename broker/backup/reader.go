@@ -12,7 +12,7 @@ type Reader struct {
 	coder    coder
 	header   Header
 	message  Message
-	start    int64 // file offset of the last record
+	start    int64 // file offset of the most recently read record
 	err      error
 }
 
@@ -27,7 +27,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	br.header = *header.(*Header) // the sequence check ensures that the header comes first
+	br.header = *header.(*Header) // cannot panic: the reader rejects a file whose first record is not a header
 	return br, nil
 }
 
@@ -91,7 +91,7 @@ func (r *Reader) decode() (Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t == typeHeader || t == typeRetained || t == typeWindow || t == typeCheckpoint { // the caller may keep these records, so their byte slices must not point into the reused read buffer
+	if t == typeHeader || t == typeRetained || t == typeWindow || t == typeCheckpoint { // the caller may keep records of these types, so copy their data out of the reused read buffer
 		data = bytes.Clone(data)
 	}
 	r.coder = coder{buf: data, version: r.Version(), decoding: true}

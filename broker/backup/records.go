@@ -24,7 +24,7 @@ const (
 	Version2 = 2
 )
 
-// VersionFor returns the newest format version that all nodes can restore at the given cluster level.
+// VersionFor returns the newest backup format version that every node of a cluster at clusterLevel can restore.
 func VersionFor(clusterLevel uint64) uint32 {
 	if clusterLevel < level.Fourth {
 		return Version
@@ -74,7 +74,7 @@ func (k Kind) String() string {
 	return [...]string{"queue", "stream", "delayed", "history"}[k-KindQueue]
 }
 
-// Hidden reports whether queues of this kind belong to an exchange.
+// Hidden reports whether queues of this kind are internal queues in which an exchange stores messages.
 func (k Kind) Hidden() bool { return k == KindDelayed || k == KindHistory }
 
 // Queue starts the section of one queue. The queue's messages follow directly, ordered by state: Queued, then Scheduled, then DeadLettered.
@@ -128,8 +128,8 @@ type Message struct {
 	Failed    uint32 // number of requeues counted toward the delivery limit
 	Delivered bool   // the message may have been delivered, so its next delivery must be flagged as redelivered
 
-	// Due is the due time of a Scheduled message in Unix milliseconds. It overrides the due time in Extensions, because rescheduling does
-	// not update Extensions.
+	// Due is the due time of a Scheduled message in Unix milliseconds. Use it instead of the due time in Extensions, which is stale if the
+	// message was rescheduled.
 	Due int64
 
 	// Reason and DeadLetteredAt are set for a DeadLettered message. The message's x-death header does not include them yet.
@@ -152,7 +152,7 @@ type Session struct {
 	Disconnected    time.Time // zero if the client was connected
 	HasQueue        bool
 	Shares          []mqttstate.Share
-	// Exchanges holds any in-flight MQTT packet exchanges. It needs Version2. Deliveries are stored without the queue ID.
+	// Exchanges holds unfinished MQTT QoS handshakes, not AMQP exchanges. It needs Version2. Deliveries are stored without a queue ID.
 	Exchanges *mqttstate.Exchanges
 }
 
@@ -162,7 +162,7 @@ type Omitted struct {
 	Reason      string
 }
 
-// Totals counts the records of a backup. The trailer repeats them.
+// Totals counts the records of a backup. The file's trailer stores these counts.
 type Totals struct {
 	Queues, Messages, BodyBytes uint64
 	Retained, Sessions, Omitted uint64

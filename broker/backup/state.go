@@ -9,7 +9,8 @@ import (
 // MaxRecordIDs is the maximum number of entries in a Window or Stamps record.
 const MaxRecordIDs = 4096
 
-// Window is one part of a deduplication window. It belongs to the preceding Queue, and needs Version2. The newest part comes first.
+// Window holds some of the message IDs in a deduplication window of the preceding Queue. A large window spans several records, with the
+// newest record first. It needs Version2.
 type Window struct {
 	ExchangeSerial uint64 // the exchange's serial number in the source cluster; 0 for the queue's own window
 	Exchange       string // exchange name; empty for the queue's own window, or if the exchange no longer deduplicates
@@ -96,8 +97,7 @@ func (s *Session) codeExchanges(c *coder) {
 	c.require(x.Validate() == nil)
 }
 
-// WriteSupported writes a record of a queue's section. Unlike Write, it omits deduplication state if the format version does not support
-// that state.
+// WriteSupported is like Write, but drops a queue's deduplication state instead of failing if the format version cannot store it.
 func (w *Writer) WriteSupported(r Record) error {
 	if w.coder.version >= Version2 {
 		return w.Write(r)

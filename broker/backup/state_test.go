@@ -65,7 +65,7 @@ func TestVersion1RejectsVersion2Records(t *testing.T) {
 	}
 }
 
-func TestDeduplicationRecordsMustMatchTheirSection(t *testing.T) {
+func TestWriterRejectsMissingOrMisplacedOrInvalidDeduplicationRecords(t *testing.T) {
 	one := &Queue{Kind: KindQueue, NextSeq: 1, DeduplicationRecords: 1}
 	for want, records := range map[string][]Record{
 		"lacks 1":       {one},

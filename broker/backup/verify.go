@@ -32,8 +32,8 @@ func Verify(r io.Reader) (*Summary, error) {
 	return br.Verify()
 }
 
-// Verify is like the package-level Verify, and must be called before any call to Next. In addition to the checks in
-// Next, it requires that the definitions are valid JSON and that no queue has two sections.
+// Verify reads the rest of the backup and returns a summary. It must not be called after Next. Besides the checks that Next makes, it
+// requires valid JSON definitions and at most one section per queue.
 func (r *Reader) Verify() (*Summary, error) {
 	if !json.Valid(r.header.Definitions) {
 		return nil, errorAt(ErrCorrupt, r.start, "the definitions are not valid JSON")

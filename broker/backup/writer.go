@@ -19,7 +19,7 @@ type Writer struct {
 	blocks   *blockWriter
 	sequence sequence
 	coder    coder
-	err      error // the first error; it prevents writing the trailer, which would make an incomplete backup look complete
+	err      error // the first error; once it is set, no trailer is written, so an incomplete backup cannot look complete
 }
 
 // NewWriter starts a backup in format version 1. The Writer buffers its output.

@@ -19,8 +19,8 @@ var (
 type Receipt struct {
 	Confirms Hearer // nil if no confirm is needed
 	Tag      uint64
-	// MayFail lets the publish fail instead of waiting when the queue has no reachable leader. It is set if the publisher is notified of
-	// failures and can retry.
+	// MayFail makes the publish fail instead of waiting when the queue has no reachable leader. Set it only for a publisher that will learn
+	// of the failure and can retry.
 	MayFail bool
 	// Admitted says that the publisher has already waited for capacity, so the publish must not block.
 	Admitted bool
@@ -57,7 +57,7 @@ func (r Receipt) Split(publishes int) Receipt {
 // parts collects the outcomes of a message that was split into several publishes.
 type parts struct {
 	whole  Hearer
-	tag    [1]uint64 // tags argument for the final confirm; saves an allocation
+	tag    [1]uint64 // the original receipt's tag, kept in an array so that confirming it allocates no slice
 	left   atomic.Int32
 	failed atomic.Pointer[error]
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Wait tracks how long a publisher has been blocked by backpressure from a queue's leader. It is passed in the context,
-// so publishes that do not block pay nothing for it.
+// Wait tracks how long a publisher has been blocked by backpressure from a queue's leader. It travels in the context and is looked up only
+// when a publish blocks, so it adds no cost to other publishes.
 type Wait struct {
 	First func()                    // called on the publisher's goroutine before it blocks; may be nil
 	since atomic.Pointer[time.Time] // nil while not blocked
@@ -51,7 +51,7 @@ func (w *Wait) Begin(since *time.Time) {
 	w.since.Store(since)
 }
 
-// Mark is like Begin but does not call First. Any goroutine may therefore call Mark.
+// Mark records that the publisher is blocked. Unlike Begin, it does not call First, so it is safe on any goroutine.
 func (w *Wait) Mark(since *time.Time) { w.since.Store(since) }
 
 // End records that the publisher is no longer blocked.

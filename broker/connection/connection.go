@@ -34,8 +34,7 @@ type (
 	Subscription  = core.Subscription
 )
 
-// ProxyProtocol is convertible to listener.ProxyProtocol. The released API of cmd/node uses this type, so turning it into an alias would
-// change that API.
+// ProxyProtocol is convertible to listener.ProxyProtocol. It is a distinct type because an alias would change cmd/node's released API.
 type ProxyProtocol listener.ProxyProtocol
 
 // CheckBinding checks the permissions for a binding.

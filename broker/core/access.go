@@ -59,7 +59,7 @@ func CheckBinding(id *auth.Identity, view func(func(*topology.Topology)), b *top
 	return id.CheckTopicAccess(auth.Read, source, b.RoutingKey)
 }
 
-// Renew replaces the client's password or token. The front end then checks its subscriptions again.
+// Renew replaces the client's password or token. Permissions may change, so the front end must then recheck its subscriptions.
 func (c *Client) Renew(ctx context.Context, secret string) error {
 	id, err := c.identity.Renew(ctx, secret)
 	if err != nil {
@@ -96,7 +96,7 @@ type writableExchanges struct {
 
 const maxWritableExchanges = 256
 
-// checkWritable checks the write permission for an exchange. The received argument is the arrival time of the request.
+// checkWritable checks the write permission for an exchange. Requests with the same arrival time (received) share one check.
 func (s *Session) checkWritable(name string, received time.Time) error {
 	w := &s.writable
 	switch {

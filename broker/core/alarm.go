@@ -25,8 +25,8 @@ func (s *Session) awaitAlarms(ctx context.Context, to []queue.ID, fail bool) err
 	return ErrSessionStopped
 }
 
-// block waits until no alarm blocks the queues. It stores the address of reason, which moves reason to the heap. It is separate from
-// awaitAlarms so that only blocked publishes pay for that allocation.
+// block waits until no resource alarm blocks the queues. It is a separate function because storing &reason allocates on entry. Inside
+// awaitAlarms, even publishes that are not blocked would pay for that allocation.
 func (c *Client) block(ctx context.Context, to []queue.ID, reason string, changed <-chan struct{}) error {
 	c.flushSettlements() // pending acknowledgements may free enough space to end the alarm
 	c.Logger().Info("publisher blocked", "user", c.Info.User, "reason", reason)

@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// BindAlias is like Bind, but checks topic permissions against key only. The binding's routing key must be an alternative spelling of key.
-// See Publication.AliasKeys.
+// BindAlias is like Bind, but checks topic permissions against key instead of the binding's routing key. The two keys must be spellings of
+// the same topic, such as "a.b" and "a/b". See Publication.AliasKeys.
 func (s *Session) BindAlias(ctx context.Context, b topology.Binding, key string) error {
 	if err := s.prepareAlias(ctx, &b, key); err != nil {
 		return err

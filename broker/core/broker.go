@@ -56,7 +56,7 @@ func New(cfg Config) (*Broker, error) {
 // Config returns the configuration with its defaults filled in. It must not be changed.
 func (b *Broker) Config() *Config { return &b.cfg }
 
-// Run does the background work until ctx ends. It should outlive the front ends.
+// Run does the broker's background work until ctx ends. It should keep running until the protocol front ends have stopped.
 func (b *Broker) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	running.Go(func() { b.deleteOrphans(ctx) })

@@ -10,8 +10,8 @@ type bufferUse struct {
 // contend on that counter.
 const bufferStep = 64 << 10
 
-// Reserve accounts for bytes buffered for the client, such as a partial message. It fails if the per-client limit is
-// exceeded, or if the node-wide limit is exceeded and this client is using more than its share.
+// Reserve accounts for bytes buffered for the client, such as a partial message. It fails if the client would exceed its own limit. While
+// the node-wide limit is exceeded, it also fails if the client would hold more than an equal share of that limit.
 func (c *Client) Reserve(bytes uint64) error {
 	if c.buffer.bytes+bytes > c.cfg.AssemblyBytes {
 		return errorf(ResourceError, "more than %d bytes of unfinished messages on one connection", c.cfg.AssemblyBytes)
@@ -30,7 +30,8 @@ func (c *Client) Unreserve(bytes uint64) {
 	c.reportBuffered()
 }
 
-// reportBuffered updates and returns the node's total of buffered bytes. If the change is less than bufferStep, it just returns 0.
+// reportBuffered adds the change in this client's buffered bytes to the node-wide total, and returns that total. If the change is smaller
+// than bufferStep, it does nothing and returns 0.
 func (c *Client) reportBuffered() (total int64) {
 	change := int64(c.buffer.bytes) - c.buffer.reported
 	if -bufferStep < change && change < bufferStep {

@@ -17,7 +17,7 @@ const (
 	deletionPause = 30 * time.Millisecond
 )
 
-// awaitCleanup calls one of Cleanup's methods for a name in the client's virtual host.
+// awaitCleanup waits up to cleanupTimeout for a pending removal of the named queue or exchange. await is the Cleanup method to call.
 func (c *Client) awaitCleanup(ctx context.Context, await func(Cleanup, context.Context, string, string) error, name string) error {
 	if c.cfg.Cleanup == nil {
 		return nil
@@ -30,14 +30,14 @@ func (c *Client) awaitCleanup(ctx context.Context, await func(Cleanup, context.C
 // expires reports whether the queue has a queue TTL, set by x-expires or by a policy.
 func (c *Client) expires(q *topology.Queue) bool { return c.settings(q).Expires.Set }
 
-// mayBeRemoved reports whether an error from the queue's leader suggests that the queue is about to be removed. If so, the caller should
-// retry the declare. The result is false once the declare has taken cleanupTimeout.
+// mayBeRemoved reports whether a declare should be retried because err suggests that the existing queue is about to be removed: the queue
+// is being deleted, or its leader is unavailable. It returns false once the declare has run for cleanupTimeout.
 func mayBeRemoved(err error, began time.Time) bool {
 	return (errors.Is(err, leader.ErrDying) || errors.Is(err, leader.ErrUnavailable)) && time.Since(began) < cleanupTimeout
 }
 
-// stillLeased reports whether this node holds the metadata lease. A failed declare checks it before retrying, because a retry is futile on
-// a node that has lost contact with the majority. It waits for the lease, but not beyond the failed attempt's timeout.
+// stillLeased reports whether this node holds the metadata lease. If not, the node has lost contact with the majority, and retrying a
+// failed declare is futile. It waits for the lease only for the time left of the declare attempt that began at attempt.
 func (c *Client) stillLeased(ctx context.Context, attempt time.Time) bool {
 	ctx, cancel := context.WithDeadline(ctx, attempt.Add(c.cfg.CallTimeout*9/10))
 	defer cancel()
@@ -49,7 +49,7 @@ func (c *Client) stillLeased(ctx context.Context, attempt time.Time) bool {
 func (c *Client) awaitDeletion(ctx context.Context) bool {
 	Sleep(ctx, deletionPause)
 	if ctx.Err() == nil {
-		c.readBarrier(ctx) // a failure is tolerated: the metadata lease already guarantees that this node has all acknowledged changes
+		c.readBarrier(ctx) // best effort: the metadata lease already ensures that this node has every acknowledged change
 	}
 	return ctx.Err() == nil
 }

@@ -58,18 +58,18 @@ type Client struct {
 	// Used only by the client's goroutine.
 	identity      *auth.Identity
 	expiry        *time.Timer // nil if the identity does not expire
-	release       func()      // frees the connection's slot in Admission
+	release       func()      // removes the connection from its user's and virtual host's connection counts
 	counted       bool        // included in Broker.open
 	mover         bool        // the client is a shovel, a federation link or a migration
 	ownsQueues    bool        // the client has declared an exclusive queue
-	receivedAt    time.Time   // when data last arrived; an upper bound on the time at which the client sent the current request
-	leaseTimedOut time.Time   // when a publish last gave up waiting for the lease
+	receivedAt    time.Time   // time of the last socket read; the client sent the current request no later than this
+	leaseTimedOut time.Time   // when a publish last timed out waiting for the metadata lease
 	tallied       []*Session  // sessions with statistics that Flush has yet to report
 	settling      []*Consumer // consumers with buffered settlements
 	buffer        bufferUse
 	quotas        clientQuotas
 
-	annotationBytes int // see Consumer.limitAnnotations; used only by the client's goroutine
+	annotationBytes int // annotation bytes sent since limitAnnotations last waited; used only by the client's goroutine
 
 	// Used by any goroutine.
 	traffic            stats.Connection
@@ -77,11 +77,11 @@ type Client struct {
 	vhostStats         *stats.VHost    // nil before Start
 	protocolStats      *stats.Protocol // nil before Start
 	started            atomic.Bool
-	dirty              atomic.Bool // the client is in the broker's dirty set
+	dirty              atomic.Bool // the client has been active since its statistics were last sampled
 	flow               flow
 	permissionsChanged atomic.Bool
 	woken              atomic.Bool
-	wake               chan struct{} // signaled when c.woken is set, to interrupt an alarm wait
+	wake               chan struct{} // signaled by Wake, to interrupt a publish that is waiting for a resource alarm to clear
 
 	mu          sync.Mutex // never held while a front end is called
 	sessions    []*Session
@@ -134,7 +134,7 @@ func (c *Client) SetIdentity(id *auth.Identity) { c.identity, c.Info.User = id, 
 // Identity returns the identity of a client that is logged in.
 func (c *Client) Identity() *auth.Identity { return c.identity }
 
-// Open checks the connection limits and the user's access to a virtual host. It may be called once.
+// Open admits the client to a virtual host after checking the user's access and the connection limits. Call it at most once.
 func (c *Client) Open(ctx context.Context, vhost string) error {
 	c.Info.VHost = vhost
 	c.counted = !c.Info.Internal
@@ -195,7 +195,7 @@ func (c *Client) Wake() {
 // Woken reports whether Wake was called since the last TakeWake.
 func (c *Client) Woken() bool { return c.woken.Load() }
 
-// TakeWake is like Woken, and clears the flag. The caller then calls Attend.
+// TakeWake reports whether Wake was called since the last TakeWake, and clears that flag. If so, the caller must call Attend.
 func (c *Client) TakeWake() bool { return c.woken.Swap(false) }
 
 // Attend runs the pending work signaled by Wake.
@@ -245,8 +245,8 @@ func (c *Client) listSessions() []*Session {
 	return slices.Clone(c.sessions)
 }
 
-// DeleteExclusiveQueues deletes the client's exclusive queues ahead of Close, so that they are gone when the client sees the connection
-// close, and can be redeclared at once. If the deletion fails, the broker retries in the background.
+// DeleteExclusiveQueues deletes the client's exclusive queues without waiting for Close. Call it before confirming the close to the client,
+// so that the client can redeclare them at once. If the deletion fails, the broker retries in the background.
 func (c *Client) DeleteExclusiveQueues() {
 	if !c.ownsQueues {
 		return

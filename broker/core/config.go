@@ -25,7 +25,7 @@ type Config struct {
 	Definitions   Definitions
 	Queues        Queues
 	Authenticator Authenticator
-	Routes        *routing.Table // the caller keeps it in step with Definitions
+	Routes        *routing.Table // the caller must update it whenever Definitions changes
 
 	Clock leader.TimeSource // nil: the system clock
 
@@ -48,7 +48,7 @@ type Config struct {
 	// Replicas returns the node names of a queue's leader and replicas. An unknown leader is "". If Replicas is nil, all queues are on this
 	// node.
 	Replicas func(*topology.Queue) (leader string, replicas []string)
-	// ClusterID returns the cluster ID for Subscriber.Origin. If ClusterID is nil, origins are not reported.
+	// ClusterID returns the cluster ID, which helps shovels identify a stream. If ClusterID is nil, Subscriber.Origin stays empty.
 	ClusterID func() string
 
 	Node string // this node's name in error texts and in the header x-routed-by; default "warren"
@@ -70,8 +70,8 @@ type Config struct {
 	MaxPropertyBytes int    // size limit for encoded properties, which must fit one AMQP frame; default 131,052
 	// AssemblyBytes limits the partial messages and open transactions of one connection (default 4 * MaxMessageBytes).
 	AssemblyBytes uint64
-	// AssemblyTotal is the same limit for all connections together (default 1 GiB). Above it, a connection that has
-	// more than its share cannot buffer more.
+	// AssemblyTotal limits the partial messages and open transactions of all connections together (default 1 GiB). While it is exceeded, no
+	// connection can grow beyond an equal share of it.
 	AssemblyTotal uint64
 	// DeliveryWindow is the byte credit per consumer (default 1 MiB). DeliveryBudget is the total credit per connection (default 16 MiB).
 	// Once that total is used up, further consumers get only a small amount of credit.

@@ -55,7 +55,7 @@ type Consumer struct {
 	credit      int                          // with ExplicitCredit: how many more deliveries the sink may get
 	annotations map[uint64]queue.Annotations // annotations of unacknowledged deliveries, by tag
 
-	annotationBytes int // see limitAnnotations; only for the client's goroutine
+	annotationBytes int // annotation bytes sent since limitAnnotations last waited; used only by the client's goroutine
 }
 
 // Consume subscribes to a queue. Nothing reaches the sink before Start.
@@ -106,7 +106,7 @@ func (e consumerEvents) Deliver(ds []leader.Delivery) {
 	switch {
 	case !k.started:
 		k.early = append(k.early, ds...)
-	case k.cancelErr == nil: // after a cancellation, deliveries are ignored here and Close requeues them
+	case k.cancelErr == nil: // a canceled consumer skips this case; Close requeues the ignored deliveries
 		k.deliver(ds)
 	}
 }
@@ -149,7 +149,8 @@ func (k *Consumer) deliver(ds []leader.Delivery) {
 	}
 }
 
-// abort ends the consumer from the broker's side and notifies the sink. After Cancel, the sink is notified only of ErrAckTimeout.
+// abort ends the consumer on the broker's initiative and reports the reason to the sink. If the client has already canceled the consumer,
+// only ErrAckTimeout is reported, because its unacknowledged messages can still time out.
 func (k *Consumer) abort(reason error) {
 	k.events.Lock()
 	defer k.events.Unlock()
@@ -162,7 +163,7 @@ func (k *Consumer) abort(reason error) {
 	}
 }
 
-// end stops granting credit, and reports whether the consumer was active.
+// end marks the consumer as ended, which stops further credit grants. It returns false if the consumer had already ended.
 func (k *Consumer) end() bool {
 	k.Unlist()
 	k.mu.Lock()
@@ -199,7 +200,7 @@ func (k *Consumer) Close(outcome leader.Answer) Subscription {
 	k.events.Unlock()
 	k.mu.Lock()
 	if k.unacked.Len() == 0 && outcome == leader.Fail {
-		outcome = leader.Interrupt // the client holds no message that could have crashed it, so do not count in-flight deliveries as failed
+		outcome = leader.Interrupt // no message can have crashed a client that holds none, so deliveries still on their way do not count as failed
 	}
 	k.unacked, k.annotations = unacked.List[Consumer]{}, nil
 	if k.timer != nil {
@@ -224,9 +225,9 @@ func (s *Session) checkConsumers(ctx context.Context) {
 	}
 }
 
-// Shutdown closes the session gracefully. Use it when the client expects a response. It closes the Consumers as Consumer.Close does, and
-// deletes their unused auto-delete queues. It then waits for the session's publishes and settlements to take effect. It returns an error if
-// the wait exceeds CallTimeout.
+// Shutdown closes the session gracefully, for a client that expects its close to be confirmed. It closes the Consumers as Consumer.Close
+// does, and deletes their unused auto-delete queues. It then waits for the session's publishes and settlements to take effect, and returns
+// an error if that takes longer than CallTimeout.
 func (s *Session) Shutdown(ctx context.Context, outcome leader.Answer) error {
 	ctx, cancel := s.c.CallContext(ctx)
 	defer cancel()

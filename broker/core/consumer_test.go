@@ -102,7 +102,7 @@ func (f *fixture) expectCancelled(reasons ...error) {
 	}
 }
 
-func TestConsumerDeliversAfterStartAndWithinItsPrefetch(t *testing.T) {
+func TestDeliveriesWaitForConsumerStartAndRespectThePrefetchLimit(t *testing.T) {
 	withQueue(t, nil, func(f *fixture) {
 		f.put("a", "b", "c", "d", "e")
 		k := f.consume(core.ConsumeOptions{Prefetch: 2})

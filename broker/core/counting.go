@@ -16,7 +16,7 @@ type tally struct {
 
 	exchange      *topology.Exchange // target of the last publish
 	exchangeStats *stats.Exchange
-	in, out       uint64 // message counts of the most recently used exchange
+	in, out       uint64 // messages published to, and routed by, the most recently used exchange
 }
 
 func (s *Session) pendingTally() *tally {

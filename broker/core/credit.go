@@ -15,15 +15,15 @@ func (k *Consumer) AddCredit(n int) {
 	k.refill()
 }
 
-// Drain calls done once, when the credit is used up or the queue has no more messages for the consumer. The call follows the last delivery.
-// Any remaining credit is revoked and reported as unused.
+// Drain uses up the consumer's credit. Once no credit is left or the queue has no more messages for the consumer, it revokes any remaining
+// credit and reports it to done as unused. done is called once, after the last delivery.
 func (k *Consumer) Drain(done func(unused int, ready uint64)) {
 	k.sub.Drain(false, func(ev leader.Drained) {
 		k.notify(func() {
 			k.mu.Lock()
 			k.granted -= ev.Unused
-			// If the leader used up its credit, the queue may still have messages. Drain again if this node has granted more credit in the
-			// meantime, for example as a refund for discarded messages.
+			// The leader may have ended the drain only because it ran out of credit, with messages still in the queue. If this node has
+			// granted more credit since (for example, a refund for discarded messages), drain again to use that credit too.
 			again := ev.Unused == 0 && k.credit > 0 && k.granted > 0
 			unused := max(k.credit, 0)
 			if !again {
@@ -40,7 +40,7 @@ func (k *Consumer) Drain(done func(unused int, ready uint64)) {
 	})
 }
 
-// CountReady is like Drain, but does not revoke unused credit.
+// CountReady passes the number of ready messages to done. It first waits for deliveries as Drain does, but keeps the unused credit.
 func (k *Consumer) CountReady(done func(ready uint64)) {
 	k.sub.Drain(true, func(ev leader.Drained) { k.notify(func() { done(ev.Ready) }) })
 }
@@ -62,7 +62,7 @@ func (k *Consumer) notify(f func()) {
 	}
 }
 
-// spendCredit records deliveries to the sink.
+// spendCredit deducts deliveries from both the consumer's credit and the credit granted to the leader.
 func (k *Consumer) spendCredit(deliveries int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -70,8 +70,8 @@ func (k *Consumer) spendCredit(deliveries int) {
 	k.granted -= deliveries
 }
 
-// syncCredit forwards the consumer's credit to the leader, up to the MaxUnacked limit. It holds k.mu while sending, so that credit counted
-// in k.granted always reaches the leader before a later drain request does.
+// syncCredit grants the consumer's credit to the queue's leader, capped so that at most MaxUnacked deliveries are unacknowledged. It sends
+// while holding k.mu, so that a later drain request cannot overtake credit that k.granted already counts.
 func (k *Consumer) syncCredit() {
 	k.mu.Lock()
 	defer k.mu.Unlock()

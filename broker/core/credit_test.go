@@ -20,7 +20,7 @@ func (f *fixture) drain(k *core.Consumer, bodies ...string) int {
 	return <-result
 }
 
-func TestExplicitCreditIsNotRestoredBySettling(t *testing.T) {
+func TestAckDoesNotReplenishCreditInExplicitCreditMode(t *testing.T) {
 	for _, noAck := range []bool{false, true} {
 		withQueue(t, nil, func(f *fixture) {
 			f.put("a", "b")
@@ -83,7 +83,7 @@ func TestModifyMergesAnnotationsWithinTheLimit(t *testing.T) {
 	})
 }
 
-func TestModifyDoesNotOvertakeEarlierRequeues(t *testing.T) {
+func TestModifiedOutcomeIsAppliedAfterEarlierRequeues(t *testing.T) {
 	withQueue(t, nil, func(f *fixture) {
 		f.put("a", "b")
 		k := f.consume(core.ConsumeOptions{})
@@ -122,7 +122,7 @@ func TestModifyFailsWhileTooManyAnnotationBytesAreUncommitted(t *testing.T) {
 	})
 }
 
-func TestAnnotationLimitIsNotResetByAnotherConsumer(t *testing.T) {
+func TestUncommittedAnnotationBytesAreTrackedPerConsumer(t *testing.T) {
 	withQueue(t, nil, func(f *fixture) {
 		f.put("m")
 		large := queue.Annotations(nil).Append([]byte("x-a"), make([]byte, queue.MaxAnnotationBytes-6))

@@ -42,7 +42,7 @@ func (s *Session) DeclareQueue(ctx context.Context, spec QueueSpec) (QueueInfo, 
 	}
 	find := s.findOrCreateQueue
 	switch {
-	case c.request != nil: // a Request has no connection, so skip the direct reply-to cases
+	case c.request != nil: // direct reply-to needs a connection, so skip the next cases for a caller such as the HTTP API
 	case spec.Name == topology.ReplyTo:
 		return QueueInfo{Name: topology.ReplyTo, Consumers: 1}, nil
 	case topology.IsReplyQueue(spec.Name):
@@ -68,7 +68,7 @@ func (s *Session) DeclareQueue(ctx context.Context, spec QueueSpec) (QueueInfo, 
 		}
 		if errors.Is(err, leader.ErrNoQueue) && q.ID != missed && c.readBarrier(ctx) {
 			missed = q.ID
-			continue // stale local definitions listed a deleted queue; retry now that they are current
+			continue // the queue was deleted but this node did not know yet; retry with the refreshed definitions
 		}
 		if !mayBeRemoved(err, began) || !c.stillLeased(ctx, attempt) || !c.awaitDeletion(ctx) {
 			return info, aboutQueue(q.VHost, q.Name, err)
@@ -77,8 +77,8 @@ func (s *Session) DeclareQueue(ctx context.Context, spec QueueSpec) (QueueInfo, 
 }
 
 // redeclareNeedsLeader reports whether a redeclare must contact the queue's leader even if no counts are needed. For an auto-delete or
-// expiring queue, only the leader knows whether the queue is being deleted. For a deduplicating queue, the request gives the leader the
-// queue's settings. The leader of a new queue may not have them yet, and would accept duplicates until it does.
+// expiring queue, only the leader knows whether the queue is being deleted. A new deduplicating queue accepts duplicates until its leader
+// has the queue's settings, and the request supplies them.
 func (c *Client) redeclareNeedsLeader(q *topology.Queue) bool {
 	s := c.settings(q)
 	return q.AutoDelete || s.Expires.Set || s.Deduplication.Enabled()
@@ -88,8 +88,8 @@ func (c *Client) redeclareNeedsLeader(q *topology.Queue) bool {
 const countTimeout = 3 * time.Second
 
 // fillCounts gets an existing queue's counts from its leader. If the leader is unavailable, it reports counts of 0 and no error, as
-// RabbitMQ does, so that applications can still start. It does return the error for a transient queue, which may have been lost with its
-// node, and for an expiring queue, whose expiry the declare has failed to reset.
+// RabbitMQ does, so that applications can still start. Two kinds of queue get the error instead: a transient queue may have been lost with
+// its node, and an expiring queue has not had its expiry timer reset.
 func (s *Session) fillCounts(ctx context.Context, info *QueueInfo) (err error) {
 	c, q := s.c, info.Queue
 	both, cancel := context.WithTimeout(ctx, CatchUpTimeout+countTimeout)
@@ -165,9 +165,9 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 		if existing != nil {
 			command = topology.ReviseQueue{Queue: *q}
 		}
-		c.ownsQueues = c.ownsQueues || q.Exclusive // set before apply: a command that returns an error may still create the queue, which Close must delete
+		c.ownsQueues = c.ownsQueues || q.Exclusive // set before apply, which may create the queue even if it fails; Close must then delete the queue
 		result, err := c.apply(ctx, command)
-		// Another client may have created or deleted the queue in the meantime.
+		// Another client may have created or deleted the queue since the lookup. With ReviseQueues, retry once in that case.
 		raced := (errors.Is(err, topology.ErrNotFound) && existing != nil) || (errors.Is(err, topology.ErrPreconditionFailed) && existing == nil)
 		if !raced || !c.cfg.ReviseQueues || retried {
 			return result.Queue, result.Created, aboutQueue(q.VHost, q.Name, err)

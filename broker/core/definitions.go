@@ -16,9 +16,9 @@ func (c *Client) view(read func(*topology.Topology) error) (err error) {
 	return err
 }
 
-// lookup calls read with the definitions. If read fails and stale definitions could be the cause, lookup retries after a read barrier. The
-// metadata lease alone guarantees only that this node has every acknowledged change. A client can act on a change that is not acknowledged
-// yet, for example after a queue's leader has reported the queue's deletion.
+// lookup calls read with this node's definitions. If read fails and stale definitions could be the cause, lookup retries after a read
+// barrier. The metadata lease is not enough here, because it covers only acknowledged changes. A client can learn of a change before it is
+// acknowledged, for example when a queue's leader reports the queue's deletion.
 func (c *Client) lookup(ctx context.Context, read func(*topology.Topology) error) error {
 	err := c.view(read)
 	if !dependsOnDefinitions(err) {
@@ -27,7 +27,7 @@ func (c *Client) lookup(ctx context.Context, read func(*topology.Topology) error
 	if err := c.RequireLease(ctx); err != nil {
 		return err
 	}
-	c.readBarrier(ctx) // a failure is tolerated: the metadata lease already guarantees that this node has all acknowledged changes
+	c.readBarrier(ctx) // best effort: the metadata lease already ensures that this node has every acknowledged change
 	if err = c.view(read); !dependsOnDefinitions(err) {
 		return err
 	}
@@ -75,7 +75,8 @@ func (c *Client) apply(ctx context.Context, command topology.Command) (topology.
 	return r, err
 }
 
-// reportChange calls Request.Changed or Config.Changed. It skips Config.Changed for exclusive server-named queues and their bindings.
+// reportChange reports a change of the definitions to Request.Changed or, for a connection, to Config.Changed. Config.Changed is not called
+// for exclusive server-named queues and their bindings.
 func (c *Client) reportChange(change topology.Change) {
 	private := change.Queue != nil && change.Queue.Exclusive && strings.HasPrefix(change.Queue.Name, "amq.")
 	switch {

@@ -15,8 +15,8 @@ type Delivery struct {
 	cost int64 // byte credit that the delivery uses
 }
 
-// MayBeDuplicate reports whether the message must be flagged as redelivered. The front end calls it right before writing to the socket. The
-// result is always true once the delivery's lease has expired, because another consumer may then have received the message.
+// MayBeDuplicate reports whether the message must be flagged as redelivered. Even a first delivery needs the flag once its lease has
+// expired, because another consumer may have received the message by then. Call it right before writing to the socket.
 func (d *Delivery) MayBeDuplicate(now time.Time) bool {
 	return d.Redelivered || (d.Lease != nil && d.Lease.Expired(now))
 }

@@ -6,11 +6,11 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// discardUnselected returns the deliveries that match the consumer's filter. It skips the other deliveries and refunds their credit. See
-// ConsumeOptions.DiscardUnselected. The caller holds k.events.
+// discardUnselected returns the deliveries that match the consumer's filter. It settles the others as skipped and refunds their credit (see
+// ConsumeOptions.DiscardUnselected). The caller holds k.events.
 //
-// The queue counts skipped messages by their settlements, so with this option it expects every delivery to be settled, even by a NoAck
-// consumer. A NoAck client sends no acks, so discardUnselected acknowledges the matching messages on its behalf.
+// The queue can count skipped messages only if they are settled explicitly, so it treats even a NoAck consumer as one that acknowledges.
+// Such a client sends no acks, so discardUnselected acknowledges the matching messages on its behalf.
 func (k *Consumer) discardUnselected(ds []leader.Delivery) (selected []leader.Delivery) {
 	var discarded, acknowledged []queue.Range
 	var bytes int64

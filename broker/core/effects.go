@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Publishes and settlements take effect asynchronously. As with RabbitMQ, a client still expects to see their effects when it inspects a
-// queue in the same session. Once the session is closed, the effects must be visible through any connection.
+// Publishes and settlements take effect asynchronously, but clients rely on two guarantees that RabbitMQ gives. A session sees the effects
+// of its own operations when it inspects a queue. Once the session is closed, every connection sees them.
 
 const (
 	// CatchUpTimeout limits an operation's wait for the session's earlier publishes and requeues. It is shorter than the default
@@ -26,7 +26,7 @@ const (
 // publishes counts a session's publishes and their outcomes.
 type publishes struct {
 	sent    uint64        // written only by the client's goroutine
-	flushed atomic.Uint64 // value of p.sent at the last Client.Flush
+	flushed atomic.Uint64 // copy of sent for other goroutines, updated by Client.Flush
 	done    atomic.Uint64
 	waiter  atomic.Pointer[publishWaiter]
 }
@@ -47,8 +47,8 @@ func (p *publishes) notify() {
 	}
 }
 
-// watch returns a channel that is closed when every publish has an outcome. Calls must not be concurrent. If the channel from an earlier
-// call is still open, that channel now waits for the newer publishes too.
+// watch returns a channel that is closed when every publish sent so far has an outcome. If an earlier call's channel is still open, watch
+// reuses it, so the earlier caller waits for the newer publishes too. Calls must not be concurrent.
 func (p *publishes) watch() <-chan struct{} {
 	w := &publishWaiter{until: p.sent}
 	if earlier := p.waiter.Swap(nil); earlier != nil {
@@ -74,8 +74,8 @@ func (p *publishes) await(ctx context.Context) error {
 	}
 }
 
-// settlements maps each queue to the subscription that made the session's latest settlement. A queue commits settlements in order, so it is
-// enough to wait for the latest settlement.
+// settlements records what a session must wait for until its settlements are committed. A queue commits settlements in order, so only the
+// subscription that settled most recently is kept for each queue.
 type settlements struct {
 	latest map[queue.ID]Subscription
 	// visible lists the queues with requeues or rejections since the last catchUp. Acks are left out because they do
@@ -118,7 +118,7 @@ func (s *Session) noteSettlement(q queue.ID, sub Subscription, outcome leader.An
 func (s *Session) catchUp(ctx context.Context, q queue.ID) {
 	t := &s.settlements
 	if len(t.visible) == 0 && !s.publishes.pending() {
-		return // the common case needs no timer
+		return // nothing to wait for, so avoid creating a timer
 	}
 	limit := CatchUpTimeout
 	if s.targets.has(q) || t.latest[q] != nil {
@@ -135,7 +135,7 @@ func (s *Session) catchUp(ctx context.Context, q queue.ID) {
 	s.publishes.await(ctx)
 }
 
-// HasEffectsPending reports whether AwaitEffects may have to wait.
+// HasEffectsPending reports whether any of the session's publishes or settlements may not have taken effect yet.
 func (s *Session) HasEffectsPending() bool {
 	return len(s.settlements.latest) > 0 || s.publishes.pending()
 }

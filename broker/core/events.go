@@ -10,7 +10,7 @@ import (
 // Events is notified of logins, and of changes to operator-visible connections, channels and consumers. Its methods never block. Any
 // goroutine may call them, even while holding locks.
 type Events interface {
-	// Wanted reports whether the other methods need to be called.
+	// Wanted reports whether events are currently needed. If not, callers can skip the other methods.
 	Wanted() bool
 	// Login reports a login attempt. err is nil if it succeeded.
 	Login(c *Info, a auth.Attempt, err error)

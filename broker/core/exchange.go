@@ -60,8 +60,8 @@ func (c *Client) checkNewExchange(x *topology.Exchange) error {
 	return c.CheckExchangeAccess(auth.Write, topology.CleanName(alternate))
 }
 
-// CheckExchange is a passive declare: it fails unless the exchange exists. For a built-in exchange, it succeeds even if the cluster has no
-// majority, because clients use this call as a health check. Stale definitions do no harm here, since built-in exchanges always exist.
+// CheckExchange is a passive declare: it fails unless the exchange exists. Clients passively declare built-in exchanges as a health check,
+// so that case works even without a cluster majority. This is safe because built-in exchanges always exist.
 func (s *Session) CheckExchange(ctx context.Context, name string) error {
 	c, builtIn := s.c, strings.HasPrefix(name, "amq.")
 	await := c.RequireLease

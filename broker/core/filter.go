@@ -110,8 +110,8 @@ func (k *Subscriber) applyBrowse() error {
 	return nil
 }
 
-// applyStreamFilter validates x-stream-filter. As in RabbitMQ, x-stream-match-unfiltered alone has no effect. Unlike RabbitMQ, it rejects
-// values of the wrong type, because ignoring them would deliver messages that the consumer meant to filter out.
+// applyStreamFilter validates and applies x-stream-filter. Without that argument, x-stream-match-unfiltered has no effect, as in RabbitMQ.
+// Unlike in RabbitMQ, a filter value of the wrong type is an error, because ignoring it would deliver unwanted messages.
 func (k *Subscriber) applyStreamFilter() error {
 	value, ok := k.Arguments[streamFilter]
 	if !ok {

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/filter"
 )
 
-func TestFilterThatDiscardsUnmatchedMessagesUsesClusterTime(t *testing.T) {
+func TestSelectorUsesClusterTimeWhenDecidingWhichMessagesToDiscard(t *testing.T) {
 	withQueue(t, func(cfg *core.Config) {
 		cfg.Clock = func() time.Time { return time.Now().Add(-time.Hour) }
 	}, func(f *fixture) {

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// flowAfter is the wait time after which a blocked publish puts its connection in the "flow" state. It is also the sampling interval
-	// for publishing connections.
+	// flowAfter is how long a publish must be blocked before its connection is shown in the "flow" state. It is also the interval at which
+	// the flow monitor samples publishing connections.
 	flowAfter = 500 * time.Millisecond
 	// flowLogAfter is the delay before a connection in the "flow" state is logged.
 	flowLogAfter = time.Second
@@ -36,10 +36,10 @@ type flow struct {
 	metadata confirm.Wait           // waiting for the metadata lease
 	quota    quotaFlow
 	watched  atomic.Bool   // the flow monitor will sample the connection again
-	sampled  atomic.Uint32 // a stats.WaitCause that only sampling can detect
+	sampled  atomic.Uint32 // the stats.WaitCause that the flow monitor inferred from its samples, such as an overdue confirm
 }
 
-// blocking reports whether the connection's reader is blocked in any of the waits that f tracks.
+// blocking reports whether the connection's reader is waiting for buffer space, a commit, the metadata lease or a throttling quota.
 func (f *flow) blocking() bool {
 	return f.queue.Long(0) || f.commit.Long(0) || f.metadata.Long(0) || f.quota.throttled.Long(0)
 }
@@ -69,7 +69,8 @@ func (f *flow) reason(cause stats.WaitCause) string {
 	return flowReasons[cause]
 }
 
-// watchFlow must be called before any operation that can block a publisher. It usually costs one atomic load.
+// watchFlow registers the connection with the flow monitor. Call it before any operation that can block a publisher. If the connection is
+// already registered, it costs one atomic load.
 func (c *Client) watchFlow() {
 	if c.flow.watched.Load() || c.flow.watched.Swap(true) {
 		return
@@ -81,9 +82,9 @@ func (c *Client) watchFlow() {
 	wait.Signal(m.wake)
 }
 
-// flowMonitor samples the connections that have published recently or are still waiting. It detects
-// stalls in which no goroutine is blocked, and reports all waits in metrics and the log. It is idle
-// when there are no publishers.
+// flowMonitor periodically samples the connections that have published recently or are still waiting, and reports their waits in metrics
+// and the log. Sampling also finds stalls that block no goroutine, such as an overdue confirm. The monitor is idle when there are no
+// publishers.
 type flowMonitor struct {
 	wake chan struct{}
 
@@ -102,7 +103,7 @@ type flowState struct {
 	since      time.Time // when the cause began
 	logged     bool
 	outputFull bool
-	awaited    map[*Session]uint64 // for each session that had unconfirmed publishes at the last sample, how many publishes it had sent by then
+	awaited    map[*Session]uint64 // number of publishes sent as of the last sample, for each session that was then waiting for confirms
 }
 
 func (m *flowMonitor) run(ctx context.Context) {
@@ -180,8 +181,8 @@ func (s *flowState) sample(c *Client, interval time.Duration) {
 	}
 }
 
-// stalls detects stalls that have lasted since the previous sample. unconfirmed is true if a publish sent before that sample still has no
-// confirm. unread is true if, at both samples, the broker had paused its reads because the client was not reading its responses.
+// stalls reports two kinds of stall. unconfirmed means that a publish sent before the previous sample still has no confirm. unread means
+// that the client is not reading its responses, so the broker had paused socket reads at both that sample and this one.
 func (s *flowState) stalls(c *Client) (unconfirmed, unread bool) {
 	var awaited map[*Session]uint64
 	for _, session := range c.listSessions() {

@@ -139,7 +139,7 @@ func (c *Client) describe() Info {
 	return i
 }
 
-// Owners returns the open connections with these IDs.
+// Owners returns the open connections with the given IDs. An exclusive queue identifies its owner by such an ID.
 func (b *Broker) Owners(ids []string) (infos []Info) {
 	wanted := make(map[string]bool, len(ids))
 	for _, id := range ids {

@@ -16,8 +16,8 @@ func (standalone) Await(context.Context, time.Time) error              { return 
 func (standalone) AwaitUnlessOffline(context.Context, time.Time) error { return nil }
 func (standalone) AwaitVisible(context.Context) error                  { return nil }
 
-// backlogTime is how long further publishes fail immediately after one has timed out waiting for the lease. They were queued behind it in
-// the socket buffer, so they have already waited and do not get a new timeout each.
+// backlogTime is the period after a metadata lease timeout during which further publishes fail without waiting. Those publishes have
+// already waited in the socket buffer behind the one that timed out, so they do not each get a full timeout.
 const backlogTime = 250 * time.Millisecond
 
 // RequireLease waits for the metadata lease. Call it before an operation that needs current definitions or permissions.
@@ -50,9 +50,9 @@ func (c *Client) awaitVisible(ctx context.Context) error {
 	return unavailable(c.cfg.Lease.AwaitVisible(ctx))
 }
 
-// awaitPublishLease delays a publish until the metadata lease is valid. The connection's state shows the wait as backpressure. A publish is
-// reliable if it uses a confirm or a transaction. A reliable publish fails after PublishTimeout. Any other publish proceeds without the
-// lease if no majority is reachable.
+// awaitPublishLease delays a publish until the metadata lease is valid, and shows the wait as backpressure in the connection's state. A
+// reliable publish (one with a confirm or in a transaction) fails after PublishTimeout. Any other publish proceeds without the lease if no
+// majority is reachable.
 func (c *Client) awaitPublishLease(ctx context.Context, received time.Time, reliable bool) error {
 	began := time.Now()
 	c.flow.metadata.Begin(&began)

@@ -11,10 +11,11 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Modify requeues or rejects one delivery, and merges annotations into the message. The outcome must be leader.Requeue, leader.Fail or
-// leader.Reject. In Modify, leader.Requeue never counts as a failed delivery. A requeued message is held back until notBefore, a time in
-// Unix milliseconds. An unknown tag is ignored. After an error, the delivery is still unacknowledged. For a stream consumer or a queue
-// browser, Modify is the same as Settle. Modify can block for up to CallTimeout (see limitAnnotations).
+// Modify requeues or rejects one delivery, and merges annotations into the message. The outcome must be leader.Reject, leader.Fail or
+// leader.Requeue, which here never counts as a failed delivery. A requeued message is held back until notBefore (Unix milliseconds).
+//
+// An unknown tag is ignored. After an error, the delivery is still unacknowledged. For a stream consumer or a queue browser, Modify is the
+// same as Settle. Modify can block for up to CallTimeout (see limitAnnotations).
 func (k *Consumer) Modify(tag uint64, outcome leader.Answer, annotations queue.Annotations, notBefore int64) error {
 	unchanged := len(annotations) == 0 && notBefore <= 0
 	if k.start.From != 0 || (unchanged && (outcome != leader.Requeue || k.Queue.Type() == "quorum")) {

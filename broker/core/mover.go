@@ -30,6 +30,6 @@ func (i *Info) isMover() bool {
 func (p *Publication) exemptFromDeduplication() {
 	p.Message.DuplicateCheck, p.Message.Hops = queue.NeverDuplicate(), 0
 	if len(p.Route.Delayed) > 0 {
-		p.Message.Hops = 1 // DuplicateCheck is lost while a delayed exchange holds the message, but Hops > 0 is kept and also exempts it
+		p.Message.Hops = 1 // a delayed exchange does not store DuplicateCheck, so use Hops > 0, which also exempts the message
 	}
 }

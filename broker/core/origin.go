@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// resolveOrigin sets k.Origin if the client is a mover (see Client.IsMover). For a stream, it first resolves a start position such as
-// "next" to a fixed offset.
+// resolveOrigin sets k.Origin, which tells a shovel, federation link or migration where its consumer starts. For a stream, it first
+// resolves a start position such as "next" to a fixed offset. It does nothing for other clients.
 func (k *Subscriber) resolveOrigin(ctx context.Context) error {
 	c := k.session.c
 	if !c.mover || c.cfg.ClusterID == nil {
@@ -28,7 +28,7 @@ func (k *Subscriber) resolveOrigin(ctx context.Context) error {
 	return nil
 }
 
-// firstSeq finds a stream consumer's start position by subscribing with zero credit.
+// firstSeq returns the sequence number at which a stream consumer would start. To ask the leader, it briefly subscribes without credit.
 func (k *Subscriber) firstSeq(ctx context.Context) (uint64, error) {
 	if k.start.From == leader.FromSeq {
 		return k.start.Seq, nil

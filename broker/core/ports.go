@@ -27,8 +27,8 @@ type Definitions interface {
 	// Current is a read barrier: when it returns, View includes every change that was visible on any node before the
 	// call. It fails without a majority.
 	Current(ctx context.Context) error
-	// Apply changes the definitions and waits until the change has reached every Lease holder. It also chooses a new queue's placement.
-	// Without a majority, it fails with leader.ErrUnavailable no later than the end of ctx.
+	// Apply changes the definitions and waits until every node with a metadata lease has the change. It also chooses where a new queue is
+	// hosted. Without a majority, it fails with leader.ErrUnavailable, at the latest when ctx ends.
 	Apply(ctx context.Context, c topology.Command) (topology.Result, error)
 }
 
@@ -53,7 +53,7 @@ type QueueAdmin interface {
 
 // Deliveries receives the events of a subscription. Neither method may block.
 type Deliveries interface {
-	// Deliver is called by one goroutine at a time, in order. The slice is borrowed, but the messages may be kept.
+	// Deliver is called by one goroutine at a time, in delivery order. It must not retain the slice, but may keep the messages.
 	Deliver(ds []leader.Delivery)
 	// Cancelled reports that the broker has ended the subscription, for example because the queue was deleted.
 	Cancelled(err error)
@@ -112,8 +112,8 @@ type Admission interface {
 // Lease reports whether this node's definitions and permissions are current. A request may use them only if the lease covers the request's
 // arrival time.
 type Lease interface {
-	// Covers reports whether this node has every change that any node acknowledged before t.
-	// Every publish calls it, so it must be cheap.
+	// Covers reports whether this node's definitions include all changes acknowledged before t, anywhere in the cluster. Every publish
+	// calls it, so it must be cheap.
 	Covers(t time.Time) bool
 	// Await waits until Covers(t), or fails when ctx ends.
 	Await(ctx context.Context, t time.Time) error

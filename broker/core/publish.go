@@ -71,7 +71,7 @@ func (s *Session) fail(r confirm.Receipt, err error) {
 	r.Tell(err)
 }
 
-// confirmedOutcomes passes the outcomes of publishes on to the front end.
+// confirmedOutcomes receives the outcomes of publishes that need a confirm, and passes them on to the front end.
 type confirmedOutcomes struct{ s *Session }
 
 func (o confirmedOutcomes) Confirmed(tags []uint64, err error) {
@@ -84,12 +84,12 @@ func (o confirmedOutcomes) Confirmed(tags []uint64, err error) {
 	}
 }
 
-// unconfirmedOutcomes counts the outcomes of publishes without a tag, and reports only failures.
+// unconfirmedOutcomes counts the outcomes of publishes that need no confirm. It passes only failures on to the front end.
 type unconfirmedOutcomes struct{ s *Session }
 
 func (o unconfirmedOutcomes) Confirmed(tags []uint64, err error) {
 	if refused := o.s.options.Refused; err != nil && refused != nil {
-		refused(err) // report the failure before counting the outcome, or AwaitEffects could return with the failure unreported
+		refused(err) // report the failure first, because counting the outcome can let AwaitEffects return
 	}
 	o.s.publishes.done.Add(uint64(len(tags)))
 	o.s.publishes.notify()

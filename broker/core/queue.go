@@ -64,8 +64,8 @@ func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpt
 	ctx, cancel := c.CallContext(ctx)
 	defer cancel()
 	s.catchUp(ctx, q.ID)
-	// As in RabbitMQ, deleting a stream over a connection ignores if-unused and if-empty and reports 0 messages. A Request (from the HTTP
-	// API) honors both conditions, because operators rely on them to avoid deleting a stream by mistake.
+	// As in RabbitMQ, when a connected client deletes a stream, if-unused and if-empty are ignored and 0 messages are reported. The HTTP
+	// API does enforce both conditions, because operators rely on them to avoid deleting a stream by mistake.
 	stream := q.Stream() && c.request == nil
 	deleted, err := c.queueAdmin().Delete(c.asActor(ctx), *q, ifUnused && !stream, ifEmpty && !stream, c.Info.ID)
 	switch {

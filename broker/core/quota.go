@@ -22,14 +22,14 @@ const quotaPatience = time.Second
 type clientQuotas struct {
 	quota.Publisher
 	checking   bool             // true during Session.Check
-	owner      queue.Owner      // identifies the user; 0 until it is needed
-	extensions queue.Extensions // extensions of the last routed message
+	owner      queue.Owner      // tags messages with their user for the storage quota; 0 until first needed
+	extensions queue.Extensions // reusable buffer in which setOwner builds a message's extensions
 }
 
 // quotaFlow exposes a publisher's quota waits to other goroutines.
 type quotaFlow struct {
 	full      atomic.Pointer[quota.Cause] // the full storage quota that blocks the publisher, or nil
-	throttled confirm.Wait                // short waits for any cause except a full storage quota
+	throttled confirm.Wait                // tracks quota waits, except those for a full storage quota
 	last      atomic.Pointer[quota.Cause] // cause of the latest wait
 }
 
@@ -49,7 +49,7 @@ func (s *Session) Check(ctx context.Context, p *Publication) error {
 }
 
 // awaitQuotas delays a routed message until the quotas admit it. The socket is not read during the wait. If the user has a storage quota,
-// awaitQuotas also records the user as the message's owner.
+// awaitQuotas also tags the message so that its size counts against that quota.
 func (s *Session) awaitQuotas(ctx context.Context, p *Publication) error {
 	q, m := &s.c.quotas, &p.Message
 	if !q.Limited() || q.checking {

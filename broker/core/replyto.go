@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Direct reply-to: a consumer of topology.ReplyTo gets an exclusive auto-delete queue with an unguessable name. That
-// name replaces the reply-to property of the session's publishes, so replies are ordinary publishes from any node.
+// Direct reply-to is built on ordinary queues. A consumer of topology.ReplyTo gets an exclusive auto-delete queue with an unguessable name.
+// The broker writes that name into the reply-to property of the session's requests, so a responder on any node can publish to it.
 
 func (s *Session) declareReplyQueue(ctx context.Context) (*topology.Queue, error) {
 	s.c.ownsQueues = true
@@ -42,7 +42,7 @@ func (s *Session) hasReplyConsumer() bool {
 	}) == nil
 }
 
-// findReplyQueue finds any session's reply queue, so that a responder can check whether the requester still exists.
+// findReplyQueue looks up a direct reply-to queue, even another session's. Responders use this to check that a requester still exists.
 func (s *Session) findReplyQueue(ctx context.Context, spec *QueueSpec) (q *topology.Queue, created bool, err error) {
 	err = s.c.lookup(ctx, func(t *topology.Topology) (err error) {
 		if q = t.Queue(s.vhost(), spec.Name); q == nil {
@@ -53,7 +53,7 @@ func (s *Session) findReplyQueue(ctx context.Context, spec *QueueSpec) (q *topol
 	return q, false, err
 }
 
-// setReplyTo puts the name of the session's reply queue into a message.
+// setReplyTo sets a message's reply-to property to the name of the session's direct reply-to queue.
 func (s *Session) setReplyTo(m *queue.Message) (err error) {
 	if !s.hasReplyConsumer() {
 		return errorf(PreconditionFailed, "fast reply consumer does not exist")

@@ -16,13 +16,14 @@ type Request struct {
 	Administrator bool
 	// Queues is used instead of Config.Queues to purge and delete.
 	Queues QueueAdmin
-	// Changed replaces Config.Changed. Unlike Config.Changed, it is called for every change.
+	// Changed is called instead of Config.Changed for every change to the definitions, even for exclusive server-named queues.
 	Changed func(topology.Change)
 }
 
-// Session checks the caller's access to the virtual host, and returns a restricted session. The session can only declare, bind, unbind,
-// purge and delete. It does not need a running Broker or a call to Close. It is not listed and does not count against any limit. The only
-// required dependency is cfg.Definitions. Without cfg.Queues, a declare does not contact the queue's leader.
+// Session checks the caller's access to the virtual host, and returns a session that can only declare, bind, unbind, purge and delete. The
+// session is not listed, counts against no limit, and needs neither a running Broker nor a call to Close.
+//
+// Only cfg.Definitions is required. Without cfg.Queues, a declare does not contact the queue's leader.
 func (r *Request) Session(cfg Config) (*Session, error) {
 	if err := r.Identity.VHostAccess(r.VHost); err != nil {
 		return nil, err
@@ -38,8 +39,8 @@ func (c *Client) queueAdmin() QueueAdmin {
 	return c.cfg.Queues
 }
 
-// existingName returns the name under which to look up a queue or an exchange. For a connection, it strips line breaks. For a Request, it
-// keeps them: an imported object can have line breaks in its name, and the stripped name could select a different object.
+// existingName returns the name under which to look up a queue or an exchange. Line breaks are stripped for connected clients but kept for
+// the HTTP API. An imported object can have line breaks in its name, and stripping them could select a different object.
 func (c *Client) existingName(name string) string {
 	if c.request != nil {
 		return name
@@ -47,8 +48,8 @@ func (c *Client) existingName(name string) string {
 	return topology.CleanName(name)
 }
 
-// redeclares reports whether a Request declares an existing queue or exchange by its exact name. Such a declare skips the rules for new
-// names, so that an HTTP API client can redeclare every listed object.
+// redeclares reports whether an HTTP API caller is declaring a queue or exchange that already exists under exactly this name. Such a
+// declare skips name validation, so that every object that the API lists can also be redeclared.
 func (c *Client) redeclares(name string, exchange bool) (exists bool) {
 	if c.request != nil {
 		c.cfg.Definitions.View(func(t *topology.Topology) {

@@ -19,8 +19,8 @@ type revocations struct {
 // maxRevokedUsers limits the number of users tracked by name. Above this limit, all clients are rechecked.
 const maxRevokedUsers = 1000
 
-// Revise rechecks a user's consumers and cancels any unauthorized consumer. An empty user name means all users. Call Revise after a
-// permission change. It does not block.
+// Revise cancels a user's consumers that are no longer allowed to read their queues. An empty user name means all users. Call Revise after
+// a permission change. It does not block.
 func (b *Broker) Revise(user string) {
 	r := &b.revoked
 	r.mu.Lock()

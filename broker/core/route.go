@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Publication is an incoming message. It escapes to the heap, so a front end reuses one Publication to avoid an allocation per message.
+// Publication is a message that a client is publishing. A front end should reuse one, because each new one costs a heap allocation.
 type Publication struct {
 	// Message must have Exchange, RoutingKey, Properties and Body set. Session.Route derives the priority and the TTL from the properties.
 	// The strings must be immutable. The byte slices are only borrowed.
@@ -26,9 +26,10 @@ type Publication struct {
 	// FailOnAlarm makes Route fail with ResourceError instead of waiting for a resource alarm or a quota. It is for a connection that
 	// carries the traffic of many clients, where a wait would stall all of them.
 	FailOnAlarm bool
-	// FailOnQuota makes Route fail with ErrQuota if a quota blocks it: at once for a full storage quota, after a short wait for others.
+	// FailOnQuota makes Route return ErrQuota instead of waiting indefinitely for a quota. Route fails at once for a full storage quota,
+	// and after a short wait for other quotas.
 	FailOnQuota bool
-	// AliasKeys are other spellings of the routing key. They are routed too, without a permission check of their own.
+	// AliasKeys are other spellings of the routing key. The message is also routed by these keys, without extra permission checks.
 	AliasKeys []string
 	// Waiter, if set, makes Route return ErrWouldWait if Route or Publish would otherwise block.
 	Waiter *Waiter
@@ -37,7 +38,8 @@ type Publication struct {
 	Route routing.Result
 }
 
-// Returned reports whether the message must be returned to its publisher as mandatory and unroutable. A direct reply is never returned.
+// Returned reports whether the message is mandatory and unroutable, and so must go back to its publisher. Replies sent through direct
+// reply-to are never returned.
 func (p *Publication) Returned() bool {
 	return p.Mandatory && p.Route.Unroutable() && !(p.Message.Exchange == "" && topology.IsReplyQueue(p.Message.RoutingKey))
 }

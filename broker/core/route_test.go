@@ -11,7 +11,7 @@ import (
 )
 
 // AMQP frames cannot carry an oversized routing key or oversized headers, so Route must reject them when they come from other protocols.
-func TestRouteRejectsMessagesUndeliverableOverAMQP(t *testing.T) {
+func TestRoutingRejectsAnOversizedRoutingKeyOrHeadersOrBody(t *testing.T) {
 	withQueue(t, func(c *core.Config) { c.MaxPropertyBytes, c.MaxMessageBytes = 100, 1000 }, func(f *fixture) {
 		for want, m := range map[string]queue.Message{
 			"routing key of 256 bytes": {RoutingKey: strings.Repeat("k", 256)},

@@ -6,11 +6,11 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// setDueTime converts the x-deliver-at header to the message's due-time extension. Below cluster level 3, it ignores the header and logs a
-// warning. It does not fail, because earlier releases accept the header, and an error would break publishers during a rolling upgrade.
+// setDueTime schedules the message for the time in its x-deliver-at header. Below cluster level 3, it ignores the header and logs a
+// warning. Earlier releases accept the header, so an error would break existing publishers during a rolling upgrade.
 func (s *Session) setDueTime(p *Publication) error {
 	name, value, ok := p.View.RequestedDueTime()
-	if !ok || s.c.mover { // do not delay a mover's message again: it has already become due in its source queue
+	if !ok || s.c.mover { // a message from a shovel, federation link or migration has already been delayed in its source queue
 		return nil
 	}
 	if err := s.c.view(func(t *topology.Topology) error { return t.RequireLevel(level.Third, "scheduling") }); err != nil {

@@ -18,9 +18,9 @@ type SessionOptions struct {
 	// Channel is the session's channel number in listings. If Channel is 0, the session is not listed and does not count against channel
 	// limits.
 	Channel uint16
-	// Confirms receives the outcomes of tagged publishes, on any goroutine and in any order.
+	// Confirms receives the outcome of each Publish with a nonzero tag, on any goroutine and in any order.
 	Confirms confirm.Hearer
-	// Refused receives the failures of publishes without a tag, on any goroutine. It must not block, and may be nil.
+	// Refused receives the error of each failed Publish with tag 0 (no confirm), on any goroutine. It must not block, and may be nil.
 	Refused func(error)
 	// Describe adds the front end's state to a channel listing. It is called on any goroutine, and may be nil.
 	Describe func(*ChannelInfo)
@@ -39,7 +39,7 @@ type Session struct {
 	replyQueue    string // the direct reply-to consumer's queue
 	tally         *tally // nil until the first publish or acknowledgement
 	settlements   settlements
-	committed     bool // set while settling deliveries whose outcomes were already committed by a transaction
+	committed     bool // set while the front end settles deliveries that an atomic commit has already settled in their queues
 	closed        bool
 	waiters       []*Waiter
 	lastConsumers int32 // consumer count when the session stopped
@@ -92,8 +92,8 @@ func (s *Session) Stop() {
 	}
 }
 
-// Close stops and removes the session, and requeues the messages of its Consumers as failed.
-// Outcomes of its publishes are still reported. Further calls do nothing.
+// Close stops and removes the session. The unacknowledged messages of its Consumers are requeued and count as failed deliveries. Publishes
+// still in flight have their outcomes reported as usual. Further calls do nothing.
 func (s *Session) Close() {
 	if s.closed {
 		return

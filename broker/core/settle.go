@@ -28,7 +28,7 @@ func (k *Consumer) Settle(tag uint64, outcome leader.Answer) bool {
 	return ok
 }
 
-// SettleThrough is like Settle for the consumer's deliveries up to and including tag. Tag 0 means all deliveries.
+// SettleThrough settles all of the consumer's deliveries up to and including tag, or all of them if tag is 0. See Settle.
 func (k *Consumer) SettleThrough(tag uint64, outcome leader.Answer) bool {
 	k.beginGathering(outcome)
 	k.mu.Lock()
@@ -147,9 +147,9 @@ func (k *Consumer) refill() {
 
 func (k *Consumer) clock() int64 { return int64(time.Since(k.session.openedAt)) }
 
-// WatchTimeout registers a callback that requeues overdue deliveries, so that an ack timeout need not cancel the consumer. The callback
-// follows the rules for Sink methods, and is called repeatedly while deliveries are overdue. If it returns false, the consumer is
-// cancelled. Call WatchTimeout before Start.
+// WatchTimeout makes an ack timeout call requeue instead of canceling the consumer. requeue should requeue the overdue deliveries, or
+// return false to have the consumer canceled after all. It is called repeatedly while deliveries are overdue, and must follow the rules for
+// Sink methods. Call WatchTimeout before Start.
 func (k *Consumer) WatchTimeout(requeue func() bool) { k.requeueOverdue = requeue }
 
 func (k *Consumer) checkTimeout() {
@@ -175,7 +175,7 @@ func (k *Consumer) checkTimeout() {
 			return
 		}
 	}
-	if overdue && k.currentQueue() != nil { // a deleted queue has nothing to requeue, so its timeouts are ignored
+	if overdue && k.currentQueue() != nil { // ignore the timeout if the queue was deleted, since there is nothing left to requeue
 		k.session.Logger().Warn("consumer cancelled: delivery acknowledgement timed out", "consumer", k.Tag, "timeout", k.Timeout.Milliseconds())
 		k.abort(&Error{Kind: PreconditionFailed, Cause: ErrAckTimeout, Text: fmt.Sprintf(
 			"delivery acknowledgement for queue '%s' timed out. Timeout value used: %d ms", k.Queue.Name, k.Timeout.Milliseconds())})

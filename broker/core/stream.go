@@ -33,7 +33,7 @@ func (k *Subscriber) applyStreamArguments() (err error) {
 	return nil
 }
 
-// streamStart parses x-stream-offset. Offsets begin at 0, and sequence numbers at 1.
+// streamStart converts x-stream-offset to a start position. Stream offset n is sequence number n+1.
 func (k *Subscriber) streamStart() (leader.Start, error) {
 	value, ok := k.Arguments[streamOffset]
 	if !ok {

@@ -74,15 +74,15 @@ type ConsumeOptions struct {
 	// ExplicitCredit makes Session.Consume ignore Prefetch. The consumer starts with zero message credit, and only Consumer.AddCredit adds
 	// more. This option needs cluster level 3.
 	ExplicitCredit bool
-	// Presettled means that the front end acknowledges each message as it is sent, by calling Consumer.SettleNow. The consumer is counted
-	// and listed as a NoAck consumer, but its unsent messages can still be requeued.
+	// Presettled means that the front end acknowledges each message as it is sent, by calling Consumer.SettleNow. Statistics and listings
+	// show the consumer as NoAck. Unlike with NoAck, messages that have not been sent yet can still be requeued.
 	Presettled bool
 	// AMQP10 leaves deliveries in their stored form. The front end encodes them with format10.AppendDelivery.
 	AMQP10 bool
 }
 
-// Subscriber is a validated consumer. The front end manages its credit and its unacknowledged messages.
-// The exported fields are constant.
+// Subscriber is a consumer whose permissions and options have been checked. Unlike Consumer, it leaves credit and unacknowledged messages
+// for the front end to manage. The exported fields are constant.
 type Subscriber struct {
 	ConsumeOptions
 	Source
@@ -99,7 +99,7 @@ type Subscriber struct {
 	start        leader.Start
 	filter       string
 	streamFilter *filter.Stream
-	localFilter  *filter.Filter // used instead of the leader's filter if DiscardUnselected is set
+	localFilter  *filter.Filter // with DiscardUnselected, the filter that this node applies in place of the queue's leader
 	sub          Subscription
 }
 
@@ -246,8 +246,8 @@ func (k *Subscriber) currentQueue() (q *topology.Queue) {
 	return q
 }
 
-// HasGroups reports whether the queue currently uses message groups. If so, the front end must not requeue a delivery and still let the
-// consumer acknowledge later ones, because that would break the order within a group. Any goroutine may call it.
+// HasGroups reports whether the queue currently uses message groups. If so, a front end that requeues a delivery must also take back the
+// consumer's later deliveries, or a group could be processed out of order. Any goroutine may call it.
 func (k *Subscriber) HasGroups() bool {
 	q := k.currentQueue()
 	return q != nil && k.session.c.settings(q).GroupKey != ""

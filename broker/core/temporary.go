@@ -20,7 +20,7 @@ func (s *Session) DeclareTemporaryQueue(ctx context.Context, prefix string) (*to
 		return nil, err
 	}
 	c.cfg.Stats.AddChurn(stats.QueueDeclared, 1)
-	c.ownsQueues = true // set before apply: a command that returns an error may still create the queue, which Close must delete
+	c.ownsQueues = true // set before apply, which may create the queue even if it fails; Close must then delete the queue
 	result, err := c.apply(ctx, topology.DeclareQueue{ServerNamed: true, Queue: topology.Queue{
 		VHost: s.vhost(), Name: name, User: c.identity.Name, Exclusive: true, Owner: c.Info.ID,
 	}})

@@ -70,8 +70,8 @@ type CommitHooks struct {
 	// Waiting is called after all messages are sent, just before the commit waits for their outcomes. It is skipped if no message was
 	// routed to a queue. It may block until Client.Wake, which the commit calls once all outcomes are known.
 	Waiting func()
-	// Settle is called after a successful commit. The front end then settles the transaction's deliveries in the usual way. An atomic
-	// commit has already settled them in their queues, so after such a commit this only updates credit and counters.
+	// Settle is called after a successful commit, and must settle the transaction's deliveries as it would outside a transaction. If the
+	// commit was atomic, the queues have already applied the settlements, so settling only updates credit and counters.
 	Settle func()
 }
 

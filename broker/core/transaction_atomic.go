@@ -29,8 +29,8 @@ type Settlement struct {
 	Ranges       []queue.Range
 }
 
-// Settle adds the outcome of a delivery to the transaction. A nil sub means that the broker has already requeued the message after an ack
-// timeout. In that case, an atomic commit fails.
+// Settle adds the outcome of a delivery to the transaction. Pass a nil sub if the broker has already requeued the message after an ack
+// timeout. An atomic commit of the transaction will then fail.
 func (tx *Transaction) Settle(sub Subscription, seq uint64, outcome leader.Answer) {
 	if n := len(tx.settlements); n == 0 || tx.settlements[n-1].Subscription != sub || tx.settlements[n-1].Outcome != outcome {
 		tx.settlements = append(tx.settlements, Settlement{Subscription: sub, Outcome: outcome})
@@ -45,8 +45,8 @@ type TagOutcome struct {
 	Outcome leader.Answer
 }
 
-// SettleTags adds the outcomes of the tagged deliveries to the transaction. Tags work as in Consumer.Settle, or as in
-// Consumer.SettleThrough if cumulative is set. The deliveries stay unacknowledged in the Consumer.
+// SettleTags adds settlements of k's deliveries to the transaction. If cumulative is set, each tag also covers all earlier deliveries, as
+// in Consumer.SettleThrough. SettleTags leaves the deliveries unacknowledged in k.
 func (tx *Transaction) SettleTags(k *Consumer, outcomes []TagOutcome, cumulative bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

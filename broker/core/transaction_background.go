@@ -56,7 +56,8 @@ func (tx *Transaction) StartCommit(ctx context.Context, notify func()) *Backgrou
 	return b
 }
 
-// awaitOutcomes waits on a channel from publishes.watch. It returns at once if the channel is nil.
+// awaitOutcomes waits until reached is closed, which means that the publishes sent before a commit are complete. A nil channel means that
+// there is nothing to wait for. If the wait times out or ctx ends, the returned error aborts the commit.
 func (c *Client) awaitOutcomes(ctx context.Context, reached <-chan struct{}) error {
 	if reached == nil {
 		return nil
@@ -89,7 +90,7 @@ func (b *BackgroundCommit) Finish(settle func()) error {
 		return s.c.commitError(context.Canceled)
 	}
 	if b.err == nil {
-		s.c.Flush() // send settlements buffered during the commit first, or s.committed would make them look already committed
+		s.c.Flush() // flush unrelated settlements first: while s.committed is set, they would be treated as already applied
 		s.committed = true
 		s.settleCommitted(CommitHooks{Settle: settle})
 		s.committed = false

@@ -14,11 +14,11 @@ import (
 // optionalTargets maps a target queue to true if the transaction can commit without that queue.
 //
 // A commit normally aborts if a target queue was deleted. Exclusive and auto-delete queues are optional, because they disappear with their
-// subscribers, and a departing subscriber must not make a publisher fail. If a mandatory message is routed only to such queues, they are
-// required, so that the message is not dropped silently.
+// subscribers, and a departing subscriber must not make a publisher fail. However, they are not optional if they are the only targets of a
+// mandatory message, which would otherwise be dropped silently.
 type optionalTargets map[queue.ID]bool
 
-// add records the targets of a routed message.
+// add records, for each target queue of a routed message, whether the transaction can commit without that queue.
 func (o *optionalTargets) add(t *topology.Topology, p *Publication) {
 	lasting := func(id queue.ID) bool {
 		q := t.QueueByID(id)
@@ -63,7 +63,7 @@ func (o optionalTargets) commit(ctx context.Context, c *Client, messages []queue
 	}
 }
 
-// anyOtherDeleted reports whether a required queue was deleted after one of the messages was routed to it.
+// anyOtherDeleted reports whether any non-optional target queue of the messages has been deleted since they were routed.
 func (o optionalTargets) anyOtherDeleted(c *Client, messages []Publication) (found bool) {
 	c.cfg.Definitions.View(func(t *topology.Topology) {
 		deleted := func(id queue.ID) bool { return !o[id] && t.QueueByID(id) == nil }

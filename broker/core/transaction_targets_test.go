@@ -38,7 +38,7 @@ func (f *fixture) check(err error) {
 	}
 }
 
-func TestASubscriberThatLeavesDoesNotAbortACommit(t *testing.T) {
+func TestTransactionCommitsEvenIfATemporaryTargetQueueWasDeleted(t *testing.T) {
 	for i, row := range []struct {
 		spec      core.QueueSpec
 		mandatory bool

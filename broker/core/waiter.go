@@ -13,7 +13,7 @@ import (
 // ErrWouldWait is returned by Route if Publication.Waiter is set and the message cannot be published yet.
 var ErrWouldWait = errors.New("the message cannot be published yet")
 
-// Capacity says when a Publisher accepts a message without blocking.
+// Capacity lets a caller check or wait for space in the Publisher's buffers, so that the publish itself does not block.
 type Capacity interface {
 	HasCapacity(to []queue.ID, m *queue.Message) bool
 	// AwaitCapacity waits in line until a message of this size fits. With mayFail, it can time out like a publish.
@@ -29,13 +29,13 @@ type Capacity interface {
 type Waiter struct {
 	s     *Session
 	wake  func()
-	quota quota.Publisher // for checks that do not wait; if a wait is needed, checkQuotas hands it to a goroutine and replaces it
+	quota quota.Publisher // the handle for quota checks; if a check must wait, a goroutine takes over the handle and a new one replaces it
 
-	// These fields hold the waits of the current message. Each kind of wait happens at most once, so the message cannot starve.
+	// The current message's waits for the metadata lease, buffer space and quotas. Each happens at most once, to prevent starvation.
 	lease, capacity, admission *pendingWait
 	latest                     *pendingWait
 	alarm                      bool      // the latest wait is for a resource alarm
-	leaseTimedOut              time.Time // when a publish last gave up waiting for the lease
+	leaseTimedOut              time.Time // when a publish last timed out waiting for the metadata lease
 	failed                     error     // error to report for the most recently routed message
 }
 
@@ -84,7 +84,7 @@ func (w *Waiter) reset() {
 	w.lease, w.capacity, w.admission, w.latest, w.alarm = nil, nil, nil, nil, false
 }
 
-// route is Route for a Publication with a Waiter.
+// route routes p without blocking. It returns ErrWouldWait if the message has to wait, or if its previous wait is still running.
 func (w *Waiter) route(ctx context.Context, p *Publication) error {
 	if w.latest.running() {
 		return ErrWouldWait
@@ -178,7 +178,7 @@ func (w *Waiter) checkAlarms(to []queue.ID) bool {
 func (w *Waiter) awaitAlarms(to []queue.ID, reason string, changed <-chan struct{}) {
 	c := w.s.c
 	w.start(func(ctx context.Context) error {
-		if c.flow.alarm.CompareAndSwap(nil, &reason) { // the first of the connection's waiters reports the alarm
+		if c.flow.alarm.CompareAndSwap(nil, &reason) { // if several links of a connection are blocked, only the first logs and counts the alarm
 			defer c.flow.alarm.Store(nil)
 			c.Logger().Info("publisher blocked", "user", c.Info.User, "reason", reason)
 			c.cfg.Stats.Blocked.Add(1)
@@ -215,9 +215,9 @@ func (w *Waiter) checkCapacity(to []queue.ID, p *Publication) bool {
 	return false
 }
 
-// checkQuotas reports whether the quotas admit the message. If not, a background goroutine waits for the message's turn in the quota's wait
-// queue. The connection's goroutine cannot do this itself. If it were busy when the turn came, it would stall the publishers behind it, and
-// if it joined the same wait queue again, it would deadlock.
+// checkQuotas reports whether the quotas admit the message. If not, it starts a goroutine that waits in line for the quota. The
+// connection's goroutine must not hold that place in line. It may be busy when its turn comes, which would stall other publishers. It could
+// also deadlock by lining up behind itself for another publish.
 func (w *Waiter) checkQuotas(queues int, p *Publication) bool {
 	if w.admission != nil {
 		return true

@@ -140,7 +140,7 @@ func TestNonBlockingPublisherTimesOutWaitingForTheLease(t *testing.T) {
 
 // A link waits for a quota while its connection is too busy to retry the publish. The link's place in the wait queue must not block other
 // publishers, including those on the same connection.
-func TestLinkWaitingForARateQuotaDoesNotBlockOtherPublishers(t *testing.T) {
+func TestRateLimitedLinkDoesNotBlockOtherPublishers(t *testing.T) {
 	withQueue(t, func(cfg *core.Config) {
 		cfg.Quotas = quota.NewLimiter()
 		cfg.Quotas.Set(quota.Tenant{User: true, Name: "guest"}, map[string]int64{topology.MaxPublishRate: 1})

@@ -33,8 +33,8 @@ import (
 // headers do not grow too large for clients.
 const maxDeaths = 100
 
-// maxDeathBytes limits the size of x-death. The oldest entries are dropped first. Each entry repeats the CC keys, so without this limit, a
-// message with a huge CC header could outgrow a Raft log entry. Only a frame_max above the default allows such a header.
+// maxDeathBytes limits the size of x-death, by dropping the oldest entries. Each entry repeats the CC keys, so a huge CC header (possible
+// if frame_max is raised above the default) could otherwise make the message too large for a Raft log entry.
 const maxDeathBytes = 16 << 20
 
 // Letter is a dead-lettered message, rewritten for publishing to the dead-letter exchange.
@@ -61,7 +61,7 @@ func Write(s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Mess
 
 	l := &Letter{Message: *m, Deaths: deaths}
 	l.Message.Exchange, l.Message.TTL, l.Message.Died = s.DeadLetterExchange, queue.NoTTL, true
-	l.Message.Extensions = m.Extensions.WithoutDue() // a scheduled message refused by a full queue still has a due time, which must not delay the dead letter
+	l.Message.Extensions = m.Extensions.WithoutDue() // do not delay the dead letter: a scheduled message that a full queue refused still has its due time
 	if n, moved := m.Extensions.DeathsSinceMove(); moved && (previous < 0 || previous >= int(n)) {
 		l.Message.Extensions = l.Message.Extensions.WithDeathsSinceMove(min(n+1, maxDeaths))
 	}
@@ -80,7 +80,7 @@ func Write(s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Mess
 // record returns the updated x-death entries, newest first. previous is the former index of the entry for this queue and reason, or -1.
 func record(headers []wire.Entry, s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Message, cc []string) (deaths []Death, previous int) {
 	var earlier []Death
-	if m.Died { // ignore a publisher-supplied x-death header (compatibility row G14)
+	if m.Died { // keep x-death only if the broker wrote it, not if a publisher did (compatibility row G14)
 		earlier = deathsIn(headers)
 	}
 	this := Death{Queue: s.Name, Reason: reason.String()}
@@ -144,7 +144,7 @@ func incrementCount(entry []byte) []byte {
 	return entry
 }
 
-// deathsIn reads x-death as this package wrote it.
+// deathsIn parses the entries of an x-death header that this package wrote.
 func deathsIn(headers []wire.Entry) []Death {
 	var deaths []Death
 	for _, v := range arrayIn(headers, xDeath) {

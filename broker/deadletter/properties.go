@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// waited updates the headers to mark the delay as elapsed. Like RabbitMQ's plugin, it negates x-delay, stores it as an int32, and sorts the
-// headers by name. Unlike the plugin, it uses an int64 if the value would overflow.
+// waited marks a message's delay as elapsed, as RabbitMQ's delayed message plugin does: it negates x-delay, stores the value as an int32,
+// and sorts the headers by name. Unlike the plugin, it uses an int64 if the value would overflow.
 func waited(headers []wire.Entry, ms int64) []wire.Entry {
 	value := binary.BigEndian.AppendUint32([]byte{'I'}, uint32(int32(-ms)))
 	if int64(int32(-ms)) != -ms {
@@ -21,8 +21,8 @@ func waited(headers []wire.Entry, ms int64) []wire.Entry {
 	return headers
 }
 
-// withoutModifiedDelay removes any x-delay annotation set by an AMQP 1.0 "modified" outcome. The annotation would override the x-delay
-// header, whose negative value shows that the delay has elapsed.
+// withoutModifiedDelay removes any x-delay annotation set by an AMQP 1.0 "modified" outcome. The broker marks an elapsed delay by negating
+// the x-delay header, and the annotation would override that header and hide the mark.
 func withoutModifiedDelay(e queue.Extensions) queue.Extensions {
 	var kept queue.Annotations
 	for name, value := range e.Annotations().All() {

@@ -47,7 +47,7 @@ func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay t
 	return m, now, routed.Delayed, routed.Delay, nil
 }
 
-// ledgerWarns reports whether the queue's drop accounting already warns about unroutable dead letters. If so, the router logs no warning.
+// ledgerWarns reports whether unroutable dead letters already cause a warning about dropped messages, so the Router need not log them.
 func (r *Router) ledgerWarns(s *queue.Settings) bool {
 	return !s.DeadLettersWait && (r.cfg.Level == nil || r.cfg.Level() >= level.Fourth)
 }
@@ -105,8 +105,8 @@ func (r *Router) routeDelayed(j *job) (m *queue.Message, now, later []queue.ID, 
 	return &next, routed.Queues, routed.Delayed, routed.Delay, nil
 }
 
-// firstArrival requests a deduplication check for a message leaving a delayed exchange, because the message is only now reaching its queues
-// for the first time. The Router's other messages normally skip the check.
+// firstArrival is the deduplication check for a message that leaves a delayed exchange. Dead-lettered and moved messages normally skip
+// deduplication, but a delayed message is a new publish that reaches its queues for the first time.
 var firstArrival = queue.NewDuplicateCheck()
 
 // duplicateCheck returns the deduplication check for a message leaving a delayed exchange. Deduplication applies only to messages from
@@ -157,7 +157,7 @@ func (r *Router) markMoved(m *queue.Message) {
 	switch {
 	case !m.Died:
 	case r.cfg.Level != nil && r.cfg.Level() < level.Fourth:
-		m.Died = false // older releases ignore DeathsSinceMove; clearing Died makes the next dead-lettering discard the old entries
+		m.Died = false // older nodes ignore DeathsSinceMove, so make the next dead-lettering discard the old x-death entries instead
 	default:
 		m.Extensions = m.Extensions.WithDeathsSinceMove(0)
 	}

@@ -69,7 +69,7 @@ type Router struct {
 	running sync.WaitGroup
 }
 
-// source identifies a lane by its source queue and target queue. The routing lane has target 0.
+// source is the key of a lane (a sequential task list): the source queue and the target queue. The target is 0 for routing tasks.
 type source struct {
 	vhost, name string
 	to          queue.ID
@@ -88,7 +88,7 @@ type job struct {
 	cycles   bool // routing left out a target that would form a cycle
 }
 
-// drop completes a job with no remaining target. The message counts as dropped unless an earlier attempt reached a queue.
+// drop finishes a dead letter that has no target left. It counts as dropped unless an earlier attempt stored it in some queue.
 func (j *job) drop(outcome queue.Counter) {
 	if len(j.dead.Safe) == 0 && j.dead.Dropped != nil {
 		j.dead.Dropped(outcome)
@@ -167,7 +167,7 @@ func hasDestination(s *queue.Settings) bool { return s.DeadLetters || s.Delays !
 
 // send publishes a dead letter to the targets that do not have it yet.
 func (r *Router) send(j *job) {
-	if j.dead.To == nil && !hasDestination(&j.settings) { // no dead-letter exchange is set; routing would mistake the empty name for the default exchange
+	if j.dead.To == nil && !hasDestination(&j.settings) { // drop it here: with no dead-letter exchange set, routing would take the empty name for the default exchange
 		j.drop(queue.DeadLetterNoTarget)
 		return
 	}
@@ -183,7 +183,7 @@ func (r *Router) send(j *job) {
 			return
 		}
 	}
-	if j.dead.To != nil && (err != nil || len(now)+len(later) == 0) { // a move to a bad destination must not drop the message
+	if j.dead.To != nil && (err != nil || len(now)+len(later) == 0) { // an operator's move could not be routed; fail the move instead of dropping the message
 		j.done(fmt.Errorf("%w: %w", leader.ErrNotMoved, cmp.Or(err, errUnroutable)))
 		return
 	}
@@ -193,7 +193,7 @@ func (r *Router) send(j *job) {
 		return
 	}
 	if len(now)+len(later) == 0 && j.settings.DeadLettersWait && len(j.dead.Safe) == 0 {
-		j.done(errUnroutable) // the source queue retries later, when a binding may exist
+		j.done(errUnroutable) // with at-least-once, the source queue keeps the message and retries, in case a binding is added
 		return
 	}
 	now, later = j.missing(now), j.missing(later)

@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// fakeRoutes routes messages for the exchange "dlx" to the queues in its "queues" field, and due delayed messages to those in "after".
+// fakeRoutes routes dead letters for the exchange "dlx" to the "queues" field, and messages whose delay has elapsed to "after".
 type fakeRoutes struct {
 	queues, after []queue.ID
 	byDefault     []queue.ID // destinations of the default exchange
@@ -286,7 +286,7 @@ func TestDeadLetterForAFullTargetIsRetried(t *testing.T) {
 	}
 }
 
-func TestDelaySetByTheModifiedOutcomeAppliesOnlyOnce(t *testing.T) {
+func TestXDelayAnnotationIsNegatedWhenADelayedMessageIsRouted(t *testing.T) {
 	p := &fakePublisher{}
 	const smallInt = 0x54 // an AMQP 1.0 type code
 	added := queue.Annotations{}.Append([]byte("x-delay"), []byte{smallInt, 50}).Append([]byte("x-other"), []byte{smallInt, 1})

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func TestRouterWarnsOnlyAboutDropsThatTheLedgerDoesNotReport(t *testing.T) {
+func TestRouterLogsADroppedDeadLetterOnlyIfItIsNotReportedElsewhere(t *testing.T) {
 	for name, c := range map[string]struct {
 		exchange string
 		targets  []queue.ID

@@ -92,7 +92,7 @@ func (c *Client) Get(queue string, noAck bool) (m Message, ok bool, err error) {
 		return m, false, nil
 	}
 	d := f.Delivery
-	if f.Type == stats.Quorum && d.Returned > d.Failed { // as in RabbitMQ 4.2, the delivery count includes every requeue, even one after a Get that only inspected
+	if f.Type == stats.Quorum && d.Returned > d.Failed { // as in RabbitMQ 4.2, report every requeue in the delivery count, not only failed deliveries
 		d.Message.Properties = message.WithDeliveryCounts(d.Message.Properties, d.Returned, d.Returned)
 	}
 	m = Message{

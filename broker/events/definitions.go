@@ -17,8 +17,8 @@ type Cluster interface {
 	Place(q *topology.Queue) (leader string, members []string)
 }
 
-// Command prepares the events for a command, except for the events covered by Recorder.Changes. Call it before applying the command to t.
-// If the command succeeds, call the returned function to record the events.
+// Command prepares the events for a command that changes policies, parameters or limits. Recorder.Changes covers other events. Call Command
+// before applying c to t. If c succeeds, call the returned function to record the events.
 func (r *Recorder) Command(t *topology.Topology, c topology.Command) (applied func()) {
 	switch c := c.(type) {
 	case topology.SetPolicy:
@@ -47,7 +47,7 @@ func (r *Recorder) Command(t *topology.Topology, c topology.Command) (applied fu
 	return func() {}
 }
 
-// vhostSettings prepares the deletion events for a virtual host's policies, parameters and limits.
+// vhostSettings notes a vhost's policies, parameters and limits before it is deleted. The returned function records their removal.
 func (r *Recorder) vhostSettings(t *topology.Topology, vhost string) (deleted func()) {
 	user, operator, parameters, limits := t.Policies(vhost, false), t.Policies(vhost, true), t.Parameters(), t.Limits(vhost)
 	return func() {

@@ -22,7 +22,7 @@ type Publisher interface {
 	Publish(key string, fields Fields)
 }
 
-// Discard is a Publisher that wants no events.
+// Discard is a Publisher that drops all events.
 type Discard struct{}
 
 func (Discard) Wanted() bool           { return false }

@@ -14,7 +14,7 @@ import (
 // boundFrom is the binding argument that records which links propagated a binding, most recent first.
 const boundFrom = "x-bound-from"
 
-// upstreamBinding is the upstream copy of a local binding. Local bindings with the same key and arguments share one copy.
+// upstreamBinding is the copy of a local binding on the upstream. Local bindings with equal routing keys and arguments share one.
 type upstreamBinding struct {
 	identity  string
 	key       string
@@ -28,15 +28,15 @@ type bindingCopier struct {
 	cluster, vhost, exchange       string // downstream names; exchange is in the form that x-bound-from uses
 	upstreamCluster, upstreamVHost string
 
-	local  map[*topology.Binding]*upstreamBinding // nil for a binding that must not be propagated
+	local  map[*topology.Binding]*upstreamBinding // upstream copy of each local binding; nil if the binding must not be propagated
 	copies map[string]*upstreamBinding
 }
 
-// bindingChanges lists the bindings to add and to remove. Additions are in local creation order. They must be applied before the removals,
-// or replacing a binding would leave the upstream with neither binding for a moment, and messages would be missed.
+// bindingChanges lists the upstream bindings to add (in the order they were created locally) and to remove. Apply the additions first.
+// Otherwise, when one binding replaces another, the upstream would briefly have neither and the link would miss messages.
 type bindingChanges struct{ add, remove []*upstreamBinding }
 
-// update takes all current bindings of the local exchange, and returns the changes for the upstream.
+// update compares the local exchange's current bindings with those already copied, and returns the changes to make on the upstream.
 func (c *bindingCopier) update(current []*topology.Binding) (changes bindingChanges) {
 	if c.copies == nil {
 		c.copies = make(map[string]*upstreamBinding)
@@ -102,7 +102,7 @@ func (c *bindingCopier) copyOf(b *topology.Binding) *upstreamBinding {
 	return &upstreamBinding{identity: identity, key: b.RoutingKey, arguments: wireTable(arguments)}
 }
 
-// wireTable converts a definition's arguments to a wire.Table. Package wire has its own type for decimals.
+// wireTable converts a definition's arguments to a wire.Table. A type conversion is not enough, because the decimal types differ.
 func wireTable(arguments topology.Arguments) wire.Table {
 	table := make(wire.Table, len(arguments))
 	for name, value := range arguments {

@@ -13,8 +13,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// minConsumeTime is the minimum lifetime of an upstream consumer that has received no messages. The local queue's demand can start and stop
-// with every local message. Without a minimum, the link would flood the upstream with basic.consume and basic.cancel.
+// minConsumeTime is how long an upstream consumer that has received no messages stays subscribed before it may be canceled. Each local
+// publish can change whether the local queue wants messages, so the link could otherwise flood the upstream with consumes and cancels.
 const minConsumeTime = 250 * time.Millisecond
 
 // demandSource is a forward.Source that consumes only while the local queue wants messages. When demand stops, it cancels the consumer but
@@ -29,13 +29,13 @@ type demandSource struct {
 	consumers chan *amqpclient.Consumer // channel for handing new consumers from s.follow to s.Receive
 	current   *amqpclient.Consumer      // used only by Receive
 
-	// outstanding is the number of unacknowledged deliveries, plus 1 while more deliveries can arrive.
+	// outstanding counts the unacknowledged deliveries, plus 1 while the upstream consumer can still deliver. 0 means fully idle.
 	outstanding atomic.Int64
 	idle        chan struct{} // signaled when s.outstanding reaches 0
 	delivered   chan struct{} // signaled for each batch of deliveries
 }
 
-// awaitDemand returns when the demand equals want, or ctx ends.
+// awaitDemand waits until the local queue wants messages (if want is true) or stops wanting them (if false), or until ctx ends.
 type awaitDemand func(ctx context.Context, want bool)
 
 func openDemandSource(ctx context.Context, conn *amqpclient.Conn, request wire.BasicConsume, prefetch int, await awaitDemand) (forward.Source, error) {
@@ -59,7 +59,8 @@ func openDemandSource(ctx context.Context, conn *amqpclient.Conn, request wire.B
 	return s, nil
 }
 
-// follow starts and cancels consumers until the "following" context is done. It returns io.EOF after a clean stop.
+// follow starts an upstream consumer whenever the local queue wants messages, and cancels it when that demand stops. It runs until the
+// "following" context ends, and returns io.EOF after a clean stop.
 func (s *demandSource) follow(ctx, following context.Context, await awaitDemand) error {
 	for {
 		await(following, true)

@@ -20,7 +20,7 @@ const (
 	closeTimeout = 400 * time.Millisecond
 )
 
-// endpoints holds the upstream and downstream sides of a link during one attempt.
+// endpoints holds the upstream and downstream sides of a federation link during one connection attempt.
 type endpoints struct {
 	link   *Link
 	handle *worker.Handle

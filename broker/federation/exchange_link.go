@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// checkInterval is how often a link redeclares its upstream bindings. An operator or the link's previous node can remove these
-	// bindings, and the link would not notice, because AMQP does not report the removal.
+	// checkInterval is how often a link redeclares its upstream bindings. An operator, or a node that ran the link earlier, may have
+	// removed them, and AMQP does not notify the link of that.
 	checkInterval = 30 * time.Second
 	// bindingBatch is the maximum number of bindings sent per round trip to the upstream. Each periodic check repairs one batch.
 	bindingBatch = 1000
@@ -67,7 +67,7 @@ func (p *Provider) runExchangeLink(ctx context.Context, l *Link, h *worker.Handl
 	return err
 }
 
-// upstreamQueueName names the upstream queue as RabbitMQ does. A downstream therefore keeps its queue after migrating to Warren.
+// upstreamQueueName names the link's upstream queue as RabbitMQ does, so that a downstream migrated to Warren reuses its old queue.
 func upstreamQueueName(l *Link, upstreamVHost, cluster string) string {
 	name := "federation: " + l.Upstream.Exchange + " -> " + cluster
 	switch {
@@ -81,7 +81,8 @@ func upstreamQueueName(l *Link, upstreamVHost, cluster string) string {
 
 func (x *exchangeLink) internal(suffix string) string { return x.queue + " " + suffix }
 
-// checkIdentity returns an error if cycle detection could not distinguish the upstream from the downstream.
+// checkIdentity rejects an exchange that is its own upstream. It also rejects an upstream in another cluster that has the same cluster name
+// and vhost as this one, because cycle detection could not tell the two apart.
 func (x *exchangeLink) checkIdentity(ctx context.Context) error {
 	if x.upstreamCluster != x.localCluster || x.upstreamVHost != x.link.VHost {
 		return nil
@@ -99,7 +100,7 @@ func (x *exchangeLink) checkIdentity(ctx context.Context) error {
 	return nil
 }
 
-// upstreamIsThisCluster declares a temporary queue on the upstream and looks for it locally.
+// upstreamIsThisCluster reports whether a temporary queue that it declares on the upstream shows up in this cluster.
 func (x *exchangeLink) upstreamIsThisCluster(ctx context.Context) (bool, error) {
 	if x.uri.Local() {
 		return true, nil
@@ -121,8 +122,8 @@ func (x *exchangeLink) upstreamIsThisCluster(ctx context.Context) (bool, error) 
 	return same, x.call(ctx, &wire.QueueDelete{Queue: probe})
 }
 
-// setUp declares the link's objects on the upstream. It is safe to interrupt: a fully bound internal exchange is
-// kept until its replacement is fully bound.
+// setUp declares the link's queue, internal exchange and bindings on the upstream. An interrupted setUp loses no messages, because the old
+// internal exchange is deleted only after the new one has all its bindings.
 func (x *exchangeLink) setUp(ctx context.Context) error {
 	if err := x.declareQueue(ctx); err != nil {
 		return err
@@ -155,9 +156,9 @@ func otherSuffix(suffix string) string {
 	return "A"
 }
 
-// previousSuffix returns the suffix of the old internal exchange, which is kept until its replacement is built. This is normally the suffix
-// in the checkpoint. If that exchange is missing, previousSuffix returns the other suffix, because a RabbitMQ downstream that Warren has
-// replaced may have left a fully bound exchange under that name.
+// previousSuffix returns the name suffix (A or B) of the internal exchange to keep while setUp builds a new one. This is normally the
+// suffix in the checkpoint. If no exchange has that suffix, it returns the other one: after a migration from RabbitMQ, the working exchange
+// may have either suffix.
 func (x *exchangeLink) previousSuffix(ctx context.Context) (string, error) {
 	suffix := "B"
 	if string(x.handle.Checkpoint()) == "A" {
@@ -205,8 +206,8 @@ func (x *exchangeLink) declareQueue(ctx context.Context) error {
 	return nil
 }
 
-// declareInternalExchange falls back to a fanout exchange if the upstream lacks the federation exchange type. A fanout exchange does not
-// enforce the hop limit, so the link must drop the excess messages itself.
+// declareInternalExchange declares the link's internal exchange on the upstream, as a fanout exchange if the upstream lacks the federation
+// exchange type. A fanout exchange does not enforce max-hops, so the link then drops messages with too many hops itself.
 func (x *exchangeLink) declareInternalExchange(ctx context.Context) error {
 	declare := &wire.ExchangeDeclare{
 		Exchange: x.internal(x.suffix), Type: topology.FederationUpstream, Durable: true, AutoDelete: true, Internal: true,
@@ -319,8 +320,8 @@ func (x *exchangeLink) copyBindings(ctx context.Context) error {
 	return x.send(ctx, x.bindings.update(current))
 }
 
-// repairBindings redeclares the next batch of bindings. Existing bindings are unaffected. If an exchange is missing, repairBindings fails
-// and the link's next attempt repeats the setup.
+// repairBindings redeclares the next batch of upstream bindings, in case some were removed. If an exchange is missing, it fails, so that
+// the link restarts and repeats its setup.
 func (x *exchangeLink) repairBindings(ctx context.Context) error {
 	if err := x.bindQueue(ctx); err != nil {
 		return err
@@ -362,7 +363,7 @@ func (x *exchangeLink) call(ctx context.Context, requests ...wire.Method) error 
 	return call(ctx, x.upstream, requests...)
 }
 
-// call sends requests on a new channel, because a refusal closes the channel. Every request except the last must be no-wait.
+// call sends requests on a temporary channel, since a refused request closes its channel. All requests but the last must be no-wait.
 func call(ctx context.Context, conn *amqpclient.Conn, requests ...wire.Method) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

@@ -174,7 +174,7 @@ func TestAnInterruptedSetupNeverUnbindsTheQueue(t *testing.T) {
 	}
 }
 
-func TestLinkRestoresUpstreamObjectsDeletedByFormerOwner(t *testing.T) {
+func TestLinkRecreatesItsDeletedUpstreamBindingAndExchange(t *testing.T) {
 	withExchangeLink(t, func(t *testing.T, f *exchangeFixture) {
 		f.change(bind("a"))
 		f.start()
@@ -192,7 +192,7 @@ func TestLinkRestoresUpstreamObjectsDeletedByFormerOwner(t *testing.T) {
 	})
 }
 
-func TestOnlyRemovingTheFederationDeletesTheUpstreamQueue(t *testing.T) {
+func TestUpstreamQueueIsDeletedOnlyWhenFederationIsRemoved(t *testing.T) {
 	const plain = `{"uri":"amqp://up"}`
 	for _, test := range []struct {
 		cause          error

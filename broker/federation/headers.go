@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// rewrite addresses a message to the local exchange and records the hop. It skips messages that have reached the hop
-// limit or already passed through this downstream.
+// rewrite addresses a message to the local exchange and adds an entry to its x-received-from header. It skips messages that have reached
+// the hop limit or have already passed through this downstream.
 func (x *exchangeLink) rewrite(m *forward.Message) error {
 	p, err := x.splitProperties(m)
 	if err != nil {

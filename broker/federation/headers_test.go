@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// An upstream with a fanout exchange sends all messages, so the link itself must stop loops.
+// If the link's internal exchange on the upstream is a plain fanout, it filters out nothing, so the link itself must stop loops.
 func TestAnExchangeLinkRecordsItsHopAndSkipsLoops(t *testing.T) {
 	uri, err := amqpclient.ParseURI("amqp://ann:secret@up/v")
 	if err != nil {

@@ -18,7 +18,7 @@ const (
 	QueueLink    = "queue"
 )
 
-// internalPurpose is a marker argument. A link sets it on its own upstream queues and exchanges.
+// internalPurpose is the argument that marks the queues and exchanges that a link creates on its upstream.
 const internalPurpose = "x-internal-purpose"
 
 // Link connects one local exchange or queue to one upstream.
@@ -28,7 +28,7 @@ type Link struct {
 	Name     string // the local exchange or queue
 	Policy   string
 	Upstream Upstream
-	Err      error // the stored upstream, set or policy is malformed
+	Err      error // set if the stored upstream, upstream set or policy is malformed
 }
 
 // source is the name of the exchange or queue on the upstream.
@@ -39,8 +39,8 @@ func (l *Link) source() string {
 	return l.Upstream.Queue
 }
 
-// key identifies the link's worker. It has only the names that identify the link and its source, so that changing any other setting keeps
-// the same worker and upstream queue.
+// key identifies the link's worker by vhost, local exchange or queue, upstream name and source name. Other settings are left out, so that
+// changing them keeps the same worker and upstream queue.
 func (l *Link) key() worker.Key {
 	name := fmt.Sprintf("%s %q from %q", l.Type, l.Name, l.Upstream.Name)
 	if l.source() != l.Name {
@@ -114,7 +114,7 @@ func queueFederates(q *topology.Queue) bool {
 	return !internal && !q.Exclusive && !q.Stream() && !q.Hidden()
 }
 
-// appendLinks appends a copy of base for each upstream. If an upstream set lists a source twice, the first entry wins.
+// appendLinks appends one link per upstream, using base as a template. If an upstream set lists a source twice, the first entry wins.
 func appendLinks(links []*Link, base Link, upstreams []parsedUpstream) []*Link {
 	first := len(links)
 	for _, u := range upstreams {

@@ -164,7 +164,7 @@ func TestInternalObjectsAreNotFederated(t *testing.T) {
 	}
 }
 
-func TestCostOfListingLinksDoesNotGrowWithUnfederatedQueues(t *testing.T) {
+func TestUnfederatedQueuesAddNoAllocationsWhenLinksAreListed(t *testing.T) {
 	d := newDefinitions(t)
 	d.set(UpstreamComponent, "u", `{"uri":"amqp://"}`)
 	d.policy("", `{"max-length":1}`)

@@ -26,7 +26,7 @@ type Config struct {
 	View func(read func(*topology.Topology))
 	// ClusterName is the configured name, which the global parameter cluster_name overrides.
 	ClusterName string
-	// AwaitDemand calls leader.Engine.AwaitDemand on a queue's leader. It returns false on error.
+	// AwaitDemand asks a queue's leader whether the queue wants messages (see leader.Engine.AwaitDemand). It returns false on error.
 	AwaitDemand func(ctx context.Context, id queue.ID, known bool) (bool, error)
 }
 

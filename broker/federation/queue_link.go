@@ -17,7 +17,7 @@ import (
 // demandRetryDelay is the pause after the local queue's leader could not be reached.
 const demandRetryDelay = time.Second
 
-// queueLink moves messages from an upstream queue to the local queue while the local queue has demand.
+// queueLink moves messages from an upstream queue to the local queue while the local queue is empty and has a waiting consumer.
 type queueLink struct {
 	*endpoints
 	cfg *Config
@@ -79,7 +79,8 @@ func (q *queueLink) prepareUpstream(ctx context.Context) error {
 	return nil
 }
 
-// awaitDemand waits until the local queue's demand equals want, or ctx ends. A queue without a reachable leader has no demand.
+// awaitDemand waits until the local queue wants messages (if want is true) or stops wanting them (if false), or until ctx ends. A queue
+// without a reachable leader counts as not wanting messages.
 func (q *queueLink) awaitDemand(ctx context.Context, want bool) {
 	for ctx.Err() == nil {
 		demand := false
@@ -100,7 +101,7 @@ func (q *queueLink) awaitDemand(ctx context.Context, want bool) {
 	}
 }
 
-// rewrite addresses a message to the local queue and records the hop.
+// rewrite addresses a message to the local queue and records the upstream queue in its x-received-from header.
 func (q *queueLink) rewrite(m *forward.Message) error {
 	p, err := q.splitProperties(m)
 	if err != nil {
@@ -126,8 +127,8 @@ func (q *queueLink) rewrite(m *forward.Message) error {
 	return err
 }
 
-// takeVisits removes an upstream queue's entry from x-received-from and returns the entry's visit count. The caller adds an updated entry,
-// so a message that revisits a queue keeps one entry for it. The bool reports whether any link has moved the message before.
+// takeVisits removes the given upstream queue's entry from x-received-from and returns the entry's visit-count. The caller then adds an
+// updated entry, so repeated visits do not grow the header. moved reports whether any federation link has moved the message before.
 func takeVisits(p *wire.PropertyPieces, uri, queue string) (visits int64, moved bool) {
 	i := headerIndex(p, topology.ReceivedFrom)
 	if i < 0 {

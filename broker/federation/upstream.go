@@ -43,7 +43,7 @@ type Upstream struct {
 	MaxByteRate    float64
 
 	// For exchange links.
-	Exchange         string // in a Link, it defaults to the name of the local exchange
+	Exchange         string // name of the upstream exchange; in a Link, it defaults to the local exchange's name
 	MaxHops          int16
 	ExpiresMs        int64 // or notSet
 	MessageTTLMs     int64 // or notSet
@@ -52,7 +52,7 @@ type Upstream struct {
 	SingleConnection bool // channel-use-mode is "single"
 
 	// For queue links.
-	Queue       string // in a Link, it defaults to the name of the local queue
+	Queue       string // name of the upstream queue; in a Link, it defaults to the local queue's name
 	ConsumerTag string
 }
 
@@ -95,7 +95,7 @@ func parseURIs(value any) (uris []amqpclient.URI, err error) {
 	return uris, nil
 }
 
-// apply handles the keys that are valid in both an upstream and an entry of an upstream set. It skips null values and the key named by the
+// apply sets u's fields from the keys of an upstream definition or of an upstream set entry. It skips null values and the key named by the
 // "except" argument.
 func (u *Upstream) apply(keys map[string]any, except string) error {
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
@@ -136,7 +136,7 @@ func (u *Upstream) set(key string, value any) (err error) {
 		u.MaxByteRate, err = number(value, 0, maxExactInteger)
 	case "trust-user-id":
 		u.TrustUserID, err = boolean(value)
-	case "bind-nowait": // has no effect: bindings are always pipelined, and their outcome is always checked
+	case "bind-nowait": // validated but ignored: the link always pipelines its binds and checks their outcome
 		_, err = boolean(value)
 	case "ack-mode":
 		word, err = oneOf(value, "on-confirm", "on-publish", "no-ack")

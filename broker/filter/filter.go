@@ -17,13 +17,13 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Work is counted in steps, each of which takes a few nanoseconds at most.
+// The cost of filtering ("work") is counted in steps. A step takes a few nanoseconds at most.
 const (
-	// PassWork is a queue's work budget for one pass. After this much work, the queue yields to the other queues of its group.
+	// PassWork is the number of filtering steps that a queue may use before it yields to the other queues of its group.
 	PassWork = 512 << 10
-	// MessageWork is the work of finding a message and reading it from memory.
+	// MessageWork is the cost, in steps, of finding a message and reading it from memory.
 	MessageWork = 256
-	// conversionWork is the work of converting one byte of an AMQP 1.0 message's properties.
+	// conversionWork is the cost, in steps, of converting one byte of an AMQP 1.0 message's properties.
 	conversionWork = 8
 )
 
@@ -51,7 +51,7 @@ type Filter struct {
 	streamValues map[string]bool // nil without a stream filter
 	unfiltered   bool
 
-	set *compiledSet // replaces the selector; nil unless the consumer uses AMQP 1.0
+	set *compiledSet // an AMQP 1.0 consumer's filters, used instead of expr; nil for other protocols
 }
 
 // source identifies the header or property behind a name in a selector.
@@ -104,7 +104,7 @@ func (f *Filter) needHeader(name string) int {
 	return i
 }
 
-// Match reports whether the filter selects m. It also returns the number of steps used. It keeps no reference to m.
+// Match reports whether the filter selects m, and the cost of the evaluation in steps (see PassWork). It keeps no reference to m.
 func (f *Filter) Match(m *queue.Message) (ok bool, work int) {
 	ok, work = true, MessageWork
 	if f.set == nil || f.streamValues != nil {

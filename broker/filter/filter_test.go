@@ -113,7 +113,7 @@ func TestMatchDoesNotAllocate(t *testing.T) {
 	}
 }
 
-func TestReportedMatchCostGrowsWithBytesScanned(t *testing.T) {
+func TestFilterReportsAHigherCostWhenItScansMoreBytes(t *testing.T) {
 	const size = 128 << 10
 	m := message(t, wire.Properties{Priority: 1, Headers: wire.Table{"s": strings.Repeat("a", size)}})
 	if _, work := compile(t, `amqp.priority = 1`, nil).Match(m); work > 2*MessageWork {

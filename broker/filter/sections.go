@@ -25,7 +25,7 @@ type sections struct {
 	application []wire10.Raw
 }
 
-// reader stores one value of a message in field i, or leaves the field null.
+// reader copies one value from a message's sections into selector field i. If the message lacks the value, the field stays null.
 type reader func(s *sections, f *selector.Fields, i int)
 
 func (s *sections) load(m *queue.Message, encoded format10.Sections) {
@@ -54,7 +54,7 @@ func (s *sections) forget() {
 	clear(s.application)
 }
 
-// reader returns the reader of a name in a SQL filter.
+// reader returns a function that loads the value that a name in a SQL filter refers to.
 func (s *sections) reader(name sql.Name) reader {
 	switch name.Section {
 	case sql.Properties:
@@ -80,7 +80,7 @@ func readProperty(name string, set func(*selector.Fields, int, wire10.Raw)) read
 	return func(s *sections, f *selector.Fields, i int) { set(f, i, s.properties[at]) }
 }
 
-// readHeader returns a reader for a field of the AMQP 1.0 header section. These fields are always stored as AMQP 0-9-1 properties.
+// readHeader returns a reader for an AMQP 1.0 header field. It reads the 0-9-1 properties, where such fields are always stored.
 func readHeader(jmsName string) reader {
 	p := jmsProperties[jmsName]
 	return func(s *sections, f *selector.Fields, i int) {
@@ -123,7 +123,8 @@ func setTimeOrZero(f *selector.Fields, i int, v wire10.Raw) {
 // them, "ID:AMQP_STRING:" is prepended so that it is not mistaken for a converted ID.
 var typedIDs = []string{"ID:AMQP_STRING:", "ID:AMQP_UUID:", "ID:AMQP_ULONG:", "ID:AMQP_BINARY:", "ID:AMQP_NO_PREFIX:"}
 
-// setID returns a function that stores a message ID or correlation ID as a string. A string ID without "ID:" gets the given prefix.
+// setID returns a function that formats a message ID or correlation ID as Qpid JMS does, and stores it in a selector field. prefix is
+// prepended to a string ID that does not start with "ID:".
 func setID(prefix string) func(*selector.Fields, int, wire10.Raw) {
 	return func(f *selector.Fields, i int, v wire10.Raw) {
 		b, _ := v.Bytes()

@@ -32,8 +32,8 @@ const (
 	MaxFieldBytes = 16 << 10 // all fields together
 )
 
-// Text encodes the set for Load and ParseSet. An empty set yields "". Any other result is never a valid JMS selector, so Load can tell the
-// two apart. Equal sets yield equal results.
+// Text encodes the set for Load and ParseSet. Equal sets yield equal text, and an empty set yields "". The text of a nonempty set is never
+// a valid JMS selector, so Load can tell an encoded set from a selector.
 func (s *Set) Text() string {
 	if s.Selector == "" && s.SQL == "" && len(s.Properties)+len(s.ApplicationProperties) == 0 {
 		return ""
@@ -78,7 +78,7 @@ func Load(text string, stream *Stream, now func() time.Time) (*Filter, error) {
 	return f, err
 }
 
-// compiledSet is a Set as expressions.
+// compiledSet holds an AMQP 1.0 consumer's filters, compiled into selector expressions.
 type compiledSet struct {
 	parts   []part
 	size    int // total filter size, which bounds the number of operations
@@ -189,8 +189,8 @@ func (c *compiledSet) addFields(encoded []byte, section sql.Section) error {
 	return nil
 }
 
-// matchReference returns the condition for one entry of a properties filter. In the expression, field 0 is the message's value, and field 1
-// is the filter's (reference) value.
+// matchReference builds the expression that checks a message against one entry of a properties filter. In the expression, field 0 is the
+// message's value, and field 1 is the value that the filter requires.
 func matchReference(value wire10.Raw) (selector.Expr, error) {
 	field, reference := selector.Field{Index: 0}, selector.Expr(selector.Field{Index: 1})
 	switch value.Type() {

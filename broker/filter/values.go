@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// property is a value of a message other than a header.
+// property describes a message attribute that a selector can read and that is not a header, such as the priority.
 type property struct {
 	flag wire.PropertyFlags // 0 if the value is not stored in the encoded properties
 	// set stores the value in field i. encoded is nil if the message lacks the property.
@@ -49,7 +49,7 @@ var jmsProperties = map[string]*property{
 	"JMSTimestamp":     {wire.HasTimestamp, setJMSTimestamp},
 }
 
-// propertyNamed returns the property that a name can refer to, or nil. The bool is true if the name cannot be a header.
+// propertyNamed returns the message property that a selector name can refer to, or nil. only is true if the name cannot mean a header.
 func propertyNamed(name jms.Name) (p *property, only bool) {
 	if name.Quoted {
 		return nil, false
@@ -62,7 +62,7 @@ func propertyNamed(name jms.Name) (p *property, only bool) {
 	return p, prefixed && p != nil
 }
 
-// slot maps a property flag to a number below 16.
+// slot returns the index of a property in Filter.property, which is the position of its flag bit.
 func slot(flag wire.PropertyFlags) int { return bits.TrailingZeros16(uint16(flag)) % 16 }
 
 func setText(f *selector.Fields, i int, _ *queue.Message, encoded []byte) {

@@ -19,7 +19,7 @@ func (p *basic) parse(properties []byte) {
 	}
 }
 
-// get returns nil if the property is absent.
+// get returns the encoded value of a property, or nil if the property is absent.
 func (p *basic) get(flag wire.PropertyFlags) []byte {
 	return p.values[bits.TrailingZeros16(uint16(flag))&15]
 }
@@ -31,7 +31,7 @@ func (p *basic) set(flag wire.PropertyFlags, value []byte) {
 	p.present, p.values[bits.TrailingZeros16(uint16(flag))&15] = p.present|flag, value
 }
 
-// encode returns the properties. No string may be longer than maxShortString.
+// encode returns the properties in the 0-9-1 wire format. No string may be longer than maxShortString.
 func (p *basic) encode() []byte {
 	b := binary.BigEndian.AppendUint16(make([]byte, 0, p.maxSize()), uint16(p.present))
 	for flag := wire.HasContentType; flag >= wire.HasClusterID; flag >>= 1 {

@@ -24,8 +24,8 @@ func modifications(e queue.Extensions) wire10.Raw {
 	return wire10.EndMap(out, mark, pairs)
 }
 
-// isMaintainedByBroker reports whether an annotation holds routing keys or message history. A "modified" outcome cannot set such an
-// annotation: if a consumer sent back the value it had received, that stale value would override the broker's later updates.
+// isMaintainedByBroker reports whether an annotation holds routing keys or message history. Consumers cannot set these with a "modified"
+// outcome. A consumer that echoed the value it had received would otherwise hide all of the broker's later updates.
 func isMaintainedByBroker(name []byte) bool {
 	switch string(name) {
 	case annotationCC, annotationDeaths, deliveryCount, "x-acquired-count", streamOffset:

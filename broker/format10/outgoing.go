@@ -74,7 +74,7 @@ func (n names) has(name []byte) bool {
 	return slices.ContainsFunc(n, func(other []byte) bool { return bytes.Equal(other, name) })
 }
 
-// These are variables, because converting a constant would allocate for each delivery.
+// Annotation names as byte slices. Converting the string constants at each use would allocate for every delivery.
 var (
 	exchangeName, routingKeyName    = []byte(annotationExchange), []byte(annotationRoutingKey)
 	offsetName, countName, typeName = []byte(streamOffset), []byte(deliveryCount), []byte(annotationType)
@@ -115,7 +115,7 @@ func appendAnnotations(dst []byte, m *queue.Message, p *basic, published wire10.
 		if !ok {
 			break
 		}
-		// Skip the published x-cc, which is stored as the CC header. If dead-lettering removed that header, x-cc must not reappear.
+		// Never copy the publisher's x-cc. It is rebuilt from the CC header, so it must stay absent if dead-lettering removed that header.
 		if name, isText := key.Text(); !isText || (!seen.has(name) && string(name) != annotationCC) {
 			dst, pairs = append(append(dst, key...), value...), pairs+1
 		}

@@ -7,15 +7,15 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// Sections are encoded values without their section descriptors. An absent section is nil.
+// Sections holds the encoded AMQP 1.0 sections that filters read, without their descriptors. An absent section is nil.
 type Sections struct {
 	Annotations           []byte // a map
 	Properties            []byte // a list
 	ApplicationProperties []byte // a map
 }
 
-// SectionsOf returns the sections that filters read. For a 1.0 message, they alias m and omit annotations added after
-// the publish. Any other message is converted into the reusable buffer *scratch.
+// SectionsOf returns the sections that filters read. For an AMQP 1.0 message, they point into m and lack any annotations added after the
+// publish. A message of another protocol is converted, using *scratch as a reusable buffer.
 func SectionsOf(m *queue.Message, scratch *[]byte) Sections {
 	var s stored
 	if !s.load(m.Extensions) {

@@ -56,7 +56,7 @@ func (s *stored) appendTo(e queue.Extensions) queue.Extensions {
 	return append(e, s.footer...)
 }
 
-// load finds the stored sections. It returns false for a message of another protocol.
+// load fills s from a message's extensions. It returns false if the message was not published with AMQP 1.0.
 func (s *stored) load(e queue.Extensions) bool {
 	form, parts, ok := e.AMQP10()
 	if ok {

@@ -122,7 +122,8 @@ func (p *basic) setReplyTo(value wire10.Raw) {
 	}
 }
 
-// setID sets the message ID or correlation ID property. For a binary or overlong ID, it returns an encoded header value instead.
+// setID sets the message ID or correlation ID property. A binary or overlong ID does not fit the property, so setID returns it encoded for
+// the caller to add as a header.
 func (p *basic) setID(flag wire.PropertyFlags, id wire10.Raw) (header []byte) {
 	if id.IsNull() {
 		return nil
@@ -159,8 +160,8 @@ type headerTable struct {
 	maxBytes int
 	seen     map[string]struct{}
 	scratch  []byte
-	// simpleOnly makes convert skip compound values, such as arrays. It is set once one has been decoded and then omitted. A few bytes can
-	// encode a huge array, so a small message could otherwise make the broker decode and discard many huge arrays.
+	// simpleOnly makes convert skip compound values, such as arrays. It is set after the first compound value that was decoded but could
+	// not be added. This bounds the wasted work: a few bytes can encode a huge array, and one message can contain many.
 	simpleOnly bool
 }
 

@@ -20,14 +20,14 @@ type Subscription struct {
 	Exclusive          bool
 	ServerTag          *string // if set, the server generates the consumer tag, which is stored here
 
-	// AwaitAcks makes Close wait until a canceled consumer's acks have reached the queue. It requires permission for a passive declare. If
-	// a classic queue is on another node, RabbitMQ relays acks asynchronously. Without the wait, the channel close can overtake the acks
-	// and requeue acknowledged messages.
+	// AwaitAcks makes Close wait until a canceled consumer's acks have reached the queue. RabbitMQ relays acks asynchronously to a classic
+	// queue on another node, so the channel close could overtake them and requeue acknowledged messages. The wait uses a passive declare,
+	// for which the user needs permission.
 	AwaitAcks bool
 }
 
-// FromQueue consumes on a new channel of conn. The destination must use a different connection. A connection stops reading while too many
-// deliveries are unread, which would also hold up the destination's confirms.
+// FromQueue consumes on a new channel of conn. The destination must not share conn: when too many deliveries are unread, conn stops reading
+// from its socket, and the destination's confirms would not arrive.
 func FromQueue(conn *amqpclient.Conn, s Subscription) OpenSource {
 	return func(ctx context.Context, prefetch int, noAck bool) (Source, error) {
 		ch, err := conn.Channel(ctx)
@@ -96,8 +96,8 @@ func (s *amqpSource) Ack(tags []uint64) error {
 	return nil
 }
 
-// remove deletes the given sorted tags from s.unacked. It returns the number of tags removed from the front of the list. A single ack with
-// the "multiple" flag can cover those tags.
+// remove deletes the given sorted tags from s.unacked. It returns how many of them were the oldest unacknowledged deliveries, with no gap.
+// One ack with the "multiple" flag can cover those.
 func (s *amqpSource) remove(tags []uint64) (oldest int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

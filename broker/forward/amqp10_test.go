@@ -178,7 +178,7 @@ func TestAMQP10SourceHonorsPrefetchAndReleasesUnsettledMessages(t *testing.T) {
 
 // The server takes deliveries back after a consumer timeout. If the source kept running, it would receive all held messages again after
 // every timeout, which would duplicate them and use up their delivery limit.
-func TestAnAMQP10SourceEndsWhenTheServerTakesBackADelivery(t *testing.T) {
+func TestAMQP10SourceFailsWhenTheServerReleasesATimedOutDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, uri, cfg := newPeer10(t)
 		timeout := make(chan struct{})

@@ -26,7 +26,7 @@ type Message struct {
 	Exchange, RoutingKey string
 	Redelivered          bool
 	Properties, Body     []byte
-	// AMQP10 is set if Body holds all sections of an AMQP 1.0 message. Redelivered then reports that an earlier delivery failed.
+	// AMQP10 is set if Body holds all sections of an AMQP 1.0 message. For such a message, Redelivered means an earlier delivery failed.
 	AMQP10 bool
 }
 
@@ -114,8 +114,8 @@ type Config struct {
 	// Rewrite is called once before each message is sent. If it returns an error other than ErrSkip, Run holds the message and does not
 	// send it. If ReconnectDelay is 0, Run returns the error instead.
 	Rewrite func(*Message) error
-	// Finished is called once a second while there is nothing to forward. A true result completes Run. Finished may run concurrently with
-	// Rewrite and Report.
+	// Finished is called once a second while there is nothing to forward. If it returns true, Run ends successfully. Finished may run
+	// concurrently with Rewrite and Report.
 	Finished func(context.Context) (bool, error)
 	// Report is called when both ends are open and whenever the statistics change. It must not block.
 	Report func(Stats)
@@ -124,7 +124,7 @@ type Config struct {
 	ReconnectDelay time.Duration
 	// StopTimeout bounds the wait for confirms after the context has ended; 0 means 10 seconds.
 	StopTimeout time.Duration
-	// UrgentCauses lists cancellation causes (see context.Cause). After a cancellation with such a cause, Run returns within 2 seconds.
+	// UrgentCauses lists the cancellation causes (see context.Cause) after which Run returns within 2 seconds.
 	UrgentCauses []error
 }
 
@@ -138,7 +138,7 @@ type State uint8
 const (
 	Running      State = iota
 	Blocked            // the destination has a resource alarm
-	Retrying           // nacked or unroutable messages are held
+	Retrying           // nacked or unroutable messages are waiting to be sent again
 	Reconnecting       // the destination has failed
 )
 

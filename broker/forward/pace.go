@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// burst limits how far a pacer may catch up after a timer fires late.
+	// burst is how much unused time a pacer may make up for by sending faster, for example after a timer fires late.
 	burst = 50 * time.Millisecond
 	// assumedMessageSize converts a byte rate into a prefetch count.
 	assumedMessageSize = 4 << 10
@@ -25,13 +25,13 @@ func (c *Config) prefetch() int {
 	return int(n)
 }
 
-// pacer spaces messages so that neither rate is exceeded.
+// pacer spaces out messages so that neither the message rate limit nor the byte rate limit is exceeded.
 type pacer struct {
 	messageRate, byteRate float64
 	next                  time.Time
 }
 
-// admit returns how long a message must wait. If the result is 0, the message was counted against the rate limits.
+// admit returns 0 and counts the message against the rate limits if it may be sent now. Otherwise it returns how long to wait.
 func (p *pacer) admit(size int) time.Duration {
 	var seconds float64
 	if p.messageRate > 0 {

@@ -96,12 +96,12 @@ type forwarder struct {
 	canceled   bool
 	finished   bool
 	sourceErr  error
-	probe      bool // the source is lost and counts failed deliveries, so keep retrying one refused message; see window.abandon
+	probe      bool // the source failed and a restart would raise delivery counts, so retry one message until the destination accepts it
 
 	open           OpenDestination
 	outlet         *outlet // nil while reconnecting
 	destinationErr error
-	refusal        string // why the latest held message was refused
+	refusal        string // reason for the most recent refusal of a message
 	retryDelay     backoff
 	reconnectDelay backoff
 	retryDue       <-chan time.Time
@@ -165,7 +165,7 @@ func (f *forwarder) loop(ctx, work context.Context, wg *sync.WaitGroup) error {
 			idleDue, checked = nil, f.checkFinished(work, wg)
 		case c := <-checked:
 			checked = nil
-			if !f.canceled { // Config.Finished assumes that this consumer is still subscribed, so ignore its result after a cancel
+			if !f.canceled { // ignore the result after a cancel: Config.Finished is valid only while this consumer is subscribed
 				f.finished, err = c.finished, c.err
 			}
 		case <-sendDue:
@@ -183,8 +183,8 @@ func (f *forwarder) loop(ctx, work context.Context, wg *sync.WaitGroup) error {
 	}
 }
 
-// checkFinished calls Config.Finished in the background. The source's reply can be queued behind deliveries, so the main loop must keep
-// reading during the call.
+// checkFinished calls Config.Finished in the background, so that the main loop can keep reading deliveries. Finished may query the source,
+// and the reply cannot be read until the deliveries ahead of it have been.
 func (f *forwarder) checkFinished(ctx context.Context, wg *sync.WaitGroup) <-chan finishCheck {
 	checked := make(chan finishCheck, 1)
 	wg.Go(func() {
@@ -234,7 +234,7 @@ func (f *forwarder) receive(b batch[Message]) error {
 			f.settle(e)
 		case err != nil && f.cfg.ReconnectDelay <= 0:
 			return fmt.Errorf("rewrite message: %w", err)
-		case err != nil: // hold the message: returning the error would requeue all unacked messages, and each restart would do so again
+		case err != nil: // hold only this message: failing would requeue every unacked message, and again after each restart
 			e.unsendable, f.refusal = true, "a message cannot be forwarded and must be removed from the source: "+err.Error()
 			f.window.held = append(f.window.held, e)
 			f.window.bytes += e.size()

@@ -19,13 +19,13 @@ type entry struct {
 	interrupted int // number of destination failures while this message was in flight
 }
 
-// isolated reports whether the message must be sent alone, because the destination has failed twice while it was in flight. The message may
-// be the cause, and if it were sent with others, every retry would duplicate those too.
+// isolated reports whether the message must be sent alone. A message that was in flight during two destination failures may be causing
+// them. If it were sent along with others, each retry could duplicate those other messages.
 func (e *entry) isolated() bool { return e.interrupted >= 2 }
 
 func byOrder(a, b *entry) int { return cmp.Compare(a.order, b.order) }
 
-// hasDeliveryCount reports whether a queue with a delivery limit has redelivered the message.
+// hasDeliveryCount reports whether m is a redelivery that carries a delivery count, so more requeues could hit a delivery limit.
 func hasDeliveryCount(m *Message) bool {
 	if !m.Redelivered || m.AMQP10 {
 		return m.Redelivered
@@ -39,7 +39,7 @@ func hasDeliveryCount(m *Message) bool {
 	return false
 }
 
-// window tracks unconfirmed messages. Each is in exactly one state: waiting, in flight or held.
+// window tracks unconfirmed messages. Each is either waiting to be sent, in flight, or held after a refusal.
 type window struct {
 	waiting  []*entry          // to be sent, oldest first
 	inFlight map[uint64]*entry // by the destination's sequence number
@@ -100,8 +100,8 @@ func (w *window) anyCounted() bool {
 	return slices.ContainsFunc(all, func(e *entry) bool { return e.counted })
 }
 
-// abandon drops the unsent and held messages after the source was lost, because the source will redeliver them. If probe is set, it keeps
-// one refused message and retries it, to detect when the destination accepts messages again.
+// abandon drops the unsent and refused messages after the source has failed, because the source will redeliver them. If probe is set, one
+// refused message is kept. Retrying that message shows when the destination accepts messages again.
 func (w *window) abandon(probe bool) {
 	forget := func(e *entry) bool {
 		if e.settled && !e.unsendable {

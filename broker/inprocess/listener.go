@@ -32,7 +32,7 @@ func NewListener(node string) *Listener {
 	return l
 }
 
-// DialLocal waits until the connection is accepted.
+// DialLocal opens an in-memory connection to this node, and waits until the front end accepts it.
 func (l *Listener) DialLocal(ctx context.Context, r amqpclient.LocalRequest) (net.Conn, error) {
 	client, server := net.Pipe()
 	select {

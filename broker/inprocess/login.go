@@ -21,8 +21,8 @@ func (a Authenticator) Offer(attempt auth.Attempt) []string {
 	return a.Checker.Offer(attempt)
 }
 
-// Login gives an in-process connection the identity named in its URI. As in RabbitMQ, a user name without a password is accepted unchecked.
-// This is not a privilege escalation, because omitting the user already grants full permissions in the vhost.
+// Login gives an in-process connection the identity named in its URI. As in RabbitMQ, a URI that has a user but no password logs in without
+// a password check. This is no privilege escalation, because a URI without any user already has full permissions in the vhost.
 func (a Authenticator) Login(ctx context.Context, attempt auth.Attempt) (*auth.Identity, error) {
 	p, ok := attempt.Peer.(*peer)
 	switch {

@@ -16,7 +16,7 @@ const (
 	Unseen                    // the message never reached a client, so it is ready again and no requeue is counted
 )
 
-// These outcomes are variants of the basic outcomes above. A leader older than cluster level 4 applies Answer.Basic instead.
+// These outcomes were added in cluster level 4. An older leader applies the closest outcome that it knows (see Answer.Basic).
 const (
 	// Skip removes a message like Ack, but counts it as skipped, because no client has received it.
 	Skip Answer = Unseen + 1 + iota

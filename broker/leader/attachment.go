@@ -16,12 +16,12 @@ type attachment struct {
 	out      Outlet // receives the events for the edge
 	attached bool   // the edge's gRPC stream is connected
 	subs     map[uint64]*sub
-	before   map[uint64]*sub // the subscriptions of the replaced attachment, kept until Resumed
+	before   map[uint64]*sub // subscriptions from before the edge reconnected, kept until it sends Resumed
 	number   uint64          // the latest Settle.Number
 	resuming []Request       // the requests that are buffered between the first Resume and Resumed
 	watchdog watchdog
 
-	later map[uint64][]Request // requests deferred until the takeover ends, by subscription
+	later map[uint64][]Request // requests of new exclusive consumers, by subscription; deferred until this new leader knows all consumers
 }
 
 // Attachment is an edge's handle on an engine.
@@ -65,8 +65,8 @@ func (a *Attachment) Request(r Request) error {
 	return nil
 }
 
-// Detach reports that the edge's gRPC stream is broken. The edge keeps its unacknowledged messages for Config.Grace. It loses them earlier
-// if it is evicted or its process is known to have exited.
+// Detach reports that the edge's gRPC stream is broken. Unless the edge reattaches, its unacknowledged messages are requeued after
+// Config.Grace, or sooner if it misses too many pings or its process is known to have exited.
 func (a *Attachment) Detach() {
 	a.e.loop.Post(func() { a.e.detached(a.at) })
 }
@@ -127,8 +127,8 @@ func (e *Engine) do(at *attachment, r Request) {
 	}
 }
 
-// waits defers r if necessary, and reports whether r was deferred. Requests for a new exclusive consumer wait until the takeover ends.
-// Until then, edges may still resume other consumers of the queue, so this leader cannot tell whether the new consumer would be alone.
+// waits defers r and returns true if r belongs to a new exclusive consumer and this leader is still taking over. Until all edges have
+// resumed their consumers, the leader cannot tell whether the exclusive consumer would be the only one.
 func (at *attachment) waits(e *Engine, r Request) bool {
 	if e.serving {
 		return false
@@ -169,7 +169,7 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 	if q == nil {
 		return nil, ErrNoQueue
 	}
-	q.upToDate()                             // expire and drop messages before the new consumer can receive them
+	q.upToDate()                             // apply TTLs and length limits first, so that the new consumer gets no message that should be gone
 	if old := at.before[r.Sub]; old != nil { // the edge resent this Subscribe after reconnecting, so drop the subscription that the first one created
 		delete(at.before, r.Sub)
 		old.release()
@@ -243,7 +243,7 @@ func (e *Engine) settle(at *attachment, r Settle) {
 		return
 	}
 	if s.q.settings.SingleActive {
-		s.q.Schedule() // a higher-priority consumer may be waiting to become active once this consumer has settled its messages
+		s.q.Schedule() // a higher-priority consumer may be waiting for this one to settle its messages before taking over
 	}
 	s.q.UnackedChanged()
 	fate, known := fates[r.Answer]
@@ -287,7 +287,7 @@ func (e *Engine) get(at *attachment, r Get) {
 	q.Schedule()
 }
 
-// holder finds or creates the subscription that owns the messages fetched with basic.get.
+// holder finds or creates the subscription that tracks the unacknowledged messages from a client's basic.get.
 func (at *attachment) holder(id uint64, q *queueRuntime, noAck bool) *sub {
 	if s := at.subs[id]; s != nil && s.q == q {
 		s.NoAck = noAck
@@ -304,7 +304,7 @@ func (q *queueRuntime) refusesGet() error {
 	if q.dispatch.Traits().KeepsMessages {
 		return ErrStream
 	}
-	if q.settings.SingleActive && q.settings.Quorum { // as in RabbitMQ, basic.get is still allowed on a single-active classic queue, or with an exclusive consumer
+	if q.settings.SingleActive && q.settings.Quorum { // as in RabbitMQ, only quorum queues refuse basic.get here; an exclusive consumer does not block it either
 		return ErrSingleActive
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// browseScanLimit and browseTime limit the message count and duration of one Browse scan. The scan stops earlier if it has found enough
+	// One Browse call examines at most browseScanLimit messages and runs for at most browseTime. It stops earlier if it has found enough
 	// messages.
 	browseScanLimit = 10_000
 	browseTime      = time.Second
@@ -84,7 +84,7 @@ func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s Sight, er
 	}
 }
 
-// settledMeanwhile reports whether a message was removed after it was listed. Such a removal explains a failed read.
+// settledMeanwhile reports whether a message has left the queue since it was listed. If so, a failure to read it is not an error.
 func (e *Engine) settledMeanwhile(id queue.ID, m *Browsed, dead bool) (gone bool) {
 	e.cfg.Log.Locked(func(s *queue.State) {
 		sq := s.Queue(id)

@@ -131,7 +131,7 @@ func TestABrowserIsNotAConsumer(t *testing.T) {
 	}
 }
 
-func TestBrowserResumesOnlyAfterTakeoverEnds(t *testing.T) {
+func TestQueueBrowserWaitsForAllEdgesToReconnectAfterALeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish("1", "2", "3")

@@ -8,7 +8,7 @@ import (
 // controlFlights is the maximum number of control batches in flight. At this limit, new commands accumulate in the next batch.
 const controlFlights = 2
 
-// pendingCommit is the next control batch, with the actions that wait for its commit.
+// pendingCommit collects the commands for the next log entry, and the events and callbacks that must wait for that entry to commit.
 type pendingCommit struct {
 	control.Batch
 	acked    []*attachment // the edges with settlements in the batch
@@ -16,10 +16,10 @@ type pendingCommit struct {
 	then     []func()
 	toReport map[queue.ID]struct{} // queues whose unacknowledged totals must be reported to the log
 
-	withReasons bool // the group counts removals by reason, so commands may include the reason
+	withReasons bool // the queue group supports counting removed messages by reason, so commands may include the reason
 }
 
-// deferred is an event that waits for a commit.
+// deferred is an event for an edge that must not be sent until a log entry has committed.
 type deferred struct {
 	at    *attachment
 	event Event
@@ -95,9 +95,9 @@ func (e *Engine) flushControl() {
 	})
 }
 
-// flushUnackedReports adds a report to the control batch for each queue whose unacknowledged totals have changed. The reports come last, so
-// they exclude messages settled in this batch. A delivery counted in a report is sent only after the report commits. If the client reacts
-// with a publish, the state machine therefore already counts that delivery as unacknowledged when it applies the publish.
+// flushUnackedReports adds a command with the new unacknowledged totals for each queue whose totals have changed. These commands come last
+// in the batch, so the totals exclude messages settled in it. A delivery included in the totals is sent only after the batch commits. If
+// the client then publishes, the state machine already knows that the delivered message is no longer ready.
 func (e *Engine) flushUnackedReports() {
 	if !e.serving {
 		return
@@ -130,7 +130,7 @@ func (e *Engine) committed(settles []control.Settlement, answers []queue.Answer)
 			continue
 		}
 		if s.Fate == control.DeadLettered {
-			if !e.control.withReasons && e.cfg.Ledger != nil { // the command omitted the outcome, so the state machine could not report it to the ledger
+			if !e.control.withReasons && e.cfg.Ledger != nil { // without a reason in the command, the state machine could not count this removal, so count it here
 				e.cfg.Ledger(&q.settings, s.Outcome, answers[i].Count)
 			}
 			if q.refresh() {

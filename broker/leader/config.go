@@ -15,17 +15,16 @@ type Config struct {
 	Log Log
 	// Term is the Raft term of this leader, or 0 if the log is not replicated.
 	Term uint64
-	// Edges lists the edges that may hold deliveries from an earlier leader. The engine calls Announce for each edge. Edges may be nil.
+	// Edges lists the edges that may hold deliveries from an earlier leader. The engine calls Announce for each. The func may be nil.
 	Edges func() []EdgeID
 	// Announce notifies an edge that this node is the new leader. attached is true if the edge will resume
 	// subscriptions. An error means that the edge could not be reached.
 	Announce func(ctx context.Context, edge EdgeID) (attached bool, err error)
-	// EdgeGone reports whether an edge's process is known to have exited. It must never return true for a running edge, because the engine
-	// then requeues the edge's messages at once, even if the edge's delivery lease still allows it to deliver them.
+	// EdgeGone reports whether an edge's process is known to have exited. If so, the engine requeues the edge's messages without waiting
+	// for its delivery lease to expire. EdgeGone must never return true for a running edge, which could still be delivering them.
 	EdgeGone func(EdgeID) bool
-	// NetworkStable reports whether this node's connections have been free of recent outages. If so, an
-	// unresponsive edge is probably down, and a takeover waits only until the edge's delivery lease
-	// expires. If NetworkStable is nil, a takeover always waits for Grace.
+	// NetworkStable reports whether this node has had no recent network outages. If so, an unresponsive edge is probably down, and a new
+	// leader waits for it only until its delivery lease expires, instead of for Grace. A nil NetworkStable counts as false.
 	NetworkStable func() bool
 	// Unused is called when a queue has lost its last consumer. It must not block.
 	Unused func(queue.ID)
@@ -54,7 +53,7 @@ type Config struct {
 	Filters *stats.Filters
 	// Releases counts the scheduled messages that became due. It may be nil.
 	Releases *stats.Releases
-	// DroppedAnnotations counts the modifications whose annotations exceeded a limit. It may be nil.
+	// DroppedAnnotations counts the AMQP 1.0 "modified" outcomes whose annotations were dropped for exceeding a limit. It may be nil.
 	DroppedAnnotations *atomic.Uint64
 	// Ledger is notified of the messages that are removed in this term: see queue.State.ObserveLedgers. It may be nil.
 	Ledger queue.LedgerObserver

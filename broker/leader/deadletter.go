@@ -16,7 +16,7 @@ type Dead struct {
 	Reason  queue.Reason
 	Died    time.Time
 	Message queue.Message
-	Moves   bool         // the message is in this node's memory and is freed once it reaches its target
+	Moves   bool         // the source queue keeps the message in this node's memory, and frees it once a target has stored it
 	To      *Destination // the destination that an operator chose; if nil, the queue's settings decide
 	Safe    []queue.ID   // the targets that already have the message
 	// Avoid, if not nil, is called just before publishing to a target. It returns true if the target is known to be
@@ -38,14 +38,14 @@ func (f *Full) Error() string { return fmt.Sprintf("target queue with ID %d: %v"
 // Unwrap returns the target's error.
 func (f *Full) Unwrap() error { return f.Err }
 
-// Silent lists the targets that have not responded to a dead letter in time. They may still accept the message, so it must not be resent
-// until they respond.
+// Silent is the error that lists the targets that have not responded to a dead letter in time. They may still accept the message, so it
+// must not be resent until they respond.
 type Silent struct{ Targets []queue.ID }
 
 func (s *Silent) Error() string { return fmt.Sprintf("target queues %v are not responding", s.Targets) }
 
-// maxNodeBytesInFlight limits the total size of a node's in-flight dead letters. Each queue may exceed the limit by one message, so that a
-// queue with an unresponsive target does not block other queues.
+// maxNodeBytesInFlight limits the total size of a node's in-flight dead letters. Even at the limit, each queue may have one message in
+// flight, so that dead letters stuck on an unresponsive target cannot block other queues.
 const maxNodeBytesInFlight = 64 << 20
 
 // Underway counts the bytes of dead-lettered messages in flight. The zero value is ready for use, and it is safe

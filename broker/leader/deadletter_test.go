@@ -292,7 +292,7 @@ func TestLargeDeadLetterBacklogBlocksNoOtherTarget(t *testing.T) {
 	}
 }
 
-// A message that skipped a full target is not overtaken when that target accepts messages again.
+// A dead letter held back from a full target must reach it before later dead letters do, once the target has space again.
 func TestDeadLettersStayOrderedWhenATargetRecovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, overflowingAt(0))
@@ -398,9 +398,9 @@ func TestDeadLettersAreRetriedOnlyForTheFullTarget(t *testing.T) {
 	})
 }
 
-// A full target may still accept a message with a higher hop count (one that was dead-lettered more often). Such a message therefore does
-// not wait behind the messages that the target has rejected.
-func TestDeadLettersWithMoreHopsOvertakeOthers(t *testing.T) {
+// A full target may still accept a message that has been dead-lettered more times (has more hops) than the ones it rejected. Such a message
+// therefore does not wait behind the rejected ones.
+func TestDeadLetterWithAHigherHopCountDoesNotWaitBehindRejectedOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, overflowingAt(0))
 		r.router.decide = func(d leader.Dead) error {
@@ -477,7 +477,7 @@ func TestDeletedQueueIsKeptWhileItsDeadLettersAreInFlight(t *testing.T) {
 	}
 }
 
-func TestQueueSettingForDeliveryCountsOverridesNodeDefault(t *testing.T) {
+func TestQueueCanOverrideWhetherRequeuesCountAsFailedDeliveries(t *testing.T) {
 	for _, c := range []struct {
 		node  bool
 		queue queue.Counting

@@ -15,7 +15,7 @@ type lifecycle struct {
 	reported      time.Time // when Config.Expired was last called
 	sealing       bool      // a delete with if-unused is in progress, so new consumers are refused
 	deletingUntil time.Time // deadline of a pending deletion; consumers and declares are refused before this time
-	drainDeadline time.Time // deadline for removing a deleted queue; zero if the queue is not deleted
+	drainDeadline time.Time // when to remove a deleted queue even if it still has dead letters to forward; zero if not deleted
 }
 
 // draining reports whether the queue is deleted but still forwarding its dead letters.
@@ -41,8 +41,8 @@ func (e *Engine) Seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool) 
 	return ready, err
 }
 
-// deletionTimeout is the time allowed for deleting a sealed queue's definition. If the deletion fails, the queue
-// becomes usable again after this timeout.
+// deletionTimeout is how long a queue refuses consumers and declares after Seal has started its deletion. If the queue's definition has not
+// been deleted by then, the queue becomes usable again.
 const deletionTimeout = 2 * time.Second
 
 func (e *Engine) seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool, done func(uint64, error)) {
@@ -76,7 +76,7 @@ func (e *Engine) seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool, 
 	})
 }
 
-// Unseal makes a sealed queue accept publishes again.
+// Unseal cancels a deletion that Seal has started, so that the queue accepts publishes again.
 func (e *Engine) Unseal(ctx context.Context, id queue.ID) error {
 	return e.exec(ctx, func(done func()) {
 		e.control.Submit(queue.Unseal{Queue: id}, func(queue.Answer) {
@@ -88,8 +88,8 @@ func (e *Engine) Unseal(ctx context.Context, id queue.ID) error {
 	})
 }
 
-// A delete with if-empty waits up to ifEmptyWait for pending dead letters to reach their targets, because the queue does not count as empty
-// until then. Without the wait, a client that has just rejected the queue's last message could not delete the queue.
+// A queue with pending dead letters does not count as empty, so a delete with if-empty waits up to ifEmptyWait for them to reach their
+// targets. Without the wait, a client that has just rejected the queue's last message could not delete the queue.
 const (
 	ifEmptyWait = time.Second
 	ifEmptyPoll = 10 * time.Millisecond
@@ -155,6 +155,6 @@ func (q *queueRuntime) drainDeleted() {
 		q.ScheduleBy(q.drainDeadline)
 		return
 	}
-	q.drainDeadline = time.Now().Add(drainTimeout) // so that later passes do not resubmit Forget at once
+	q.drainDeadline = time.Now().Add(drainTimeout) // move the expired deadline, so that it does not trigger another Forget on every pass
 	q.e.control.Submit(queue.Forget{Queue: q.id}, nil)
 }

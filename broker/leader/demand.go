@@ -51,8 +51,8 @@ func hasDemand(q *queueRuntime) bool {
 	return waiting != nil && q.msgs.ReadyCount() == 0
 }
 
-// reportDemand notifies AwaitDemand callers after a pass over q. It does nothing while deliveries wait for a Mark to commit: the messages
-// still count as ready during that brief wait, which would look like a lack of demand.
+// reportDemand wakes the AwaitDemand callers if q's demand for federated messages has changed. It does nothing while deliveries wait for
+// the delivery mark to commit. Messages about to be delivered still count as ready then, which would look like a lack of demand.
 func (e *Engine) reportDemand(q *queueRuntime) {
 	if len(e.demandWatches[q.id]) == 0 || q.awaitsMark() {
 		return

@@ -13,7 +13,7 @@ type writes struct {
 	fresh   map[string]uint64   // new messages by virtual host; empty between calls to w.count
 }
 
-// begin records each queue's current publish count as a baseline, because earlier leaders have counted those messages.
+// begin records each queue's publish count at the start of the term. Earlier leaders counted those messages, so this one skips them.
 func (w *writes) begin(s *queue.State) {
 	w.counted, w.fresh = make(map[queue.ID]uint64), make(map[string]uint64)
 	s.Each(func(sq *queue.Queue) {

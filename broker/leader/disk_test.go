@@ -89,7 +89,7 @@ func TestCorruptMessageBlocksOnlyItsOwnQueue(t *testing.T) {
 	}
 }
 
-func TestGroupedAndFilteredDeliveriesWaitForCorruptMessageRepair(t *testing.T) {
+func TestMessageGroupsAndFiltersWaitUntilACorruptMessageIsRepaired(t *testing.T) {
 	for _, name := range []string{"filter", "groups", "groups with basic.get"} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -76,7 +76,7 @@ func TestRequeuedMessageKeepsItsPositionAndIsFlagged(t *testing.T) {
 
 // If a message never reached its client, later messages can overtake it. The resent message then needs the redelivered flag, or the client
 // would see first deliveries out of order.
-func TestUndeliveredMessageResentOutOfOrderIsMarkedRedelivered(t *testing.T) {
+func TestUnsentMessageIsMarkedRedeliveredIfLaterMessagesOvertookIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.connect("a",
@@ -90,7 +90,7 @@ func TestUndeliveredMessageResentOutOfOrderIsMarkedRedelivered(t *testing.T) {
 	})
 }
 
-// After a batch with an unknown outcome, the engine confirms no later settlement.
+// If the engine cannot tell whether a batch was committed, it must not confirm any later settlement.
 func TestNothingIsSettledAfterAFailedBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
@@ -112,7 +112,7 @@ func TestNothingIsSettledAfterAFailedBatch(t *testing.T) {
 	})
 }
 
-func TestReleasingTheLastConsumerRequeuesMessagesAndReportsQueueUnused(t *testing.T) {
+func TestClosingTheLastConsumerRequeuesItsMessagesAndMarksTheQueueUnused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.connect("a", subscription(1, consumer(2)))
@@ -167,7 +167,7 @@ func TestHighWaterMarkCoversEveryDeliveredMessage(t *testing.T) {
 	})
 }
 
-// As in RabbitMQ, a no-ack consumer receives all its already settled messages before cancel-ok.
+// No-ack messages are removed from the queue before they are sent. As in RabbitMQ, the consumer gets them all before cancel-ok.
 func TestPendingNoAckDeliveriesAreSentBeforeCancelOk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}

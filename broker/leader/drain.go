@@ -7,7 +7,7 @@ import "slices"
 // no response. Drain requires level 3.
 type Drain struct {
 	Sub        uint64
-	KeepCredit bool // the request only asks for Drained.Ready: it revokes no credit and does not wait for byte credit
+	KeepCredit bool // only ask for the ready count: revoke no credit, and do not wait for the consumer to get more byte credit
 }
 
 // Drained is the response to Drain. It arrives after all earlier deliveries.
@@ -45,8 +45,8 @@ func (at *attachment) requestDrain(r Drain) {
 	}
 }
 
-// finishDrains completes drains at the end of a pass over q. If a drain must wait, q is scheduled again when the wait
-// ends.
+// finishDrains responds to the Drain requests that are complete after a pass over q. For any other drain, the event that it waits for
+// schedules another pass.
 func (q *queueRuntime) finishDrains() {
 	if len(q.drains) == 0 || q.e.loop.Err() != nil {
 		return
@@ -62,13 +62,13 @@ func (q *queueRuntime) finishDrains() {
 	q.drains = slices.DeleteFunc(q.drains, func(d pendingDrain) bool { return d.s == nil })
 }
 
-// finishDrain reports whether d is no longer pending.
+// finishDrain sends Drained if d is complete. It returns true if it did so, or if the consumer is canceled or disconnected.
 func (q *queueRuntime) finishDrain(d *pendingDrain) bool {
 	s := d.s
 	if !s.Active || !s.at.attached {
 		return true
 	}
-	if !q.dispatch.Exhausted(&s.Consumer) && (!d.keepCredit || s.Bytes > 0) { // more messages can be delivered, so wait, unless a KeepCredit drain has run out of byte credit
+	if !q.dispatch.Exhausted(&s.Consumer) && (!d.keepCredit || s.Bytes > 0) { // messages remain, so keep waiting; only a KeepCredit drain stops waiting when byte credit runs out
 		return false
 	}
 	if !d.keepCredit && s.Messages > 0 {
@@ -78,9 +78,9 @@ func (q *queueRuntime) finishDrain(d *pendingDrain) bool {
 	switch {
 	case s.deferred == 0:
 		s.at.out.Send(event)
-	case d.keepCredit: // respond after the next commit instead of waiting for s.deferred to reach 0, which may never happen under load
+	case d.keepCredit: // respond after the next commit; under load, some deliveries may always be waiting for a commit
 		q.e.control.send(s.at, event)
-	default: // wait for the deferred deliveries: if one is taken back, its credit must be reported as unused
+	default: // some deliveries still wait for a commit; if one ends up unsent, its credit must be reported as unused
 		return false
 	}
 	return true

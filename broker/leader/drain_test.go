@@ -57,7 +57,7 @@ func TestDrainWaitsUntilTheFilterHasScannedTheQueue(t *testing.T) {
 	}
 }
 
-func TestDrainWaitsForByteCreditAndPendingRequeuesAndLeaderLease(t *testing.T) {
+func TestCreditDrainDoesNotCompleteWhileDeliveriesAreTemporarilyBlocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
@@ -130,7 +130,7 @@ func TestDrainWithMessageGroups(t *testing.T) {
 	})
 }
 
-func TestDrainDeliversAMessageQueuedBehindABusyGroupKey(t *testing.T) {
+func TestCreditDrainFindsADeliverableMessageBehindABlockedMessageGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroupRig(t, nil, queue.Settings{})
 		g.consume(1, 1)

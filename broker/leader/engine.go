@@ -23,7 +23,7 @@ type Engine struct {
 	queues     map[queue.ID]*queueRuntime
 	edges      map[EdgeID]*attachment
 	dirty      map[queue.ID]struct{} // queues scheduled for processing
-	processing map[queue.ID]struct{} // the previous dirty set while e.work runs; empty otherwise
+	processing map[queue.ID]struct{} // the queues that e.work is processing, taken from dirty; empty outside e.work
 	resigning  bool                  // a leadership transfer is in progress, so nothing is delivered
 	takeover
 	settings settingsCheck
@@ -116,8 +116,8 @@ func (e *Engine) Run(ctx context.Context) error {
 	}
 }
 
-// work processes the scheduled queues and then flushes the control batch. The batch goes last because a delivery
-// may add a Mark to it.
+// work processes the scheduled queues and then proposes the collected commands. Proposing comes last, because delivering a message can add
+// a command that raises the queue's delivery mark.
 func (e *Engine) work() {
 	if e.serving {
 		e.dirty, e.processing = e.processing, e.dirty
@@ -140,8 +140,8 @@ func (e *Engine) work() {
 // Applied tells the engine which queues an applied entry touched. It never blocks.
 func (e *Engine) Applied(touched []queue.ID) { e.loop.Touch(touched) }
 
-// touched schedules a queue after an applied entry has changed it. If the queue has no runtime state, it has no consumers either, so
-// touched creates the state only if there is other work to do, such as enforcing a TTL.
+// touched schedules a queue that an applied log entry has changed. An idle queue without consumers has no runtime state, and touched
+// creates that state only if the queue now has work to do, such as enforcing a TTL.
 func (e *Engine) touched(id queue.ID) {
 	e.stats.lengths.changed(id)
 	q := e.queues[id]
@@ -179,15 +179,15 @@ func busy(sq *queue.Queue) bool {
 // forget drops the runtime state of a deleted queue and cancels its consumers.
 func (e *Engine) forget(q *queueRuntime) {
 	delete(e.queues, q.id)
-	delete(e.lastAtStart, q.id) // if the queue reappears, this entry would wrongly imply that no later message was ever delivered
+	delete(e.lastAtStart, q.id) // if this queue ID reappears, a stale entry could wrongly clear the redelivered flag of its messages
 	delete(e.dirty, q.id)
 	q.msgs.Close()
 	e.loop.Cancel(&q.timer)
 	q.dismiss()
 }
 
-// runtimeOf returns the runtime state of a queue, and creates it on first use. It returns nil if the group does
-// not have the queue or the queue is deleted and draining.
+// runtimeOf returns the runtime state of a queue, and creates it on first use. It returns nil if the group does not have the queue, or if
+// the queue is deleted and remains only to forward its dead letters.
 func (e *Engine) runtimeOf(id queue.ID) *queueRuntime {
 	if q := e.queues[id]; q != nil {
 		if q.draining() {

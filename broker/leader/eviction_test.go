@@ -131,7 +131,7 @@ func TestHowLongATakeoverWaits(t *testing.T) {
 	}
 }
 
-func TestTakeoverDoesNotWaitForAProcessThatWasReplaced(t *testing.T) {
+func TestNewLeaderDoesNotWaitForTheOldProcessOfARestartedNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish("1")

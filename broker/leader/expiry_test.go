@@ -191,8 +191,8 @@ func TestABacklogExpires(t *testing.T) {
 	})
 }
 
-// A queue created by a publish has no settings until Configure. No message may expire before then, because it would be dropped even though
-// the settings may require dead-lettering it.
+// If a publish reaches the group before Configure, the queue exists without settings. No message may expire in that state, because it would
+// be dropped even if the settings call for dead-lettering.
 func TestNothingExpiresBeforeTheQueueIsConfigured(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t, session: queue.Session{Incarnation: 1, Epoch: 1}}

@@ -58,7 +58,7 @@ func TestTTLAndMaxLengthApplyToMessagesThatMatchNoFilter(t *testing.T) {
 	})
 }
 
-func TestOnlyTheSingleActiveConsumersFilterApplies(t *testing.T) {
+func TestSingleActiveConsumerModeIgnoresTheFiltersOfStandbyConsumers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newEdgeRig(t, nil, queue.Settings{SingleActive: true})
 		g.consumeFiltered(1, 9, "color = 'r'")

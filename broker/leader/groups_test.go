@@ -99,7 +99,7 @@ func (g *groupRig) groupStats() leader.GroupStats {
 	return list[0].GroupStats
 }
 
-func TestGroupKeyChangesOwnerOnlyAfterTheCommit(t *testing.T) {
+func TestMessageGroupMovesToAnotherConsumerOnlyAfterItsAckIsCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := new(slowLog)
 		g := newGroupRig(t, log, queue.Settings{})
@@ -217,7 +217,7 @@ func TestBackloggedGroupKeyIsReassignedToANewConsumer(t *testing.T) {
 	})
 }
 
-func TestNextActiveConsumerWaitsForGroupKeysWithUnackedMessages(t *testing.T) {
+func TestNewActiveConsumerGetsAMessageGroupOnlyAfterThePreviousConsumerAcks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroupRig(t, nil, queue.Settings{SingleActive: true})
 		g.consume(1, 1)
@@ -231,7 +231,7 @@ func TestNextActiveConsumerWaitsForGroupKeysWithUnackedMessages(t *testing.T) {
 	})
 }
 
-func TestConsumerThatResumesLateCannotReclaimAReassignedGroupKey(t *testing.T) {
+func TestMessageGroupStaysWithItsNewConsumerIfTheOldOneReconnectsLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroupRig(t, nil, queue.Settings{})
 		g.consume(1, 2)
@@ -280,7 +280,7 @@ func (l *readCounter) Message(ref queue.Ref) (queue.Message, bool, error) {
 	return l.Log.Message(ref)
 }
 
-// Leased is called at the start of each pass.
+// Leased marks the start of a new pass for the read count, because the engine checks the lease at the start of each pass.
 func (l *readCounter) Leased() bool {
 	l.pass.Store(0)
 	return true

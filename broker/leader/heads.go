@@ -46,7 +46,7 @@ func (e *Engine) Heads(ctx context.Context, ids []queue.ID) (heads []Head, err e
 		if ctx.Err() != nil {
 			break
 		}
-		if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // ignore a read error: either the message was just settled, or its delivery will report the error
+		if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // skip an unreadable message: it was just settled, or the error will be reported when it is delivered
 			heads = append(heads, Head{f.queue, m.Properties})
 		}
 	}
@@ -71,7 +71,7 @@ func (e *Engine) HeadColumn(ctx context.Context, limit time.Duration, include fu
 	for i, f := range all {
 		if i > 0 && ctx.Err() != nil {
 			c.Unread = append(c.Unread, f.queue)
-		} else if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // ignore a read error: either the message was just settled, or its delivery will report the error
+		} else if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // skip an unreadable message: it was just settled, or the error will be reported when it is delivered
 			if v := value(m.Properties); v != 0 {
 				c.Values = append(c.Values, Value{f.queue, v})
 			}
@@ -80,7 +80,7 @@ func (e *Engine) HeadColumn(ctx context.Context, limit time.Duration, include fu
 	return c, err
 }
 
-// inLogOrder sorts by log index. One log entry can hold the heads of several queues, and sorting avoids fetching it twice.
+// inLogOrder sorts the queues' first messages by log index, so that a log entry that holds several of them is read only once.
 func inLogOrder(all []first) {
 	slices.SortFunc(all, func(a, b first) int { return cmp.Compare(a.ref.Index, b.ref.Index) })
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// These methods make queueRuntime the Host of its tracker, dispatcher and forwarder. See also mark.go.
+// These methods implement the Host interfaces through which packages tracker, dispatch and dlx call the engine. See also mark.go.
 
 func (q *queueRuntime) Schedule()                  { q.e.dirty[q.id] = struct{}{} }
 func (q *queueRuntime) ScheduleIn(d time.Duration) { q.ScheduleBy(time.Now().Add(d)) }

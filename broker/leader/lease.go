@@ -27,8 +27,8 @@ const (
 // Lease is the delivery lease of one attachment. It is safe for concurrent use.
 // The zero value has expired, and a nil Lease never expires.
 type Lease struct {
-	// Leading reports whether the attachment's local engine holds its Raft lease. If so, the delivery lease counts as valid. Leading is nil
-	// for a remote engine.
+	// Leading is set only if the engine is on the edge's own node. It reports whether that engine holds its Raft lease, in which case the
+	// delivery lease counts as valid.
 	Leading func() bool
 
 	until   atomic.Pointer[time.Time]

@@ -20,10 +20,10 @@ type lengths struct {
 	vhosts  map[string]Length
 	settled atomic.Pointer[map[string]Length] // cached per-vhost counts, which Engine.Changed returns; nil if outdated
 
-	oldest      int64        // the lowest nonzero counted.oldest, or 0
+	oldest      int64        // publish time of the oldest message in any queue, in Unix nanoseconds; 0 if there is none
 	oldestQueue queue.ID     // the queue with the oldest message
 	oldestGone  bool         // the oldest message has been removed
-	waiting     atomic.Int64 // copy of lengths.oldest as of the last update
+	waiting     atomic.Int64 // copy of oldest as of the last update, for other goroutines to read
 }
 
 type counted struct {

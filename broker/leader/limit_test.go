@@ -154,7 +154,7 @@ func TestUnackedTotalsAreCommittedBeforeDelivery(t *testing.T) {
 
 // The Raft lease is lost while a delivery waits for a commit. The delivery must not be sent, because another leader may have delivered the
 // message.
-func TestDeliveryWaitingForACommitIsNotSentWithoutTheLease(t *testing.T) {
+func TestPendingDeliveryIsNotSentUntilTheLeaderRegainsItsLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})

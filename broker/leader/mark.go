@@ -20,12 +20,12 @@ func (q *queueRuntime) Reserve(seq uint64) {
 	})
 }
 
-// awaitsMark reports whether a consumer is waiting while a higher mark is in flight.
+// awaitsMark reports whether a consumer is waiting while a command that raises the delivery mark is still uncommitted.
 func (q *queueRuntime) awaitsMark() bool { return q.msgs.Stalled && q.msgs.Mark.Raising() }
 
-// Resign is called before a leadership transfer. It stops deliveries, commits each queue's delivery position as its Mark, and returns after
-// the commit. Without Resign, the next leader would flag all reserved messages as redelivered, including undelivered messages. If the
-// engine remains the leader, a queue resumes deliveries only after its Mark is committed.
+// Resign prepares for a leadership transfer. It stops deliveries, lowers each queue's delivery mark to what was really delivered, and waits
+// for the commit. Otherwise the next leader would flag undelivered messages below the mark as redelivered. If this engine stays the leader,
+// a queue resumes deliveries only after its lowered mark is committed.
 func (e *Engine) Resign(ctx context.Context) error {
 	return e.exec(ctx, func(done func()) {
 		e.resigning = true
@@ -36,9 +36,9 @@ func (e *Engine) Resign(ctx context.Context) error {
 	})
 }
 
-// LowerMarks commits the delivery position of each queue that has delivered out of order, so that the next leader flags fewer undelivered
-// messages as redelivered. It returns after the commit and does not stop deliveries. It is called before the node stops, because Resign
-// runs only if a leadership transfer is possible.
+// LowerMarks lowers the delivery mark of each queue that has delivered out of order, so that the next leader flags fewer undelivered
+// messages as redelivered. It waits for the commit and does not stop deliveries. A stopping node calls it, because Resign, which also
+// lowers marks, runs only if leadership can be transferred.
 func (e *Engine) LowerMarks(ctx context.Context) error {
 	return e.exec(ctx, func(done func()) {
 		e.lowerMarks(func(q *queueRuntime) bool { return q.msgs.Mark.Overtaken() }, done)

@@ -70,8 +70,8 @@ func (e *Engine) afterTakeover(f func()) {
 	e.waiting = append(e.waiting, f)
 }
 
-// afterDeliveries runs f, but first waits for any deliveries blocked only by an uncommitted Mark command. Otherwise f would count those
-// messages as ready. The wait covers at most one Mark, because a busy queue may always have a Mark in flight.
+// afterDeliveries runs f after any deliveries that are only waiting for the delivery mark to be raised, so that f does not count their
+// messages as ready. It waits for at most one raise, because a busy queue may always have another in flight.
 func (e *Engine) afterDeliveries(id queue.ID, f func()) {
 	if q := e.runtimeOf(id); q != nil {
 		q.upToDate()
@@ -104,8 +104,8 @@ func (q *queueRuntime) declare(done func(Counts, error)) {
 	q.counts(true, done) // wait for requeues: a client that closed a channel expects its messages to be ready
 }
 
-// counts passes the queue's counts to done. If a length-limited queue has settlements in flight, counts first waits for the next commit. It
-// also waits if awaitRequeues is set and requeues are in flight.
+// counts passes the queue's counts to done. It first waits for the next commit in two cases: a length-limited queue has settlements in
+// flight, or awaitRequeues is set and requeues are in flight.
 func (q *queueRuntime) counts(awaitRequeues bool, done func(Counts, error)) {
 	q.upToDate()
 	if (awaitRequeues && q.msgs.Returning()) || (q.msgs.Limited() && q.msgs.Leaving()) {

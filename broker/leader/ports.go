@@ -209,7 +209,7 @@ type Resume struct {
 // when Resumed arrives.
 type Resumed struct{}
 
-// Get requests one message, which Sub then holds.
+// Get requests one message for basic.get. Subscription Sub holds the message until it is settled.
 type Get struct {
 	Sub   uint64
 	Queue queue.ID

@@ -20,7 +20,7 @@ func TestPrioritiesAreStrictAndInOrder(t *testing.T) {
 		r.send(withPriority("6", 2), withPriority("7", 3))
 		o.take()
 		request(t, at, settle(1, 1, leader.Requeue, 4, 4), settle(1, 2, leader.Unseen, 2, 2), leader.Credit{Sub: 1, Messages: 10})
-		// Message 1 is flagged as redelivered too: once message 2 is settled as Unseen, a priority queue flags all messages up to 2.
+		// Message 2 came back undelivered (Unseen). A priority queue then flags every message up to 2 as redelivered, including message 1.
 		want(t, "requeued messages keep their priority", o.take(), "settled 2", "1:4*", "1:7", "1:6", "1:2*", "1:5", "1:1*")
 	})
 }
@@ -86,8 +86,8 @@ func TestPrioritiesAfterATakeover(t *testing.T) {
 	})
 }
 
-// After any sequence of publishes and requeues, the next delivery is the oldest message of the highest priority. In
-// some phases no message has a priority, so a quorum queue stops sorting.
+// After any sequence of publishes and requeues, the next delivery is the oldest message of the highest priority. Some phases of the test
+// publish no priorities, to cover a quorum queue that turns its sorting off and on again.
 func TestPrioritiesAgainstAModel(t *testing.T) {
 	for _, quorum := range []bool{false, true} {
 		t.Run(fmt.Sprintf("quorum %v", quorum), func(t *testing.T) { againstAModel(t, quorum) })

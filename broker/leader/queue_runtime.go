@@ -31,7 +31,7 @@ type queueRuntime struct {
 	statsDirty   bool         // the queue is in lengths.touched
 }
 
-// newRuntime reads the state of a queue. The caller holds the state's lock, and calls start after releasing it.
+// newRuntime builds the runtime state for a stored queue. The caller holds the state's lock, and calls start after releasing it.
 func (e *Engine) newRuntime(sq *queue.Queue) *queueRuntime {
 	seen := sq.Mark()
 	if last, ok := e.lastAtStart[sq.ID()]; ok {
@@ -84,8 +84,7 @@ func (q *queueRuntime) refresh() (exists bool) {
 	return exists
 }
 
-// upToDate runs any scheduled pass over q immediately. Otherwise a request could see messages that should already have expired or been
-// dropped.
+// upToDate processes q now if it is scheduled, so that a request does not see messages that should already have expired or been dropped.
 func (q *queueRuntime) upToDate() {
 	if _, ok := q.e.dirty[q.id]; ok && q.e.serving {
 		delete(q.e.dirty, q.id)
@@ -106,7 +105,7 @@ func (q *queueRuntime) serve() {
 			q.msgs.EnforceRetention()
 		}
 		q.finishDrains()
-	case q.msgs.Revising(): // do nothing until the settings change commits; see Engine.Revise
+	case q.msgs.Revising(): // a change that removes the dead-letter exchange is uncommitted, so remove no messages yet; see Engine.Revise
 	case e.settings.withholds(&q.settings):
 		q.ScheduleBy(e.settings.deadline)
 	default:

@@ -39,8 +39,8 @@ func (l *marks) take() (list []queue.Mark) {
 	return list
 }
 
-// A resigning leader lowers the mark and stops delivering. If it stays leader after all, it must reserve sequence numbers
-// again before delivering.
+// A resigning leader lowers the delivery mark and stops delivering. If it stays leader after all, it must raise the mark again before
+// delivering.
 func TestResigningLeaderLowersTheDeliveryHighWaterMark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &marks{}
@@ -119,9 +119,9 @@ func TestResignReturnsWhenContextIsCanceled(t *testing.T) {
 	})
 }
 
-// The command to lower the mark may still commit after Resign has timed out, so nothing may be delivered while it is in flight. A message
-// delivered under the old mark could end up above the new one, and the next leader would not flag it as redelivered.
-func TestDeliveriesAfterAbortedResignationWaitForHighWaterMarkCommit(t *testing.T) {
+// Resign can time out while its command to lower the delivery mark is in flight. Nothing may be delivered until that command commits.
+// Otherwise a delivered message could end up above the lowered mark, and the next leader would not flag it as redelivered.
+func TestLeaderDeliversNothingWhileALoweredHighWaterMarkIsUncommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log, Term: 7})

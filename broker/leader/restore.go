@@ -11,12 +11,12 @@ import (
 // RestorePatience is how long the due messages of a partly restored queue wait for the restore to make progress.
 const RestorePatience = schedule.RestorePatience
 
-// RestoreStatus describes a queue's restore progress and contents. It is checked before messages are loaded from a backup.
+// RestoreStatus describes a queue's contents and restore progress. A restore checks it before loading messages into the queue.
 type RestoreStatus struct {
 	Backup   uint64 // the backup ID of the queue's latest restore, or 0
 	Loaded   uint64 // messages loaded from that backup
 	Complete bool
-	Numbered bool // the restore preserves sequence numbers; might be unset below cluster level 4
+	Numbered bool // the restore keeps the original sequence numbers; below cluster level 4, this may be false even if it does
 
 	Stored  uint64 // messages, including scheduled ones and pending dead letters
 	NextSeq uint64

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 )
 
-// buffers reports whether r was buffered, which happens while the edge is resuming. Buffered requests are applied together, so the engine
+// buffers holds r back and returns true if the edge is resuming its subscriptions. The held requests are applied together, so the engine
 // never delivers a message, drops one or elects an active consumer while it knows only some of the edge's subscriptions. The buffer is
 // bounded by the edge's number of subscriptions and deliveries.
 func (at *attachment) buffers(r Request) bool {
@@ -38,7 +38,7 @@ func (e *Engine) resume(at *attachment, r Resume) {
 	s := newSub(at, r.Sub, q, r.Consumer, !r.Cancelled)
 	rivals := q.dispatch.Rivals(&s.Consumer, previous)
 	err := q.dispatch.Open(&s.Consumer, previous)
-	if len(rivals) > 0 && e.serving { // the edge missed the takeover, and a conflicting consumer has since subscribed
+	if len(rivals) > 0 && e.serving { // the edge resumed too late: another consumer has subscribed since, and one of the two is exclusive
 		err = ErrExclusive
 	}
 	if err != nil {
@@ -67,15 +67,15 @@ func (e *Engine) resume(at *attachment, r Resume) {
 		}
 	}
 	q.Schedule()
-	if r.Cancelled && !r.Get && (old == nil || old.Active) { // cancelled while the edge was disconnected
+	if r.Cancelled && !r.Get && (old == nil || old.Active) { // the client canceled while the edge was disconnected, so the queue may have lost its last consumer
 		q.abandoned()
 	}
 }
 
-// resumed applies the buffered requests. It ends any subscription that the edge did not resume.
+// resumed applies the requests that were buffered while the edge was resuming. It ends any subscription that the edge did not resume.
 func (e *Engine) resumed(at *attachment) {
-	// A Resume request lists a message as held even if its settlement is already in flight. Mark these messages as taken first, so that
-	// they are not assigned to the edge again and settled twice.
+	// An edge reports a message as held until its settlement is confirmed. First record which messages already have an uncommitted
+	// settlement, so that they are not assigned to the edge again and settled twice.
 	for _, s := range e.control.Uncommitted() {
 		if q := e.queues[s.Queue]; q != nil {
 			q.msgs.IndexSettlement(&s)
@@ -105,8 +105,8 @@ func (at *attachment) resumeBrowser(q *queueRuntime, r Resume, old *sub) {
 	}
 }
 
-// replace makes s the successor of old. Unacknowledged messages that reached the edge move to s. All other messages held by old become
-// ready again.
+// replace makes the resumed subscription s take over from old. The unacknowledged messages in arrived, which reached the edge, move to s.
+// The rest were lost in transit and become ready again.
 func (s *sub) replace(old *sub, arrived []Span) {
 	msgs := s.q.msgs
 	s.q.dispatch.Remove(&old.Consumer, &s.Consumer)

@@ -30,7 +30,7 @@ func (r *rig) resumeSlowly(requests ...leader.Request) *recorder {
 	return o
 }
 
-func TestMessageRequeuedWhileDetachedIsDeliveredFirst(t *testing.T) {
+func TestRequeuedMessageIsDeliveredFirstAfterAnEdgeReconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := delivering(t, queue.Settings{}, 1, "1", "2")
 		o := r.resumeSlowly(leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(2), Held: seqs(1, 1)}, settle(1, 1, leader.Requeue, 1, 1))
@@ -38,7 +38,7 @@ func TestMessageRequeuedWhileDetachedIsDeliveredFirst(t *testing.T) {
 	})
 }
 
-func TestNextActiveConsumerWaitsForRequeuesFromAReconnectedEdge(t *testing.T) {
+func TestNewActiveConsumerGetsRequeuedMessagesFirstAfterAnEdgeReconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := delivering(t, queue.Settings{SingleActive: true}, 1, "1", "2")
 		_, b := r.connect("b", subscription(2, consumer(9)))
@@ -56,8 +56,8 @@ func TestMaxLengthDoesNotDropMessagesLostInTransit(t *testing.T) {
 	})
 }
 
-// If an edge misses the takeover, its messages become ready again. The edge can still settle them until they are redelivered.
-func TestEdgeThatMissedTakeoverCanStillSettle(t *testing.T) {
+// If an edge reconnects to a new leader too late, its messages become ready again. It can still settle them until they are redelivered.
+func TestEdgeCanStillSettleMessagesAfterReconnectingLateToANewLeader(t *testing.T) {
 	for answer, events := range map[leader.Answer][]string{leader.Fail: {"1:1*", "settled 1"}, leader.Ack: {"settled 1"}} {
 		synctest.Test(t, func(t *testing.T) {
 			r := delivering(t, queue.Settings{MaxPriority: 5, MaxLength: limit(100)}, 1, "1")
@@ -74,8 +74,8 @@ func TestEdgeThatMissedTakeoverCanStillSettle(t *testing.T) {
 	}
 }
 
-// A forced recovery may lose the tail of the log, including requeues.
-func TestResumedDeliveryCanBeAckedEvenIfTheLogLostEarlierRequeues(t *testing.T) {
+// A forced recovery may lose the tail of the log, including requeues. An edge can then report a higher requeue count than the log has.
+func TestNewLeaderAcceptsAnAckEvenIfEarlierRequeuesAreMissingFromTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := delivering(t, queue.Settings{}, 1, "1")
 		r.changeLeader(resumes, "a")
@@ -112,7 +112,7 @@ func TestDuplicateAckReducesTheQueueSizeOnlyOnce(t *testing.T) {
 
 // An auto-delete queue that has lost its last consumer must be reported as unused, which triggers its deletion. Without the report,
 // queue.declare would keep waiting for that deletion.
-func TestQueueIsReportedUnusedWhenItsOnlyResumedConsumerWasCanceled(t *testing.T) {
+func TestQueueIsMarkedUnusedIfAnEdgeReconnectsWithOnlyACanceledConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{})
 		r.resumeSlowly(leader.Resume{Sub: 1, Queue: q1, Cancelled: true, Get: true})

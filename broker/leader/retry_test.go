@@ -116,7 +116,7 @@ func TestDelayedRetriesCanBeRemoved(t *testing.T) {
 	}
 }
 
-// Delayed messages count toward a limit, but only ready messages are dropped.
+// Messages in a retry delay count toward the length limit, but the limit drops only ready messages.
 func TestDelayedRetriesCountTowardLimits(t *testing.T) {
 	for name, set := range map[string]func(*queue.Settings){
 		"length": func(s *queue.Settings) { s.MaxLength = limit(2) }, "bytes": func(s *queue.Settings) { s.MaxLengthBytes = limit(2) },

@@ -83,7 +83,7 @@ func (b *fakeRouter) put(_ context.Context, s queue.Settings, d leader.Dead, don
 	done(b.err)
 }
 
-// answer sets the result for all withheld and future messages.
+// answer completes all dead letters delayed by hold, and all future ones, with err.
 func (b *fakeRouter) answer(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -94,7 +94,7 @@ func (b *fakeRouter) answer(err error) {
 	b.waits = nil
 }
 
-// hold withholds the results until answer is called.
+// hold delays the results of routed dead letters until answer is called.
 func (b *fakeRouter) hold() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -259,7 +259,7 @@ func (r *rig) sendTo(id queue.ID, list ...queue.Message) (refused []uint32) {
 	return refused
 }
 
-// recorder is an edge that records its events.
+// recorder stands in for an edge, and records the events that the engine sends to it.
 type recorder struct {
 	mu     sync.Mutex
 	events []leader.Event

@@ -86,14 +86,14 @@ func (e *Engine) ListScheduled(ctx context.Context, id queue.ID, query ScheduleQ
 	return page, nil
 }
 
-// ChangeScheduled cancels or reschedules up to MaxOperated messages. Call it again for the remaining range. The returned count excludes
-// messages already released into the queue, so a message reported as canceled is never delivered.
+// ChangeScheduled cancels or reschedules up to MaxOperated messages. Call it again for the remaining range. A message that has already
+// become due and entered the queue is not counted, so a message reported as canceled is never delivered.
 func (e *Engine) ChangeScheduled(ctx context.Context, id queue.ID, c ScheduleChange) (ScheduleChanged, error) {
 	source, err := e.scheduleOf(ctx, id)
 	if err != nil {
 		return ScheduleChanged{}, err
 	}
-	c.Numbers.Last = min(c.Numbers.Last, source.Last) // rescheduling can give a message a new, higher number; cap the range so that it is not matched again
+	c.Numbers.Last = min(c.Numbers.Last, source.Last) // cap the range, or a rescheduled message could be matched again under its new, higher number
 	c.Due = min(max(c.Due, e.cfg.Clock.Now().UnixMilli()), queue.MaxDue)
 	s := schedule.Search{Source: *source, Limit: MaxOperated, KeepCopies: source.Delayed && !c.Cancel}
 	rest, err := s.Run(c.MessageID, c.Numbers)
@@ -126,14 +126,15 @@ func (e *Engine) submitCounted(ctx context.Context, command queue.Command) (uint
 	})
 }
 
-// redelay replaces delayed messages with copies that expire at the given time. It skips a message if it is already expiring or being moved.
+// redelay reschedules messages of a delayed exchange, whose delay is stored as a TTL. It replaces them with copies that expire at the given
+// time, and skips any message that is already expiring or being moved.
 func (e *Engine) redelay(ctx context.Context, id queue.ID, numbers []uint64, copies []queue.Message, due time.Time) (uint64, error) {
 	return callQueue(ctx, e, id, func(q *queueRuntime, done func(uint64, error)) {
 		var b queue.Builder
 		c := queue.Copies{Queue: id}
 		for i, seq := range numbers {
 			if !q.msgs.Taken(seq) {
-				q.msgs.BeginReplace(seq) // hide the original, or a concurrent cancel could remove it and report success while the copy survives
+				q.msgs.BeginReplace(seq) // hide the original, or a concurrent cancel could report success for it while the copy is still delivered
 				copies[i].TTL = max(e.cfg.Clock.Until(due), 0)
 				b.Add([]queue.ID{id}, &copies[i])
 				c.Numbers = append(c.Numbers, seq)

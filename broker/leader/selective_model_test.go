@@ -170,7 +170,7 @@ func (o *oracle) step() {
 	case n < 80 && len(held) > 0:
 		o.settle(c, held[o.rng.IntN(len(held))], leader.Requeue)
 	case n < 84 && len(held) > 0:
-		o.exact = o.exact && !o.filters // the message is now resent out of order, which may flag it as redelivered for an unfiltered consumer
+		o.exact = o.exact && !o.filters // with filters, the message may be resent out of order and get a redelivered flag that the oracle cannot predict
 		o.settle(c, held[len(held)-1], leader.Unseen)
 	case n < 84 || o.holding:
 	case n < 87 && c != nil:
@@ -359,7 +359,7 @@ func (o *oracle) check() {
 
 func position(seq uint64, m *oracleMessage) uint64 { return uint64(9-m.priority)<<32 | seq }
 
-// refusal returns the reason why message seq must not be delivered to c now.
+// refusal returns the reason why message seq must not be delivered to c now, or "" if it may be.
 func (o *oracle) refusal(c *oracleClient, seq uint64) string {
 	m := o.messages[seq]
 	if c.selects != 0 && c.selects != m.key {

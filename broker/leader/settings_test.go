@@ -38,7 +38,7 @@ func TestANewLeaderDiscardsNothingUntilItsSettingsAreVerified(t *testing.T) {
 	}
 }
 
-func TestDeleteIfEmptyFailsIfDeadLettersStayPending(t *testing.T) {
+func TestPendingDeadLettersPreventQueueDeletionWithTheIfEmptyFlag(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.router.hold()

@@ -106,7 +106,7 @@ func TestSingleActiveConsumerStaysActiveAfterALeaderChange(t *testing.T) {
 }
 
 // The active consumer's edge has failed together with the leader.
-func TestStandbyConsumerIsActivatedIfTheActiveOneFailsWithTheLeader(t *testing.T) {
+func TestStandbyConsumerTakesOverWhenBothLeaderAndActiveConsumerFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{SingleActive: true})
 		r.publish("1")

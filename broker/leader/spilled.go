@@ -20,7 +20,7 @@ func (t *statistics) spilled(sq *queue.Queue) uint64 {
 	return 0
 }
 
-// Resident is the part of a transient queue that is in memory.
+// Resident counts the messages and bytes of a transient queue that are in memory rather than spilled to disk.
 type Resident struct{ Ready, Unacked, Bytes uint64 }
 
 // Resident estimates the in-memory part of a transient queue. It assumes that all messages have the same size and that the unacknowledged

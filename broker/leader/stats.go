@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// One pass over the group's state collects the statistics of all requested queues. Nothing is stored for an empty, unused queue.
+// The statistics of all requested queues are collected in one pass over the group's state. An empty, unused queue has none stored.
 
 // Figures are the statistics of one queue.
 type Figures struct {
@@ -27,7 +27,7 @@ type Figures struct {
 	Starved     bool   // the queue has consumers, but messages are still waiting for delivery
 	Unread      uint64 // the lag of a stream's slowest consumer, in messages
 	Published   uint64
-	Before      Length      // the length at the previous call of Changed
+	Before      Length      // the queue's message counts at the previous call of Engine.Changed
 	Gone        bool        // set by Changed for a deleted queue
 	Events      stats.Tally // event counts since this node became the leader, except that Published covers the queue's lifetime
 
@@ -50,8 +50,8 @@ type Figures struct {
 type GroupStats struct {
 	GroupKey  queue.GroupKey // "" if the queue does not use message groups
 	KeysOwned uint64         // keys with unacknowledged messages
-	// KeyWaiting is the number of ready messages skipped because their key was busy. It is a lower bound, because the leader scans ahead
-	// only while a consumer has credit.
+	// KeyWaiting is the number of ready messages that wait for earlier messages with the same key. It is a lower bound, because the leader
+	// scans ahead only while a consumer has credit.
 	KeyWaiting uint64
 }
 
@@ -72,14 +72,14 @@ func (f *Figures) Memory() uint64 {
 // Row returns the queue's sampled values in the order of stats.QueueSchema.
 func (f *Figures) Row() []uint64 { return f.AppendRow(make([]uint64, 0, len(stats.QueueSchema))) }
 
-// AppendRow appends the values of Row to row.
+// AppendRow appends the queue's sampled values to row, in the order of stats.QueueSchema.
 func (f *Figures) AppendRow(row []uint64) []uint64 {
 	t := f.Events
 	t[stats.Publish] = f.Published
 	return stats.AppendQueueRow(row, f.Ready, f.Unacked, f.DeadLetters, &t)
 }
 
-// At returns one column of Row.
+// At returns the sampled value with the given index in stats.QueueSchema.
 func (f *Figures) At(column int) float64 {
 	var row [16]uint64 // avoids an allocation for each queue
 	return float64(f.AppendRow(row[:0])[column])
@@ -91,7 +91,7 @@ type Value struct {
 	Value float64
 }
 
-// Column is one statistic of a group's queues.
+// Column holds the values of one statistic for all queues of a group.
 type Column struct {
 	Values []Value    // omits queues whose value is 0
 	Unread []queue.ID // queues that HeadColumn did not have time to read
@@ -133,8 +133,8 @@ func (t *statistics) of(sq *queue.Queue) Figures {
 	return f
 }
 
-// oldest is like tracker.Queue.Oldest, but also works for a queue without runtime state. The caller holds the
-// state's lock.
+// oldest returns the publish times of a queue's oldest ready and oldest unacknowledged messages, even if the queue has no runtime state.
+// The caller holds the state's lock.
 func (t *statistics) oldest(sq *queue.Queue, scanLimit int) (ready, unacked time.Time) {
 	if q := t.queues[sq.ID()]; q != nil {
 		return q.msgs.Oldest(sq, scanLimit, q.dispatch.Traits().KeepsMessages)
@@ -217,8 +217,8 @@ func (e *Engine) These(ctx context.Context, ids []queue.ID) ([]Figures, error) {
 	})
 }
 
-// inspect runs the read callback on the engine's goroutine with the state locked. It first calls upToDate for the queues in the "exact"
-// argument. The callback may still run after ctx has ended and inspect has returned, so it must not write to the caller's variables.
+// inspect runs read on the engine's goroutine with the state locked. For the queues in "exact", it first applies pending expirations and
+// length limits. read may still run after ctx has ended and inspect has returned, so it must not write to the caller's variables.
 func inspect[T any](ctx context.Context, e *Engine, exact []queue.ID, read func(*queue.State) T) (seen T, err error) {
 	found := make(chan T, 1)
 	now := func() {
@@ -244,7 +244,7 @@ func inspect[T any](ctx context.Context, e *Engine, exact []queue.ID, read func(
 	}
 }
 
-// settling updates the queues and reports whether any length-limited queue among them has settlements in flight.
+// settling runs any scheduled pass over the given queues. It reports whether one with a length limit has uncommitted settlements.
 func (e *Engine) settling(ids []queue.ID) (cutting bool) {
 	for _, id := range ids {
 		if q := e.queues[id]; q != nil {

@@ -136,7 +136,7 @@ func TestMessageRemainsTheQueueHeadUntilItIsSettled(t *testing.T) {
 	})
 }
 
-func TestTheOldestMessageOfAllQueues(t *testing.T) {
+func TestTotalsReportTheOldestMessageTimestampAcrossAllQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		began := time.Now()

@@ -17,7 +17,7 @@ type sub struct {
 	q        *queueRuntime
 	list     []Delivery // deliveries collected for the next Deliveries event
 	deferred int        // the number of delivery events that are waiting for a commit
-	fresh    bool       // subscribed during the takeover; it is canceled if a conflicting exclusive consumer resumes later
+	fresh    bool       // subscribed before this new leader knew all consumers; canceled if an exclusive consumer resumes later
 }
 
 func newSub(at *attachment, id uint64, q *queueRuntime, c Consumer, active bool) *sub {
@@ -34,7 +34,7 @@ func newSub(at *attachment, id uint64, q *queueRuntime, c Consumer, active bool)
 	return s
 }
 
-// position returns the sequence number at which a reader starts. The caller holds the state's lock.
+// position returns the sequence number at which a stream consumer or browser starts. The caller holds the state's lock.
 func (s Start) position(sq *queue.Queue) uint64 {
 	switch s.From {
 	case FromFirst:
@@ -61,7 +61,7 @@ func (s *sub) Append(d dispatch.Delivery, more int) {
 }
 
 // Send sends the collected deliveries. It first rechecks the Raft lease, which may have expired during slow reads or a process pause. A
-// no-ack delivery needs no lease: it waits for a commit, which also proves leadership.
+// no-ack delivery skips the check: it is sent only after its removal commits, and that commit proves leadership.
 func (s *sub) Send() bool {
 	list := s.list
 	s.list = nil
@@ -156,8 +156,8 @@ func (s *sub) deliver(event Event) {
 	c.events = append(c.events, deferred{s.at, event, s})
 }
 
-// sendDeferred sends deliveries that were waiting for a commit. Unless they are no-ack, it rechecks the Raft lease. The lease may have
-// expired since the commit, for example during a process pause.
+// sendDeferred sends deliveries that were waiting for a commit. Deliveries that need an ack are sent only if the Raft lease is still valid,
+// because it may have expired since the commit, for example during a process pause.
 func (s *sub) sendDeferred(event Event) {
 	withheld := s.Withheld
 	s.deferred--
@@ -192,7 +192,7 @@ func (s *sub) takeBack(seq uint64) {
 	s.q.ScheduleIn(leaseRetry)
 }
 
-// withhold takes back unsent deliveries and refunds their credit.
+// withhold makes the messages of unsent deliveries ready again, and refunds their credit.
 func (s *sub) withhold(list []Delivery) {
 	for i := range list {
 		s.takeBack(list[i].Seq)

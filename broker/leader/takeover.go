@@ -14,7 +14,7 @@ type takeover struct {
 	serving     bool                // the takeover has ended
 	pending     map[EdgeID]bool     // edges that have yet to resume; the value is true once the edge has responded to Announce
 	waiting     []func()            // operations that are deferred until the takeover ends
-	lastAtStart map[queue.ID]uint64 // each queue's last sequence number when the takeover began, if below the queue's mark
+	lastAtStart map[queue.ID]uint64 // each queue's last sequence number when this leader started, if below its delivery mark; see startBusyQueues
 }
 
 // takeOver asks every edge for its unacknowledged messages before anything is delivered. A message delivered by an earlier
@@ -36,8 +36,8 @@ func (e *Engine) takeOver(ctx context.Context) {
 // takeoverPoll is how often a takeover checks whether it can stop waiting for an edge.
 const takeoverPoll = 50 * time.Millisecond
 
-// limitTakeover limits the wait for edges to Config.Grace. If an edge appears to be down, the wait for that edge ends sooner, but never
-// before its delivery lease from the previous leader expires.
+// limitTakeover stops waiting for an edge to resume after Config.Grace, or at once if the edge's process is known to have exited. For an
+// edge that only appears to be down, it stops once the edge's delivery lease from the previous leader has expired.
 func (e *Engine) limitTakeover() {
 	began := time.Now()
 	var check loop.Timer
@@ -103,7 +103,7 @@ func (e *Engine) announceTo(ctx context.Context, edge EdgeID) {
 	}
 }
 
-// arrived removes an edge from e.pending. The takeover ends when no edge is left.
+// arrived stops the new leader from waiting for an edge. The takeover ends when no edge is left to wait for.
 func (e *Engine) arrived(edge EdgeID) {
 	maps.DeleteFunc(e.pending, func(p EdgeID, _ bool) bool { // also stop waiting for the node's earlier processes, which have exited
 		return p.Node == edge.Node && p.Epoch <= edge.Epoch

@@ -52,7 +52,7 @@ func TestTakeoverWaitsForEdges(t *testing.T) {
 	})
 }
 
-// Messages published after a takeover are not flagged as redelivered, even if the old leader had reserved their numbers.
+// Messages published after a takeover are not flagged as redelivered, even if the old leader's delivery mark covers their numbers.
 func TestMessagesPublishedAfterTakeoverAreNotMarkedRedelivered(t *testing.T) {
 	for _, served := range []bool{true, false} { // whether the new leader serves the queue before the publish
 		synctest.Test(t, func(t *testing.T) {
@@ -236,7 +236,7 @@ func TestDuplicateRequeueIsCountedAsOneFailureAcrossALeaderChange(t *testing.T) 
 
 // One edge has requeued a message but got no confirmation, and a second edge now holds that message. Both tell the next leader that they
 // hold it. The first edge's delivery is stale, so the second edge keeps the message even though it resumes last.
-func TestResumingAStaleDeliveryDoesNotClaimTheMessage(t *testing.T) {
+func TestNewLeaderHonorsTheLatestDeliveryWhenTwoEdgesHoldTheSameMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish("1")

@@ -25,15 +25,15 @@ func (e *TxAbortedError) Error() string {
 	return fmt.Sprintf("transaction aborted: %v (queue %d)", e.Reason, e.Queue)
 }
 
-// MaxTxBytes limits the encoded size of a transaction's part, so that it fits into a log entry.
+// MaxTxBytes limits the encoded size of one queue group's share of a transaction, so that it fits into a log entry.
 const MaxTxBytes = 1000 << 20
 
-// KeepPreparedInterval is how often a coordinator calls KeepPrepared while a part is prepared.
+// KeepPreparedInterval is how often a transaction's coordinator tells the prepared participants that it is still running.
 const KeepPreparedInterval = 500 * time.Millisecond
 
 // TxPeers gives access to the logs holding the other parts of a transaction. Its methods retry until ctx ends.
 type TxPeers interface {
-	// Resolve returns a transaction's outcome from the primary's log. If the transaction is not committed, Resolve aborts it.
+	// Resolve asks the primary, the log that decides a transaction, for the outcome. A transaction not committed by then is aborted.
 	Resolve(ctx context.Context, primary queue.TxTarget, id queue.TxID) (committed bool, err error)
 	// Finish returns when a participant has applied its part of a committed transaction, or no longer stores that part.
 	Finish(ctx context.Context, participant queue.TxTarget, id queue.TxID) error
@@ -48,7 +48,7 @@ type TxRequest struct {
 	From EdgeID
 }
 
-// pausingLog is a Log whose transaction commit decisions can be paused for a backup.
+// pausingLog is a Log on which a backup can temporarily keep transactions that span several logs from committing.
 type pausingLog interface {
 	// AwaitDecisionPause blocks until multi-part transactions are allowed to commit.
 	AwaitDecisionPause(ctx context.Context) error
@@ -76,7 +76,7 @@ func (e *Engine) KeepPrepared(id queue.TxID) {
 	e.loop.Post(func() { e.txs.KeepPrepared(id) })
 }
 
-// PreparedParts returns the number of prepared parts in the engine's log.
+// PreparedParts returns the number of transactions that are prepared in this engine's log and still await their outcome.
 func (e *Engine) PreparedParts() (n int) {
 	e.cfg.Log.Locked(func(s *queue.State) { n = s.PreparedCount() })
 	return n

@@ -42,8 +42,8 @@ func (q *queueRuntime) expired() bool {
 	return q.settings.Expires.Set && q.dispatch.Consumers() == 0 && time.Since(q.used) >= tracker.Milliseconds(q.settings.Expires)
 }
 
-// SealExpired is like Seal, but for a queue reported by Config.Expired. It returns ErrInUse if the queue has been used since the report. If
-// queue.declare races with the expiry, at most one of them succeeds.
+// SealExpired starts deleting a queue that Config.Expired has reported (see Seal). It returns ErrInUse if the queue has been used since the
+// report. If queue.declare races with the expiry, at most one of them succeeds.
 func (e *Engine) SealExpired(ctx context.Context, id queue.ID) error {
 	_, err := callQueue(ctx, e, id, func(q *queueRuntime, done func(uint64, error)) {
 		if !q.expired() {
@@ -62,7 +62,7 @@ func (q *queueRuntime) declared() error {
 	switch {
 	case time.Now().Before(q.deletingUntil), expires && q.deleting():
 		return ErrDying
-	case expires && !q.e.cfg.Log.Leased(): // another node may be leading; it would not see this declare and could still expire the queue
+	case expires && !q.e.cfg.Log.Leased(): // without the Raft lease, a newer leader may exist that would miss this declare and expire the queue
 		return ErrUnavailable
 	}
 	q.used = time.Now()

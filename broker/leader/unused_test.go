@@ -62,7 +62,7 @@ func TestUnusedQueueExpires(t *testing.T) {
 	})
 }
 
-func TestDeclareRestartsAQuorumQueuesExpiry(t *testing.T) {
+func TestRedeclaringAQuorumQueueResetsItsExpiryTimer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{Quorum: true, Expires: limit(10_000)})
 		time.Sleep(9 * time.Second)
@@ -108,7 +108,7 @@ func TestExpiredQueueCannotBeRedeclaredWhileItIsBeingDeleted(t *testing.T) {
 }
 
 // A leader without a Raft lease may already have been replaced. The new leader would miss the queue.declare and expire the queue.
-func TestADeclareOfAnExpiringQueueNeedsTheLease(t *testing.T) {
+func TestRedeclaringAQueueWithXExpiresFailsIfTheLeaderHasNoLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})

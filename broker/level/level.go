@@ -40,7 +40,7 @@ func Require(feature string, needed, cluster uint64) error {
 // it.
 var ErrUnknown = errors.New("upgrade this node to a newer version")
 
-// Check returns ErrUnknown if written > known. The argument "what" names the data in the error message.
+// Check returns ErrUnknown if data was written at a higher level than this version knows. "what" names the data in the error.
 func Check(what string, written, known uint64) error {
 	if written <= known {
 		return nil

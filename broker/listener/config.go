@@ -15,14 +15,14 @@ type Config struct {
 	HandshakeTimeout time.Duration // time limit from accept to the end of the login; default 10 s
 	TLSTimeout       time.Duration // time limit for the PROXY header and for the TLS handshake; default 5 s
 
-	// MaxConnections is the node's connection limit (default 50,000). This package uses it only to size the pool of lingering
-	// sockets. The front ends enforce the limit, because each protocol reports its own error.
+	// MaxConnections is the node's connection limit (default 50,000). The front ends enforce it, because each protocol reports its own
+	// error. This package uses it only to limit the sockets that are waiting for the client's side of a close (see linger).
 	MaxConnections int
 	// MaxHandshakes limits the number of pending logins (default 1,000). Further clients wait.
 	MaxHandshakes int
 	// MaxHandshakesPerAddress limits pending logins per address. Further clients are refused. A negative value disables the limit. The
-	// default is MaxHandshakes + MaxHandshakes/8 + 1. Clients in a failed-login penalty count toward this limit without holding a handshake
-	// slot. The margin allows for them, so that a reconnect storm from one address can still use every slot.
+	// default is MaxHandshakes + MaxHandshakes/8 + 1, so that a reconnect storm from one address can use every handshake slot. The excess
+	// covers clients in the delay after a failed login, which count toward this limit but hold no slot.
 	MaxHandshakesPerAddress int
 
 	Stats  *stats.Node  // nil: nothing is reported

@@ -42,7 +42,7 @@ type slot struct {
 	freed sync.Once
 }
 
-// turn says which side must act next.
+// turn says whether a pending login is waiting for the client or for this node.
 type turn bool
 
 const (
@@ -139,8 +139,8 @@ func (s *slot) loggedIn() {
 	s.release()
 }
 
-// release frees the slot, and is idempotent. It first decrements the address's count of pending logins. Otherwise the next client from that
-// address could get the slot, and then be refused by the per-address limit.
+// release frees the slot, and is idempotent. The address's count of pending logins is decremented first. In the other order, the next
+// client from that address could take the slot and be refused by a count that still includes this client.
 func (s *slot) release() {
 	l := s.limiter
 	l.mu.Lock()
@@ -164,8 +164,8 @@ func (s *slot) free() {
 	})
 }
 
-// beginPenalty frees the slot during a failed-login penalty. If too many clients are already in a penalty, the client keeps its slot
-// instead. New logins then have to wait for penalties to end, which bounds the rate of password guesses.
+// beginPenalty frees the slot during the delay after a failed login. If too many clients are already being delayed, the client keeps its
+// slot instead. Further failures then use up the slots, which bounds the rate of password guesses.
 func (s *slot) beginPenalty() (end func()) {
 	select {
 	case s.limiter.penalties <- struct{}{}:
@@ -176,11 +176,11 @@ func (s *slot) beginPenalty() (end func()) {
 	}
 }
 
-// evictIdle tries to evict one client and returns the delay before the next attempt. It picks the longest-idle connection of the address
-// with the most slots. That connection must have been idle for l.idleTimeout.
+// evictIdle tries to disconnect one client and returns the delay before the next attempt. It picks the longest-idle connection of the
+// address with the most slots. That connection must have been idle for l.idleTimeout.
 //
-// Nothing is evicted while recent successful logins are at least as many as the idle clients, because those logins free slots fast enough.
-// An attacker without credentials cannot use this rule to avoid eviction, since failed logins do not count.
+// If the number of recent successful logins is at least the number of idle clients, slots are being freed fast enough and nothing is
+// evicted. Failed logins do not count, so an attacker without credentials cannot use this rule to avoid eviction.
 func (l *handshakeLimiter) evictIdle() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -51,8 +51,8 @@ func (l *linger) close(ctx context.Context, client, socket net.Conn) {
 	l.discard(socket)
 }
 
-// discard reads until the client closes, the read deadline passes or the byte limit is reached.
-// The socket is closed in each case, so the reason does not matter.
+// discard drops input until the client closes, the read deadline passes or the byte limit is reached. It ignores the error, because the
+// caller closes the socket in every case.
 func (l *linger) discard(socket net.Conn) { io.CopyN(io.Discard, socket, l.bytes) }
 
 // discardUntil discards input until the server's final frames are written. A client that is blocked in a write might otherwise never read

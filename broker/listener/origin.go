@@ -35,8 +35,8 @@ func checkOrigin(allowList []string, origin, host string, sharedPort bool) origi
 	case !strings.EqualFold(page.Host, host):
 		return originRefused
 	}
-	// The origin matches the host. A hostile site can achieve that by making its own name resolve to 127.0.0.1 (DNS rebinding), so admit
-	// loopback-only users only if the host is an IP address.
+	// The origin matches the Host header, but that proves little for a DNS name: a hostile site can make its own name resolve to 127.0.0.1
+	// (DNS rebinding). Admit loopback-only users only if the host is an IP address.
 	if _, err := netip.ParseAddr(page.Hostname()); err != nil {
 		return originNotLoopback
 	}

@@ -58,8 +58,8 @@ func behindProxy(nc net.Conn, timeout time.Duration) (net.Conn, error) {
 	return &proxied{nc, h.client, h.server}, nil
 }
 
-// unknownAddr is a placeholder for a client address that is missing or cannot be trusted. It is used if a proxy reports no address, if a
-// remote proxy reports a loopback address, and for originNotLoopback. It never counts as loopback, even if the peer is local, so
+// unknownAddr replaces a client address that is missing or cannot be trusted: a proxy reports no address, a remote proxy reports a loopback
+// address, or a WebSocket's origin could be a DNS rebinding attack. It never counts as loopback, even if the peer is local, so
 // loopback-only users cannot log in from it.
 type unknownAddr struct{ peer string }
 

@@ -144,7 +144,7 @@ func (c *Conn) prepare(ctx context.Context, e *Endpoint) bool {
 	return true
 }
 
-// admit applies the per-address limit, and logs a refusal.
+// admit reports whether the client's address is within its limit of pending logins. If not, it logs the refusal.
 func (c *Conn) admit() bool {
 	if c.slot.admit(c.RemoteAddr()) {
 		return true

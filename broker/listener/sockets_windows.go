@@ -1,4 +1,4 @@
 package listener
 
-// readable is never called on Windows. The only Windows binary is warrenctl, which needs only this package's types.
+// readable is a stub that lets the package compile on Windows. The only Windows binary is warrenctl, which never calls it.
 func readable(uintptr) bool { return false }

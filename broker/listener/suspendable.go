@@ -78,7 +78,7 @@ func (s *Suspendable) Addr() net.Addr { return s.first }
 // Addrs returns all addresses, even while the listener is suspended.
 func (s *Suspendable) Addrs() []net.Addr { return s.addrs }
 
-// Accept blocks while the listener is suspended.
+// Accept returns the next connection on any of the addresses. While the listener is suspended, it blocks instead of failing.
 func (s *Suspendable) Accept() (net.Conn, error) {
 	s.start.Do(func() {
 		for i := range s.addrs {

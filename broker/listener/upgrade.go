@@ -35,7 +35,7 @@ func (r *refusal) Error() string {
 	return fmt.Sprintf("WebSocket upgrade refused with status %d: %s", r.status, r.text)
 }
 
-// isWarning reports whether to log the refusal as a warning. Only refusals of well-formed WebSocket requests are warnings.
+// isWarning reports whether to log the refusal as a warning: true for a forbidden request or a server error, false for a malformed one.
 func (r *refusal) isWarning() bool {
 	return r.status == http.StatusForbidden || r.status >= http.StatusInternalServerError
 }
@@ -86,7 +86,7 @@ func (o *WebSocketOptions) negotiate(r *http.Request, sharedPort bool) (u upgrad
 }
 
 func (u *upgrade) response(o *WebSocketOptions) []byte {
-	// Go would canonicalize "Sec-WebSocket" to "Sec-Websocket". Fill the map directly, because some embedded clients are case-sensitive.
+	// Fill the map directly: Header.Set would change "Sec-WebSocket" to "Sec-Websocket", and some embedded clients are case-sensitive.
 	h := http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}, "Sec-WebSocket-Accept": {u.acceptKey}}
 	if u.subprotocol != "" {
 		h["Sec-WebSocket-Protocol"] = []string{u.subprotocol}

@@ -73,15 +73,15 @@ type WebSocket struct {
 	stopped  chan struct{} // closed when Serve stops accepting
 }
 
-// hijacked is a connection taken over from a shared port. Its upgrade request has not been answered yet.
+// hijacked is a connection taken over from the HTTP server of a shared port. Its WebSocket upgrade request has no response yet.
 type hijacked struct {
 	conn    *Conn
 	upgrade upgrade
 }
 
 const (
-	// maxWaitingUpgrades limits the number of hijacked connections waiting for a handshake slot. They need their own limit, because they
-	// are exempt from the HTTP server's connection limit. That exemption keeps them from locking out other HTTP clients.
+	// maxWaitingUpgrades limits the WebSocket connections from a shared HTTP port that are waiting for a handshake slot. They no longer
+	// count toward the HTTP server's connection limit (so that they cannot lock out HTTP clients), and therefore need their own.
 	maxWaitingUpgrades = 256
 	// maxRequestBytes limits the upgrade request on a dedicated port.
 	maxRequestBytes = 64 << 10
@@ -180,7 +180,8 @@ func (w *WebSocket) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	http.Error(rw, refused.text, refused.status)
 }
 
-// hijack passes the request's connection to Serve, along with the caller's slot in waitingUpgrades.
+// hijack takes the request's connection from the HTTP server and passes it to Serve. The caller must hold a slot in waitingUpgrades, and
+// must not release it afterward.
 func (w *WebSocket) hijack(rw http.ResponseWriter, r *http.Request, u upgrade) *refusal {
 	nc, input, err := http.NewResponseController(rw).Hijack()
 	if err != nil {
@@ -229,7 +230,7 @@ func (w *WebSocket) serveShared(ctx context.Context, h hijacked) {
 	}
 }
 
-// socketOf returns the socket beneath the layers of an HTTP server's connection.
+// socketOf unwraps an HTTP server's connection, removing layers such as TLS, and returns the raw socket.
 func socketOf(nc net.Conn) net.Conn {
 	for {
 		layer, ok := nc.(interface{ NetConn() net.Conn })
@@ -264,7 +265,7 @@ func (w *WebSocket) refuse(c *Conn, r *refusal) bool {
 	return false
 }
 
-// respond sends an HTTP response, and leaves the connection without deadlines.
+// respond sends an HTTP response, and then clears the connection's deadlines.
 func (w *WebSocket) respond(c *Conn, response []byte) bool {
 	err := c.SetWriteDeadline(time.Now().Add(closeTimeout))
 	if err == nil {

@@ -262,7 +262,7 @@ func TestUpgradedConnectionsCountAgainstTheHandshakeLimits(t *testing.T) {
 	second.expectResponse(http.StatusSwitchingProtocols, "")
 }
 
-func TestUpgradesThatWaitForASlotAreLimited(t *testing.T) {
+func TestWebSocketUpgradeReturns503WhenTooManyUpgradesArePending(t *testing.T) {
 	s := newTestServer(t, Config{})
 	s.waitingUpgrades = nil // a nil channel acts as a full semaphore
 	w, err := s.NewWebSocket(echo, WebSocketOptions{})

@@ -18,7 +18,7 @@ const (
 	// maxPongBytes limits the size of the queued pongs. Above the limit, older pongs are dropped, as RFC 6455, section 5.5.3
 	// allows.
 	maxPongBytes = 2 << 10
-	// coalesceBytes is the maximum number of payload bytes copied into the same write as the frame header.
+	// coalesceBytes is how much of a payload is copied behind the frame header, so that both go out in one write.
 	coalesceBytes = 16<<10 - ws.MaxHeaderSize
 )
 
@@ -55,8 +55,8 @@ func newWSConn(nc net.Conn, opts *WebSocketOptions, early []byte) *wsConn {
 
 func (c *wsConn) RemoteAddr() net.Addr { return c.remote }
 
-// Read returns io.EOF after the client's close frame. The server does not answer that frame until the connection is closed, so the handler
-// can still write its final bytes.
+// Read returns the data of the client's messages, and io.EOF after its close frame. The server delays its own close frame until the
+// connection is closed, so the handler can still write its final bytes.
 func (c *wsConn) Read(p []byte) (int, error) {
 	for c.readErr == nil && len(p) > 0 {
 		n, err := c.readRaw(p)
@@ -104,7 +104,7 @@ func (c *wsConn) readRaw(p []byte) (int, error) {
 	return n, err
 }
 
-// applyReadDeadline sets the earlier of the two read deadlines. The caller holds mu.
+// applyReadDeadline sets the socket's read deadline to the earlier of the handler's deadline and the idle deadline. The caller holds mu.
 func (c *wsConn) applyReadDeadline() error {
 	deadline := c.readDeadline
 	if deadline.IsZero() || (!c.idleDeadline.IsZero() && c.idleDeadline.Before(deadline)) {
@@ -131,7 +131,7 @@ func (c *wsConn) SetDeadline(t time.Time) error {
 	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
 }
 
-// Write sends p as one message. It never sends invalid UTF-8 as text, because browsers would drop the connection.
+// Write sends p as one message. Invalid UTF-8 is always sent as binary, because browsers drop the connection on invalid text.
 func (c *wsConn) Write(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
@@ -190,7 +190,7 @@ func (c *wsConn) sendPongs() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.closing {
-		c.Conn.SetWriteDeadline(c.writeDeadline) // fails only if the socket is closed, and then writes fail too
+		c.Conn.SetWriteDeadline(c.writeDeadline) // ignore the error: it means that the socket is closed, which the next write reports
 	}
 }
 

@@ -67,7 +67,7 @@ func TestReadResumesAfterATimeout(t *testing.T) {
 	}
 }
 
-func TestOnlyWaitingForInputCountsAsIdle(t *testing.T) {
+func TestWebSocketIdleTimerRunsOnlyDuringReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server := wsPipe(t, WebSocketOptions{IdleTimeout: time.Minute})
 		time.AfterFunc(50*time.Second, func() { io.WriteString(client, frame(ws.OpPong, true, "")) })
@@ -117,7 +117,7 @@ func TestPongBypassesTheWriteDeadlineWithoutClearingIt(t *testing.T) {
 	})
 }
 
-func TestPingsDuringABlockedWriteAreReadAndPendingPongsAreBounded(t *testing.T) {
+func TestBlockedWebSocketBuffersALimitedNumberOfPongsAndKeepsReading(t *testing.T) {
 	client, server := wsPipe(t, WebSocketOptions{})
 	go io.WriteString(server, "data")
 	first := make([]byte, 1)

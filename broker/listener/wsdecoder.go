@@ -43,8 +43,8 @@ func violation(status ws.StatusCode, format string, args ...any) *wsClose {
 	return &wsClose{status, fmt.Errorf("WebSocket: "+format, args...)}
 }
 
-// decode consumes all of b and leaves the decoded message data in b[:n]. It must not be called again after returning a
-// non-nil end.
+// decode consumes all of b and leaves the decoded message data in b[:n]. A non-nil end means that the input has ended with a close frame or
+// an error, and decode must not be called again.
 func (d *wsDecoder) decode(b []byte) (n int, end *wsClose) {
 	for rest := b; len(rest) > 0; {
 		if !d.inPayload {

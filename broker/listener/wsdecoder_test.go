@@ -33,7 +33,7 @@ func decodeInChunks(d wsDecoder, in string, size int) (out decoded) {
 			break
 		}
 	}
-	if out.status != ws.StatusInvalidFramePayloadData { // the output before a UTF-8 error varies with the chunk size
+	if out.status != ws.StatusInvalidFramePayloadData { // ignore the data after invalid UTF-8, because how much is decoded before the error depends on the chunk size
 		out.data = string(data)
 	}
 	return out

@@ -59,7 +59,7 @@ func TestOnlyAFailedLoginHasAPenalty(t *testing.T) {
 	}
 }
 
-// An unknown query from a node of another version changes nothing.
+// A node of another version may send a query that this node does not know. Such a query must not reset the counters.
 func TestOnlyAResetQueryClearsLoginAttempts(t *testing.T) {
 	w := newWorld(t)
 	w.server.cfg.Attempts.Count("http", nil, "anna", true)

@@ -43,11 +43,11 @@ func (s *backupAPI) routes() []api.Route {
 
 const (
 	backupPath = "/api/warren/backup"
-	// backupStall is the timeout for each write to the client. A stalled backup keeps the cluster from freeing disk space.
+	// backupStall is the timeout for each write of a backup. Without it, a stalled client would keep the cluster from freeing disk space.
 	backupStall = 2 * time.Minute
 )
 
-// backupScope selects the messages of a backup. An empty field selects all.
+// backupScope limits a backup's messages to one virtual host or queue. An empty field means no limit.
 type backupScope struct{ vhost, queue string }
 
 // backupContents holds the definitions selected by a backupScope.
@@ -75,7 +75,7 @@ func (scope backupScope) contents(t *topology.Topology) (c backupContents) {
 			}
 		}
 		for _, x := range t.Exchanges(vhost) {
-			if q := t.QueueByID(x.DelayQueue | x.HistoryQueue); q != nil && scope.queue == "" { // at most one of the two IDs is nonzero
+			if q := t.QueueByID(x.DelayQueue | x.HistoryQueue); q != nil && scope.queue == "" { // find the exchange's hidden queue; the OR works because at most one of the two IDs is nonzero
 				c.queues = append(c.queues, q)
 			}
 		}
@@ -145,7 +145,7 @@ func (s *backupAPI) getBackup(w http.ResponseWriter, r *http.Request, _ api.Para
 	return nil
 }
 
-// startedBackup is a backup that is captured but not written yet.
+// startedBackup holds the snapshot of the queues and definitions for a backup whose file is not written yet.
 type startedBackup struct {
 	header backup.Header
 	backupContents
@@ -168,7 +168,7 @@ func (s *backupAPI) startBackup(ctx context.Context, scope backupScope) (*starte
 	}
 	var d transfer.DefinitionsJSON
 	paused := s.pauses(scope)
-	if !paused { // progress must not be newer than the capture; without a pause, view runs after the capture, so read it now
+	if !paused { // clients keep running, so read the checkpoints before capturing the queues; newer ones would skip messages
 		b.progress = s.readProgress(b, scope)
 	}
 	view := func(ctx context.Context) ([]*topology.Queue, error) {
@@ -200,8 +200,8 @@ func (s *backupAPI) startBackup(ctx context.Context, scope backupScope) (*starte
 
 func (s *backupAPI) pauses(scope backupScope) bool { return scope.queue == "" && s.cut != nil }
 
-// cutFunc returns the function that captures a scope. A single queue is captured without pausing clients. The definitions are read after
-// the capture, so that a queue deleted in the meantime is missing from them instead of appearing as an empty queue.
+// cutFunc returns the function that takes the snapshot for a scope. A single queue is captured without pausing clients, and the definitions
+// are read afterward. A queue deleted in the meantime is then detected as missing, instead of being backed up as empty.
 func (s *backupAPI) cutFunc(scope backupScope) CutFunc {
 	if s.pauses(scope) {
 		return s.cut

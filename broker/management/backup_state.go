@@ -7,13 +7,14 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// backupProgress holds checkpoints and MQTT flows, which a restored cluster uses to avoid resending messages. It must not be newer than the
-// captured queues, or the restored cluster would skip messages missing from the backup. It is empty in backup format 1.
+// backupProgress holds the shovel and federation checkpoints and the unfinished MQTT QoS flows, which keep a restored cluster from
+// resending messages. It must not be newer than the captured queues, or the restored cluster would treat messages that the backup lacks as
+// already sent. It is empty in backup format 1.
 type backupProgress struct {
 	format        uint32
 	checkpoints   []*backup.Checkpoint
 	sessions      map[queue.ProducerID]sessionProgress // by the session's producer
-	inbound       map[queue.StoredStamp]bool           // stamps of the unfinished inbound MQTT QoS 2 flows
+	inbound       map[queue.StoredStamp]bool           // identifies the publishes whose inbound MQTT QoS 2 flows are unfinished
 	exchangeNames map[uint64]string                    // names of the deduplicating exchanges, by serial number
 }
 
@@ -59,7 +60,7 @@ func (p *backupProgress) readSessions(store mqttstate.Store, vhosts []string) {
 	})
 }
 
-// matchQueues prepares the MQTT sessions for writing. It drops the outbound QoS flows of deleted queues.
+// matchQueues prepares the MQTT sessions for the backup file. It drops the outbound QoS flows of deleted queues, and fills p.inbound.
 func (p *backupProgress) matchQueues(queues []*topology.Queue) {
 	if len(p.sessions) == 0 {
 		return
@@ -77,8 +78,8 @@ func (p *backupProgress) matchQueues(queues []*topology.Queue) {
 	}
 }
 
-// complete converts a captured record to its file format. Of the producer stamps, which detect repeated publishes, it keeps only those of
-// unfinished MQTT QoS 2 flows. Only those flows can repeat a publish after a restore.
+// complete converts a captured record to its file format. Queues detect repeated publishes by their stamps (producer and number). Only an
+// unfinished MQTT QoS 2 flow can repeat a publish after a restore, so all other stamps are dropped.
 func (p *backupProgress) complete(r backup.Record) backup.Record {
 	switch r := r.(type) {
 	case *backup.Window:

@@ -54,7 +54,7 @@ func (w *world) enableBackups() {
 	w.rewire()
 }
 
-// The backup and restore routes transfer a binary file, so the recorded JSON responses do not cover them.
+// The backup and restore routes need their own test, because they transfer a binary file and the other route tests compare JSON.
 func TestBackupAndRestoreRoutesRoundTrip(t *testing.T) {
 	w := populatedWorld(t)
 	file := httptest.NewRecorder()

@@ -81,7 +81,7 @@ func TestDelayedMessagesAreCounted(t *testing.T) {
 	const counted = `"messages_delayed":7,"messages_delayed_details":{"rate":1}`
 	w.steps([]step{{"GET /api/exchanges/%2F/x", 200, counted}, {"GET /api/queues/%2F/q", 200, counted}})
 	w.steps([]step{{"GET /api/queues/%2F/q?lengths_age=2&lengths_incr=1", 200, `"messages_delayed_details":{"rate":1,"samples":[{"sample":`}})
-	declare(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "between", Durable: true}}) // use up an even queue ID, so that the next queue gets an odd one and is led by this node
+	declare(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "between", Durable: true}}) // in this fixture, only queues with odd IDs are led locally, so use up an even ID first
 	declare(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "retrying", Durable: true, Arguments: topology.Arguments{"x-delayed-retry-type": "all", "x-delayed-retry-min": int64(9)}}})
 	w.steps([]step{{"GET /api/queues/%2F/retrying", 200, `"messages_delayed":3,"messages_delayed_details":{"rate":0}`}})
 	for _, path := range []string{"exchanges/%2F/amq.direct", "queues/%2F/other"} {

@@ -24,8 +24,8 @@ import (
 type Definitions interface {
 	View(func(*topology.Topology))
 	Apply(ctx context.Context, c topology.Command) (topology.Result, error)
-	// Current is a read barrier. After it returns, View and Access reflect every change visible on any node before the call. It fails if no
-	// majority is available.
+	// Current is a read barrier. If a change was visible on any node before the call, View and Access include it once Current returns. It
+	// fails if no majority is available.
 	Current(ctx context.Context) error
 }
 
@@ -43,7 +43,7 @@ type Access interface {
 
 	TopicPermissions() []auth.TopicPermission
 	SetTopicPermission(ctx context.Context, p auth.TopicPermission) error
-	// ClearTopicPermission applies to all exchanges of the virtual host if exchange is "".
+	// ClearTopicPermission removes a user's topic permission for an exchange, or for all exchanges of the vhost if exchange is "".
 	ClearTopicPermission(ctx context.Context, user, vhost, exchange string) error
 
 	UserLimits(user string) map[string]int64
@@ -57,7 +57,7 @@ type Authenticator interface {
 
 // Queues gives access to every queue in the cluster, regardless of which node is the queue's leader.
 type Queues interface {
-	// Place returns a queue's placement from local state, without querying other nodes.
+	// Place returns the nodes of a queue's leader and replicas as this node knows them, without querying other nodes.
 	Place(q *topology.Queue) Place
 	core.QueueAdmin
 }
@@ -78,7 +78,7 @@ type Nodes interface {
 	Groups() []GroupPlan
 	// ClusterID returns the cluster's unique ID.
 	ClusterID() string
-	// Maintain drains or revives any node, and waits until that is complete.
+	// Maintain puts any node into maintenance mode (drained) or takes it out, and waits until that is complete.
 	Maintain(ctx context.Context, node string, drained bool) error
 	// ForgetNode removes a node from the cluster. Without force, it may fail with ErrRuns or ErrNeeded.
 	ForgetNode(ctx context.Context, node string, force bool) error
@@ -132,7 +132,7 @@ type Config struct {
 	Local       Local
 	MQTT        MQTT             // optional
 	Capture     CaptureFunc      // for backups; optional
-	Cut         CutFunc          // replaces Capture for backups of several queues; optional
+	Cut         CutFunc          // used instead of Capture to back up several queues at the same instant; optional
 	Restore     *restore.Service // optional
 	Firehose    Firehose         // optional
 	// Workers returns the supervisor of shovels and federation links, or nil while the node starts. It is optional.
@@ -147,8 +147,8 @@ type Config struct {
 	Passwords auth.PasswordRule // validates and hashes new passwords
 	Settings  []Setting         // the settings that this node was started with
 
-	// Core optionally configures the rules for declaring, binding, purging and deleting. The fields Definitions, ReviseQueues, CallTimeout
-	// and Logger of Core are filled in by the Server.
+	// Core is the optional configuration for declaring, binding, purging and deleting through package core. The Server fills in its
+	// Definitions, ReviseQueues, CallTimeout and Logger fields.
 	Core core.Config
 	// Door is used if Dialer is nil.
 	//
@@ -179,18 +179,18 @@ func MatchMessages(filter string) (func(*queue.Message) bool, error) { return me
 // valid until ctx is done.
 type CaptureFunc func(ctx context.Context, queues []*topology.Queue) (Capture, error)
 
-// CutFunc is like CaptureFunc, but captures all queues at the same instant. It may call view several times. The captured instant falls
-// within the last call of view. The "expected" argument lists the queues known in advance.
+// CutFunc takes a snapshot of all queues at the same instant. expected lists the queues known in advance, and view returns the final list.
+// view may be called several times, and the snapshot's instant falls within its last call.
 type CutFunc func(ctx context.Context, expected []*topology.Queue, view ViewFunc) (Capture, error)
 
-// ViewFunc reads the current definitions, and returns the queues to capture. Clients wait while it runs.
+// ViewFunc reads the current definitions, and returns the queues to back up. The broker's clients are paused while it runs.
 type ViewFunc func(ctx context.Context) ([]*topology.Queue, error)
 
 // Capture is a point-in-time copy of queues.
 type Capture interface {
 	// Size returns the number of messages and the approximate size of their bodies.
 	Size() (messages, bytes uint64)
-	// Read emits a section for each queue. The section is empty if the queue was not captured.
+	// Read emits the backup records of each queue. A queue that is not in the snapshot is emitted as empty.
 	Read(queues []*topology.Queue, emit func(backup.Record) error) error
 	Close()
 }

@@ -19,7 +19,7 @@ type Consumer struct {
 	Queue          QueueName      `json:"queue"`
 	ChannelDetails ChannelDetails `json:"channel_details"`
 	Tag            string         `json:"consumer_tag"`
-	Timeout        int64          `json:"consumer_timeout"` // in ms; 0 for none, because the string that RabbitMQ returns in that case breaks strict clients
+	Timeout        int64          `json:"consumer_timeout"` // in ms; 0 if there is none (RabbitMQ returns a string then, which breaks strictly typed clients)
 	Exclusive      bool           `json:"exclusive"`
 	AckRequired    bool           `json:"ack_required"`
 	Prefetch       int            `json:"prefetch_count"`

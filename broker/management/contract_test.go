@@ -75,7 +75,7 @@ func TestResponsesIncludeFieldsRequiredByStrictClients(t *testing.T) {
 	}
 }
 
-// A range has one sample per step, newest first.
+// A requested time range returns one sample per interval, newest first.
 func TestSamplesAreReturnedOnlyOnRequest(t *testing.T) {
 	w := newWorld(t)
 	_, body := w.do("GET /api/overview?lengths_age=20&lengths_incr=10")
@@ -102,7 +102,7 @@ func TestSamplesAreReturnedOnlyOnRequest(t *testing.T) {
 }
 
 // Queues are sorted before paging. Queues without statistics keep their order.
-func TestQueuePageSortedByStatistic(t *testing.T) {
+func TestQueuesAreSortedByAStatisticBeforePagination(t *testing.T) {
 	w := newWorld(t)
 	declare(t, w, "e", "d", "c", "b", "a") // queues with even IDs have no statistics
 	w.steps([]step{

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-func TestExplainRouteShowsDeduplicationOffAfterUpgradeUntilEnabled(t *testing.T) {
+func TestExplainEndpointShowsThatOldQueuesMustOptInToDeduplication(t *testing.T) {
 	const explain = "GET /api/warren/queues/%2F/q/explain"
 	w := newWorld(t)
 	w.top.SetLevel(level.Second)

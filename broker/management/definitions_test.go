@@ -20,7 +20,7 @@ import (
 )
 
 // sinceThen lists, by category, the fields added to RabbitMQ's exports since 3.10. onlyBefore lists the fields that RabbitMQ 4.3 no longer
-// exports. Warren still writes them for older versions.
+// exports, but that Warren still writes for older RabbitMQ versions.
 var (
 	sinceThen  = map[string][]string{"vhosts": {"description", "tags", "metadata", "limits"}, "queues": {"type"}}
 	onlyBefore = map[string][]string{"vhosts": {"description", "tags"}, "exchanges": {"internal"}}
@@ -143,7 +143,7 @@ func TestRealRabbitMQ4DefinitionsRoundTrip(t *testing.T) {
 		{`PUT /api/exchanges/prod%2Forders/dead {"type":"fanout","durable":true,"internal":true}`, 201, ""},
 		{"POST /api/definitions " + string(ctls), 204, ""},
 		{"GET /api/overview?columns=cluster_tags", 200, `{"cluster_tags":{"environment":"production","region":"eu-central-1"}}`},
-		{`PUT /api/global-parameters/internal_cluster_id {"value":"another"}`, 204, ""}, // rabbitmqctl does not export this parameter either
+		{`PUT /api/global-parameters/internal_cluster_id {"value":"another"}`, 204, ""}, // set by hand, because rabbitmqctl does not export this parameter
 	})
 	_, body := w.do("GET /api/definitions")
 	without := maps.Clone(sinceThen)

@@ -10,7 +10,7 @@ var deprecatedRoutes = map[string]string{
 	"POST /api/warren/nodes/{node}/collection": "POST /api/warren/nodes/{node}/gc",
 }
 
-// MarshalJSON encodes renamed fields under both names.
+// MarshalJSON encodes each renamed field under both its deprecated name and its current name.
 func (r Remains) MarshalJSON() ([]byte, error) {
 	type plain Remains
 	return api.MarshalRenamed(plain(r))

@@ -84,7 +84,7 @@ func TestRequestsAcceptDeprecatedAndCurrentNames(t *testing.T) {
 	}
 }
 
-// A node of the first release sends only the deprecated names.
+// A node that runs Warren's first release sends only the deprecated field names, which must still be decoded.
 func TestResponsesOfOlderNodesAreDecoded(t *testing.T) {
 	var part stuckJSON
 	if err := json.Unmarshal([]byte(`{"turnover":2,"newcomers":[{"user":"u"}]}`), &part); err != nil || part.ChurnRate != 2 || len(part.Recent) != 1 {

@@ -24,7 +24,7 @@ type effectJSON struct {
 	Key    string        `json:"key"` // the policy key
 	Value  any           `json:"value"`
 	Source policy.Source `json:"source"`
-	// Overruled holds the overridden values by source.
+	// Overruled holds the values that lost to the effective one, keyed by where each was set.
 	Overruled map[policy.Source]any `json:"overruled,omitempty"`
 }
 
@@ -65,7 +65,7 @@ func explainQueue(t *topology.Topology, q *topology.Queue) explainJSON {
 		}
 		j.Settings = append(j.Settings, effect)
 	}
-	for _, name := range api.SortedKeys(q.Arguments) { // add the arguments that have no policy key
+	for _, name := range api.SortedKeys(q.Arguments) { // also list the queue arguments that have no equivalent policy key
 		if !known[name] {
 			j.Settings = append(j.Settings, effectJSON{Key: strings.TrimPrefix(name, "x-"), Value: message.JSONValue(q.Arguments[name]), Source: policy.Argument})
 		}

@@ -81,7 +81,7 @@ func (s *Server) Handler(f Front) http.Handler {
 }
 
 // needsPreflight reports whether a browser sends a CORS preflight before this cross-origin request. Such a request is safe from CSRF even
-// if the allowed origin is "*", because a preflight response with "*" forbids the browser to send cached credentials.
+// if all origins are allowed: when the preflight response allows "*", the browser does not send the request with cached credentials.
 func needsPreflight(r *http.Request) bool {
 	kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	return r.Method != http.MethodPost || (err == nil && kind == "application/json")

@@ -68,7 +68,7 @@ type Health struct {
 	MetadataAtEdge  bool     // the meta group would lose its majority without this node
 	MetadataVoters  int      // number of voters in the meta group's configuration
 	MetadataNodes   []string // names of the meta group's voters, except replaced or forgotten servers
-	FirstStart      bool     // no earlier process has used this node's data directory
+	FirstStart      bool     // this is the node's first start with this data directory
 	Connections     int      // open AMQP connections
 	MostConnections int
 	Listeners       []Listener
@@ -201,7 +201,7 @@ func (s *healthAPI) protocolListener(w http.ResponseWriter, _ *http.Request, p a
 	return api.Reply(w, map[string]any{"status": "ok", "protocols": active})
 }
 
-// affectedQueue is a queue that makes a check fail.
+// affectedQueue is a queue that is listed as the reason for a failed health check.
 type affectedQueue struct {
 	ReadableName string `json:"readable_name"`
 	Name         string `json:"name"`
@@ -240,8 +240,8 @@ func (s *healthAPI) replicated(vhost string, match func(*topology.Queue, Place) 
 	return list
 }
 
-// visibleQueues returns the queues in virtual hosts accessible to the caller. hidden is true if it left out any others, so that a health
-// check can still fail when the caller may not see any of the affected queues.
+// visibleQueues returns the queues in virtual hosts accessible to the caller, and whether it left any out. A health check must still fail
+// because of the queues left out, although it cannot name them.
 func visibleQueues(r *http.Request, all []affectedQueue) (visible []affectedQueue, hidden bool) {
 	allowed := make(map[string]bool) // cached, because an access check can query an external backend
 	visible = slices.DeleteFunc(all, func(q affectedQueue) bool {
@@ -253,8 +253,8 @@ func visibleQueues(r *http.Request, all []affectedQueue) (visible []affectedQueu
 	return visible, len(visible) < len(all)
 }
 
-// quorumCritical fails if stopping this node would cost a queue its majority or make the majority depend on a lagging replica. It also
-// checks empty queue groups, because new queues may be placed in them.
+// quorumCritical fails if stopping this node would leave a queue without a majority of caught-up replicas. It also checks queue groups that
+// have no queues yet, because new queues may be placed in them.
 func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	h, self := s.health(), s.nodes.Self()
 	if h.Members == 1 {
@@ -288,8 +288,8 @@ func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api
 	return healthy(w)
 }
 
-// leaderless fails if any queue selected by the URL path has no leader. This node cannot observe the leader of a queue without a local
-// replica, so such a queue passes if a majority of its replicas is online.
+// leaderless fails if any queue selected by the URL path has no leader. If this node has no replica of a queue, it cannot see whether there
+// is a leader, and assumes one if a majority of the replicas is online.
 func (s *healthAPI) leaderless(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	names, err := pattern.Compile(p["pattern"])
 	if err != nil {
@@ -298,8 +298,8 @@ func (s *healthAPI) leaderless(w http.ResponseWriter, r *http.Request, p api.Par
 	list := s.replicated(p["vhost"], func(_ *topology.Queue, place Place) bool {
 		return place.Leader == "" || len(place.Online) <= len(place.Members)/2
 	})
-	// Match the pattern only against queues that the caller may see. A hidden leaderless queue fails the check whatever its name. If its
-	// name mattered, the caller could discover the name by trying patterns.
+	// Apply the name pattern only to queues that the caller may see. Any other leaderless queue fails the check regardless of the pattern,
+	// or the caller could discover its name by trying patterns.
 	list, hidden := visibleQueues(r, list)
 	list = slices.DeleteFunc(list, func(q affectedQueue) bool { return !names.Match(q.Name) })
 	if len(list) > 0 || hidden {

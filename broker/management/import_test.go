@@ -49,7 +49,7 @@ func wantNotes(t *testing.T, list string, notes []definitions.ImportNote, want .
 	}
 }
 
-// withoutReported returns the file with only the entries that were imported according to the report.
+// withoutReported returns the file without the entries that the report lists as not imported.
 func withoutReported(t *testing.T, file []byte, report definitions.ImportReport) []byte {
 	t.Helper()
 	f, _ := spec.ParseObject(file)
@@ -117,7 +117,7 @@ func TestEveryEntryOfARealExportIsImportedOrReported(t *testing.T) {
 	ctl.post("/api/definitions/upstream", `{"exchanges":[{"name":"federation: federated -> varied:plugins:federated A","type":"x-federation-upstream","auto_delete":true,"internal":true,
 		"arguments":{"x-downstream-name":"varied","x-downstream-vhost":"plugins","x-internal-purpose":"federation","x-max-hops":2}}]}`)
 	ctl.post("/api/definitions", string(file))
-	for _, world := range []*world{w, ctl} { // rabbitmqctl omits internal_cluster_id, and exports {} as []
+	for _, world := range []*world{w, ctl} { // remove the known differences: rabbitmqctl omits internal_cluster_id, and exports {} as []
 		for _, name := range []string{"internal_cluster_id", "empty-map"} {
 			world.do("DELETE /api/global-parameters/" + name)
 		}
@@ -196,7 +196,7 @@ func TestImportContinuesAfterAnInvalidEntry(t *testing.T) {
 	w.steps([]step{{"GET /api/policies/v/p", 200, "expires"}, {"GET /api/exchanges/v/x/bindings/source?columns=destination", 200, `[{"destination":"q"}]`}})
 }
 
-func TestPermissionsAreNotImportedIfARelatedRestrictionIsInvalid(t *testing.T) {
+func TestImportSkipsPermissionsIfTheirUserOrVHostHasInvalidSettings(t *testing.T) {
 	const rules = `"configure":".*","write":".*","read":".*"`
 	const user, vhost = `"users":[{"name":"u","tags":""}]`, `"vhosts":[{"name":"v"}]`
 	for name, c := range map[string][]string{
@@ -307,7 +307,7 @@ func FuzzDefinitions(f *testing.F) {
 			t.Fatalf("the import stopped: %v", err)
 		}
 		state := exportedEntries(t, w)
-		if _ = take(w, file); !maps.Equal(state, exportedEntries(t, w)) { // only the resulting state matters here; the import's error was checked the first time
+		if _ = take(w, file); !maps.Equal(state, exportedEntries(t, w)) { // ignore the error, which was checked on the first import; only the resulting state matters
 			t.Fatalf("a second import changed\n%v\nto\n%v", state, exportedEntries(t, w))
 		}
 		_, own := w.do("GET /api/definitions")

@@ -172,7 +172,7 @@ func TestOnlyAdministratorsCanResumeALinkPausedByAnUpgrade(t *testing.T) {
 			pause      topology.Pause
 		}{
 			{"p", link.path + "/resume", 401, topology.PausedByUpgrade},
-			{"p", link.path + "/pause", 401, topology.PausedByUpgrade}, // refused, because it would replace PausedByUpgrade with an ordinary pause, which this user could resume
+			{"p", link.path + "/pause", 401, topology.PausedByUpgrade}, // refused, or this user could replace PausedByUpgrade with an ordinary pause and then resume the link
 			{"p", "/api/parameters/" + link.component + `/own/l {"value":` + link.value + "}", 204, topology.PausedByUpgrade},
 			{"a", link.path + "/resume", 204, topology.NotPaused},
 			{"p", link.path + "/pause", 204, topology.PausedByOperator},

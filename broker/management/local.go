@@ -31,14 +31,14 @@ type Local interface {
 	Node() (n Node, machine []uint64)  // the second result has one value per column of observe.NodeSchema
 	Memory() Memory
 	Sight() Sight
-	// Log returns the newest log lines and the total number of lines ever logged. The "most" argument limits the number of lines returned.
-	// The "after" argument is the number of lines to skip from the start of the log.
+	// Log returns up to "most" of the newest log lines, ignoring the first "after" lines ever logged. It also returns the total number of
+	// lines ever logged.
 	Log(after uint64, most int) (lines []string, ever uint64)
 	// Obey runs an admin command.
 	Obey(o Order, value string) error
 	// Status returns the node's view of itself and the cluster, for encoding as JSON.
 	Status() any
-	// Rebalance starts transferring each group led by this node to its preferred leader. It does not wait for the transfers.
+	// Rebalance starts to transfer the leadership of each group that this node leads to the group's preferred leader, without waiting.
 	Rebalance()
 }
 
@@ -48,7 +48,7 @@ func (s *Server) Answer(ctx context.Context, request []byte) []byte {
 	return r.Respond(ctx, request)
 }
 
-// localObjects handles two kinds of requests from other nodes: commands, and queries for HTTP API objects.
+// localObjects serves this node's part of a cluster-wide query: it lists local objects, such as connections, or runs a command.
 func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list [][]byte, ok bool) {
 	local := s.cfg.Local
 	switch req.Kind {

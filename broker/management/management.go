@@ -107,8 +107,8 @@ func (s *Server) Operator() http.Handler {
 	})
 }
 
-// CaughtUp reports whether this node is a caught-up voter in all of its assigned queue groups, which a rolling restart or replacement waits
-// for. It also returns false while any group has no leader, because the next node to go down may hold that group's last copy.
+// CaughtUp reports whether a rolling restart or replacement may move on to the next node. This node must be a caught-up voter in all its
+// assigned queue groups. Every group must also have a leader, because the next node may hold a leaderless group's last copy.
 func (s *Server) CaughtUp(ctx context.Context) bool { return s.queueGroups.caughtUp(ctx) }
 
 // Monitors wraps h so that it requires the monitoring tag.
@@ -146,8 +146,8 @@ func (s *Server) Configured(m Made) {
 	}
 }
 
-// bodyLimit returns the maximum size of a request's body. As in RabbitMQ, the HTTP API's limit does not apply when the command-line tool
-// imports definitions on the node's own host.
+// bodyLimit returns the maximum size of a request's body. A definitions import over the control socket has its own limit, because
+// RabbitMQ's command-line import is not subject to the HTTP limit either.
 func (s *Server) bodyLimit(r *http.Request) int64 {
 	if strings.HasPrefix(r.URL.Path, "/api/definitions") {
 		return s.importer.Limit(r)

@@ -62,7 +62,7 @@ type world struct {
 	placed, looked, told int // counters for Place calls, per-queue statistics reads, and node response bytes
 	heads                int // number of head messages read
 	elsewhere            func() error
-	lostOwner            string // an owner ID without a connection
+	lostOwner            string // ID of an exclusive queue's owner whose connection cannot be found
 	balancer             fakeBalancer
 	rebalanced           int // calls of Rebalance
 }
@@ -104,8 +104,8 @@ func newWorld(t testing.TB) *world {
 	return w
 }
 
-// View takes an exclusive lock, so that tests catch every nested View as a deadlock. On a real node, the same bug deadlocks only if a
-// writer happens to be waiting.
+// View takes an exclusive lock, so that a nested View always deadlocks in tests. A real node takes a read lock, so there the same bug
+// deadlocks only if a writer happens to be waiting.
 func (w *world) View(look func(*topology.Topology)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -21,7 +21,7 @@ type Memory struct {
 	Allocated           uint64 `json:"allocated"`
 }
 
-// memoryClasses lists the RabbitMQ categories without an equivalent. They are reported as 0.
+// memoryClasses lists RabbitMQ's memory categories that have no equivalent in Warren. They are reported as 0.
 var memoryClasses = []string{
 	"connection_readers", "connection_writers", "connection_channels", "connection_other", "queue_procs", "quorum_queue_procs",
 	"stream_queue_procs", "stream_queue_replica_reader_procs", "stream_queue_coordinator_procs", "plugins", "metadata_store",

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// IsCalled reports whether name refers to node. Either string may omit the domain or the prefix, so "host" matches "rabbit@host".
+// IsCalled reports whether name refers to node. Either may omit the domain or the part before "@", so "host" matches "rabbit@host".
 func IsCalled(node, name string) bool {
 	nodeUser, nodeHost, nodeAt := cutName(node)
 	user, host, at := cutName(name)

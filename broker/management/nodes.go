@@ -150,10 +150,10 @@ func (n Node) MarshalJSON() ([]byte, error) {
 	return append(append(b[:len(b)-1], ','), rest[1:]...), err
 }
 
-// alsoInNode lists the sampled statistics that also have a field in Node.
+// alsoInNode lists the sampled statistics that have their own field in Node, in addition to their entry in Node.More.
 var alsoInNode = []string{"mem_used", "fd_used", "proc_used", "disk_free"}
 
-// UnmarshalJSON collects the sampled statistics in More.
+// UnmarshalJSON decodes a node, and collects its top-level sampled statistics in More.
 func (n *Node) UnmarshalJSON(b []byte) error {
 	if err := json.Unmarshal(b, (*plainNode)(n)); err != nil {
 		return err

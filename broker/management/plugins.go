@@ -41,7 +41,7 @@ func Plugins() []Plugin {
 	}
 }
 
-// ShardingPlugin is not listed by Plugins, because Warren implements only that plugin's exchange type.
+// ShardingPlugin is RabbitMQ's sharding plugin. Plugins does not list it, because Warren implements only its exchange type.
 const ShardingPlugin = "rabbitmq_sharding"
 
 // UnsupportedPlugins returns the standard RabbitMQ plugins that Warren lacks. Each description names the missing feature or an alternative.

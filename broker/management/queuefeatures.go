@@ -21,7 +21,7 @@ type ledgerJSON struct {
 	Duplicates   uint64            `json:"duplicates"`
 }
 
-// showLedger returns nil if the ledger is unknown.
+// showLedger returns the API representation of a queue's message counters, or nil if they are unknown.
 func showLedger(l *queue.Ledger) *ledgerJSON {
 	if l == nil {
 		return nil
@@ -59,13 +59,13 @@ func missingDeadLetterExchange(t *topology.Topology, q *topology.Queue) string {
 
 // deduplicationJSON holds the effective deduplication settings of a queue or exchange.
 type deduplicationJSON struct {
-	State  string `json:"state"`         // "on", or "needs_opt_in" if the argument was declared before cluster level 3
+	State  string `json:"state"`         // "on", or "needs_opt_in" if the argument predates cluster level 3 and a policy must enable it
 	TTL    uint32 `json:"ttl,omitempty"` // ms
 	Size   uint32 `json:"size,omitempty"`
 	Header string `json:"header,omitempty"`
 }
 
-// showDeduplication returns nil if deduplication is off.
+// showDeduplication returns the API representation of deduplication settings, or nil if deduplication is off.
 func showDeduplication(d queue.Deduplication, awaitsOptIn bool) *deduplicationJSON {
 	switch {
 	case d.Enabled():

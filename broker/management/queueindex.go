@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// queueIndex keeps all queue names sorted, so that the cost of a page does not depend on the number of queues.
+// queueIndex caches all queue names in sorted order, so that serving one page of the queue list does not need to sort them all.
 type queueIndex struct {
 	mu     sync.Mutex
 	list   []queueName // immutable once returned
@@ -41,7 +41,7 @@ func (x *queueIndex) names(t *topology.Topology) []queueName {
 	if x.list != nil && count == x.count && lastID == x.lastID {
 		return x.list
 	}
-	if lastID < x.lastID || uint64(lastID-x.lastID) > uint64(count) { // the IDs went backward, or there are more new IDs to look up than queues, so rebuild the index
+	if lastID < x.lastID || uint64(lastID-x.lastID) > uint64(count) { // rebuild the index if the IDs went backward, or if looking up every new ID would cost more than a rebuild
 		x.list, x.count, x.lastID = allNames(t), count, lastID
 		return x.list
 	}

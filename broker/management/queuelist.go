@@ -33,7 +33,7 @@ func (s *queueAPI) listQueues(w http.ResponseWriter, r *http.Request, p api.Para
 	if _, isStatistic := nodequery.LookupColumn(sort, &sampling); !isStatistic || (shown.statistics && sort != nodequery.HeadColumn) {
 		return api.ReplyList(w, r, s.describeQueues(ctx, s.queueNames(ctx, p), shown))
 	}
-	names, err := s.sortedQueueNames(ctx, sort, s.defs.Visible(ctx, p), sampling) // sort before building the response items, because they may not include the sort column
+	names, err := s.sortedQueueNames(ctx, sort, s.defs.Visible(ctx, p), sampling) // sort the names first, because the response items may not include the sort column
 	if err != nil {
 		return err
 	}
@@ -90,9 +90,9 @@ type listOptions struct {
 	heads    func(queues int) bool
 }
 
-// readsHeads reports whether to read the timestamp of each queue's head message, which can cost a disk read per queue. A request with a
-// "columns" parameter gets the timestamp only if it names that column. A request without the parameter gets it if the list fits on one page
-// and the caller is not an event stream.
+// readsHeads reports whether to include the timestamp of each queue's first message, which can cost a disk read per queue. If the request
+// has a "columns" parameter, it must name that column. Without the parameter, the list must fit on one page, and the caller must not be an
+// event stream.
 func readsHeads(r *http.Request, queues int) bool {
 	columns := r.URL.Query().Get("columns")
 	if columns == "" {

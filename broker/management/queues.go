@@ -157,7 +157,7 @@ type queueDetails struct {
 	ByPriority   map[uint8]uint64 `json:"messages_by_priority,omitempty"`
 	NextRetry    int64            `json:"next_delayed_at,omitempty"` // when the next delayed retry is due, in Unix ms
 	LastRetry    int64            `json:"last_delayed_at,omitempty"`
-	*delayedJSON                  // delayed retries, plus all messages in bound delayed message exchanges
+	*delayedJSON                  // messages in a retry delay, plus all messages held by the delayed message exchanges that route to this queue
 }
 
 // delayedJSON counts delayed messages.
@@ -166,7 +166,7 @@ type delayedJSON struct {
 	Move     details `json:"messages_delayed_details"`
 }
 
-// delayed sums the message counts of the given hidden queues. It returns nil if no queues are given.
+// delayed sums the messages held by delayed message exchanges, given their hidden queues. It returns nil if no queues are given.
 func (s *queueAPI) delayed(ctx context.Context, hidden []queue.ID, sampling stats.Ranges) *delayedJSON {
 	if len(hidden) == 0 {
 		return nil
@@ -207,8 +207,7 @@ type Place struct {
 	Members, Online []string
 }
 
-// describeQueue fills in the fields that come from the definitions. If the "only" argument names a field, describeQueue skips every
-// expensive field except that one.
+// describeQueue fills in the fields that come from the definitions. If "only" names a field, other expensive fields are left empty.
 func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJSON {
 	wanted := func(member string) bool { return only == "" || only == member }
 	j := queueJSON{
@@ -240,8 +239,8 @@ func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJS
 	return j
 }
 
-// place fills in a queue's placement. Do not call it inside View: place also locks the definitions, and nested locking deadlocks if a
-// writer is waiting.
+// place fills in the nodes of a queue's leader and replicas. Do not call it inside Definitions.View: place also locks the definitions, and
+// nested locking deadlocks if a writer is waiting.
 func (s *queueAPI) place(j *queueJSON, q *topology.Queue) {
 	j.at(q, s.placeOf(q))
 }
@@ -378,7 +377,7 @@ func (s *queueAPI) pauseQueue(paused bool) api.Handler {
 		ctx, cancel := context.WithTimeout(r.Context(), s.timeout)
 		defer cancel()
 		result, err := s.defs.Apply(ctx, topology.PauseQueue{VHost: q.VHost, Name: q.Name, Paused: paused})
-		if len(result.Changes) > 0 { // audit despite an error: the change is stored even if the queue's leader has not responded
+		if len(result.Changes) > 0 { // audit even if err is set: the change can be stored although the queue's leader has not responded
 			s.audit.Record(r, event, "vhost", q.VHost, "queue", q.Name)
 		}
 		if err != nil {

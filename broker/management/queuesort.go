@@ -20,13 +20,13 @@ import (
 
 const (
 	snapshotTTL  = 5 * time.Second // how long a sort order is reused
-	maxSnapshots = 16              // at this limit, a new snapshot evicts the oldest one
-	// uncachedQueues is the threshold for caching sort orders. Up to this number of queues in the cluster, nothing is cached. A short list
-	// is cheap to sort, and a stale order would be noticeable.
+	maxSnapshots = 16              // maximum number of cached sort orders; a new one evicts the oldest
+	// uncachedQueues is the number of queues in the cluster up to which sort orders are not cached. A short list is cheap to sort, and a
+	// stale order would be noticeable.
 	uncachedQueues = 1000
 )
 
-// queueSnapshot lists the queues of a set of vhosts, in ascending order of one column. It is immutable once cached.
+// queueSnapshot is a cached sort order: the queues of a set of vhosts, ascending by one column. It is immutable once cached.
 type queueSnapshot struct {
 	key     string
 	expires time.Time
@@ -35,8 +35,8 @@ type queueSnapshot struct {
 	sorted  []queueName
 }
 
-// snapshotCache holds recent snapshots. It holds no lock while nodes are queried, so concurrent cache misses may build the same snapshot
-// more than once.
+// snapshotCache holds recent sort orders of the queue list. It holds no lock while nodes are queried, so concurrent cache misses may
+// compute the same order more than once.
 type snapshotCache struct {
 	mu   sync.Mutex
 	list []*queueSnapshot // oldest first
@@ -81,11 +81,11 @@ func (s *queueAPI) sortedQueueNames(ctx context.Context, column string, vhosts [
 	c, isStatistic := nodequery.LookupColumn(column, &ranges)
 	snap, cached := s.snapshots.get(fmt.Sprintf("%q %d %d %q", column, c.Samples.Count, c.Samples.Step, vhosts))
 	cached = cached && len(index) > uncachedQueues && !snap.column.Partial()
-	if cached && len(snap.index) == len(index) && &snap.index[0] == &index[0] { // same slice: no queue was declared or deleted
+	if cached && len(snap.index) == len(index) && &snap.index[0] == &index[0] { // the queue index is still the same slice, so no queue was declared or deleted since the sort
 		return snap.sorted, nil
 	}
 	var err error
-	if isStatistic && !cached { // query the nodes only on a cache miss; if just the set of queues has changed, re-sort with the cached values
+	if isStatistic && !cached { // on a cache miss, fetch the values; on a hit, only the set of queues has changed, so reuse the cached values
 		if !snap.column.Partial() {
 			snap.column = nodequery.Column{}
 		}
@@ -103,7 +103,7 @@ func (s *queueAPI) sortedQueueNames(ctx context.Context, column string, vhosts [
 		snap.sorted = s.sortByField(ctx, within(index, vhosts), column)
 		err = ctx.Err() // if ctx has ended, the order may be based on incomplete node responses
 	}
-	if err == nil || snap.column.Partial() { // also cache a partly read column, so that the next request can finish it
+	if err == nil || snap.column.Partial() { // after a timeout, cache the values read so far, so that the next request can continue from there
 		s.snapshots.put(&snap)
 	}
 	if err != nil {
@@ -124,7 +124,7 @@ func sortByStatistic(names []queueName, name string, column nodequery.Column) []
 
 // sortByField sorts by a field of the queues' definition, placement, state or owner. It does not handle statistics.
 func (s *queueAPI) sortByField(ctx context.Context, names []queueName, column string) []queueName {
-	type location struct { // queues with the same location have the same Place
+	type location struct { // cache key for placement lookups: queues with the same location are on the same nodes
 		group uint64
 		home  string
 	}
@@ -138,7 +138,7 @@ func (s *queueAPI) sortByField(ctx context.Context, names []queueName, column st
 	})
 	places := make(map[location]Place, len(examples))
 	for at, q := range examples {
-		places[at] = s.placeOf(q) // must not be called within a View
+		places[at] = s.placeOf(q) // outside eachQueue, because placeOf also locks the definitions and could deadlock there
 	}
 	owners := s.owners(ctx, slices.Collect(maps.Keys(ownerIDs)))
 	var responding map[string]bool
@@ -146,7 +146,7 @@ func (s *queueAPI) sortByField(ctx context.Context, names []queueName, column st
 		responding = s.peers.Responding(ctx)
 	}
 	keys := make([]api.SortKey, len(names))
-	var j queueJSON // reused, because reflection would cause a heap allocation per queue
+	var j queueJSON // declared once, because passing it to reflection would otherwise allocate for every queue
 	s.eachQueue(names, func(t *topology.Topology, i int, q *topology.Queue) {
 		j = describeQueue(t, q, field)
 		j.at(q, places[location{q.Group, q.Home}])

@@ -22,8 +22,8 @@ func (w *ledWorld) list(path string) (names []listed) {
 	return names
 }
 
-// A node reads head messages for at most one second per query. Further queries must continue with the unread heads, even if the heads of
-// queues earlier in the log keep changing.
+// A node spends at most one second per query reading the first message of each queue. The next query must continue with the unread queues,
+// even if the first messages of the queues already read keep changing.
 func TestSortByHeadTimestampOnASlowDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLedWorld(t)
@@ -95,7 +95,7 @@ func TestSortingReadsOnlyTheHeadMessagesItNeeds(t *testing.T) {
 	})
 }
 
-// Each sample range has its own sort order.
+// Sorting by an average depends on the requested time range, so different ranges must not share a cached order.
 func TestSortByAverageUsesTheRequestedRange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLedWorld(t)

@@ -162,8 +162,8 @@ func TestPagesMatchTheListAfterRandomChanges(t *testing.T) {
 
 type listed struct{ VHost, Name string }
 
-// byHeads computes the expected order by head timestamp. The server's unpaged list cannot serve as the reference, because for this column
-// it comes from the same cache as the pages.
+// byHeads computes the expected order by first-message timestamp. The test cannot compare pages with the server's unpaged list, because for
+// this column both come from the same cache.
 func (w *ledWorld) byHeads(path string) (names []listed) {
 	type stamped struct {
 		listed
@@ -241,7 +241,7 @@ func TestSortOrderIsCachedButListedValuesAreCurrent(t *testing.T) {
 		w.must(err)
 		w.steps([]step{{page + "&name=new", 200, `"filtered_count":0`}, {page, 200, `"total_count":1002`}, {byType, 200, `"long"`}})
 
-		time.Sleep(time.Second) // declaring and deleting did not extend the snapshot's lifetime
+		time.Sleep(time.Second) // the cached order now expires, because declaring and deleting queues did not extend its lifetime
 		w.steps([]step{{page, 200, `[{"messages":30,"name":"late"}]`}})
 	})
 }

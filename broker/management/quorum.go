@@ -13,7 +13,7 @@ type toleranceJSON struct {
 	UnavailableGroups []uint64 `json:"unavailable_groups"` // queue groups that have no majority now
 }
 
-// tolerance counts the live voters of every group.
+// tolerance computes how many more nodes can fail before the meta group or a queue group loses its majority.
 func tolerance(h Health, views []Sight, groups []groupJSON) toleranceJSON {
 	t := toleranceJSON{Metadata: max(spareVoters(len(liveMetadataVoters(h, views)), h.MetadataVoters), -1),
 		LimitingGroups: []uint64{}, UnavailableGroups: []uint64{}}
@@ -49,7 +49,7 @@ func metadataNeeds(node string, h Health, views []Sight) bool {
 	return slices.Contains(live, node) && spareVoters(len(live), h.MetadataVoters) < 1
 }
 
-// spareVoters returns the number of live voters minus the quorum size. The result is negative if the quorum is lost.
+// spareVoters returns how many more voters a group can lose and still have a majority. It is negative if the majority is already lost.
 func spareVoters(live, voters int) int { return live - (voters/2 + 1) }
 
 func (g *groupJSON) spareVoters() int { return spareVoters(g.liveVoters(), len(g.Replicas)) }
@@ -63,7 +63,7 @@ func (g *groupJSON) liveVoters() (n int) {
 	return n
 }
 
-// awaits reports whether the group is down or its replica on the given node has not caught up.
+// awaits reports whether the group keeps node from counting as caught up: it has no leader, or its replica on node is behind.
 func (g *groupJSON) awaits(node string) bool {
 	if g.Leader == "" {
 		return true
@@ -71,8 +71,8 @@ func (g *groupJSON) awaits(node string) bool {
 	return slices.ContainsFunc(g.Replicas, func(r groupReplicaJSON) bool { return r.Node == node && !r.follows() })
 }
 
-// awaitsNewReplica reports whether node, which has no replica of g, must wait for g to be fully replicated before counting as caught up. It
-// is false if node already has a replica, or if g has all its voters and a replica is only moving to node for load balancing.
+// awaitsNewReplica reports whether node must not count as caught up yet, because g is under-replicated and may need a new replica on node.
+// It is false if node already has a replica, or if g has all its voters and a replica is moving to node only for load balancing.
 func (g *groupJSON) awaitsNewReplica(node string, plan GroupPlan, h Health) bool {
 	if g.lists(node) {
 		return false
@@ -80,9 +80,9 @@ func (g *groupJSON) awaitsNewReplica(node string, plan GroupPlan, h Health) bool
 	if slices.Contains(plan.Target, node) {
 		return g.liveVoters() < plan.Size
 	}
-	// The node is not a target for g yet but may become one, because only a few groups get new replicas at a time. If g is
-	// under-replicated, a new node therefore waits, since it may be replacing a lost node. A restarted node waits only if the cluster is so
-	// small that every node needs a replica.
+	// No replica of g is assigned to the node yet, but one may follow, because only a few groups get new replicas at a time. If g is
+	// under-replicated, a new node waits, since it may be replacing a lost node. A restarted node waits only if the cluster is so small
+	// that every node needs a replica.
 	return len(plan.Replicas)-len(plan.Replaced) < plan.Size && (h.FirstStart || h.Members <= plan.Size)
 }
 
@@ -94,7 +94,7 @@ func (g *groupJSON) lists(node string) bool {
 func (s *groupAPI) caughtUp(ctx context.Context) bool {
 	views, h, self := s.clusterViews(ctx), s.health(), s.nodes.Self()
 	if len(views) < h.Online {
-		return false // a leader may be among the nodes that did not respond, so group states are unknown
+		return false // some nodes did not respond, so the state of any group that they lead is unknown
 	}
 	return !slices.ContainsFunc(s.nodes.Groups(), func(plan GroupPlan) bool {
 		g := groupOf(plan, views)

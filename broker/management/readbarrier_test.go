@@ -23,7 +23,7 @@ func TestChangesAreAuthorizedAfterTheReadBarrier(t *testing.T) {
 		{"DELETE /api/queues/%2F/q", 401, 503},
 		{"DELETE /api/warren/nodes/n2?force=true", 401, 503},
 		{"POST /api/warren/recovery/1", 401, 503},
-		{"GET /api/definitions", 401, 200}, // a stale export is better than none
+		{"GET /api/definitions", 401, 200}, // without a majority, the export still succeeds, because a stale one is better than none
 		{"GET /api/users", 200, 200},
 		{"DELETE /api/reset", 204, 204},
 		{"DELETE /api/queues/%2F/q/contents", 204, 204},
@@ -83,7 +83,7 @@ func TestReadBarrierRunsOnlyForAuthorizedUsersAndHasATimeout(t *testing.T) {
 	})
 }
 
-// cutOff is a node that never catches up.
+// cutOff simulates a partitioned node, whose read barrier never succeeds.
 type cutOff struct{ *world }
 
 func (cutOff) Current(ctx context.Context) error {

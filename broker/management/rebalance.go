@@ -43,8 +43,8 @@ func (s *rebalanceAPI) routes() []api.Route {
 
 // Balancer moves the leaders of queue groups. Nodes are identified by name.
 type Balancer interface {
-	// SpreadLeaders assigns group leaders so that each node leads a similar number of the selected queues. The result maps groups to
-	// leaders. It covers groups with selected queues and reassigned groups, but omits any group without an eligible leader.
+	// SpreadLeaders chooses group leaders so that each node leads a similar number of the selected queues. It returns the chosen leader of
+	// every group that has selected queues or was reassigned, unless no node is eligible to lead that group.
 	SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad) (map[uint64]string, error)
 	// Transfer starts one attempt to transfer a group's leadership. It does nothing unless this node is the leader.
 	Transfer(group uint64, to string)
@@ -61,7 +61,7 @@ type GroupLoad struct {
 // rebalanceJSON is the outcome of a rebalance. Its counts include only the selected queues.
 type rebalanceJSON struct {
 	Complete     bool              `json:"complete"`
-	LargestGroup int               `json:"largest_group"` // queue count of the largest group; a group's queues move together
+	LargestGroup int               `json:"largest_group"` // number of queues in the largest group; the result can be uneven, because a group's queues move together
 	Nodes        []leaderShareJSON `json:"nodes"`
 	Pending      []pendingMoveJSON `json:"pending"`
 }
@@ -85,7 +85,8 @@ type pendingMoveJSON struct {
 const (
 	// rebalancePoll is the interval for checking the leaders and repeating transfer requests during a rebalance.
 	rebalancePoll = 200 * time.Millisecond
-	// reportTime is the part of the request timeout reserved for the report. One unresponsive node delays the report by 2 s.
+	// reportTime is the part of the request timeout reserved for building the rebalance report. It allows for the 2 s that an unresponsive
+	// node adds.
 	reportTime = 2500 * time.Millisecond
 )
 
@@ -223,7 +224,7 @@ func (s *rebalanceAPI) groupLoads(ctx context.Context, x queueSelection) (map[ui
 	return loads, nil
 }
 
-// transferLeaders starts this node's transfers for a rebalance. Groups not in targets move to their preferred leaders.
+// transferLeaders starts to transfer each group that this node leads to its node in targets, or else to its preferred leader.
 func (s *rebalanceAPI) transferLeaders(targets map[uint64]string) {
 	for _, group := range slices.Sorted(maps.Keys(targets)) {
 		s.balancer.Transfer(group, targets[group])
@@ -251,7 +252,7 @@ func (s *rebalanceAPI) rebalanceReport(groups []groupJSON, loads map[uint64]Grou
 	return report
 }
 
-// whyPending explains why target does not lead a group.
+// whyPending explains why a rebalance has not yet made target the leader of group g.
 func whyPending(g *groupJSON, target string) string {
 	i := slices.IndexFunc(g.Replicas, func(r groupReplicaJSON) bool { return r.Node == target })
 	switch {

@@ -12,11 +12,11 @@ type Remains struct {
 	Group   uint64   `json:"group"`
 	Queues  int      `json:"queues"`
 	Missing []string `json:"missing"`                        // nodes that are down or cannot open their replica
-	Heir    string   `json:"heir" renamed:"recovery_source"` // recovery source (the surviving replica with the longest log), or "" if no replica survives
+	Heir    string   `json:"heir" renamed:"recovery_source"` // node with the longest surviving log, from which the group is recovered; "" if no replica survives
 
 	Corrupt           []string `json:"corrupt,omitempty"`            // nodes in Missing that are running but have a corrupt replica
-	UnreadableEntries uint64   `json:"unreadable_entries,omitempty"` // entries erased from the end of the recovery source's log
-	EmptiedQueues     []string `json:"emptied_queues,omitempty"`     // up to emptiedQueuesMax of the queues that lose all their messages in the recovery
+	UnreadableEntries uint64   `json:"unreadable_entries,omitempty"` // number of unreadable entries erased from the end of the recovery source's log
+	EmptiedQueues     []string `json:"emptied_queues,omitempty"`     // queues that lose all their messages in the recovery; at most emptiedQueuesMax are listed
 }
 
 // emptiedQueuesMax bounds Remains.EmptiedQueues.

@@ -61,7 +61,7 @@ func (s *replicaAPI) routes() []api.Route {
 
 // Replicas manages the replicas of queue groups. A change applies to all queues in the group.
 type Replicas interface {
-	// Replicas queries all replicas of a group. Unresponsive replicas are listed too.
+	// Replicas returns the Raft state of every replica of a group. A replica that does not respond is listed with Err set.
 	Replicas(ctx context.Context, group uint64) []Replica
 	AddReplica(ctx context.Context, group uint64, node string) error
 	RemoveReplica(ctx context.Context, group uint64, node string) error
@@ -246,7 +246,7 @@ func matching(f spec.Object) (match func(*topology.Queue) bool, reason string) {
 	return func(q *topology.Queue) bool { return patterns[0].Match(q.VHost) && patterns[1].Match(q.Name) }, ""
 }
 
-// groups returns the number of members of each group with a matching queue.
+// groups maps each queue group that has a matching queue to its number of replicas.
 func (s *replicaAPI) groups(match func(*topology.Queue) bool) map[uint64]int {
 	one := make(map[uint64]topology.Queue) // one queue per group
 	s.defs.View(func(t *topology.Topology) {

@@ -61,7 +61,7 @@ type TransactionStats struct {
 	Aborted         map[string]uint64 `json:"aborted"` // by reason
 	Unknown         uint64            `json:"unknown"`
 	Prepared        int               `json:"prepared_parts"`   // current number of prepared transaction parts in groups led by the node
-	ResolvedCommits uint64            `json:"resolved_commits"` // prepared parts committed after their coordinator stopped responding
+	ResolvedCommits uint64            `json:"resolved_commits"` // prepared transaction parts that were committed after their coordinator stopped responding
 	ResolvedAborts  uint64            `json:"resolved_aborts"`
 }
 
@@ -92,14 +92,14 @@ type Follower struct {
 	Since int64  `json:"since"` // when the first missing entry was written, in Unix ms; 0 if unknown
 	Heard int64  `json:"heard"` // time of the last contact, in Unix ms; 0 means just now
 
-	Overdue bool `json:"overdue"` // the follower's first missing entry is seconds old, measured on the leader's clock
+	Overdue bool `json:"overdue"` // the follower has been missing an entry for several seconds, as measured on the leader's clock
 }
 
 // GroupPlan is the current and desired placement of a group.
 type GroupPlan struct {
 	ID        uint64
 	Replicas  []string // names of nodes
-	Replaced  []string // elements of Replicas that are permanently gone; a new node may have reused the name
+	Replaced  []string // names in Replicas whose server is permanently gone, even if a new node now uses the same name
 	Target    []string // names of the nodes that should have replicas
 	Size      int      // desired number of replicas
 	Preferred string   // the preferred leader
@@ -113,7 +113,7 @@ type groupJSON struct {
 	Leader        string             `json:"leader"`
 	Preferred     string             `json:"preferred"`
 	Chosen        bool               `json:"chosen" renamed:"leader_pinned"` // an operator has pinned Preferred
-	LeaderSince   int64              `json:"leader_since"`                   // start of the current leadership, in Unix ms; 0 during a takeover
+	LeaderSince   int64              `json:"leader_since"`                   // start of the current leadership, in Unix ms; 0 while a new leader is still taking over
 	Queues        int                `json:"queues"`
 	Term          uint64             `json:"term"`
 	Elections     uint64             `json:"elections"`
@@ -136,7 +136,7 @@ type groupReplicaJSON struct {
 	Since   int64  `json:"behind_since"`              // when the first missing entry was written, in Unix ms; 0 if unknown
 	Heard   int64  `json:"last_contact"`              // time of the last contact, in Unix ms; 0 means just now
 
-	catchingUp bool // the replica has not heard from the leader yet, or lacks old entries
+	catchingUp bool // the replica knows no leader yet, or has been missing an entry for several seconds
 }
 
 // live reports whether the replica counts toward a majority.
@@ -224,8 +224,8 @@ func (s *groupAPI) groupStatuses(views []Sight) []groupJSON {
 	return list
 }
 
-// needs reports whether stopping the node would cost the group its majority or make the majority depend on a lagging replica. It returns
-// false for a single-replica group, because such a group is not expected to stay available.
+// needs reports whether stopping the node would leave the group without a majority of caught-up replicas. It returns false for a
+// single-replica group, because such a group is not expected to stay available.
 func (g *groupJSON) needs(node string) bool {
 	here, others := false, 0
 	for _, r := range g.Replicas {
@@ -249,7 +249,7 @@ func (g *groupJSON) electors() []string {
 	return nodes
 }
 
-// groupOf merges the nodes' views of a group. If two nodes claim to lead it, the higher term wins.
+// groupOf builds a group's status from all nodes' reports. If two nodes claim to lead the group, the one with the higher term wins.
 func groupOf(plan GroupPlan, views []Sight) groupJSON {
 	g := groupJSON{ID: plan.ID, Preferred: plan.Preferred, Chosen: plan.Chosen}
 	members := make(map[string]GroupMember)
@@ -260,7 +260,7 @@ func groupOf(plan GroupPlan, views []Sight) groupJSON {
 				continue
 			}
 			members[n.Node] = m
-			g.Lately = max(g.Lately, m.Lately) // take the highest count: a restarted node has missed earlier elections
+			g.Lately = max(g.Lately, m.Lately) // use the highest election count, because a restarted node has missed earlier elections
 			if m.Leading && m.Term >= leader.Term {
 				g.Leader, leader = n.Node, m
 			}
@@ -301,7 +301,7 @@ func groupOf(plan GroupPlan, views []Sight) groupJSON {
 	return g
 }
 
-// voterNames lists the group's replicas, plus any voters that the leader has not yet reported to the meta group.
+// voterNames lists the nodes of the group's replicas according to the meta group, plus any newer voters that only the leader knows of.
 func voterNames(plan GroupPlan, leader GroupMember) []string {
 	names := slices.Clone(plan.Replicas)
 	for _, f := range leader.Followers {

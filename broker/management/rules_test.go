@@ -146,7 +146,7 @@ func (q *countingQueues) Counts(context.Context, queue.ID) (uint64, int, error) 
 	return 0, 0, nil
 }
 
-func TestHTTPQueueDeclarationsUpdateChurnStatsAndReachTheLeader(t *testing.T) {
+func TestDeclaringAQueueOverHTTPUpdatesChurnStatsAndNotifiesTheLeader(t *testing.T) {
 	w, counters, queues := newWorld(t), new(stats.Node), new(countingQueues)
 	w.server.cfg.Core = core.Config{Stats: counters, Queues: queues}
 	w.rewire()

@@ -55,7 +55,7 @@ func ranges(request *http.Request) (r stats.Ranges, err error) {
 	return r, nil
 }
 
-// detail returns the rate and samples of one column.
+// detail returns the <name>_details object (the rate and the samples) of the statistic at the given index in schema s.
 func detail(s stats.Schema, f *stats.Figures, r *stats.Ranges, column int) details {
 	d := details{Rate: f.Rate(s, column)}
 	if column >= len(f.Samples) || len(f.Samples[column]) == 0 {
@@ -106,7 +106,7 @@ type lengthsJSON struct {
 	UnackedDetails  details `json:"messages_unacknowledged_details"`
 }
 
-// showLengths reads the first three columns, which must match stats.LengthSchema.
+// showLengths returns the total, ready and unacknowledged counts. They must be the first three columns of s, as in stats.LengthSchema.
 func showLengths(s stats.Schema, f *stats.Figures, r *stats.Ranges) lengthsJSON {
 	l := lengthsJSON{MessagesDetails: detail(s, f, r, 0), ReadyDetails: detail(s, f, r, 1), UnackedDetails: detail(s, f, r, 2)}
 	if f.Now != nil {

@@ -41,7 +41,7 @@ func (s schemas) of(t reflect.Type) object {
 	return object{"type": "integer"}
 }
 
-// figure returns the schema of a statsMap value: a number or its details.
+// figure returns the schema of a statistic's entry, which is either a number or a <name>_details object.
 func (s schemas) figure() object {
 	return object{"anyOf": []any{object{"type": "integer"}, s.named(reflect.TypeFor[details]())}}
 }

@@ -92,8 +92,8 @@ func describeSessionLink(l *core.LinkInfo) sessionLink {
 	return link
 }
 
-// filterJSON encodes part of a filter. Values that JSON cannot represent, such as NaN, become strings. A session that fails to encode is
-// left out of the listing, so a client could otherwise hide its session by putting such a value in a filter.
+// filterJSON encodes part of a link's filter, using a string for a value that JSON cannot represent, such as NaN. Without this fallback,
+// such a value would make the whole session fail to encode, so a client could use it to hide from the listing.
 func filterJSON(v any) json.RawMessage {
 	b, err := json.Marshal(keyValueLists(v))
 	if err != nil {

@@ -17,7 +17,7 @@ type Login struct {
 	// At lists the identity providers in display order. If it is empty, users log in with passwords.
 	At        []*oauth2.SignIn
 	Passwords bool // also offer password login
-	// Page is the public URL of the UI, for OAuth 2 redirects. If Page is empty, the server validates and uses the browser's URL.
+	// Page is the public URL of the UI, for OAuth 2 redirects. If it is empty, the URL reported by the browser is validated and used.
 	Page string
 	// Certified reports whether this node has a certificate for a host. It may be nil.
 	Certified func(host string) bool
@@ -56,7 +56,7 @@ func (s *loginAPI) authSettings(w http.ResponseWriter, _ *http.Request, _ api.Pa
 const (
 	loginMethodsFile = "login.json" // lists the login methods
 	providerRedirect = "login"      // redirects to an identity provider
-	// callback is the OAuth 2 redirect path. It is the same as in RabbitMQ, because an identity provider may allow only that path.
+	// callback is the OAuth 2 redirect path. It matches RabbitMQ's, because a provider set up for RabbitMQ may allow only that path.
 	callback = "js/oidc-oauth/login-callback.html"
 )
 
@@ -118,9 +118,9 @@ var (
 
 // back returns the OAuth 2 redirect URI. The URI must point to this UI, so that no other site receives the authorization code.
 //
-// A requester can forge both the page argument and the Host header. Without an OAuth 2 client secret, that is harmless: the provider
-// redirects only to registered URIs, and issues a token only to the requester that started the login. With a client secret, a forged URI
-// would make this node use its secret on another site's behalf, so the host must be loopback or match this node's certificate.
+// A requester can forge both the page argument and the Host header. If this node has an OAuth 2 client secret, a forged URI would make it
+// use the secret on another site's behalf, so the host must be loopback or match this node's certificate. Without a secret, forging is
+// harmless: the provider redirects only to registered URIs, and issues a token only to the requester that started the login.
 func (l *Login) back(r *http.Request, page string, secret bool) (string, error) {
 	if l.Page != "" {
 		return url.JoinPath(l.Page, callback)

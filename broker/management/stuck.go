@@ -38,11 +38,11 @@ func (s *stuckAPI) routes() []api.Route {
 const (
 	maxStuck            = 100         // maximum entries per category; longer lists would not help an operator
 	recentConnectionAge = time.Minute // maximum age of a recent connection
-	minChurnRate        = 0.2         // lowest churn rate to report, in connections per second
+	minChurnRate        = 0.2         // connection churn is reported only from this rate, in connections per second
 )
 
-// stuckJSON lists common causes of stalled messages, worst first in each category. Each node reports only its local problems. Leaderless
-// queues are added by the node serving the HTTP request.
+// stuckJSON lists common causes of stalled messages, worst first in each category. Each node reports its own clients and the queues that it
+// leads. No node reports a leaderless queue, so the node that serves the HTTP request adds those.
 type stuckJSON struct {
 	Blocked        []stuckClient       `json:"blocked"` // blocked publishers
 	Leaderless     []leaderlessQueue   `json:"leaderless"`
@@ -205,7 +205,7 @@ func (s *stuckAPI) leaderlessQueues(ctx context.Context, vhosts []string) (list 
 	return list
 }
 
-// localStuck returns this node's part of the response to a nodequery.Stuck request.
+// localStuck returns the stalled clients and queues on this node, for the cluster-wide report.
 func (s *stuckAPI) localStuck(ctx context.Context, req *nodequery.Request) (j stuckJSON) {
 	second, now := s.observer.Second(ctx), time.Now()
 	clients := make(map[string]stuckClient)
@@ -224,7 +224,7 @@ func (s *stuckAPI) localStuck(ctx context.Context, req *nodequery.Request) (j st
 	}
 	for _, c := range s.local.Channels("", second, &stats.Ranges{}) {
 		client, known := clients[c.ConnectionDetails.Name]
-		if !known { // the connection is newer than the list above, or belongs to another user
+		if !known { // skip a channel whose connection opened after the connections were listed, or belongs to another user
 			continue
 		}
 		rate := func(what string) float64 {

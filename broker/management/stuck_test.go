@@ -50,7 +50,7 @@ func stalled(t *testing.T) *world {
 	return w
 }
 
-func TestReportOfStuckQueuesAndClientsCoversEveryCategory(t *testing.T) {
+func TestStuckEndpointListsEveryKindOfStuckQueueAndClient(t *testing.T) {
 	w := stalled(t)
 	queue := func(name string, ready, unacked, consumers int) string {
 		return fmt.Sprintf(`{"name":"%s","vhost":"/","messages_ready":%d,"messages_unacknowledged":%d,"consumers":%d}`, name, ready, unacked, consumers)

@@ -190,7 +190,7 @@ func (s *vhostAPI) putVHost(w http.ResponseWriter, r *http.Request, p api.Params
 		return err
 	}
 	if on, _ := f.Bool("tracing"); on || (known && f["tracing"] != nil) {
-		if err := s.setTracing(w, r, v.Name, "", on); err != nil { // only warn, because the virtual host is already stored
+		if err := s.setTracing(w, r, v.Name, "", on); err != nil { // report a failure as a warning, because the virtual host itself is already stored
 			api.AddWarning(w, err.Error())
 		}
 	}

@@ -110,7 +110,7 @@ func (s *loginAPI) logout(w http.ResponseWriter, _ *http.Request, _ api.Params) 
 	return api.Done(w, false)
 }
 
-// tryLogin checks whether a local client could log in with the given password.
+// tryLogin tests a user name and password as if a client on this node's own host had sent them.
 func (s *loginAPI) tryLogin(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	f, err := api.Body(r, "username", "password")
 	if err != nil {

@@ -239,7 +239,7 @@ func TestBrokerAnnotationsLeaveTheBareMessageUnchanged(t *testing.T) {
 	}
 }
 
-func TestModifiedOutcomeAnnotatesANonAMQP10Message(t *testing.T) {
+func TestModifiedOutcomeCanAddAnnotationsToAnAMQP091Message(t *testing.T) {
 	encoded, err := wire.Properties{Headers: wire.Table{"x-a": "old"}}.Append(nil)
 	if err != nil {
 		t.Fatal(err)

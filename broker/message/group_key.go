@@ -52,8 +52,8 @@ func encodedProperty(properties []byte, wanted wire.PropertyFlags) []byte {
 	return nil
 }
 
-// appendKeyValue converts an encoded header value to a group key and appends it to dst. An integer becomes decimal text, so that a number
-// gives the same key whether a client sends it as an integer of any width or, as STOMP and MQTT must, as text.
+// appendKeyValue converts an encoded header value to a message group key and appends it to dst. Integers of any width become decimal text,
+// so that they match the same number from a STOMP or MQTT client, which can send only text.
 func appendKeyValue(dst, value []byte) []byte {
 	var n int64
 	switch b := value[1:]; value[0] {

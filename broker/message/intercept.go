@@ -32,7 +32,7 @@ type Interceptors struct {
 	SentTime    bool // sets the header x-opt-rabbitmq-sent-time of a delivery
 }
 
-// Incoming reports whether published messages are intercepted.
+// Incoming reports whether any interceptor for published messages is enabled.
 func (i Interceptors) Incoming() bool { return i.Timestamp != Off || i.RoutingNode != Off }
 
 // Received applies the interceptors to the properties of a newly published message, and returns the result.
@@ -86,14 +86,14 @@ func hasHeader(p *wire.PropertyPieces, name string) bool {
 	return false
 }
 
-// replaceHeader sets a header and removes its duplicates. Otherwise a client library might read a duplicate instead of the new value.
+// replaceHeader sets a header and removes any other headers of that name, which a client library might read instead of the new value.
 func replaceHeader(p *wire.PropertyPieces, name string, value []byte) {
 	p.DropHeader(name)
 	p.SetHeader(name, value)
 }
 
-// setTimestamp sets the timestamp property in place. The properties must be valid. It finds the timestamp's offset by subtracting the sizes
-// of the later properties, which are all short strings, from the total length.
+// setTimestamp sets the timestamp in valid encoded properties, in place. It finds the offset by working back from the end, because all
+// properties after the timestamp are short strings.
 func setTimestamp(properties []byte, now time.Time) []byte {
 	flags, at := flagsOf(properties), len(properties)
 	for flag, value := range wire.PropertyValues(properties) {

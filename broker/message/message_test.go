@@ -63,7 +63,7 @@ func TestRoutingKeys(t *testing.T) {
 	}
 }
 
-func TestInvalidPropertiesHaveAnEmptyView(t *testing.T) {
+func TestStoredMessagePropertiesAreTreatedAsEmptyIfTheyAreTruncated(t *testing.T) {
 	truncated := withHeaders(t, wire.Table{"a": "b"})[:5]
 	if _, err := Parse(truncated); err == nil {
 		t.Error("Parse accepted truncated properties")

@@ -36,11 +36,11 @@ type View struct {
 
 	amqp10     bool             // the message was published with AMQP 1.0
 	extensions queue.Extensions // set only if the extensions hold additional properties or headers
-	converted  *View            // the complete properties, made on first use
+	converted  *View            // cached view of the message converted to 0-9-1, including its extensions; built on first use
 }
 
-// Of returns a view of a valid message of any protocol. The embedded PropertyView covers only m.Properties. The methods
-// Header, Headers and Property also read AMQP 1.0 sections and annotations added by "modified" outcomes.
+// Of returns a view of a valid message of any protocol. To see values from AMQP 1.0 sections or from "modified" outcomes, use the methods
+// Header, Headers and Property. The embedded PropertyView covers only m.Properties.
 func Of(m *queue.Message) View {
 	v, _ := Parse(m.Properties) // on error, Parse returns an empty view
 	v.amqp10 = format10.Is(m)
@@ -57,7 +57,7 @@ func Converted(m *queue.Message) queue.Message {
 	return converted
 }
 
-// complete returns the view that has all properties and headers.
+// complete returns a view that also has the properties and headers from AMQP 1.0 sections and "modified" outcomes, converted on demand.
 func (v *View) complete() *View {
 	if v.extensions == nil {
 		return v
@@ -77,8 +77,8 @@ func Parse(properties []byte) (View, error) {
 	return View{PropertyView: v, Encoded: properties}, err
 }
 
-// Stored returns a view of a stored message's properties. They were validated at publish time, so Stored returns no error. Invalid
-// properties yield an empty view.
+// Stored returns a view of a stored message's properties. It reports no error, because they were validated at publish time. If they are
+// invalid nonetheless, the view is empty.
 func Stored(properties []byte) *View {
 	v, _ := Parse(properties)
 	return &v

@@ -66,7 +66,7 @@ func (f *Families) attempts(a *auth.Attempts) {
 	f.tallies("rabbitmq_auth_attempts", a.Protocols(), false)
 }
 
-// sources adds the login attempts by source, if the node tracks them.
+// sources adds the login attempts by client address and user name, if the node tracks them.
 func (s *scrape) sources() {
 	s.tallies("rabbitmq_auth_attempts_detailed", s.s.cfg.Attempts.BySource(), true)
 }

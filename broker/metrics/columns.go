@@ -18,7 +18,7 @@ type column struct {
 	line       func(line []byte, i int) (labels []byte, value float64) // appends the labels of object i
 }
 
-// addColumn adds a column for the objects in list. The objects' names must already be escaped.
+// addColumn adds a metric family with one series per object in list. The objects' names must already be escaped as label values.
 func addColumn[T any](s *scrape, list func() []T, labels func([]byte, *T) []byte, name, help string, value func(*T) float64) {
 	s.columns = append(s.columns, column{s.prefixed(name), help, func() int { return len(list()) }, func(line []byte, i int) ([]byte, float64) {
 		object := &list()[i]
@@ -26,8 +26,8 @@ func addColumn[T any](s *scrape, list func() []T, labels func([]byte, *T) []byte
 	}})
 }
 
-// columnWriter inserts the per-object metric families (columns) at the start of a response. The response's Content-Type header determines
-// the text format.
+// columnWriter wraps a metrics response, and streams the per-object metric families ahead of the rest of the body. It takes the text format
+// from the response's Content-Type header.
 type columnWriter struct {
 	http.ResponseWriter
 	columns []column
@@ -88,7 +88,7 @@ func appendValue(line []byte, value float64, open bool) []byte {
 
 var escapes = strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
 
-// escaped escapes a label value for the Prometheus and OpenMetrics text formats. It also replaces invalid UTF-8 from AMQP names.
+// escaped escapes a label value for the Prometheus and OpenMetrics text formats. It also replaces invalid UTF-8, which names can have.
 func escaped(name string) string { return escapes.Replace(strings.ToValidUTF8(name, "\uFFFD")) }
 
 // respond writes the response. If the request has name[] parameters, only those families are included.

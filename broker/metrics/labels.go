@@ -8,8 +8,8 @@ import (
 )
 
 // repairLabels makes label values valid UTF-8, because Warren's first release could store invalid names. Each run of invalid bytes becomes
-// U+FFFD. If two different values would then be equal, their invalid bytes are also written in hexadecimal, because Prometheus rejects
-// duplicate series.
+// U+FFFD. That can make two values equal, and Prometheus rejects duplicate series, so such values also get their invalid bytes in
+// hexadecimal.
 func repairLabels(values iter.Seq[*string]) {
 	var suspect []*string
 	first, ambiguous := make(map[string]string), make(map[string]bool) // both are keyed by the repaired value

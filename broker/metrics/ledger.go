@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// ledgerCount is one nonzero counter of a queue's ledger. Zeros are left out, because they would add over 20 series
-// for each queue.
+// ledgerCount is one of a queue's message counters (queue.Ledger). Counters at zero are left out, because they would add over 20 series for
+// each queue.
 type ledgerCount struct {
 	of      *Queue
 	counter queue.Counter
@@ -23,7 +23,7 @@ func (s *scrape) ledgers() {
 		"Dead-lettered messages of the queue that are no longer pending, by outcome.")
 }
 
-// ledgerClass adds a metric family for one class of counters. label is "" if the class has only one counter.
+// ledgerClass adds a family for one class of per-queue message counters. label tells its counters apart, or is "" if there is only one.
 func (s *scrape) ledgerClass(class queue.CounterClass, name, label, help string) {
 	counts := sync.OnceValue(func() (list []ledgerCount) {
 		queues := s.queues()

@@ -2,7 +2,7 @@ package metrics
 
 import "sync"
 
-// messageGroups adds series only for the queues that have message groups.
+// messageGroups adds the message group metrics. Queues that do not use message groups get no series.
 func (s *scrape) messageGroups() {
 	grouped := sync.OnceValue(func() (list []Queue) {
 		for _, q := range s.queues() {

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// event maps a stats.Event to RabbitMQ's metric names.
+// event holds the RabbitMQ metric names under which one kind of message event (stats.Event) is counted.
 type event struct {
 	event      stats.Event
 	global     string   // rabbitmq_global_messages_..._total
@@ -142,8 +142,8 @@ const (
 	helpConsumers = "Number of queue consumers."
 )
 
-// traffic adds per-vhost counters for bytes sent to and received from clients. It adds no node-wide sum, because deleting a virtual host
-// would decrease the sum, which Prometheus would read as a counter reset.
+// traffic adds per-vhost counters for bytes sent to and received from clients. There is no node-wide sum: it would drop whenever a virtual
+// host is deleted, and Prometheus would read that as a counter reset.
 func (f *Families) traffic(s *stats.Node) {
 	s.VHosts.All(func(vhost string, v *stats.VHost) {
 		f.Counter("rabbitmq_connection_incoming_bytes_total", "Bytes received from clients.", v.Traffic.ReceivedBytes.Load(), "vhost", vhost)

@@ -148,7 +148,7 @@ func TestAggregatedScrapeReadsNoQueue(t *testing.T) {
 	}
 }
 
-func TestPathAndPerObjectAreConfigurable(t *testing.T) {
+func TestMetricsPathAndPerObjectModeAreConfigurable(t *testing.T) {
 	_, cfg := newServer(t)
 	cfg.Path, cfg.PerObject = "/my/metrics", true
 	s := mustNew(t, cfg)

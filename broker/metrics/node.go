@@ -54,7 +54,7 @@ func flag(b bool) float64 {
 	return 0
 }
 
-// identity adds the info metrics. Every panel in RabbitMQ's dashboards uses them in a join.
+// identity adds the info metrics that identify the node and its cluster. Every panel in RabbitMQ's dashboards joins on them.
 func (f *Families) identity(i Identity, endpoint string) {
 	f.Gauge("rabbitmq_identity_info", "Node and cluster identity, in the labels. The value is always 1.", 1,
 		"rabbitmq_node", i.Node, "rabbitmq_cluster", i.Cluster, "rabbitmq_cluster_permanent_id", i.ClusterID, "rabbitmq_endpoint", endpoint)

@@ -104,7 +104,7 @@ var clusterFamilies = []family{
 	{"exchange_names", (*scrape).exchangeNames},
 }
 
-// queueFamilies lists the groups that also emit rabbitmq_queue_info.
+// queueFamilies lists the values of the "family" parameter that also emit rabbitmq_queue_info.
 var queueFamilies = []string{"queue_coarse_metrics", "queue_consumer_count", "queue_metrics"}
 
 func (s *Server) scrape(ctx context.Context) *scrape {
@@ -239,7 +239,7 @@ func (s *scrape) queueSizes() {
 	s.perQueue("warren_queue_oldest_message_age_seconds", "Age of the oldest message in the queue.", func(q *Queue) float64 { return age(q.Oldest) })
 }
 
-// maxHeads limits the reading of head messages. A scrape with more queues than this reads no head messages.
+// maxHeads is the most queues for which a scrape reports the timestamp of the first message. With more queues, it reports none.
 const maxHeads = 500
 
 // head is the timestamp of a queue's first message.
@@ -265,7 +265,7 @@ func (s *Server) heads(ctx context.Context, queues []Queue) (list []head) {
 	return list
 }
 
-// stored adds the per-queue metrics for one kind of storage, memory or disk.
+// stored adds the per-queue count and size of the messages in memory or on disk. Queues that "is" does not select report 0.
 func (s *scrape) stored(how, help string, is func(*Queue) bool) {
 	only := func(value func(*Queue) uint64) func(*Queue) float64 {
 		return func(q *Queue) float64 {

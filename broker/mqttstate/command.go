@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Batch is a sequence of commands from one process, together with their external inputs, such as the current time.
+// Batch is a sequence of commands from one node's process. It also carries their nondeterministic inputs, such as the current time.
 type Batch struct {
 	Header
 	Commands []Command
@@ -25,9 +25,11 @@ type Command interface {
 	apply(*change) (Result, error)
 }
 
-// Open connects a client to its session and evicts the previous owner. The evicted connection's will message becomes ready to publish,
-// unless the session is resumed and the will has a delay. An existing session ends if it has expired or CleanStart is set. CleanStart
-// deletes the durable session queue even if there is no session record, for example after an import from RabbitMQ.
+// Open connects a client to its session and evicts any connection that owned it. That connection's will message is then published, unless
+// the session is resumed and the will has a delay.
+//
+// An existing session ends if it has expired or CleanStart is set. CleanStart deletes the durable session queue even if there is no session
+// record, as is the case after an import from RabbitMQ.
 type Open struct {
 	Key
 	Connection string // unique within the process
@@ -39,8 +41,8 @@ type Open struct {
 }
 
 // Update changes a connected session, applying removals before additions. It is idempotent. A failed Update leaves the session unchanged.
-// If it fails with ErrFenced, it still deletes the queue of each shared subscription in Leave that has no members, because no later command
-// would clean up that queue.
+// Even if the connection has lost the session (ErrFenced), Update deletes the queue of each shared subscription in Leave that has no
+// members, because no later command would clean up that queue.
 type Update struct {
 	Key
 	Generation uint64
@@ -48,9 +50,9 @@ type Update struct {
 	Forget     []uint16   // packet IDs for which the client has sent PUBREL
 	Release    []Delivery // QoS 2 deliveries for which the client has sent PUBREC
 	Pin        []Pinned
-	Complete   []Delivery // deliveries to remove from Session.Released and Session.Pinned; their acks are committed
-	// CompleteBelow removes from Session.Released and Session.Pinned every delivery with a lower Seq or a different Queue. Such entries are
-	// left behind if a connection fails after acknowledging a message but before sending Complete. It is ignored if its Queue is 0.
+	Complete   []Delivery // deliveries whose queue acks are committed, to remove from Session.Released and Session.Pinned
+	// CompleteBelow clears the entries that a connection leaves in Session.Released and Session.Pinned if it fails between acknowledging a
+	// message and sending Complete. It removes every delivery with a lower Seq or a different Queue. It is ignored if its Queue is 0.
 	CompleteBelow Delivery
 	Join          []Share // shared subscriptions to join; joining again replaces the options
 	Leave         []Share // shared subscriptions to leave; only Name and Filter are used
@@ -74,22 +76,22 @@ type Abort struct {
 	Connection string
 }
 
-// Remove ends a session regardless of its owner, and releases its will message for publishing. It deletes the session's
-// durable queue even if there is no session record.
+// Remove ends a session, whichever connection owns it, and queues its will message for publishing. It deletes the session's durable queue
+// even if there is no session record.
 type Remove struct{ Key }
 
 // Retain stores a retained message. An empty payload clears the topic.
 type Retain struct {
 	VHost   string
 	Message Message
-	// Generation, if nonzero, is the generation of the publisher's session (Message.ClientID). If another connection has taken over the
-	// session, Retain fails with ErrFenced. A late message from the old connection therefore cannot overwrite a newer message.
+	// Generation, if nonzero, identifies the publisher's connection to its session (Message.ClientID). If another connection has since
+	// taken over the session, Retain fails with ErrFenced, so that a late message from the old one cannot overwrite a newer message.
 	Generation uint64
 }
 
-// Claim assigns a QoS 2 message of a shared subscription to a session. The first claim wins, and later ones return the same Handover. The
-// caller publishes the message to the winner's queue with the Handover's stamp, so that a repeated publish is dropped as a duplicate. It
-// then acknowledges the message in the shared queue, and submits Unclaim when that acknowledgement is committed.
+// Claim decides which session gets a QoS 2 message of a shared subscription. The first claim wins, and later ones return the same Handover.
+// The caller publishes the message to the winner's queue with the Handover's deduplication stamp, so that a repeat is dropped. It then
+// acknowledges the message in the shared queue, and submits Unclaim once that ack is committed.
 type Claim struct {
 	Key
 	Generation   uint64
@@ -97,23 +99,23 @@ type Claim struct {
 	Delivery     Delivery
 }
 
-// Unclaim removes a claim, if it exists.
+// Unclaim forgets which session a shared subscription's message was assigned to (see Claim). An unknown message is ignored.
 type Unclaim struct {
 	VHost, Name, Filter string
 	Delivery            Delivery
 }
 
-// Abandon disconnects a process's sessions after the process has exited or was declared dead.
+// Abandon disconnects all sessions that were connected to a node's process, after that process has exited or was declared dead.
 type Abandon struct{ Process Process }
 
 // Expire adds the will messages that are due to the list of wills to publish. It also removes expired sessions and expired retained
 // messages. One command handles at most 1024 items.
 type Expire struct{}
 
-// WillsPublished removes pending wills by their IDs.
+// WillsPublished removes the given will messages from the list of wills to publish.
 type WillsPublished struct{ IDs []uint64 }
 
-// Handover is the winning claim on a message of a shared subscription.
+// Handover is the result of Claim. It names the session that gets a shared subscription's message.
 type Handover struct {
 	ClientID string
 	Stamp    queue.Stamp
@@ -143,7 +145,7 @@ const (
 	TakenOver Reason = iota + 1
 	// Removed means that the session was ended by a clean start, by an operator, or by the deletion of its virtual host.
 	Removed
-	// Abandoned means that the cluster declared the owner's process dead.
+	// Abandoned means that the cluster declared the connection's node dead.
 	Abandoned
 )
 
@@ -161,5 +163,5 @@ type QueueRef struct{ VHost, Name string }
 // Effects lists the actions that the caller of Apply must perform.
 type Effects struct {
 	Evictions []Eviction
-	Delete    []QueueRef // queues to delete in the same log entry, unless they are exclusive
+	Delete    []QueueRef // queues to delete while applying the same log entry; exclusive queues must be skipped
 }

@@ -7,13 +7,13 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Queues detect duplicates by stamp: a producer ID and a number. A restored session needs two kinds of stamps.
+// Queues detect duplicates by stamp: a producer ID and a number. A session restored from a backup uses two kinds of stamps.
 //
 // New messages use a new producer ID. With the original ID, they could repeat a stamp issued after the backup, and a surviving queue would
 // drop them as duplicates. The new ID keeps the first half (sharedProducerBytes) of the original.
 //
-// Unfinished QoS flows from the backup need the same stamp after every restore, so that a retransmission is recognized. Their stamps use
-// only the shared half of the ID, and have the restoredNumber bit set in their number.
+// QoS flows that were unfinished at the backup must keep their stamps across restores, so that a retransmission is recognized. Their stamps
+// therefore use only the unchanged first half of the ID, and have the restoredNumber bit set in their number.
 const (
 	sharedProducerBytes = 8
 	restoredNumber      = 1 << 63
@@ -28,10 +28,10 @@ type Exchanges struct {
 	Pinned     []Pinned
 }
 
-// IsRestored reports whether the number of an inbound QoS flow comes from a backup.
+// IsRestored reports whether an inbound QoS flow was restored from a backup, given its deduplication number.
 func IsRestored(number uint64) bool { return number&restoredNumber != 0 }
 
-// RestoredStamp converts an inbound QoS flow's stamp to the form stored in backups. The result is stable across restores.
+// RestoredStamp returns the deduplication stamp under which an inbound QoS flow is backed up. Restores do not change the result.
 func RestoredStamp(producer queue.ProducerID, number uint64) queue.StoredStamp {
 	clear(producer[sharedProducerBytes:])
 	return queue.StoredStamp{Producer: producer, Number: number | restoredNumber}
@@ -52,7 +52,7 @@ func (s *Session) Exchanges() *Exchanges {
 	return x
 }
 
-// MoveOutbound reassigns one queue's outbound QoS flows to another queue, and drops the flows of all other queues.
+// MoveOutbound changes the queue ID of the outbound QoS flows from "from" to "to". It drops the flows that refer to any other queue.
 func (x *Exchanges) MoveOutbound(from, to queue.ID) {
 	x.Released = slices.DeleteFunc(x.Released, func(d Delivery) bool { return d.Queue != from })
 	x.Pinned = slices.DeleteFunc(x.Pinned, func(p Pinned) bool { return p.Queue != from })
@@ -94,7 +94,7 @@ func (x *Exchanges) addTo(s *Session) {
 	s.NextNumber = x.NextNumber
 }
 
-// RestoresExchanges reports whether the batch has a RestoreSession with Exchanges.
+// RestoresExchanges reports whether the batch restores a session that has unfinished QoS flows.
 func (b *Batch) RestoresExchanges() bool {
 	return slices.ContainsFunc(b.Commands, func(c Command) bool { return kindOf(c) == kindRestoreExchanges })
 }

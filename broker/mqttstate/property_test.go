@@ -160,7 +160,7 @@ func TestReplicasAgree(t *testing.T) {
 			}
 		}
 	}
-	// Logs are replayed by later versions, so the meaning and the encoding of commands must not change.
+	// Later versions replay old logs, so the meaning and encoding of commands must not change. This fixed hash detects a change.
 	if got, want := fmt.Sprintf("%.8x", history.Sum(nil)), "22130ece569f1c07"; *seed == 1 && got != want {
 		t.Errorf("the batches and snapshots have hash %s, want %s", got, want)
 	}

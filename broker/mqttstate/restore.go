@@ -22,12 +22,12 @@ type RestoreSession struct {
 	Disconnected time.Time // zero means now
 	HasQueue     bool
 	Shares       []Share
-	Overwrite    bool // replace any existing session and evict its client; by default, that session is kept
+	Overwrite    bool // replace an existing session and disconnect its client; if false, an existing session is kept
 
 	Exchanges *Exchanges // optional; needs cluster level 4
 }
 
-// Restores reports whether the batch has a RestoreRetained or a RestoreSession.
+// Restores reports whether the batch restores a retained message or a session from a backup.
 func (b *Batch) Restores() bool {
 	return slices.ContainsFunc(b.Commands, func(c Command) bool {
 		kind := kindOf(c)

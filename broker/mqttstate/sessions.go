@@ -53,12 +53,12 @@ func (o Open) validate(c *change) error {
 	return c.checkVHost(o.VHost)
 }
 
-// checkSessionLimits checks that the limits allow a session with the given will message. old is the session being replaced, or nil. Pending
-// wills count toward the session limit. Otherwise they could accumulate without bound while publishing fails.
+// checkSessionLimits checks that the limits allow a session with the given will message. old is the session being replaced, or nil. Wills
+// waiting to be published count toward the session limit, or they could pile up without bound while publishing fails.
 func (c *change) checkSessionLimits(old *Session, will *Will) error {
 	count := int64(c.sessions.Len() + c.wills.Len())
 	if old != nil && (old.Will == nil || !c.HasPendingWill(old.Key)) {
-		count = 0 // a reconnect adds no session, so skip the limit, as long as it cannot add a second pending will for this client
+		count = 0 // a reconnect is exempt from the limit, unless it could give this client a second unpublished will
 	}
 	if count >= c.Limits.Sessions {
 		return fmt.Errorf("%w: the cluster has %d sessions and pending wills; delete unused sessions", ErrLimit, count)
@@ -69,10 +69,10 @@ func (c *change) checkSessionLimits(old *Session, will *Will) error {
 	return nil
 }
 
-// takeOver ends the previous connection of s. It returns s, or nil if the session ends.
+// takeOver disconnects s from its previous connection. It returns s, or nil if the session ends through expiry or a clean start.
 func (c *change) takeOver(s *Session, by Owner, cleanStart bool) *Session {
 	switch {
-	case s.Owner == by: // the current owner has sent Open again
+	case s.Owner == by: // a repeated Open from the same connection, which must not evict it or publish its will
 		c.dropWill(s)
 		c.disconnect(s)
 	case s.Connected():
@@ -132,7 +132,7 @@ func (a Abandon) apply(c *change) (Result, error) {
 	return Result{}, nil
 }
 
-// fenced returns the session if its current owner has the given generation. Otherwise it returns ErrFenced.
+// fenced returns the session if the connection with the given generation still owns it. Otherwise it returns ErrFenced.
 func (s *State) fenced(k Key, generation uint64) (*Session, error) {
 	session := s.find(k)
 	if session == nil || !session.Connected() || session.Generation != generation {
@@ -154,7 +154,7 @@ func (c *change) disconnect(s *Session) {
 // advance handles a disconnected session's deadlines. If the will delay has elapsed, it queues the will message for publishing. If the
 // session has expired, advance ends it and returns true.
 func (c *change) advance(s *Session) (ended bool) {
-	// A zero interval is always due, even if clock differences between nodes put this batch's time before the disconnect time.
+	// Treat a zero interval as due without comparing times. Clock skew between nodes can put this batch before the disconnect.
 	due := func(seconds uint32) bool { return seconds == 0 || !c.Now.Before(after(s.Disconnected, seconds)) }
 	if s.Expiry != NeverExpires && due(s.Expiry) {
 		c.end(s)

@@ -7,9 +7,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// maxClaims limits the number of open claims per shared subscription (see Claim). A claim leaks if a node fails between acknowledging the
-// message and submitting Unclaim. At the limit, the oldest claim is dropped. This never loses the claimed message, but may duplicate it if
-// its move to the session's queue is still in progress.
+// maxClaims limits how many assignments of QoS 2 messages to sessions (see Claim) a shared subscription remembers. An assignment leaks if a
+// node fails between acknowledging the message and submitting Unclaim. At the limit, the oldest one is forgotten. Its message is never
+// lost, but may be duplicated if it is still being moved to the session's queue.
 const maxClaims = 1 << 14
 
 type shareKey struct{ vhost, name, filter string }
@@ -84,10 +84,12 @@ func (cl Claim) apply(c *change) (Result, error) {
 	return Result{Handover: Handover{won.clientID, won.stamp, winner == nil || winner.Producer != won.session}}, nil
 }
 
-// nextStamp returns the deduplication stamp for a new claim. The stamp's Floor is the number of the producer's oldest open claim, and
-// queues discard that producer's messages with lower numbers. If a claim were dropped at maxClaims, Floor would pass it, and its message
-// could be discarded while still on its way. nextStamp therefore switches to a new producer ID after maxClaims claims, which leaves the old
-// ID's Floor where it is. The switch also prevents a leaked claim from holding Floor back forever.
+// nextStamp returns the deduplication stamp for a new claim (see Claim). Queues discard a producer's messages numbered below the stamp's
+// Floor, which is the number of the producer's oldest open claim.
+//
+// After maxClaims claims, nextStamp switches to a new producer ID. Otherwise, dropping the oldest claim at that limit would raise Floor
+// past a message that may still be on its way, and the message would be lost. The switch also keeps a leaked claim from holding Floor back
+// forever.
 func (c *change) nextStamp(sh *share) queue.Stamp {
 	if sh.producer == (queue.ProducerID{}) || sh.issued >= maxClaims {
 		sh.producer, sh.issued = c.newProducer(), 0

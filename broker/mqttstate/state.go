@@ -76,8 +76,8 @@ func (c *change) nextSerial() uint64 {
 	return c.serial
 }
 
-// newProducer returns an unused producer ID. It mixes in the batch's random seed, so the ID also differs from those issued by log entries
-// that were lost in a forced recovery.
+// newProducer returns an unused producer ID for deduplication. A forced recovery can lose log entries that issued IDs, so the batch's
+// random seed is mixed in to avoid issuing the same ID again.
 func (c *change) newProducer() queue.ProducerID {
 	sum := sha256.Sum256(binary.BigEndian.AppendUint64(c.Seed[:], c.nextSerial()))
 	return queue.ProducerID(sum[:])
@@ -122,7 +122,7 @@ type Stats struct {
 	RetainedMessages, RetainedBytes           int64
 }
 
-// Stats returns the sizes of the state.
+// Stats counts the sessions, shared subscriptions, pending wills and retained messages.
 func (s *State) Stats() Stats {
 	stats := Stats{
 		Sessions: s.sessions.Len(), Shares: len(s.shares), PendingWills: s.wills.Len(),
@@ -137,8 +137,8 @@ func (s *State) Stats() Stats {
 // Processes lists the processes that own sessions, in no particular order.
 func (s *State) Processes() []Process { return slices.Collect(maps.Keys(s.owned)) }
 
-// EvictedSince lists p's connections that own a session in the old state but not in s. After installing a snapshot, a node calls
-// EvictedSince to find the evictions caused by the skipped log entries.
+// EvictedSince lists the connections of process p that own a session in old but not in s. A node that installs a snapshot skips the log
+// entries that would have reported these evictions, so it finds them by comparing the two states.
 func (s *State) EvictedSince(old *State, p Process) (evictions []Eviction) {
 	for before := range old.owned[p] {
 		reason := Removed

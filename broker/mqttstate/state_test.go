@@ -161,7 +161,7 @@ func TestWillMessageTimingForEachKindOfDisconnect(t *testing.T) {
 	}
 }
 
-func TestWillMessageIsStoredAsRetainedWhenItBecomesDue(t *testing.T) {
+func TestTriggeredWillMessageIsRetainedUnlessTheRetainedStoreIsFull(t *testing.T) {
 	m := newMachine(t)
 	m.header.Limits.RetainedMessages = 1
 	for _, k := range []Key{alice, bob} {

@@ -19,8 +19,8 @@ type Store interface {
 	Submit(c Command, done func(Result, error))
 	// Apply submits a command and waits for its result. If ctx is done before an Open completes, the Open is aborted.
 	Apply(ctx context.Context, c Command) (Result, error)
-	// Sync blocks until Read reflects every Open, Remove and Retain that completed on any node before the call. It normally
-	// needs no round trip.
+	// Sync is a read barrier. If an Open, Remove or Retain completed on any node before the call, Read reflects it once Sync returns. Sync
+	// normally needs no round trip.
 	Sync(ctx context.Context) error
 	// Read passes the local State to the callback under a read lock. The callback must not block or retain the State.
 	Read(read func(*State))

@@ -129,7 +129,7 @@ type Will struct {
 	Message
 	Retain bool
 	Delay  uint32 // Will Delay Interval in seconds
-	// InternalUser is set if the cluster stores the user's permissions, so they can be checked after the client is gone.
+	// InternalUser is set if the cluster stores the user's permissions. They can then be checked even after the client is gone.
 	InternalUser bool
 }
 
@@ -177,7 +177,7 @@ type Session struct {
 	Expiry       uint32    // Session Expiry Interval in seconds
 	Disconnected time.Time // zero while connected
 	Will         *Will
-	HasQueue     bool       // the session's queue was created; if it is missing now, it was deleted, and the subscriptions are lost with it
+	HasQueue     bool       // the session's queue was created; if it no longer exists, the session has lost its subscriptions
 	NextNumber   uint64     // the next inbound publish number
 	Inbound      []Inbound  // sorted by packet ID
 	Released     []Delivery // sorted list of outbound QoS 2 messages acknowledged with PUBREC
@@ -212,6 +212,6 @@ func ShareQueueName(name, filter string) string {
 	if i := strings.IndexAny(prefix, "\r\n"); i >= 0 {
 		prefix = prefix[:i]
 	}
-	// In a valid filter, # can only come last. The suffix "#<hash>" therefore cannot collide with an unshortened name.
+	// A shortened name cannot collide with a full one: it ends in "#<hash>", and in a valid filter nothing can follow "#".
 	return fmt.Sprintf("%s#%.16x", prefix, sha256.Sum256([]byte(full)))
 }

@@ -11,7 +11,7 @@ import (
 func (u Update) apply(c *change) (Result, error) {
 	s, err := c.fenced(u.Key, u.Generation)
 	if err != nil {
-		for _, sub := range u.Leave { // the connection may have declared a shared queue after losing its session; delete it if it has no members
+		for _, sub := range u.Leave { // the connection may have declared a shared queue after losing its session, so delete any that has no members
 			if c.Members(u.VHost, sub.Name, sub.Filter) == 0 {
 				c.deleteQueue(u.VHost, ShareQueueName(sub.Name, sub.Filter))
 			}
@@ -46,8 +46,8 @@ func (u Update) validateShares() error {
 	return nil
 }
 
-// checkLimits applies u to s and checks the limits. The caller must pass a copy of the session. Inbound needs no check: it has one entry
-// per 16-bit packet ID, so it cannot exceed MaxInFlight.
+// checkLimits tests whether u would exceed a session's limits by applying it to s, which must be a copy. Inbound needs no check: it has one
+// entry per 16-bit packet ID, so it cannot exceed MaxInFlight.
 func (u Update) checkLimits(s *Session) error {
 	u.editInFlight(s)
 	if max(len(s.Released), len(s.Pinned)) > MaxInFlight {

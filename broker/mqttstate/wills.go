@@ -19,8 +19,8 @@ func (c *change) dropWill(s *Session) {
 	c.modify(s, func() { s.Will = nil })
 }
 
-// releaseWill moves the session's will message, if any, to the pending list. If the retain flag is set, the message is retained now and not
-// when it is published. By then, the client may have reconnected and retained a newer message, which the will would overwrite.
+// releaseWill queues the session's will message, if any, for publishing. A will with the retain flag is stored as retained right away. If
+// that waited for the publish, the will could overwrite a newer retained message that the client sent after reconnecting.
 func (c *change) releaseWill(s *Session) {
 	if s.Will == nil {
 		return
@@ -62,7 +62,7 @@ func (s *State) removeWill(id uint64) {
 	}
 }
 
-// HasPendingWill reports whether a will of the client is pending.
+// HasPendingWill reports whether a will message of the client is due but not yet confirmed as published.
 func (s *State) HasPendingWill(k Key) bool { return s.pendingWills[k] > 0 }
 
 // PendingWills yields the pending will messages in ID order, starting at the given ID.
@@ -70,7 +70,7 @@ func (s *State) PendingWills(from uint64) iter.Seq[*PendingWill] {
 	return func(yield func(*PendingWill) bool) { s.wills.AscendGreaterOrEqual(&PendingWill{ID: from}, yield) }
 }
 
-// WillStamp returns the stamp to publish a pending will with.
+// WillStamp returns the deduplication stamp for publishing a will. With it, each queue stores the will once even if it is republished.
 func (s *State) WillStamp(w *PendingWill) queue.Stamp {
 	stamp := queue.Stamp{Producer: s.willProducer, Number: w.ID, Floor: w.ID}
 	if oldest, ok := s.wills.Min(); ok {

@@ -32,14 +32,14 @@ const (
 	Figure        ColumnKind = iota // the value that Column.Of returns
 	Age                             // like Figure, but Column.Of also gets the publish times of the oldest messages
 	Rate                            // growth per second
-	IdleSince                       // Queue.Changed, for queues that are Idle
+	IdleSince                       // time of an idle queue's last change (Queue.Changed)
 	Capacity                        // consumer capacity, as in Queue.Served
 	Average                         // the mean of the samples
 	AverageRate                     // growth per second over the samples
-	HeadTimestamp                   // see Recorder.Heads; a zero timestamp becomes the smallest positive float, since 0 means absent
+	HeadTimestamp                   // timestamp of the first message; 0 means none, so a real 0 becomes the smallest positive float
 )
 
-// Averages reports whether the column depends on Samples.
+// Averages reports whether the column is an average over the time range in Samples.
 func (c *Column) Averages() bool { return c.Kind == Average || c.Kind == AverageRate }
 
 // Idle reports whether a queue is idle, given the Unix time of its last change (0 if unknown).

@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// headsTime limits the total time that a query spends reading the queues' first messages. Without it, a node could respond too late to be
-// included in the cluster-wide result.
+// headsTime limits the total time that a query spends reading the first message of each queue. A node that took longer could miss the
+// query's deadline and be left out of the cluster-wide result.
 const headsTime = time.Second
 
 // Heads returns the timestamp property of each queue's first message, in Unix seconds. It covers only queues led by this node. Each queue
@@ -36,7 +36,7 @@ func (r *Recorder) Heads(ctx context.Context, ids []queue.ID) map[queue.ID]int64
 	return stamps
 }
 
-// headColumn returns a column of kind HeadTimestamp. It queries the groups concurrently, because each read may wait for the disk.
+// headColumn returns the timestamp of each queue's first message. It queries the groups concurrently, since reads may wait for the disk.
 func (r *Recorder) headColumn(ctx context.Context, c *Column) map[uint64]leader.Column {
 	vhosts := make(map[string]bool, len(c.VHosts))
 	for _, vhost := range c.VHosts {

@@ -2,8 +2,8 @@ package observe
 
 import "github.com/warrenmq/warren/broker/leader"
 
-// leadership tracks the message counts of the groups led by this node. Gaining or losing a group changes this node's totals, and the counts
-// are used to keep that change from looking like publishing or consuming activity.
+// leadership tracks the message counts of the groups that this node leads. Gaining or losing a group makes the node's totals jump. These
+// counts are used to cancel out the jump, so that it does not look like publishing or consuming.
 type leadership struct {
 	groups map[uint64]led // groups led at the last poll
 }
@@ -24,7 +24,7 @@ func (l lengths) add(more lengths) {
 	}
 }
 
-// unchanged reports whether the group has the same engine as at the last poll.
+// unchanged reports whether this node has led the group without interruption since the last poll, and so still runs the same engine.
 func (l *leadership) unchanged(group uint64, e *leader.Engine) bool {
 	return l.groups[group].engine == e
 }

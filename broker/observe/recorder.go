@@ -23,13 +23,13 @@ type Config struct {
 	HasVHost func(name string) bool           // if nil, every vhost is assumed to exist
 
 	// Global is the sample retention for the node and its virtual hosts (default 1 hour). Detailed is the retention for individual objects
-	// (default 10 minutes). The samples needed for rates are always kept. Busy limits the number of changed queues per group and second
-	// (default 10,000). Above this limit, the changed queues keep only the samples needed for rates.
+	// (default 10 minutes). The samples needed for rates are always kept. If more than Busy queues of one group change within a second
+	// (default 10,000), those queues keep only the samples needed for rates.
 	Global, Detailed stats.Retention
 	Busy             int
 }
 
-// Default retention. RabbitMQ's management UI shows the last minute in steps of 5 s.
+// The default sample retention. It covers the charts of RabbitMQ's management UI, which show the last minute in steps of 5 s.
 var (
 	DefaultGlobal   = stats.Retention{{Age: 60, Step: 1}, {Age: 600, Step: 5}, {Age: 3600, Step: 60}}
 	DefaultDetailed = stats.Retention{{Age: 60, Step: 1}, {Age: 600, Step: 10}}
@@ -54,7 +54,7 @@ type Recorder struct {
 	// Owned by the Run goroutine.
 	second  int64 // the last complete second that was sampled
 	queues  map[queue.ID]*record
-	lengths lengths // totals for the queues that this node leads
+	lengths lengths // message counts per virtual host, summed over the queues that this node leads
 	leads   leadership
 	churn   *stats.History
 	machine *stats.History
@@ -245,7 +245,7 @@ func (r *Recorder) sweep() {
 	if r.cfg.HasVHost == nil {
 		return
 	}
-	// Drop the counters of deleted virtual hosts again. Queues briefly outlive their virtual host, and may have re-created its counters.
+	// A deleted virtual host's queues briefly outlive it, and may have re-created its counters. Drop those counters.
 	var names []string
 	r.cfg.Stats.VHosts.All(func(name string, _ *stats.VHost) { names = append(names, name) })
 	for _, name := range names {
@@ -255,7 +255,7 @@ func (r *Recorder) sweep() {
 	}
 }
 
-// forgetQueues drops the queue samples of the selected groups.
+// forgetQueues drops the queue samples of every group for which of(group) is true.
 func (r *Recorder) forgetQueues(of func(group uint64) bool) {
 	for id, q := range r.queues {
 		if of(q.group) {

@@ -50,7 +50,8 @@ func (g *group) publish(to queue.ID, n int) {
 	g.engine.Publish(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, g.batch), func(queue.Answer, error) {})
 }
 
-// Current statistics update immediately. Samples and rates update every second. Preexisting messages do not count as a change.
+// A queue's current statistics update immediately, but its samples and rates update once per second. Messages that were already in the
+// queue do not count as a change.
 func TestQueuesAreSampledEachSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
@@ -184,7 +185,7 @@ func TestMessagesAreCountedOnceAcrossLeaders(t *testing.T) {
 	})
 }
 
-// Gaining or losing a group does not affect rates. Only client activity does.
+// Message rates reflect only client activity. They do not change when a node gains or loses the leadership of a group.
 func TestLeaderChangeDoesNotAffectRates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, t.Context(), 1)
@@ -311,7 +312,7 @@ func (l slowLog) Message(ref queue.Ref) (queue.Message, bool, error) {
 	return l.Log.Message(ref)
 }
 
-// All groups share a single 1 s limit for reading head messages, because the requesting node times out after 2 s.
+// Reading the first message of each queue may take at most 1 s for all groups together, because the requesting node times out after 2 s.
 func TestHeadMessageReadsStopAfterOneSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())

@@ -39,8 +39,8 @@ func (r *Recorder) AllQueues(ctx context.Context) []Queue {
 	return r.sampled(ctx, list, &stats.Ranges{})
 }
 
-// Values evaluates a metric for each queue led by this node. It returns the nonzero results in no particular order. See
-// leader.Engine.Values.
+// Values evaluates a metric for each queue led by this node, and returns the nonzero results in no particular order. If the metric reads
+// OldestReady or OldestUnacked, ages must be true.
 func (r *Recorder) Values(ctx context.Context, ages bool, of func(group uint64, f *leader.Figures) float64) []leader.Value {
 	if ages {
 		return r.values(ctx, Column{Kind: Age, Of: of})
@@ -48,12 +48,12 @@ func (r *Recorder) Values(ctx context.Context, ages bool, of func(group uint64, 
 	return r.values(ctx, Column{Kind: Figure, Of: of})
 }
 
-// Rates is like Values, but returns the per-second rate of a stats.QueueSchema column.
+// Rates returns the per-second rate of a stats.QueueSchema column for each queue led by this node. It omits zero rates.
 func (r *Recorder) Rates(ctx context.Context, column int) []leader.Value {
 	return r.values(ctx, Column{Kind: Rate, Sampled: column})
 }
 
-// Capacities is like Values, but returns each queue's consumer capacity (Queue.Served).
+// Capacities returns the consumer capacity (Queue.Served) of each queue led by this node. It omits zero values.
 func (r *Recorder) Capacities(ctx context.Context) []leader.Value {
 	return r.values(ctx, Column{Kind: Capacity})
 }
@@ -65,7 +65,7 @@ func (r *Recorder) values(ctx context.Context, c Column) (list []leader.Value) {
 	return list
 }
 
-// readyIfConsumed returns the queue's ready count plus 1, or 0 if the queue has no consumers.
+// readyIfConsumed encodes two facts in one metric: it returns 0 if the queue has no consumers, and otherwise the ready count plus 1.
 func readyIfConsumed(_ uint64, f *leader.Figures) float64 {
 	if f.Consumers == 0 {
 		return 0
@@ -73,7 +73,7 @@ func readyIfConsumed(_ uint64, f *leader.Figures) float64 {
 	return float64(f.Ready) + 1
 }
 
-// sampled adds the recorded history to the current statistics.
+// sampled combines the current statistics of each listed queue with that queue's recorded samples and rates.
 func (r *Recorder) sampled(ctx context.Context, list []leader.Figures, ranges *stats.Ranges) []Queue {
 	queues := make([]Queue, len(list))
 	r.with(ctx, func() {
@@ -83,7 +83,7 @@ func (r *Recorder) sampled(ctx context.Context, list []leader.Figures, ranges *s
 			if q == nil && !ranges.Any() {
 				continue
 			}
-			if q == nil { // unchanged since this node became leader
+			if q == nil { // no samples, because the queue has not changed since this node became its leader
 				q = new(record)
 			}
 			queues[i].Changed = q.History.Changed()
@@ -100,7 +100,7 @@ func (r *Recorder) sampled(ctx context.Context, list []leader.Figures, ranges *s
 // readyColumn is the index of messages_ready in stats.QueueSchema.
 const readyColumn = 1
 
-// served computes RabbitMQ's consumer_capacity over the rate window.
+// served returns RabbitMQ's consumer_capacity: the fraction of recent time in which no message waited, or 0 without consumers.
 func (r *Recorder) served(q *record, consumed, waiting bool) float64 {
 	switch {
 	case !consumed:
@@ -138,7 +138,7 @@ type Totals struct {
 	Sizes       stats.SizeTally // sizes of published messages
 }
 
-// Totals polls the queues and returns up-to-date totals.
+// Totals returns this node's aggregate statistics. It polls the queues first, so the result is up to date.
 func (r *Recorder) Totals(ctx context.Context, ranges *stats.Ranges) (t Totals) {
 	n := r.cfg.Stats
 	r.with(ctx, func() {

@@ -18,7 +18,8 @@ type ClientEvents struct {
 	Node string
 }
 
-// Login implements core.Events. The failure reason may quote an external backend, so it appears in the log but not in the event.
+// Login implements core.Events. The event omits the reason for a failed login, because the reason may quote an external authentication
+// backend. The reason appears only in the log.
 func (e ClientEvents) Login(i *core.Info, a auth.Attempt, err error) {
 	c := management.DescribeConnection(e.Node, i, 0, nil)
 	f := events.Fields{

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// shortenedBytes is the maximum string length after an oversized event is shortened.
+// shortenedBytes is the length to which the strings of an oversized event are truncated.
 const shortenedBytes = 255
 
 // Events is the events.Publisher of a node.
@@ -44,14 +44,14 @@ func (e *Events) SetEnabled(enabled bool) (changed bool) {
 	return changed
 }
 
-// Enabled reports the last value of SetEnabled.
+// Enabled reports whether events are turned on.
 func (e *Events) Enabled() bool {
 	e.state.Lock()
 	defer e.state.Unlock()
 	return e.enabled
 }
 
-// Changed tracks changes to the definitions. It must be called with every change, in order.
+// Changed updates the count of the event exchange's bindings. It must be called with every change to the definitions, in order.
 func (e *Events) Changed(changes []topology.Change) {
 	e.state.Lock()
 	defer e.state.Unlock()
@@ -110,7 +110,7 @@ func deliverable(properties []byte, maxBytes int) bool {
 	return err == nil && len(properties) <= maxBytes
 }
 
-// shorten removes lists and tables, and truncates long strings.
+// shorten shrinks an oversized event by removing its lists and tables and truncating its long strings.
 func shorten(fields events.Fields) events.Fields {
 	short := events.Fields{"truncated": true}
 	for name, v := range fields {

@@ -23,7 +23,7 @@ type Firehose struct {
 	buffer
 	node             string
 	maxPropertyBytes int
-	wanted           atomic.Pointer[map[string]bool] // the traced virtual hosts that have bindings; nil if there are none
+	wanted           atomic.Pointer[map[string]bool] // the traced virtual hosts whose trace exchange has bindings; nil if there are none
 
 	state    sync.Mutex
 	traced   map[string]bool
@@ -56,7 +56,7 @@ func (f *Firehose) Tracing(vhost string) bool {
 	return f.traced[vhost]
 }
 
-// Changed tracks changes to the definitions. It must be called with every change, in order.
+// Changed updates the count of each trace exchange's bindings. It must be called with every change to the definitions, in order.
 func (f *Firehose) Changed(changes []topology.Change) {
 	f.state.Lock()
 	defer f.state.Unlock()
@@ -82,7 +82,7 @@ func (f *Firehose) Changed(changes []topology.Change) {
 	f.update()
 }
 
-// update recomputes f.wanted. The caller holds the f.state lock.
+// update recomputes f.wanted, the set of traced virtual hosts whose trace exchange has bindings. The caller holds the f.state lock.
 func (f *Firehose) update() {
 	var wanted *map[string]bool
 	for vhost := range f.traced {

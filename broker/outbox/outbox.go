@@ -29,7 +29,7 @@ const (
 
 // Target is where messages go.
 type Target struct {
-	// Route finds the queues of a message.
+	// Route returns the queues that a message is routed to.
 	Route     func(vhost string, m *queue.Message) []queue.ID
 	Publisher core.Publisher
 	// Blocked, if set, reports whether a message for these queues must be dropped because of a resource alarm.
@@ -52,7 +52,7 @@ type pending struct {
 	cost    int64
 }
 
-// add calls build if the buffer has space for a message of the estimated size. If build returns false, the message is dropped.
+// add builds a message and buffers it. It drops the message if the buffer has no space for the estimated size, or if build fails.
 func (b *buffer) add(vhost string, size int, build func() (m queue.Message, ok bool)) {
 	cost := int64(size + messageOverhead)
 	if total := b.bytes.Add(cost); total <= bufferBytes || total == cost {
@@ -105,7 +105,7 @@ func (b *buffer) flush(ctx context.Context, to Target) {
 // Counts returns the numbers of published and dropped messages. A message counts as published once all its queues have stored it.
 func (b *buffer) Counts() (published, dropped uint64) { return b.published.Load(), b.dropped.Load() }
 
-// outcomes is the confirm.Hearer of a buffer's messages.
+// outcomes receives the confirms for a buffer's messages. It implements confirm.Hearer.
 type outcomes struct{ b *buffer }
 
 func (o outcomes) Confirmed(tags []uint64, err error) {

@@ -157,7 +157,7 @@ func (s sink) Deliver(ds []core.Delivery) {
 	}
 }
 
-// STOMP and XMPP use the core in this way.
+// A client that calls package core directly, as the STOMP and XMPP front ends do, produces events and firehose traces.
 func TestCoreClientProducesEventsAndTraces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		check := func(err error) {

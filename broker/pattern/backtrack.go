@@ -31,7 +31,7 @@ func (t *tree) searchBounded(name string) (matched, finished bool) {
 	for at := 0; at <= len(name) && !matched && m.steps <= MaxSteps; at++ {
 		matched = m.match(t.root, at, accept)
 	}
-	finished = m.steps <= MaxSteps // past the limit every submatch fails, which can make a negative lookaround succeed, so discard any match
+	finished = m.steps <= MaxSteps // a match past the step limit is unreliable: all submatches then fail, so a negative lookaround wrongly succeeds
 	return matched && finished, finished
 }
 
@@ -77,7 +77,7 @@ func (m *backtracker) sequence(list []*node, at int, next func(int) bool) bool {
 	return m.match(list[0], at, func(end int) bool { return m.sequence(list[1:], end, next) })
 }
 
-// repeatByte is a nonrecursive version of repeat for single-byte expressions.
+// repeatByte matches the repetition of a single-byte expression, such as [a-z]*, without recursion.
 func (m *backtracker) repeatByte(n *node, at int, next func(int) bool) bool {
 	most := 0
 	for most != n.most && m.accepts(n.sub[0], at+most) {

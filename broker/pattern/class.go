@@ -41,7 +41,7 @@ func (p *parser) skipQuoteMarks() {
 	}
 }
 
-// classItem parses a member or a range.
+// classItem parses one item of a character class: a byte, a set such as \d, or a range such as a-z.
 func (p *parser) classItem() (byteSet, error) {
 	first, err := p.member()
 	if err != nil || first.isSet {

@@ -76,7 +76,7 @@ func (p *parser) numberedReference() (*node, error) {
 	return p.reference("", n), nil
 }
 
-// member is one byte, or a set such as \d.
+// member is an element of a character class: one byte, or a set such as \d.
 type member struct {
 	char  byte
 	set   byteSet

@@ -94,7 +94,7 @@ func isASCII(s string) bool {
 	return true
 }
 
-// latin1 turns each byte of s into one character.
+// latin1 converts s from ISO 8859-1 to UTF-8, so that Go's regexp package sees each original byte as one character.
 func latin1(s string) string {
 	out := make([]byte, 0, 2*len(s))
 	for i := range len(s) {

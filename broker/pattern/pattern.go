@@ -19,8 +19,8 @@ import (
 const MaxSteps = 50_000
 
 // These limits keep a client's expression from taking seconds to match against thousands of queue names. maxBytes limits the length of the
-// expression. maxSize limits its compiled size, with repetitions expanded. So that a long list of plain names (a|b|c) stays valid, TooLarge
-// lets the compiled size exceed maxSize if it is at most twice the expression's length.
+// expression. maxSize limits its compiled size, with repetitions expanded. TooLarge also accepts any compiled size up to twice the
+// expression's length, so that a long list of plain names (a|b|c) stays valid.
 const (
 	maxSize  = 2000
 	maxBytes = 16 << 10
@@ -31,7 +31,7 @@ func TooLarge(expression string) bool {
 	if len(expression) > maxBytes {
 		return true
 	}
-	n := instructions(expression) // the size when compiled by the level 1 engine
+	n := instructions(expression) // the compiled size under the pattern rules of cluster level 1
 	if t, err := parse(expression); err == nil {
 		if text, ok := goSyntax(t.root); ok {
 			n = max(n, instructions(text))
@@ -93,7 +93,7 @@ func Compile(expression string) (*Pattern, error) {
 	return nil, err
 }
 
-// CompileLevel1 is like Compile, but uses the rules of level 1. State machines use it until their level is raised.
+// CompileLevel1 parses an expression with the pattern rules of cluster level 1. State machines use it while they are at that level.
 func CompileLevel1(expression string) (*Pattern, error) {
 	match, err := level1.Compile(expression)
 	if e, ok := errors.AsType[*level1.Error](err); ok {

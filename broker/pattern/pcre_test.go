@@ -71,7 +71,7 @@ func TestErrorNamesTheUnsupportedConstruct(t *testing.T) {
 	}
 }
 
-func TestStoredPatternsThatPCRERefusesKeepWorking(t *testing.T) {
+func TestStoredPatternsStillMatchEvenIfTheyAreNotValidPCRE(t *testing.T) {
 	for pattern, name := range map[string]string{`^\x{20ac}$`: "€", `(?<=^a+)b`: "aab", `^*a`: "a"} {
 		if p, err := Compile(pattern); err != nil || !p.Match(name) {
 			t.Errorf("%q does not match %q: %v", pattern, name, err)

@@ -54,7 +54,7 @@ var posixSets = map[string]byteSet{
 	"upper": upper, "word": word, "xdigit": spans('0', '9', 'A', 'F', 'a', 'f'),
 }
 
-// otherCase returns c if c has no other case.
+// otherCase converts a lowercase letter to uppercase, and vice versa. A byte that has no other case is returned unchanged.
 func otherCase(c byte) byte {
 	if upper.has(c) || upper.has(c^0x20) {
 		return c ^ 0x20

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// longest caps ages at about 100 years.
+// longest caps a stream's max-age at about 100 years.
 const longest = 100 * 366 * 24 * time.Hour
 
 var units = map[byte]time.Duration{

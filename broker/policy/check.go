@@ -66,7 +66,7 @@ func checkApplyTo(a ApplyTo) string {
 		" 'quorum_queues', 'streams', 'exchanges', or 'all'", a)
 }
 
-// checkDefinition reports invalid values first, then unknown keys.
+// checkDefinition returns the error text for an invalid policy definition, or "". Invalid values take precedence over unknown keys.
 func checkDefinition(definition map[string]any, operator bool) string {
 	if len(definition) == 0 {
 		return "no policy provided"

@@ -17,7 +17,7 @@ const (
 	cachePersistence     = "x-cache-persistence" // accepted for RabbitMQ plugin compatibility; the cache is always as durable as its queue
 )
 
-// deduplicationArgument parses the values of one argument.
+// deduplicationArgument describes one argument that configures deduplication, and how to parse its value.
 type deduplicationArgument struct {
 	name  string
 	want  string              // describes the valid values
@@ -77,7 +77,7 @@ func init() {
 	}
 }
 
-// key is the policy key without "x-".
+// key returns the argument's policy key, which is its name without the "x-" prefix.
 func (a deduplicationArgument) key() string { return strings.TrimPrefix(a.name, "x-") }
 
 // inPolicy returns the argument's value in p, or nil. The key without the "x-" prefix takes precedence over the prefixed key.
@@ -88,8 +88,8 @@ func (a deduplicationArgument) inPolicy(p *Policy) any {
 	return a.parse(definition(p)[a.name])
 }
 
-// resolve returns the effective value. A policy overrides the argument. An operator policy overrides both, but cannot raise a numeric
-// value. Invalid arguments may have been stored at an earlier cluster level, and are treated as unset.
+// resolve returns the setting's effective value. A policy overrides the argument. An operator policy overrides both, but cannot raise a
+// numeric value. An invalid argument, which an earlier cluster level may have accepted, is treated as unset.
 func (a deduplicationArgument) resolve(o origin) (s sourced) {
 	if v := a.parse(o.args[a.name]); v != nil {
 		s = sourced{v, Argument}
@@ -147,8 +147,8 @@ func CheckDeduplication(args map[string]any) (name, reason string) {
 	return "", ""
 }
 
-// DeduplicationDifference returns the name of the first redeclared argument that would change the deduplication settings, or
-// "" if there is none.
+// DeduplicationDifference compares the deduplication arguments of a redeclaration with the current ones. It returns the name of the first
+// argument that would change a setting, or "" if there is none.
 func DeduplicationDifference(current, declared map[string]any) string {
 	wasOn, _ := DeduplicationSwitch(current, nil, nil)
 	on, source := DeduplicationSwitch(declared, nil, nil)

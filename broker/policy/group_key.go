@@ -20,7 +20,7 @@ var groupKeyKey = key{operator: true, noStream: true, level: level.Third, check:
 // GroupKeyValues describes the valid values, for an error message.
 const GroupKeyValues = "header:NAME, routing-key, correlation-id or group-id"
 
-// ParseGroupKey returns "" if v is not a valid value of GroupKeyArgument.
+// ParseGroupKey parses a value of x-group-key. It returns "" if the value is invalid.
 func ParseGroupKey(v any) queue.GroupKey {
 	if text, _ := v.(string); queue.GroupKey(text).Valid() {
 		return queue.GroupKey(text)

@@ -9,9 +9,9 @@ import (
 type key struct {
 	operator bool   // also allowed in operator policies
 	level    uint64 // minimum cluster level for this key; 0 if every level supports it
-	// noClassic, noQuorum and noStream mark the queue types that do not support this key. As in RabbitMQ, a policy containing the key does
-	// not apply to those types at all, although a queue argument can still set the value. For example, a catch-all delivery-limit policy
-	// skips classic queues, so they do not start dropping requeued messages. target-group-size is not marked noClassic, because Warren,
+	// noClassic, noQuorum and noStream mark the queue types that do not support this key in a policy. As in RabbitMQ, such queues ignore
+	// the whole policy if it contains the key. For example, classic queues ignore a catch-all delivery-limit policy, so they do not start
+	// dropping requeued messages. These flags do not restrict queue arguments. target-group-size is not marked noClassic, because Warren,
 	// unlike RabbitMQ, replicates classic queues.
 	noClassic, noQuorum, noStream bool
 	check                         func(any) string // returns RabbitMQ's error text, or "" if the value is valid
@@ -64,8 +64,8 @@ var keys = map[string]key{
 	"delayed-retry-min":    {operator: true, check: retryDelay("minimum")},
 	"delayed-retry-max":    {operator: true, check: retryDelay("maximum")},
 
-	// This key is specific to Warren. A policy skips the queue types that do not support one of its keys, so all types support this one,
-	// and adding it to a policy never changes which queues match.
+	// This Warren-specific key is allowed for all queue types. A queue ignores any policy that has a key unsupported by its type, so adding
+	// a restricted key to a policy could change which queues the policy applies to.
 	deliveryCountSemantics: {operator: true, level: level.Second, check: countSemantics},
 
 	groupKey:         groupKeyKey,

@@ -50,7 +50,7 @@ func (s Set) Match(k Kind, name string) *Policy {
 	return nil
 }
 
-// Match is Set.Match for a single lookup.
+// Match compiles the policies and returns the effective one for a queue or exchange, or nil. Use a Set for repeated lookups.
 func Match(policies []*Policy, k Kind, name string) *Policy { return NewSet(policies).Match(k, name) }
 
 // appliesTo reports whether p applies to resources of kind k. As in RabbitMQ, a policy applies to a queue type only if that

@@ -21,7 +21,7 @@ type sourced struct {
 	source Source
 }
 
-// rule chooses between two values that are both set.
+// rule chooses the effective value of a setting when two sources, such as an argument and a policy, both set it.
 type rule func(a, b sourced) sourced
 
 func first(a, _ sourced) sourced  { return a }
@@ -72,13 +72,13 @@ var merges = map[string]rule{
 	"delayed-retry-min":    higher,
 }
 
-// origin holds all sources of a resource's settings.
+// origin holds the sources of a queue's or exchange's settings: its arguments, its policy and its operator policy.
 type origin struct {
 	args           map[string]any
 	user, operator *Policy
 }
 
-// policy returns the merged value of key from both policies.
+// policy returns the value of key after merging the policy with the operator policy.
 func (o origin) policy(key string) sourced {
 	user, ok := definition(o.user)[key]
 	operator, also := definition(o.operator)[key]

@@ -83,8 +83,8 @@ func Settings(base queue.Settings, args map[string]any, user, operator *Policy) 
 	s.DeadLetterExchange, s.DeadLetters = value("dead-letter-exchange").value.(string)
 	if s.DeadLetters {
 		s.DeadLetterKey, s.HasDeadLetterKey = value("dead-letter-routing-key").value.(string)
-		// As in RabbitMQ, drop-head disables at-least-once dead lettering. Dropping a message would free no space if the queue had to keep
-		// it until the target confirms.
+		// As in RabbitMQ, drop-head disables at-least-once dead lettering. That strategy keeps a dropped message until the dead-letter
+		// target confirms it, so dropping the head would free no space.
 		s.DeadLettersWait = value("dead-letter-strategy").value == "at-least-once" && s.Overflow != queue.DropHead
 	}
 	s.Retry, s.RetryMin, s.RetryMax = retry(value("delayed-retry-type"), value("delayed-retry-min"), value("delayed-retry-max"))
@@ -98,8 +98,8 @@ func Settings(base queue.Settings, args map[string]any, user, operator *Policy) 
 	return s
 }
 
-// streamSettings returns a stream's effective settings. It omits stream-filter-size-bytes, because stream filters need
-// no Bloom filter.
+// streamSettings returns a stream's effective settings. It ignores stream-filter-size-bytes, which sizes a Bloom filter in RabbitMQ,
+// because Warren filters streams without one.
 func streamSettings(s queue.Settings, o origin) queue.Settings {
 	value := func(key string) sourced { return o.value(key, "x-"+key, streamResolves[key]) }
 	s.Stream = true
@@ -147,7 +147,8 @@ func counting(v any) queue.Counting {
 	}
 }
 
-// retry returns the delayed-retry settings. As in RabbitMQ, both a valid type and a valid minimum are required.
+// retry returns the delayed-retry type and the minimum and maximum delay. As in RabbitMQ, retries are delayed only if both the type and the
+// minimum are valid.
 func retry(kind, least, most sourced) (r queue.Retry, from, to queue.Limit) {
 	switch kind.value {
 	case "all":

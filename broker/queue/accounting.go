@@ -15,17 +15,17 @@ type accounting struct {
 	term     uint64
 }
 
-// KeepsLedgers reports whether the group's level is high enough to keep per-queue ledgers.
+// KeepsLedgers reports whether the group's level is high enough for ledgers, which count each queue's messages by outcome.
 func (s *State) KeepsLedgers() bool { return s.accounting.enabled }
 
 // ObserveLedgers sets the observer for all counters except CountStored and CountAcknowledged. The observer sees only entries from the given
-// Raft term. Every replica applies every entry, so a node should observe only the terms that it leads, or each event would be counted once
-// per replica. Below level 4, dead-lettering outcomes are neither recorded nor reported to the observer.
+// Raft term. Pass a term in which this node is the leader, so that each event is counted on one replica only, although all replicas apply
+// it. Below level 4, dead-lettering outcomes are neither recorded nor reported to the observer.
 func (s *State) ObserveLedgers(term uint64, observer LedgerObserver) {
 	s.accounting.term, s.accounting.observer = term, observer
 }
 
-// account adds n messages to a counter.
+// account adds n to one of the queue's per-outcome message counters, and notifies the observer where applicable.
 func (q *Queue) account(m moment, c Counter, n uint64) {
 	a := m.accounting
 	if n == 0 || a == nil || (!a.enabled && c == DeadLetterConfirmed) {

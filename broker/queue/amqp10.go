@@ -85,7 +85,7 @@ func (r *reader) value10() (v value10) {
 		var size uint64
 		v.code = r.u8()
 		switch v.code >> 4 {
-		case 0: // a descriptor and a value follow
+		case 0: // a described type, which consists of two more values: the descriptor and the value itself
 			pending += 2
 		case 4:
 		case 5, 6, 7, 8, 9:

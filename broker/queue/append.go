@@ -35,7 +35,7 @@ func (q *Queue) publish(m moment, l *load, out *outcome) {
 	q.take(m, l, 0, s.Count, s.Bytes)
 }
 
-// take stores messages [i, j) of a section.
+// take appends messages [i, j) of a publish batch's section to the queue.
 func (q *Queue) take(m moment, l *load, i, j uint32, bytes uint64) {
 	q.account(m, CountStored, uint64(j-i))
 	if l.section.Scheduled && !q.defersDueTimes() {
@@ -53,7 +53,7 @@ func (q *Queue) appendToTail(m moment, l *load, i, j uint32, bytes uint64) {
 	q.appendRun(m, l, i, j, bytes)
 }
 
-// appendRun appends messages that have the same owner.
+// appendRun appends messages [i, j) of a section to the queue as one run. They must all have the same owner.
 func (q *Queue) appendRun(m moment, l *load, i, j uint32, bytes uint64) {
 	count := j - i
 	r := run{index: m.index, at: m.at, first: q.next, ordinal: l.section.First + i, count: count, live: count, bytes: clamp32(bytes)}
@@ -90,8 +90,8 @@ func (q *Queue) extra(l *load, i, j uint32) *extra {
 // unconfigured reports whether the queue has no settings yet. This happens if a publish creates the queue before its settings arrive.
 func (q *Queue) unconfigured() bool { return q.settings == Settings{} }
 
-// exceeded reports whether have - held + more is above the limit. have is the amount in the queue, held is the unacknowledged part of it,
-// which limits ignore, and more is the incoming amount.
+// exceeded reports whether new messages would exceed the limit. The arguments are, in order, the amount in the queue, its unacknowledged
+// part (which limits ignore), and the amount to add.
 func (l Limit) exceeded(have, held, more uint64) bool {
 	n, ok := l.get()
 	ready := have - min(held, have)
@@ -106,15 +106,15 @@ const (
 	// within this time, they use none of the source queue's capacity, which matches RabbitMQ's default behavior.
 	deadLetterGrace = int64(time.Second)
 	// A drop-head queue normally accepts every publish, so its pending dead letters could grow without bound if their target queues are
-	// full. It therefore rejects publishes once they reach its length limit or the corresponding floor below, whichever is higher.
+	// full. It therefore rejects publishes once the pending dead letters reach both its length limit and the corresponding floor below.
 	deadLettersFloor     = 10_000
 	deadLetterBytesFloor = 64 << 20
 )
 
-// allowForHops reduces the dead letter backlog w for the limit check of a message that has been dead-lettered hops times. Without this
-// allowance, two full queues that dead-letter to each other would refuse each other's messages forever. Each hop subtracts the queue's
-// length limit, but at least deadLettersFloor (deadLetterBytesFloor for bytes). The hop count is capped, so the backlog stays bounded even
-// in a long chain of queues.
+// allowForHops relaxes the limit check for a message that has already been dead-lettered, by discounting the dead letter backlog w.
+// Otherwise two full queues that dead-letter to each other would refuse each other's messages forever. Each hop (past dead-lettering)
+// subtracts the queue's length limit, but at least deadLettersFloor (deadLetterBytesFloor for bytes). The hop count is capped, so the
+// backlog stays bounded even in a long chain of queues.
 func (w waiting) allowForHops(s *Settings, hops uint8) waiting {
 	messages, _ := s.MaxLength.get()
 	bytes, _ := s.MaxLengthBytes.get()
@@ -158,7 +158,7 @@ func (l Limit) reached(have, floor uint64) bool {
 	return ok && have >= max(n, floor)
 }
 
-// fits reports whether the limits allow message i of a section.
+// fits reports whether the queue's length limits leave room for message i of a publish batch's section.
 func (q *Queue) fits(m moment, l *load, i uint32, taken, takenBytes uint64) bool {
 	if m.refusesMoved && l.isMoved(i) {
 		return false
@@ -196,8 +196,8 @@ func (q *Queue) publishEach(m moment, l *load, out *outcome) {
 }
 
 // refuse rejects a message. Under reject-publish-dlx, it also dead-letters the message, unless pending dead letters already fill the queue.
-// It returns true if the caller must confirm the message anyway, because another queue forwarded it and it was dead-lettered here. After a
-// nack, the forwarding queue would resend the message and so create a second dead letter.
+// It returns true if it dead-lettered a message that another queue forwarded. The caller must confirm such a message, because a nack would
+// make the forwarding queue resend it, creating a second dead letter.
 func (q *Queue) refuse(m moment, l *load, i uint32) (safe bool) {
 	s, w, size := &q.settings, q.waiting(m), l.sizes.get(i)
 	full := w.messages > 0 && (s.MaxLength.exceeded(w.messages, 0, 1) || s.MaxLengthBytes.exceeded(w.bytes, 0, uint64(size)))
@@ -208,8 +208,8 @@ func (q *Queue) refuse(m moment, l *load, i uint32) (safe bool) {
 	return l.passed.get(i) != 0
 }
 
-// load holds the per-message attributes of a section, decoded from the batch on first use. Its columns must not be
-// modified, because several queues may share them.
+// load holds the per-message attributes (such as TTL and priority) of one section of a publish batch, decoded on first use. They must not
+// be modified, because several queues may share them.
 type load struct {
 	batch   []byte
 	section *Section
@@ -223,7 +223,7 @@ type load struct {
 	sizes      column[uint32]
 	dues       column[uint64] // dueTag values
 	passed     column[uint8]  // hop count (at least 1) of each message that another queue forwarded; 0 for other messages
-	stamps     []*Stamp       // nil unless the section is stamped
+	stamps     []*Stamp       // deduplication stamps; nil if no message in the section has one
 	arrivals   []arrival      // nil until readArrivals
 }
 
@@ -268,7 +268,7 @@ func (l *load) read() *load {
 			dues[i] = uint64(m.Extensions.dueTag())
 		}
 		if m.flags&hasPassed != 0 {
-			passed[i] = max(m.Hops, 1) // a forwarded delayed message has 0 hops, but 0 in this column means "not forwarded"
+			passed[i] = max(m.Hops, 1) // store at least 1, since 0 would mean "not forwarded"; a forwarded delayed message has 0 hops
 		}
 	}
 	l.ttls, l.priorities, l.sizes = newColumn(ttls), newColumn(priorities), newColumn(sizes)

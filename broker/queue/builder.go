@@ -21,7 +21,7 @@ type Builder struct {
 	expect   int           // initial capacity of the next buffer
 }
 
-// draft is a section under construction. Its queues are Builder.ids[from:to], in the caller's order.
+// draft is a Section under construction. Its target queues are Builder.ids[from:to], in the order passed to Add.
 type draft struct {
 	from, to int
 	count    uint32
@@ -167,9 +167,9 @@ func (b *Builder) section(to []ID) uint32 {
 	return section
 }
 
-// joinable finds a section that has exactly the given queues and is the latest section for each of them.
+// joinable finds a section that targets exactly the given queues. To keep the message order, no later section may target any of them.
 func (b *Builder) joinable(to []ID) (uint32, bool) {
-	if len(b.sections) == 1 { // b.latest is not built yet; reporting no match is safe, since it only costs an extra section
+	if len(b.sections) == 1 { // the lookup map is built only from the second section on; missing a match merely costs an extra section
 		return 0, false
 	}
 	section, ok := b.latest[to[0]]
@@ -217,7 +217,7 @@ func (b *Builder) AddFrom(batch []byte, keep func(ordinal uint32, m *Message) bo
 	return nil
 }
 
-// AddEncoded is like Add, but takes the output of EncodedMessage. It preserves the stamp and the duplicate check.
+// AddEncoded adds a message in the form returned by EncodedMessage. It preserves the deduplication stamp and the duplicate check.
 func (b *Builder) AddEncoded(to []ID, encoded []byte) error {
 	var raw rawMessage
 	if !raw.parse(encoded) || raw.end != len(encoded) {
@@ -270,14 +270,14 @@ func writeHead(batch []byte, s Session, seq uint64) {
 	binary.LittleEndian.AppendUint64(head, seq)
 }
 
-// Renumber copies a sealed batch as number seq of another session.
+// Renumber returns a copy of a sealed batch with the session and sequence number in its header replaced.
 func Renumber(batch []byte, s Session, seq uint64) []byte {
 	again := bytes.Clone(batch)
 	writeHead(again, s, seq)
 	return again
 }
 
-// appendOffsets assigns ordinals section by section and appends each message's offset.
+// appendOffsets numbers the messages section by section, and appends the trailer's table of message offsets in that order.
 func (b *Builder) appendOffsets(dst []byte) []byte {
 	ordinal := uint32(0)
 	for i := range b.sections {

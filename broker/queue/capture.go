@@ -32,8 +32,8 @@ type encodedChunk struct {
 	count int
 }
 
-// Capture copies the queue's message index. completed lists the dead letters that reached their targets while the backup was starting. The
-// copy includes them as still pending, because a target queue may have been captured before they arrived.
+// Capture copies the queue's message index for a backup. The argument lists the dead letters that reached their target queues while the
+// backup was starting. The copy records them as still pending, because a target queue may have been captured before they arrived.
 func (q *Queue) Capture(completed []DeadLetter) *Capture {
 	c := &Capture{
 		NextSeq: q.next, Mark: max(q.mark, q.RestoreProgress().delivered), Bytes: q.bytes + q.deadBytes + q.ScheduledBytes(),

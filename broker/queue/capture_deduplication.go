@@ -15,7 +15,7 @@ type WindowPart struct {
 	Entries  []byte // oldest first; immutable
 }
 
-// StoredStamp identifies a stamped message that a queue has stored.
+// StoredStamp is the deduplication stamp of a message that a queue has stored.
 type StoredStamp struct {
 	Producer ProducerID
 	Number   uint64
@@ -29,7 +29,7 @@ type capturedDeduplication struct {
 
 // captureDeduplication captures the deduplication state. Window entries are shared with the queue, not copied.
 func (q *Queue) captureDeduplication() (c capturedDeduplication) {
-	if q.windows != nil && !q.unconfigured() { // skip the IDs of an unconfigured queue; they are provisional until Configure enables deduplication
+	if q.windows != nil && !q.unconfigured() { // a queue without settings records IDs only in case deduplication turns out to be enabled, so skip those
 		for _, w := range q.windows.list {
 			c.windows = slices.AppendSeq(c.windows, w.newestFirst())
 		}

@@ -40,7 +40,7 @@ func (c column[T]) part(i, j uint32) column[T] {
 	return newColumn(c[i:j:j])
 }
 
-// clonePart is like part, but returns a copy that may be modified.
+// clonePart returns a modifiable copy of the column's values for messages [i, j).
 func clonePart(c column[uint32], i, j uint32) column[uint32] {
 	return append(column[uint32](nil), c.part(i, j)...)
 }
@@ -57,7 +57,7 @@ func (c column[T]) each(n uint32) column[T] {
 	return all
 }
 
-// like reports whether both columns are uniform and hold the same value.
+// like reports whether every message in both columns has the same value.
 func (c column[T]) like(d column[T]) bool {
 	return len(c) <= 1 && len(c) == len(d) && c.get(0) == d.get(0)
 }

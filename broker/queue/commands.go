@@ -37,10 +37,10 @@ type Section struct {
 	Bytes  uint64 // total body size
 	Timed  bool   // at least one message has a TTL
 	Ranked bool   // at least one message has a priority
-	Moves  bool   // at least one message has Message.Moves set
+	Moves  bool   // at least one message is a dead letter moving between one node's in-memory queues (Message.Moves)
 
-	Extended  bool // at least one message has extensions or a stamp
-	Stamped   bool // at least one message has a stamp
+	Extended  bool // at least one message has extensions or a deduplication stamp
+	Stamped   bool // at least one message has a deduplication stamp
 	Scheduled bool // at least one message has a due time
 	Checked   bool // at least one message has a DuplicateCheck
 }
@@ -95,19 +95,19 @@ type Configure struct {
 // Level returns the lowest level that supports the settings.
 func (c Configure) Level() uint64 { return c.Settings.level() }
 
-// Held records the number of unacknowledged messages, which length limits exclude. Deliveries are not logged, so only the leader knows it.
-// For a queue that rejects publishes on overflow, the leader proposes a changed number before any further publish batches.
+// Held records the number of unacknowledged messages, which do not count toward length limits. Only the leader knows this number, because
+// deliveries are not logged. If the queue rejects publishes on overflow, the leader logs a change before the next publish batch.
 type Held struct {
 	Queue           ID
 	Messages, Bytes uint64
 }
 
-// Seal makes a queue stop accepting messages. It is the first step in deleting the queue. For later publishes, Answer.Sealed lists the
-// queue, and the confirm waits until the deletion completes.
+// Seal makes a queue stop accepting messages, as the first step in deleting it. For later publishes, Answer.Sealed lists the queue, and the
+// confirm waits until the deletion completes.
 //
 // Answer.Count is the queue's message count, excluding the unacknowledged messages listed in Held. With IfEmpty, the queue is sealed only
-// if Count is 0, and Count also includes messages in prepared transactions and, from level 4, pending dead letters. One command both checks
-// and seals, so no message can arrive in between and be lost.
+// if Count is 0. In that mode, Count also includes messages in prepared transactions and, from level 4, pending dead letters. One command
+// both checks and seals, so no message can arrive in between and be lost.
 type Seal struct {
 	Queue   ID
 	IfEmpty bool
@@ -141,9 +141,9 @@ type Mark struct {
 // level.
 type Level struct{ Level uint64 }
 
-// Renew moves a current or former queue of the group to the recovery epoch in Life. It is appended to the surviving log after a forced
-// recovery. Consumers may still hold messages that the recovery lost, so the queue numbers new messages above all of them. An
-// acknowledgement for a lost message then cannot settle a new message.
+// Renew moves a current or former queue of the group to the recovery epoch given by the Life field. It is appended to the surviving log
+// after a forced recovery. Consumers may still hold messages that the recovery lost, so new messages get higher sequence numbers than any
+// lost one. An acknowledgement for a lost message then cannot settle a new message.
 type Renew struct {
 	Queue ID
 	Life  uint64

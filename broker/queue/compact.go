@@ -38,7 +38,7 @@ func Thin(batch []byte, keep []uint32) []byte {
 	return binary.LittleEndian.AppendUint32(compacted, trailer)
 }
 
-// Thinned checks the given ordinals against a batch, and returns the ordinals removed by Thin.
+// Thinned returns those of the given ordinals whose messages compaction (Thin) has removed from the batch.
 func Thinned(batch []byte, ordinals []uint32) (out []uint32, err error) {
 	p, err := openPublish(batch)
 	if err != nil {

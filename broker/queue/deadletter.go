@@ -126,7 +126,7 @@ func (q *Queue) deadLetterRange(m moment, c *chunk, i int, first, last uint64, w
 	}
 }
 
-// deadLetterRefused dead-letters a message that the queue rejected.
+// deadLetterRefused dead-letters a newly published message that the queue rejected under reject-publish-dlx.
 func (q *Queue) deadLetterRefused(m moment, ordinal, size uint32, owner uint64) {
 	x := &extra{death: &death{reason: MaxLen, refused: true, at: m.at}}
 	if size > 0 && q.settings.MaxLengthBytes.Set {

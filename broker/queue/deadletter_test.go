@@ -311,7 +311,7 @@ func TestPendingDeadLettersAreBoundedWithDropHead(t *testing.T) {
 	}
 }
 
-// The backlog in a chain of dead-lettering queues is bounded, and the bound grows with a message's hop count.
+// In a chain of dead-lettering queues, pending dead letters are bounded. The bound grows each time a message is dead-lettered.
 func TestDeadLetterChainsAreBounded(t *testing.T) {
 	for name, s := range map[string]Settings{
 		"that drops its head": {DeadLetters: true, MaxLength: Limit{true, 10}},
@@ -336,8 +336,8 @@ func TestDeadLetterChainsAreBounded(t *testing.T) {
 	}
 }
 
-// The dead letter backlog from reject-publish-dlx is also bounded. If another queue forwards a dead-lettered or delayed message, rejecting
-// it creates only one dead letter.
+// Under reject-publish-dlx, the pending dead letters are bounded. A message forwarded by another queue is either dead-lettered or nacked,
+// but never both, so that a resend cannot create a second dead letter.
 func TestRejectPublishDLXBacklogIsBounded(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, Settings{Overflow: RejectPublishDLX, DeadLetters: true, MaxLength: Limit{true, 2}}})
@@ -430,8 +430,8 @@ func TestPrioritiesAreCapped(t *testing.T) {
 	}
 }
 
-// An explicit priority of 0 overrides a queue's default priority. However, some clients send 0 with every message, and a queue that holds
-// only such messages must not switch to priority ordering.
+// An explicit priority of 0 overrides a queue's default priority. A queue must not switch to priority ordering while all its messages have
+// priority 0, because some clients set that on every message.
 func TestDefaultMessagePriority(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, Settings{Name: "q", MaxPriority: 31, DefaultPriority: 4}})

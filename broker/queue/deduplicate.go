@@ -10,8 +10,9 @@ func (q *Queue) deduplicates(m moment, s *Section) bool {
 	return s.Stamped || s.Checked || q.ownWindow(m).Enabled()
 }
 
-// ownWindow returns the deduplication settings of the queue itself, rather than of an exchange. A queue created by a publish has none until
-// Configure arrives. It drops no duplicates, but records IDs with default settings in case Configure enables deduplication.
+// ownWindow returns the deduplication settings of the queue itself, rather than of an exchange. If a publish created the queue and its
+// settings have not arrived yet, it returns defaults. Such a queue drops no duplicates, but records IDs in case its settings turn out to
+// enable deduplication.
 func (q *Queue) ownWindow(m moment) Deduplication {
 	if q.settings.Name == "" && m.level >= level.Third && q.unconfigured() {
 		return Deduplication{TTL: DefaultDeduplicationTTL, Size: DefaultDeduplicationSize}
@@ -19,7 +20,7 @@ func (q *Queue) ownWindow(m moment) Deduplication {
 	return q.settings.Deduplication
 }
 
-// configureDeduplication applies the queue's new settings to its own window.
+// configureDeduplication applies new settings to the queue's own deduplication window, as opposed to those it keeps for exchanges.
 func (q *Queue) configureDeduplication() {
 	if q.windows == nil {
 		return
@@ -79,8 +80,8 @@ func (q *Queue) recordStored(m moment, l *load, i uint32) {
 	})
 }
 
-// eachWindow calls f for each deduplication window that applies to message i of a section. It skips a window if the message has no ID for
-// it.
+// eachWindow calls f for each deduplication window that applies to message i of a section. Each window may take the ID from a different
+// header, and is skipped if the message has no such ID.
 func (q *Queue) eachWindow(m moment, l *load, i uint32, f func(exchange uint64, settings Deduplication, id messageID)) {
 	own := q.ownWindow(m)
 	if !own.Enabled() && !l.section.Checked {
@@ -107,7 +108,7 @@ type arrival struct {
 	identified bool
 }
 
-// identify sets a.id, and reports whether the message has an ID.
+// identify reads the message's deduplication ID into a.id, preferring the given header. It reports whether the message has an ID.
 func (a *arrival) identify(header string) bool {
 	if !a.identified || a.header != header {
 		if _, parts, ok := a.extensions.AMQP10(); ok {

@@ -38,7 +38,7 @@ func (e Extensions) WithDue(due int64, messageID string) Extensions {
 	return e.Append(ExtensionSchedule, value[:])
 }
 
-// WithoutDue returns the list without its due time. It does not change e.
+// WithoutDue returns the extensions without the scheduled delivery time. It does not change e.
 func (e Extensions) WithoutDue() (rest Extensions) {
 	if _, ok := e.Get(ExtensionSchedule); !ok {
 		return e

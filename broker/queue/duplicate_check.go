@@ -18,8 +18,8 @@ func (w *ExchangeWindow) appliesTo(id ID) bool {
 	return listed || w.Queues == nil
 }
 
-// DuplicateCheck holds one ExchangeWindow for each deduplicating exchange on a message's route. Messages forwarded by another queue are
-// normally exempt from deduplication, but not if they carry such a check. A DuplicateCheck is immutable.
+// DuplicateCheck holds one ExchangeWindow for each deduplicating exchange on a message's route. It is immutable. The check also applies to
+// a message forwarded by another queue, although such a message is otherwise exempt from deduplication.
 type DuplicateCheck struct {
 	windows []ExchangeWindow
 	encoded []byte
@@ -44,9 +44,9 @@ func NewDuplicateCheck(windows ...ExchangeWindow) *DuplicateCheck {
 
 var neverDuplicate = new(DuplicateCheck)
 
-// NeverDuplicate returns a special check that exempts a moved message from deduplication, so the message is neither dropped nor recorded.
-// The check is encoded by writing the hop count field, even if the count is 0. This works at any cluster level, because every release
-// exempts messages that have that field.
+// NeverDuplicate returns a special check that exempts a moved message from deduplication: the message is not dropped, and its ID is not
+// recorded. Every release already exempts a message that has the hop count field. The check is therefore encoded by writing that field,
+// even if the count is 0, and works at any cluster level.
 func NeverDuplicate() *DuplicateCheck { return neverDuplicate }
 
 // isExtension reports whether a batch stores the check as extensionCheck. The receiver may be nil.

@@ -17,7 +17,7 @@ const (
 func (s *State) enterEpoch(c Renew) Answer {
 	q, _ := s.getOrCreate(c.Queue)
 	epoch := c.Life
-	if q.RestoreProgress().Numbered { // sequence numbers restored from another cluster may already be in epoch c.Life or later, so go beyond them
+	if q.RestoreProgress().Numbered { // a queue restored from a backup may already use this epoch or a later one, so go beyond the queue's epoch
 		epoch = max(epoch, min(q.next>>epochShift+1, maxEpoch))
 	}
 	q.next = max(q.next, epoch<<epochShift|withoutEpoch(q.next))
@@ -31,13 +31,13 @@ func withoutEpoch(seq uint64) uint64 { return seq & (1<<epochShift - 1) }
 // Published returns the number of messages ever appended to the queue, according to the group's state.
 func (q *Queue) Published() uint64 { return withoutEpoch(q.next) - 1 }
 
-// Settling returns the commands that remove all references to lost messages. The argument maps each entry index to its lost ordinals, in
-// ascending order. A nil slice means that the whole entry is lost.
+// Settling returns the commands that remove the messages lost in a forced recovery from their queues. The argument maps each log entry's
+// index to the ordinals of its lost messages, in ascending order. A nil slice means that the whole entry is lost.
 func (s *State) Settling(lost map[uint64][]uint32) (cs []Command) {
 	return s.removing(lost, lostInRecovery, DeadLetterInRecovery, txAbortInRecovery)
 }
 
-// SettlingCorrupt is like Settling, but for messages with no intact copy.
+// SettlingCorrupt returns the commands that remove messages of which no replica has an intact copy. See Settling for the argument.
 func (s *State) SettlingCorrupt(lost map[uint64][]uint32) []Command {
 	return s.removing(lost, Corrupt, DeadLetterCorrupt, txAbortCorrupt)
 }

@@ -53,7 +53,7 @@ func TestValidateRejectsUndecodableMessages(t *testing.T) {
 	}
 }
 
-func TestReadingAMessageReturnsExtensionsButNotTheProducerSequence(t *testing.T) {
+func TestDecodedMessageKeepsExtensionsButOmitsTheProducerSequenceNumber(t *testing.T) {
 	batch := extendedBatch()
 	want := Extensions(nil).Append(ExtensionMQTT, []byte("a/b")).Append(200, nil)
 	for ordinal, want := range []Extensions{want, nil, want} {
@@ -95,8 +95,8 @@ func TestVerifyChecksTheExtensionFlagsOfASection(t *testing.T) {
 	}
 }
 
-// The state can still be at level 1 when the first extensions arrive. This happens with a transient log, or if a group lost its Level
-// entry.
+// A message with extensions raises the state to level 2. The state may still be at level 1 if its log is transient, or if the group lost
+// the entry that raised its level.
 func TestFirstMessageWithExtensionsUpgradesTheStateToLevel2(t *testing.T) {
 	var b Builder
 	s := NewState()
@@ -115,7 +115,7 @@ func TestFirstMessageWithExtensionsUpgradesTheStateToLevel2(t *testing.T) {
 	}
 }
 
-func TestExtensionsAndStampsAllocateNothingToBuildAndRead(t *testing.T) {
+func TestEncodingAndDecodingExtensionsDoesNotAllocatePerMessage(t *testing.T) {
 	m := Message{TTL: NoTTL, Extensions: Extensions(nil).Append(ExtensionMQTT, []byte("a/b")), Stamp: &Stamp{Number: 1}}
 	var b Builder
 	var reader MessageReader

@@ -9,14 +9,14 @@ type extra struct {
 	base     uint64
 	settled  bitmap         // nil if the run has no settled messages
 	returned column[uint32] // requeue counts
-	details  *details       // nil if the run needs no details
+	details  *details       // TTLs, priorities, sizes, failure counts and owner; nil if the run has none of these
 	death    *death         // set only for dead letters; immutable once the run is in the list
 	shared   bool           // whether several runs share this extra; a shared extra is immutable
 }
 
-// details holds the rarely used fields of extra.
+// details holds a run's least common per-message attributes. They are split off from extra to keep that type small.
 type details struct {
-	failed     column[uint32] // per message: failed deliveries in a quorum queue, but interrupted (not failed) ones in other queues
+	failed     column[uint32] // per message: a quorum queue counts failed deliveries here; other queues count requeues that were not failures
 	ttls       column[uint64] // TTL in nanoseconds, plus 1; 0 means no TTL
 	priorities column[uint16] // encoded by Message.encodedPriority
 	sizes      column[uint32] // body size of each message; kept only where exact sizes matter, such as under a byte limit
@@ -54,7 +54,7 @@ func (m *Message) encodedPriority() uint16 {
 	return uint16(m.Priority)
 }
 
-// kinds counts runs by the attributes of their messages.
+// kinds counts how many of a queue's runs have per-message TTLs or priorities.
 type kinds struct {
 	timed  int // number of runs with a per-message TTL
 	plain  int // runs without priorities
@@ -77,7 +77,7 @@ func (k *kinds) count(x *extra, n int) {
 	}
 }
 
-// like reports whether the runs that own x and y have the same attributes, so that they can be merged or both point to y.
+// like reports whether all messages described by x and y have the same attributes, so that their runs can be merged or can share y.
 func (x *extra) like(y *extra) bool {
 	switch {
 	case x == y:
@@ -90,7 +90,7 @@ func (x *extra) like(y *extra) bool {
 		d.failed.like(e.failed) && d.ttls.like(e.ttls) && d.priorities.like(e.priorities) && d.sizes.like(e.sizes) && d.owner == e.owner
 }
 
-// own returns a private copy of a shared extra for the run that starts at base.
+// own returns a modifiable copy of x, which several runs share. The copy is for the run that starts at sequence number base.
 func (x *extra) own(base uint64) *extra {
 	o := &extra{base: base, death: x.death, returned: append(column[uint32](nil), x.returned...)}
 	if x.details != nil {

@@ -43,7 +43,7 @@ type Message struct {
 	Priority    uint8
 	HasPriority bool // distinguishes an explicit priority 0 from the queue's default priority
 	// Broker-internal state, which is not visible to clients.
-	Died  bool  // the broker, not a client, wrote the x-death header, so the next dead-lettering adds to it
+	Died  bool  // set if the broker (not a client) wrote the x-death header; the next dead-lettering then extends that header
 	Hops  uint8 // number of times the message was dead-lettered, capped at MaxHops
 	Moves bool  // set for a dead letter moving between one node's in-memory queues; omitted by ReadMessage
 	// Passed marks a dead-lettered or delayed message forwarded by another queue. That queue resends the message until it is confirmed.
@@ -81,7 +81,7 @@ const (
 	Expire                       // its TTL expired
 	Drop                         // dropped from the head to enforce the length limit
 
-	// These kinds need level 4. They remove a message like Ack, but the ledger counts them separately.
+	// These kinds need level 4. Like Ack, they remove a message without dead-lettering it, but each has its own ledger counter.
 	Skip           // discarded by a front end without being delivered
 	Delete         // an operator deleted it
 	Move           // an operator moved it

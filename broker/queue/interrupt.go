@@ -28,7 +28,8 @@ func (s *State) interrupt(c Interrupt) Answer {
 	})
 }
 
-// restoredExceptions returns the value of details.failed for restored messages; see Queue.failures.
+// restoredExceptions returns the count to store in details.failed for messages restored from a backup. That is the number of failed
+// deliveries in a quorum queue, and the number of requeues that were not failures in other queues (from level 4).
 func (q *Queue) restoredExceptions(m moment, span *RestoreSpan) uint32 {
 	switch {
 	case q.settings.Quorum:

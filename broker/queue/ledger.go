@@ -42,7 +42,7 @@ const (
 	counterCount
 )
 
-// CounterClass determines a Counter's role in the ledger's balance equations.
+// CounterClass groups the Counters that are summed together in a Ledger, such as all the reasons for discarding a message.
 type CounterClass uint8
 
 // The classes of counters.
@@ -150,7 +150,7 @@ func (l *Ledger) Removed() uint64 {
 	return l.Sum(ClassConsumed) + l.Sum(ClassDiscarded) + l.Sum(ClassDeadLettered)
 }
 
-// Balanced reports whether both equations in the Ledger documentation hold.
+// Balanced reports whether every stored message and every dead letter is accounted for, according to the equations on Ledger.
 func (l *Ledger) Balanced() bool {
 	return l.Count(CountStored) == l.Held+l.Removed() && l.Sum(ClassDeadLettered) == l.Pending+l.Sum(ClassDeadLetterOutcome)
 }

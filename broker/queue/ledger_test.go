@@ -96,7 +96,7 @@ func TestRestoredMessagesAreCountedAsStored(t *testing.T) {
 	}
 }
 
-func TestLedgerObserverSeesRemovalsDuringItsTerm(t *testing.T) {
+func TestMessageRemovalsAreReportedOnlyToTheObserverForTheSameRaftTerm(t *testing.T) {
 	for term, want := range map[uint64]tally{
 		scriptTerm:     {DeadLetteredRejected: 1, DiscardedWithQueue: 2, DeadLetterWithQueue: 1},
 		scriptTerm - 1: {},

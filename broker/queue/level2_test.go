@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-func TestLevel2ChangesOnlyTheLevelInASnapshot(t *testing.T) {
+func TestUpgradingToLevel2ChangesOnlyTheLevelByteOfASnapshot(t *testing.T) {
 	s := seedState(t)
 	before := s.AppendSnapshot(nil)
 	s.raise(Level{level.Second})

@@ -52,7 +52,7 @@ func (l *list) nextPosition(p position) position {
 	return position{p.chunk + 1, 0}
 }
 
-// isAt reports whether p is the position that seek(seq) would find.
+// isAt reports whether p is the position of the first run that ends at or after seq.
 func (l *list) isAt(p position, seq uint64) bool {
 	if p.chunk >= len(l.chunks) || p.run >= l.chunks[p.chunk].size() {
 		return false
@@ -64,7 +64,7 @@ func (l *list) isAt(p position, seq uint64) bool {
 	return runs[p.run].last() >= seq && (p.run == 0 || runs[p.run-1].last() < seq)
 }
 
-// push appends a run whose numbers are already assigned.
+// push appends a run without merging it. The caller has already assigned the run's sequence numbers.
 func (l *list) push(r run, x *extra) {
 	n := len(l.chunks)
 	if n == 0 || l.chunks[n-1].size() >= chunkRuns {
@@ -85,16 +85,16 @@ func (l *list) push(r run, x *extra) {
 	l.owned.add(x, r.bytes)
 }
 
-// extend appends a run, merging it into the last run if the two are contiguous and have equal attributes. Both must also come from the
-// entry being applied. An older run may be represented differently on a replica restored from a snapshot, so replicas could disagree about
-// whether to merge.
+// extend appends a run, merging it into the last run if the two are contiguous and have equal attributes. Only runs created by the entry
+// being applied may be merged. An older run may be represented differently on a replica restored from a snapshot, so merging with it could
+// make the replicas diverge.
 func (l *list) extend(r run, x *extra) {
 	if n := len(l.chunks); n > 0 {
 		c := l.at(n - 1)
 		i := len(c.runs) - 1
 		last := &c.runs[i]
 		if last.index == r.index && last.at == r.at && last.ordinal+last.count == r.ordinal && last.first+uint64(last.count) == r.first && x.like(c.extra(i)) {
-			last.count += r.count // there is no bitmap to extend: the entry being applied created this run, so none of it is settled
+			last.count += r.count // the current entry created this run, so it has no settled messages and no settlement bitmap to extend
 			last.live += r.count
 			last.bytes = clamp32(uint64(last.bytes) + uint64(r.bytes))
 			l.messages += uint64(r.count)
@@ -139,9 +139,9 @@ func (l *list) settle(r Range, total *removed) {
 	l.messages -= total.messages - messages
 }
 
-// removeChunks drops the empty chunks [from, to) and closes the gap from the shorter side of the slice. This matters when one
-// unacknowledged message keeps the first chunk alive. Every gap then opens just behind that chunk, and closing it from the back would move
-// almost the whole list each time.
+// removeChunks drops the empty chunks [from, to). It closes the gap by moving the chunks on whichever side has fewer. If one unacknowledged
+// message keeps the first chunk alive, every gap opens near the front, and always moving the later chunks would copy almost the whole list
+// each time.
 func (l *list) removeChunks(from, to int) {
 	if c := l.chunks[to-1]; cap(c.runs) <= spareRuns {
 		c.extras = nil

@@ -52,7 +52,7 @@ type stretch struct {
 	chunk *chunk
 	index uint64
 
-	schedule *schedule // if set, the "at" field indexes the schedule's pages, and list and chunk are nil
+	schedule *schedule // set for a cursor over scheduled messages; "at" then indexes the schedule's pages, and list and chunk are nil
 }
 
 // stretches returns cursors over the messages in log entries [first, last]. A cursor must advance in log order, so one cursor can cover a
@@ -77,7 +77,7 @@ func (s *State) stretches(first, last uint64) stretches {
 	return found
 }
 
-// from returns a cursor at the first run at or after the given entry index. The list must be in log order.
+// from returns a cursor at the earliest run whose log index is at least the given one. The list must be in log order.
 func (l *list) from(first uint64) (stretch, bool) {
 	at := sort.Search(len(l.chunks), func(i int) bool { return l.chunks[i].end().index >= first })
 	if at == len(l.chunks) {

@@ -64,7 +64,7 @@ func checkLive(t rapid.TB, s *State, first, last uint64) {
 	}
 }
 
-func TestLiveEntriesMatchReadableMessages(t *testing.T) {
+func TestLogEntriesAreReportedAsLiveExactlyWhenTheyHoldReadableMessages(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := &script{t: rt, model: newModel()}
 		a := NewState()

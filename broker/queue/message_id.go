@@ -47,7 +47,7 @@ func readMessageID(properties []byte, header string) (id messageID) {
 	return id
 }
 
-// splitProperties returns the entries of the header table and the message_id property.
+// splitProperties extracts two parts of encoded AMQP properties: the header table's entries, and the message_id.
 func splitProperties(properties []byte) (headers, messageID []byte) {
 	// Types of the properties up to message_id, in wire order: s = short string, t = table, o = octet.
 	const layout = "sstoossss"

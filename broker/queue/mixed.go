@@ -10,15 +10,15 @@ import "encoding/binary"
 // the usual way.
 const mixedHead = 2 + 4
 
-// Carried is the publish batch embedded in a mixed batch. The zero value has no messages.
+// Carried holds the messages that are stored together with commands in a mixed batch. The zero value has no messages.
 type Carried struct {
 	Sections []Section
 
 	batch []byte
 }
 
-// carrier is a command that uses the messages of a mixed batch. Mixed batches require level 3, so every carrier must require it too. A
-// carrier may also appear in a plain control batch, where it has no messages.
+// carrier is a command that can come with messages, which are stored beside it in a mixed batch. Mixed batches require level 3, so every
+// carrier must require it too. In a plain control batch, a carrier has no messages.
 type carrier interface {
 	// carry returns a copy of the command with the messages attached.
 	carry(Carried) Command
@@ -126,8 +126,9 @@ func (s *State) eachCarried(c Carried, f func(q *Queue, l *load)) {
 	s.load.open(nil, nil) // drop the reference to the batch, so that its memory can be freed
 }
 
-// publishCarried publishes the messages in c and returns the number of dropped duplicates. It does not enforce limits, because the caller
-// has already checked them or reserved capacity. Even a sealed queue stores the messages, because its deletion may still be canceled.
+// publishCarried appends the messages in c to their queues and returns the number of dropped duplicates. It does not enforce limits,
+// because the caller has already checked them or reserved capacity. Even a queue that is sealed for deletion stores the messages, because
+// the deletion may still be canceled.
 func (s *State) publishCarried(m moment, c Carried) (duplicates uint64) {
 	var out outcome
 	m.admitted = true

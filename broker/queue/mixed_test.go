@@ -48,7 +48,7 @@ func TestMalformedMixedBatches(t *testing.T) {
 	}
 }
 
-func TestMessagesInAMixedBatchBypassTheQueueLengthLimit(t *testing.T) {
+func TestMessagesBypassTheLengthLimitWhenBatchedWithCommands(t *testing.T) {
 	s := NewState()
 	settings := Settings{MaxLength: Limit{Set: true, N: 1}, Overflow: RejectPublish}
 	s.Apply(Entry{Index: 1, AppendedAt: time.Unix(1, 0), Commands: []Command{Configure{Queue: 1, Settings: settings}}})

@@ -249,7 +249,7 @@ func (q *modelQueue) remove(seqs []uint64) uint64 {
 	return uint64(len(seqs))
 }
 
-// guess records that the state has to estimate the size of the removed messages.
+// guess marks the queue's byte count as an estimate, unless the exact size of every message is known.
 func (q *modelQueue) guess() {
 	for _, msg := range q.live {
 		q.unaccounted = q.unaccounted || !msg.sized

@@ -10,9 +10,9 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// Modify records a consumer's changes to an unsettled message. The delivery's Requeue or Settle follows in the same log entry. Answer.Count
-// is 1 on success. It is 0 if the message is already settled, or if the annotations would exceed MaxQueueAnnotationBytes. Exceeding that
-// limit discards only the new annotations, and the other fields are still applied.
+// Modify records a consumer's changes to an unsettled message. The delivery's Requeue or Settle follows in the same log entry. If the new
+// annotations would exceed MaxQueueAnnotationBytes, they are discarded, but the other fields are still applied. Answer.Count is 1 on
+// success, and 0 if the annotations were discarded or the message is already settled.
 type Modify struct {
 	Queue       ID
 	Seq         uint64
@@ -35,7 +35,7 @@ func (Modify) command() {}
 // Level returns the lowest level that supports the command.
 func (Modify) Level() uint64 { return level.Third }
 
-// Modification is the result of the Modify commands for one message. It is immutable.
+// Modification holds the accumulated changes that consumers have made to one message with Modify commands. It is immutable.
 type Modification struct {
 	Annotations Annotations
 	NotBefore   int64
@@ -84,8 +84,8 @@ func (ms *modifications) remove(seq uint64) {
 	}
 }
 
-// settle drops the modifications of the messages in r, which are leaving the queue. If deadLettered is set, it marks the modifications as
-// dead instead, so that they stay with the pending dead letters.
+// settle drops the consumers' modifications of the messages in r, which are leaving the queue. If the messages are being dead-lettered, it
+// keeps the modifications and marks them as belonging to pending dead letters.
 func (ms *modifications) settle(r Range, deadLettered bool) {
 	if ms.bySeq == nil || r.First > r.Last {
 		return

@@ -15,7 +15,7 @@ func (e Extensions) DeathsSinceMove() (n uint8, moved bool) {
 	return 0, false
 }
 
-// WithDeathsSinceMove returns the list with a new value for DeathsSinceMove. It does not change e.
+// WithDeathsSinceMove returns a copy of e that records n x-death entries since an operator last moved the message.
 func (e Extensions) WithDeathsSinceMove(n uint8) Extensions {
 	return slices.Clip(e.Without(extensionMoved)).Append(extensionMoved, []byte{n})
 }

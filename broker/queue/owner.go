@@ -20,12 +20,12 @@ func OwnerOf(user string) Owner {
 	return Owner(max(binary.LittleEndian.Uint64(sum[:]), 1))
 }
 
-// AppendOwner adds the owner of a message.
+// AppendOwner adds an extension that identifies the message's publishing user, for storage quotas.
 func (e Extensions) AppendOwner(o Owner) Extensions {
 	return binary.LittleEndian.AppendUint64(append(e, byte(extensionOwner), 8), uint64(o))
 }
 
-// Owner returns the owner of a message, or 0.
+// Owner returns the user whose storage quota the message counts against, or 0.
 func (e Extensions) Owner() Owner {
 	if value, _ := e.Get(extensionOwner); len(value) == 8 {
 		return Owner(binary.LittleEndian.Uint64(value))
@@ -57,7 +57,7 @@ func (l *load) readOwners() column[uint64] {
 	return l.owners
 }
 
-// appendByOwner is like appendToTail, but for a section whose messages have different owners.
+// appendByOwner appends messages [i, j) of a section to the queue, starting a new run wherever the publishing user (Owner) changes.
 func (q *Queue) appendByOwner(m moment, l *load, i, j uint32) {
 	for l.read(); i < j; {
 		end, bytes := i, uint64(0)

@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// ownedSize returns the body size that the model uses for all of an owner's messages. The queue estimates a message's size from its run's
-// average. Each run has a single owner, so its messages are then equal in size and the estimate is exact.
+// ownedSize returns the body size that the test gives to all of one owner's messages. The queue estimates a message's size as the average
+// of its run. A run has a single owner, so one size per owner makes that estimate exact.
 func ownedSize(o Owner) int { return 7 * int(o) }
 
 // drawOwner assigns an owner to some messages, once the group's level supports owners.

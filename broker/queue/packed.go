@@ -1,15 +1,15 @@
 package queue
 
-// If messages are published one at a time, the backlog has one run per message. To save memory, idle chunks are packed to about a quarter
-// of their size. A chunk stays unpacked if it is new, was recently used, or has extras. Packing is transparent, because list.at unpacks a
-// chunk before returning it.
+// If messages are published one at a time, the backlog has one run per message. To save memory, idle chunks of runs are packed to about a
+// quarter of their size. A chunk stays unpacked if it is new, was recently used, or has per-message data (type extra). Packing is
+// transparent, because list.at unpacks a chunk before returning it.
 
 var (
 	chunkRuns = 64 // maximum runs per chunk; tests lower it
 	newChunks = 16 // number of newest chunks left unpacked, so short queues are never packed
 )
 
-// openChunks is how many older chunks stay unpacked. With only 1, reads and settlements would keep repacking each other's chunk.
+// openChunks is how many older chunks stay unpacked. Deliveries and settlements often use different chunks, so 1 would cause thrashing.
 const openChunks = 4
 
 // opened is a ring of the most recently unpacked chunks.
@@ -28,8 +28,8 @@ type packed struct {
 	tail     run   // the last run
 }
 
-// at returns chunk i, unpacking it if needed. Only a few older chunks stay unpacked, so this may pack a chunk that an earlier call
-// returned. Call at again before using that chunk's runs.
+// at returns chunk i, unpacking it if needed. Only a few older chunks stay unpacked, so a later call may pack this chunk again. Callers
+// must therefore fetch the chunk again after accessing another one.
 func (l *list) at(i int) *chunk {
 	if c := l.chunks[i]; c.packed == nil {
 		return c
@@ -51,7 +51,7 @@ func (l *list) open(i int) *chunk {
 	return c
 }
 
-// pack encodes the chunk's runs, unless any of them has an extra.
+// pack compresses the chunk's runs to save memory. It does nothing if any run has per-message data (type extra).
 func (c *chunk) pack() {
 	if c.packed != nil || len(c.runs) == 0 {
 		return
@@ -100,7 +100,7 @@ func (r *reader) packedRun(before *run) run {
 	return v
 }
 
-// append appends the runs to a snapshot. It decodes only the first run.
+// append appends the runs to a snapshot. Each run is encoded relative to the previous one, so only the first must be re-encoded.
 func (p *packed) append(dst []byte, before *run) []byte {
 	r := reader{b: p.runs}
 	first := r.packedRun(&run{})

@@ -20,7 +20,7 @@ const (
 	ProducerIdleLimit = 7 * 24 * time.Hour
 )
 
-// producers is a queue's deduplication table for stamped messages.
+// producers is a queue's table of the producer sequence numbers (see Stamp) that it has stored. It is used to detect resends.
 type producers struct {
 	byID    map[ProducerID]*lru.Element
 	order   lru.List // *producer elements, least recently used first
@@ -37,7 +37,8 @@ type producer struct {
 
 func newProducers() *producers { return &producers{byID: make(map[ProducerID]*lru.Element)} }
 
-// observe reports whether a stamped message is a duplicate. It also updates the producer's floor and last-used time.
+// observe reports whether the message with stamp s is a duplicate. It also marks the producer as used, and forgets the producer's sequence
+// numbers below s.Floor.
 func (t *producers) observe(s *Stamp, now int64) (duplicate bool) {
 	if newest := t.order.Back(); newest != nil {
 		now = max(now, newest.Value.(*producer).used) // keep t.order sorted by time, even if a new leader's clock is behind

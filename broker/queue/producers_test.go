@@ -75,7 +75,7 @@ func TestARetryReachesExactlyTheQueuesThatLackTheMessage(t *testing.T) {
 	}
 	full.MaxLength.N = 1
 	s.apply(Configure{2, full}, Unseal{3})
-	for _, duplicates := range []uint64{1, 3} { // the first retry fills queue 2; the second must count as a duplicate there, not be refused
+	for _, duplicates := range []uint64{1, 3} { // the first retry is stored by queue 2 and fills it; the second must count as a duplicate, not as an overflow
 		if a := s.publish(to, stampOf(1, 1, 1)); a.Refused != nil || a.Count != duplicates {
 			t.Errorf("retry: %+v, want %d duplicates", a, duplicates)
 		}
@@ -142,7 +142,7 @@ func TestOldestSequenceNumbersAreEvictedAtThePerProducerLimit(t *testing.T) {
 	s.publish(one, stamps...)
 	s.expect(true, stamps[1])
 	s.expect(false, stamps[0])
-	s.expect(false, stampOf(1, 0, 0)) // eviction must not raise the floor, or the new number 0 would be dropped as a duplicate
+	s.expect(false, stampOf(1, 0, 0)) // number 0 is below the evicted number but was never stored, so it must not be dropped as a duplicate
 	s.expect(false, stampOf(1, 1<<20, 1<<20))
 	if table := s.state.Queue(1).producers; table.numbers != 1 || cap(table.order.Front().Value.(*producer).numbers) > 100 {
 		t.Errorf("%d numbers or their memory are kept after the floor has risen", table.numbers)

@@ -137,8 +137,8 @@ func ReadMessage(batch []byte, ordinal uint32) (Message, error) {
 	return new(MessageReader).Read(batch, ordinal)
 }
 
-// MessageReader is like ReadMessage, but reuses the exchange and routing key strings when they match the previous message. The zero value
-// is ready to use. A MessageReader is safe for concurrent use.
+// MessageReader reads messages from publish batches. To save allocations, it reuses the previous message's exchange and routing key strings
+// when they match. The zero value is ready to use. A MessageReader is safe for concurrent use.
 type MessageReader struct {
 	mu            sync.Mutex
 	exchange, key string

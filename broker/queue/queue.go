@@ -16,7 +16,7 @@ type Queue struct {
 	mark     uint64
 	bytes    uint64
 
-	heldMessages, heldBytes uint64 // unacknowledged totals from the last Held command
+	heldMessages, heldBytes uint64 // count and size of the unacknowledged messages, as last logged by the leader (see Held)
 
 	list             // unsettled messages
 	dead      list   // pending dead letters
@@ -34,9 +34,9 @@ type Queue struct {
 	counts   *counts // ledger counters; nil while all are zero
 
 	place           int    // 1-based index in State.holding, or 0 if absent
-	touched         uint64 // State.applies when Apply last reported the queue as touched; prevents listing it twice
-	deadLetterApply uint64 // State.applies when the queue last dead-lettered a message
-	fresh           uint64 // first dead letter number from the last Apply that created any; earlier runs must not be extended
+	touched         uint64 // number of the last Apply call that reported this queue as changed; prevents reporting it twice per call
+	deadLetterApply uint64 // number of the last Apply call (State.applies) in which the queue dead-lettered a message
+	fresh           uint64 // first dead letter number assigned in the Apply call deadLetterApply; only runs from here on may be merged
 }
 
 func newQueue(id ID) *Queue { return &Queue{id: id, next: 1} }
@@ -133,9 +133,8 @@ func (q *Queue) item(it *Item, c *chunk, i int, seq uint64) {
 	}
 }
 
-// failures returns a message's failed-delivery count. A quorum queue stores that count in details.failed. In other queues almost every
-// requeue is a failure, so details.failed counts the exceptions (interrupted deliveries), and the result is the requeue count minus
-// details.failed.
+// failures returns a message's failed-delivery count. A quorum queue stores that count directly, in details.failed. In other queues almost
+// every requeue is a failure, so the field counts the requeues that were not, and the result is the requeue count minus that.
 func (q *Queue) failures(x *extra, o uint32) uint32 {
 	if q.settings.Quorum {
 		return x.detail().failed.get(o)

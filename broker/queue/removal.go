@@ -48,14 +48,14 @@ func (s *State) forget(m moment, q *Queue) uint64 {
 	return held
 }
 
-// DropScheduled is like CancelScheduled, but records a reason, which must be a ClassDiscarded counter.
+// DropScheduled removes scheduled messages and records the reason in the ledger. The reason must be a ClassDiscarded counter.
 type DropScheduled struct {
 	Queue  ID
 	As     Counter
 	Ranges []Range
 }
 
-// DropDeadLetters is like DeadLettered, but records an outcome, which must be a ClassDeadLetterOutcome counter.
+// DropDeadLetters removes pending dead letters and records the outcome in the ledger, as a ClassDeadLetterOutcome counter.
 type DropDeadLetters struct {
 	Queue  ID
 	As     Counter

@@ -137,7 +137,7 @@ func (s *script) command() Command {
 	}
 }
 
-// stamp generates a random stamp. The number comes from a sliding range, so some numbers repeat and the floors rise over time.
+// stamp generates a random deduplication stamp. Its number comes from a sliding range, so some numbers repeat and Floor rises over time.
 func (s *script) stamp() *Stamp {
 	floor := rapid.Uint64Range(s.index/2, s.index/2+2).Draw(s.t, "floor")
 	return &Stamp{

@@ -15,8 +15,8 @@ type Restore struct {
 	Queue  ID
 	Backup uint64 // identifies the backup; not 0
 	From   uint64 // zero-based position of this command's first message in the queue's backup
-	// Next is 0 if the restored messages get new sequence numbers. Otherwise they keep their original numbers, and Next is the first number
-	// after them. The queue then rejects publishes until the restore completes, so that no new message takes one of those numbers.
+	// Next is nonzero if the restored messages keep their original sequence numbers, and is then the first number after them. To keep new
+	// messages from taking those numbers, the queue rejects publishes until the restore completes. With 0, the messages are renumbered.
 	Next  uint64
 	Last  bool          // whether this command completes the restore
 	Spans []RestoreSpan // consecutive spans covering all messages in the batch
@@ -24,7 +24,7 @@ type Restore struct {
 	messages Carried
 }
 
-// RestoreSpan describes consecutive messages with the same history. Due and Reason must not both be set.
+// RestoreSpan describes consecutive messages with equal timestamps and delivery counts. Due and Reason must not both be set.
 type RestoreSpan struct {
 	Count    uint32
 	Returned uint32
@@ -56,7 +56,7 @@ type RestoreProgress struct {
 	Complete bool
 	Numbered bool // sequence numbers are preserved: see Restore.Next
 
-	delivered uint64 // sequence number of the last message with RestoreSpan.Delivered
+	delivered uint64 // sequence number of the last restored message that may have been delivered before the backup
 }
 
 // RestoreProgress returns the progress of the queue's latest restore.
@@ -67,7 +67,7 @@ func (q *Queue) RestoreProgress() RestoreProgress {
 	return *q.restored
 }
 
-// rejectsPublishes reports whether an unfinished restore is reserving sequence numbers (see Restore.Next). The receiver may be nil.
+// rejectsPublishes reports whether a restore that preserves sequence numbers is in progress. The receiver may be nil.
 func (p *RestoreProgress) rejectsPublishes() bool { return p != nil && p.Numbered && !p.Complete }
 
 // acceptsRestore reports whether c may start a new restore. It returns false while another restore is in progress. If c preserves sequence
@@ -134,7 +134,7 @@ func (q *Queue) loadSpans(m moment, c *Restore, l *load) {
 			q.loadDeadLetters(m, span, l, i, j)
 			q.account(m, span.Reason.deadLettered(), uint64(span.Count))
 		case span.Due != 0:
-			q.next = max(q.next, c.Next) // skip the backup's sequence numbers, so a message that becomes due mid-restore cannot take one
+			q.next = max(q.next, c.Next) // move q.next past the backup's sequence numbers, so that a message that becomes due mid-restore cannot take one
 			for k := i; k < j; k++ {
 				q.addScheduled(m, l, k, dueTag(l.dues.get(k)).withDue(span.Due))
 			}

@@ -18,7 +18,8 @@ func NewRestoreBuilder(first Restore) (*RestoreBuilder, error) {
 	return &RestoreBuilder{command: first, to: []ID{first.Queue}}, nil
 }
 
-// Add copies m into the batch. It ignores history.Count. It uses history.Seq only if sequence numbers are preserved.
+// Add copies m into the batch, with the timestamps and delivery counts in history. It ignores history.Count, and uses history.Seq only if
+// sequence numbers are preserved.
 func (b *RestoreBuilder) Add(m *Message, history RestoreSpan) error {
 	if err := m.Validate(); err != nil {
 		return err

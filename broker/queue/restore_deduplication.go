@@ -22,7 +22,7 @@ func (RestoreDeduplication) command() {}
 // Level returns the lowest level that supports the command.
 func (RestoreDeduplication) Level() uint64 { return level.Fourth }
 
-// SealDeduplication returns a batch with deduplication state. The builder must not have unsealed messages.
+// SealDeduplication returns a batch that restores part of the queue's deduplication state. Call Seal first for any added messages.
 func (b *RestoreBuilder) SealDeduplication(window WindowPart, stamps []StoredStamp) []byte {
 	c := RestoreDeduplication{Queue: b.command.Queue, Backup: b.command.Backup, From: b.command.From, Window: window, Stamps: stamps}
 	b.command.From++

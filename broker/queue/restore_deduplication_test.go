@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestDeduplicationWindowGrowsAtBothEnds(t *testing.T) {
+func TestDeduplicationWindowSupportsPrependingAndAppendingIDs(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var w window
 		var model []byte

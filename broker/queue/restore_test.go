@@ -191,7 +191,7 @@ func TestRestoreIsRefusedWhileQueueDeletionIsPending(t *testing.T) {
 	g.restore(Applied, c, RestoreSpan{At: 1})
 }
 
-func TestForcedRecoveryRenumbersAStreamRestoredFromALaterEpoch(t *testing.T) {
+func TestForcedRecoveryAlwaysAdvancesTheNextOffsetOfARestoredStream(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, Settings{Name: "s", Stream: true}})
 	g.restore(Applied, Restore{Queue: 1, Backup: 7, Next: 2<<epochShift + 5, Last: true})

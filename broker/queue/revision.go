@@ -2,8 +2,8 @@ package queue
 
 import "github.com/warrenmq/warren/broker/level"
 
-// Revise is like Configure, but tags the settings with the revision of the cluster's definitions. If the queue already has a later
-// revision, Revise does nothing and returns Stale. Configure counts as revision 0.
+// Revise creates a queue or changes its settings, and records which revision of the cluster's definitions they come from. If the queue
+// already has a later revision, Revise does nothing and returns Stale. Configure counts as revision 0.
 type Revise struct {
 	Queue    ID
 	Revision uint64
@@ -23,7 +23,7 @@ func (c Revise) Command() Command {
 	return c
 }
 
-// Revision returns the revision of the queue's settings.
+// Revision returns the revision of the cluster's definitions that the queue's settings come from.
 func (q *Queue) Revision() uint64 { return q.revision }
 
 func (s *State) configure(c Revise) Answer {

@@ -117,7 +117,7 @@ func (c *chunk) push(r run, x *extra) {
 	}
 }
 
-// extra returns the extra of run i, or nil.
+// extra returns the optional per-message data of run i, or nil if it has none.
 func (c *chunk) extra(i int) *extra {
 	if c.extras == nil {
 		return nil
@@ -125,7 +125,7 @@ func (c *chunk) extra(i int) *extra {
 	return c.extras[i]
 }
 
-// needExtra returns a modifiable extra for run i, creating it if necessary.
+// needExtra returns the per-message data of run i for modification, creating it if necessary.
 func (c *chunk) needExtra(i int) *extra {
 	if c.extras == nil {
 		c.extras = make([]*extra, len(c.runs), cap(c.runs))
@@ -256,7 +256,7 @@ func (c *chunk) liveIn(i int, first, last uint64) uint32 {
 	}
 }
 
-// tidy frees the bitmap and the extra of run i if they are no longer needed.
+// tidy frees the settlement bitmap and other per-message data of run i if they are no longer needed.
 func (c *chunk) tidy(i int) {
 	if x := c.extra(i); x != nil && x.settled != nil && c.runs[i].live == c.runs[i].count {
 		x.settled = nil

@@ -15,7 +15,7 @@ type schedule struct {
 	last     uint64         // the last number assigned; kept even while the schedule is empty, so that numbers are never reused
 	messages uint64
 	bytes    uint64 // total body size
-	owners   *list  // scheduled messages with an Owner, ordered by number; nil when empty
+	owners   *list  // the scheduled messages that count against a user's storage quota, ordered by number; nil if none
 
 	earliest      int64 // earliest due time; valid only if earliestKnown is set
 	earliestKnown bool
@@ -190,7 +190,7 @@ func (q *Queue) addScheduled(m moment, l *load, k uint32, tag dueTag) {
 		q.schedule = new(schedule)
 	}
 	s := q.schedule
-	s.last = max(s.last, q.next-withoutEpoch(q.next)) + 1 // take the recovery epoch from q.next, so that numbers lost in a forced recovery are not reused
+	s.last = max(s.last, q.next-withoutEpoch(q.next)) + 1 // put the recovery epoch (from q.next) in the high bits, so that numbers lost in a forced recovery are not reused
 	s.push(scheduledRecord{number: s.last, index: m.index, tag: tag, ordinal: l.section.First + k, size: l.sizes.get(k)})
 	s.recordOwner(m, l.section.First+k, l.sizes.get(k), l.readOwners().get(k))
 }
@@ -211,6 +211,6 @@ func (q *Queue) appendUnless(m moment, l *load, i, j uint32, skip func(place uin
 	}
 }
 
-// defersDueTimes reports whether the queue ignores due times, leaving them to the message's destination queues. This is true of a delayed
-// message exchange's internal queue, which holds each message only for its x-delay.
+// defersDueTimes reports whether this is a delayed message exchange's internal queue. Such a queue holds each message only for its x-delay.
+// It ignores any scheduled delivery time, which the message's destination queues enforce later.
 func (q *Queue) defersDueTimes() bool { return q.settings.Delays != "" }

@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// Release moves scheduled messages to the tail of their queue. A queue must stay in log order, so its tail cannot point to the messages'
-// old log entries. The command's mixed batch therefore carries a new copy of each. Release skips any message that is no longer scheduled or
+// Release moves scheduled messages to the tail of their queue. A queue's messages must be in log order, so its tail cannot point to old log
+// entries. The command's own entry therefore carries a new copy of each message. Release skips any message that is no longer scheduled or
 // is not yet due at the entry's timestamp. Answer.Count is the number of messages appended.
 type Release struct{ Copies }
 
@@ -15,7 +15,7 @@ type Release struct{ Copies }
 // a copy with a new TTL. Numbers holds sequence numbers. Settled messages are skipped. Answer.Count is the number replaced.
 type Redelay struct{ Copies }
 
-// Copies pairs messages of a queue with their copies in a mixed batch.
+// Copies lists messages of a queue that are to be replaced by copies. The copies are stored in the same log entry as the command.
 type Copies struct {
 	Queue   ID
 	Section uint32   // index of the section holding the copies; Queue must be that section's only target
@@ -184,7 +184,7 @@ func (c Copies) replace(q *Queue, m moment, l *load, remove func(number uint64, 
 	l.open(c.messages.batch, section)
 	defer l.open(nil, nil) // drop the reference to the batch, so that its memory can be freed
 	l.read()
-	found := make([]bool, len(c.Numbers)) // remove first and append afterward, or a copy whose new number is in c.Numbers would be removed too
+	found := make([]bool, len(c.Numbers)) // remove all originals before appending; a copy could get a number listed in c.Numbers and be removed too
 	for i, number := range c.Numbers {
 		found[i] = remove(number, l.sizes.get(uint32(i)))
 		if found[i] {

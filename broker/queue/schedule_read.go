@@ -64,8 +64,8 @@ func (q *Queue) LookupScheduled(number uint64) (it ScheduledItem, ok bool) {
 	return it, false
 }
 
-// EarliestScheduled returns up to limit scheduled messages that sort after the given key and are due by dueBy, earliest first. It reads at
-// most about limit pages, plus any pages that hold messages at or before the key.
+// EarliestScheduled returns the earliest scheduled messages that sort after the given key and are due by dueBy, at most limit of them. It
+// reads at most about one page per requested message, plus any pages that hold messages at or before the key.
 func (q *Queue) EarliestScheduled(after ScheduleKey, dueBy int64, limit int) []ScheduledItem {
 	if q.schedule == nil || limit <= 0 {
 		return nil
@@ -124,8 +124,9 @@ func (e *Earliest) List() []ScheduledItem {
 	return e.items
 }
 
-// FindScheduled lists the messages in r that may match messageID. It compares only a digest of the ID, so the caller must verify each
-// result. It stops after examining about scan messages or finding limit matches, and returns the unsearched part of r as rest.
+// FindScheduled lists the scheduled messages in r that may have messageID. It compares only a digest of the ID, so the caller must verify
+// each result. The scan argument roughly limits the messages examined, and the limit argument caps the matches. The second result is the
+// part of r that was not searched.
 func (q *Queue) FindScheduled(messageID string, r Range, scan, limit int) (found []ScheduledItem, rest Range) {
 	done := Range{First: 1}
 	if q.schedule == nil {
@@ -149,7 +150,7 @@ func (q *Queue) FindScheduled(messageID string, r Range, scan, limit int) (found
 	return found, done
 }
 
-// stretchFrom returns a LiveEntries cursor at the first record at or after the given entry index. The receiver may be nil.
+// stretchFrom returns a cursor at the first scheduled message stored at or after the given log index. The receiver may be nil.
 func (s *schedule) stretchFrom(first uint64) (stretch, bool) {
 	if s == nil {
 		return stretch{}, false
@@ -167,7 +168,7 @@ func (s *stretch) scheduledRecord() *scheduledRecord {
 	return &s.schedule.pages[s.at.chunk].records[s.at.run]
 }
 
-// nextScheduled implements stretch.next for scheduled messages.
+// nextScheduled advances a cursor over scheduled messages. It does not go beyond the given log index.
 func (s *stretch) nextScheduled(last uint64) bool {
 	s.at.run++
 	if s.at.run == len(s.schedule.pages[s.at.chunk].records) {
@@ -180,8 +181,8 @@ func (s *stretch) nextScheduled(last uint64) bool {
 	return s.index <= last
 }
 
-// inEntries returns the numbers of the scheduled messages that entries selects. The map holds ordinals by log index, where a nil slice
-// selects the whole entry. The receiver may be nil.
+// inEntries returns the numbers of the scheduled messages stored at the given log positions. The map holds ordinals by log index, and a nil
+// slice selects the whole entry. The receiver may be nil.
 func (s *schedule) inEntries(entries map[uint64][]uint32) (numbers []Range) {
 	if s == nil {
 		return nil

@@ -72,7 +72,7 @@ func BenchmarkEarliestOfAMillion(b *testing.B) {
 	}
 }
 
-func TestSnapshotWhileScheduledMessagesChange(t *testing.T) {
+func TestSnapshotExcludesLaterChangesToScheduledMessages(t *testing.T) {
 	s := scheduledState(t, 1000)
 	want := s.AppendSnapshot(nil)
 	frozen := s.Freeze()

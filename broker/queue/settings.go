@@ -131,12 +131,12 @@ type Counting uint8
 
 // The rules for counting.
 const (
-	CountByDefault Counting = iota // use the setting of the leader's node
+	CountByDefault Counting = iota // use the default configured on the node that leads the queue
 	CountFailures                  // only deliveries that failed, as in RabbitMQ 4.3
 	CountReturns                   // every requeue, as in RabbitMQ 4.2 and earlier
 )
 
-// priority returns the effective priority for a value from details.priorities.
+// priority decodes a stored message priority (see Message.encodedPriority), and applies the queue's default and maximum.
 func (s *Settings) priority(named uint16) uint8 {
 	switch named {
 	case 0:
@@ -303,7 +303,7 @@ func (r *reader) settings() Settings {
 	return s
 }
 
-// field reads one known field. An encoded zero value is malformed.
+// field decodes one known setting. The encoder omits zero values, so an explicit zero is malformed.
 func (s *Settings) field(tag byte, v *reader) {
 	switch tag {
 	case fieldQuorum:

@@ -27,8 +27,8 @@ func (s *State) Freeze() *Frozen {
 	return f
 }
 
-// keep encodes q just before it changes, unless q is already encoded or was created after the snapshot. The receiver may be
-// nil.
+// keep must be called before q changes. It encodes q into the snapshot, unless q is already encoded or was created after the snapshot
+// began. The receiver may be nil.
 func (f *Frozen) keep(q *Queue) {
 	if f == nil {
 		return
@@ -65,7 +65,7 @@ func (f *Frozen) Encode(bytes int) (more bool) {
 	return f.next < len(f.ids)
 }
 
-// End detaches the snapshot from the state.
+// End stops the copy-on-write: Apply no longer encodes queues for this snapshot.
 func (f *Frozen) End() {
 	if f.state.snapshot == f {
 		f.state.snapshot = nil

@@ -39,15 +39,15 @@ type progress struct {
 	refused    []refusal // ascending
 }
 
-// refusal records the rejected ordinals and the sealed queues of one batch.
+// refusal records which messages of one batch were rejected, and which of its target queues were sealed for deletion.
 type refusal struct {
 	seq      uint64
 	ordinals []uint32
 	sealed   []ID
 }
 
-// refusalsKept is the number of recent batches per session whose rejections are kept, so that a resent batch gets the same response. An
-// edge resends only batches in flight, and its limit on those is below this number.
+// refusalsKept is the number of recent batches per session whose rejections are kept, so that a resent batch gets the same response. This
+// is enough, because an edge resends only its in-flight batches and always has fewer than this many.
 const refusalsKept = 64
 
 // refusedOf returns the rejections recorded for an earlier batch.
@@ -180,8 +180,8 @@ func (s *State) touch(q *Queue) {
 // Publishers can see a queue's definition before this group applies the queue's Configure command. To avoid losing their messages, publish
 // creates any missing queue. If the queue had actually been deleted, the leader's reconciler removes it again.
 //
-// A queue that is sealed for deletion stores nothing. If the deletion then failed, a confirmed message would be missing, so the response
-// lists the queue and the confirm waits for the deletion.
+// A queue that is sealed for deletion stores nothing. The response lists such queues, so that the confirm can wait for the deletion. An
+// immediate confirm would lose the message if the deletion then failed.
 func (s *State) publish(m moment, c Publish) Answer {
 	p := s.sessions[c.Session.Incarnation]
 	switch {
@@ -221,7 +221,7 @@ func (s *State) publish(m moment, c Publish) Answer {
 				s.touch(q)
 			}
 		}
-		if s.load.owners != nil { // owners require level 3; c.Level misses them because no section flag marks them
+		if s.load.owners != nil { // messages with an Owner require level 3, which c.Level cannot detect because no section flag marks them
 			s.level = max(s.level, level.Third)
 		}
 		if len(out.refused) > before && len(c.Sections[i].Queues) > 1 { // several queues may have refused the same message; list it once
@@ -271,7 +271,7 @@ func (s *State) settle(m moment, q *Queue, c Settle) uint64 {
 	var total removed
 	why := c.Kind.reason()
 	died := q.died
-	if why != 0 { // reject, expire and drop skip messages locked by a transaction; other kinds do not, so lost messages can be removed
+	if why != 0 { // only reject, expire and drop respect transaction locks; a lost message, for example, must go even if locked
 		c.Ranges = q.tx.unlocked(c.Ranges)
 	}
 	for _, r := range c.Ranges {
@@ -311,13 +311,14 @@ func (s *State) requeue(m moment, q *Queue, c Requeue) (n uint64) {
 	return n - total.messages
 }
 
-// seal seals the queue and returns its message count, excluding c.Held. If c.IfEmpty is set, the queue is sealed only if the count is 0.
+// seal stops the queue from accepting messages and returns its message count, excluding unacknowledged messages. If c.IfEmpty is set, the
+// queue is sealed only if that count is 0.
 func (s *State) seal(q *Queue, c Seal) (n uint64) {
 	n = q.Scheduled()
 	for r := range between(c.Held, q.next-1) {
 		n += q.live(r)
 	}
-	if prepared, _ := q.tx.reserved(); c.IfEmpty { // a prepared transaction may already have committed in another log, so its messages count too
+	if prepared, _ := q.tx.reserved(); c.IfEmpty { // count prepared messages too, because their transaction may already have committed in another log
 		n += prepared
 	}
 	if c.IfEmpty && s.level >= level.Fourth {

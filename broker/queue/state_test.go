@@ -39,7 +39,7 @@ func TestResentBatchGetsTheSameResponse(t *testing.T) {
 }
 
 // A batch rejected for lack of log space still uses up its sequence number. It stores nothing, even if it is resent.
-func TestABatchMayBeRefusedAsAWhole(t *testing.T) {
+func TestRejectedBatchStoresNoMessagesEvenIfItIsResent(t *testing.T) {
 	var b Builder
 	for i := range 4 {
 		b.Add([]ID{ID(i%2 + 1)}, &Message{TTL: NoTTL})
@@ -61,7 +61,7 @@ func TestABatchMayBeRefusedAsAWhole(t *testing.T) {
 }
 
 // Only the leader that raised the delivery mark can lower it, and only in the same term.
-func TestHighWaterMarkCanBeLoweredOnlyInTheProposersTerm(t *testing.T) {
+func TestHighWaterMarkIsNotLoweredByACommandFromAnotherTerm(t *testing.T) {
 	s := NewState()
 	s.Apply(Entry{Index: 1, Commands: []Command{Configure{Queue: 1}}})
 	for i, step := range []struct {

@@ -14,7 +14,7 @@ const headRuns = 256_000
 
 // Head returns the stream's oldest segment. A segment consists of whole log entries, and ends when it reaches the given body size or
 // headRuns entries. Head returns false if the stream has only one segment, because the newest segment always counts as incomplete. The cost
-// is O(entries in the segment), or O(1) if the queue is clearly too short.
+// is O(entries in the segment), or O(1) if the stream is too short to fill a segment.
 func (q *Queue) Head(bytes uint64) (h Head, ok bool) {
 	if q.bytes <= bytes && len(q.chunks)*chunkRuns <= headRuns {
 		return h, false
@@ -62,7 +62,7 @@ func (q *Queue) Since(t time.Time) uint64 {
 	return q.next
 }
 
-// List appends to items up to n messages with sequence numbers above seq.
+// List finds up to n messages with sequence numbers above seq, and appends them to items.
 func (q *Queue) List(items []Item, seq uint64, n int) []Item {
 	for range n {
 		it, ok := q.After(seq)

@@ -36,7 +36,7 @@ func (t *Totals) remove(q *Queue) {
 	}
 }
 
-// count adds q to the totals and updates s.holding. To change a queue, call s.totals.remove, make the change, and then call count.
+// count adds q to the totals and updates the set of nonempty queues. Call s.totals.remove before changing a queue, and count afterward.
 func (s *State) count(q *Queue) {
 	s.totals.add(q)
 	if q.messages+q.dead.messages+q.Scheduled() > 0 {

@@ -11,5 +11,5 @@ func (trial) append(dst []byte) []byte { return dst }
 
 func (trial) restore(*reader) {}
 
-// Batches always returns 0, because this build does not support the trial level.
+// Batches returns a counter that exists only at the trial level, which upgrade tests use. In this build, it is always 0.
 func (s *State) Batches() uint64 { return 0 }

@@ -34,7 +34,7 @@ type TxTarget struct {
 type TxStep uint8
 
 const (
-	// TxCommit validates and applies a part. If other logs participate, it also records the commit decision.
+	// TxCommit validates and applies this log's part of the transaction. If other logs participate, it also records the commit decision.
 	TxCommit TxStep = iota + 1
 	// TxPrepare validates a part, reserves queue capacity for the part's messages, and locks the deliveries to be settled.
 	TxPrepare
@@ -42,7 +42,7 @@ const (
 	TxFinish
 	// TxAbort drops a prepared part and makes the log refuse the transaction's later steps. It has no effect on a committed transaction.
 	TxAbort
-	// TxForget only applies Tx.Floor and Tx.Finished.
+	// TxForget only tells the log which old transaction records it may drop (Tx.Floor and Tx.Finished).
 	TxForget
 	// These variants of TxAbort are used when a part's messages are lost. They also record the loss in the ledger.
 	txAbortCorrupt
@@ -54,12 +54,12 @@ const (
 type Tx struct {
 	Step TxStep
 	ID   TxID
-	// Floor tells the log that the coordinator is done with all transactions numbered below it. The log drops their results and refuses
-	// late attempts to start them. It keeps their prepared parts and commit decisions.
+	// Floor tells the log that the coordinator is done with all lower-numbered transactions. The log drops their results and refuses late
+	// attempts to start them, but keeps any prepared parts and commit decisions.
 	Floor uint64
 	// Finished lists the coordinator's fully applied transactions. The log can drop their commit decisions.
 	Finished []uint64
-	// Peers lists the other logs of the transaction in a TxCommit. In a TxPrepare, it lists only the primary, which decides the outcome.
+	// Peers, in a TxCommit, lists the transaction's other logs. In a TxPrepare, it lists only the primary log, which decides the outcome.
 	Peers       []TxTarget
 	Settlements []TxSettlement // for TxCommit and TxPrepare
 	Refusal     TxRefusal      // for TxAbort

@@ -153,8 +153,8 @@ func (p *PreparedPart) append(dst []byte) []byte {
 	return dst
 }
 
-// restoreTransactions decodes the output of transactions.append. It cannot set Queue.tx, because the queues come later in the snapshot.
-// Each queue picks up its txHold when it is restored.
+// restoreTransactions decodes the transaction state from a snapshot. The queues come later in the snapshot, so each queue is linked to its
+// reservations and locks (Queue.tx) when that queue is restored.
 func (s *State) restoreTransactions(r *reader) {
 	t := &s.txs
 	previous := uint64(0)

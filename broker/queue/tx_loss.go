@@ -18,8 +18,8 @@ func (s TxStep) aborts() bool {
 	return loses || s == TxAbort
 }
 
-// countLostPart updates the ledger if a prepared part is aborted because its messages were lost. The transaction may have committed on the
-// primary, so the loss must be visible: the messages count as stored and then discarded. An ordinary abort counts nothing.
+// countLostPart updates the ledger when a prepared transaction part is aborted because its messages were lost. The transaction may have
+// committed in its primary log, so the loss must be visible: the messages count as stored and then discarded. Other aborts count nothing.
 func (s *State) countLostPart(m moment, c Tx) {
 	as, loses := c.Step.lossCounter()
 	p := s.txs.prepared[c.ID]

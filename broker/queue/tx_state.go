@@ -15,8 +15,8 @@ type transactions struct {
 	// coordinators has one entry for each node incarnation that ever sent a transaction, like State.sessions.
 	coordinators map[uint64]*coordinator
 	prepared     map[TxID]*PreparedPart
-	// decisions maps each transaction that this log committed as the primary to its participants. An entry must stay until all of them have
-	// applied their parts: a participant that asks for the outcome treats a missing entry as an abort.
+	// decisions holds the transactions that this log committed as the primary, with their participating logs. An entry must stay until
+	// every participant has applied its part, because a participant that asks for the outcome treats a missing entry as an abort.
 	decisions map[TxID][]TxTarget
 	holds     map[ID]*txHold // reservations of the prepared parts, by queue; kept even if the queue is deleted
 }
@@ -62,7 +62,7 @@ func (s *State) transact(m moment, c Tx) Answer {
 	return a
 }
 
-// advance drops the records that the coordinator no longer needs.
+// advance drops the transaction results and commit decisions that, according to c, the coordinator no longer needs.
 func (t *transactions) advance(c Tx) {
 	from := c.ID.Coordinator
 	for _, number := range c.Finished {
@@ -123,7 +123,7 @@ func (t *transactions) record(id TxID, result TxResult) TxResult {
 	return result
 }
 
-// beginPart checks a new part, and then commits or prepares it.
+// beginPart validates this log's part of a new transaction, and then commits or prepares it. It aborts a part that fails validation.
 func (s *State) beginPart(m moment, c Tx) TxResult {
 	refusal := s.checkSettlements(c.Settlements)
 	if refusal.Reason == 0 {
@@ -142,7 +142,7 @@ func (s *State) beginPart(m moment, c Tx) TxResult {
 	return s.applyPart(m, c.ID, c.Settlements, c.Messages)
 }
 
-// finishPart commits a prepared part, provided that the command carries the part's messages.
+// finishPart commits a prepared transaction part. The command must carry the part's messages again, or the part stays prepared.
 func (s *State) finishPart(m moment, c Tx) TxResult {
 	p := s.txs.prepared[c.ID]
 	if messagesIn(c.Messages.Sections) != messagesIn(p.Sections) {
@@ -163,7 +163,7 @@ func (s *State) applyPart(m moment, id TxID, settlements []TxSettlement, message
 	for i := range settlements {
 		t := &settlements[i]
 		s.apply(m, t.command())
-		if q := s.queues[t.Queue]; q != nil { // length limits must see at once that these messages are no longer unacknowledged
+		if q := s.queues[t.Queue]; q != nil { // lower the unacknowledged totals now, without waiting for a Held command, since length limits use them
 			for _, r := range t.Ranges {
 				q.heldMessages -= min(q.heldMessages, r.Last-r.First+1)
 			}
@@ -210,8 +210,8 @@ func (s *State) checkSettlements(settlements []TxSettlement) TxRefusal {
 	return TxRefusal{}
 }
 
-// delivered reports whether every message in r is unsettled and has not been requeued since a delivery at requeue count returned. The
-// current count may be lower than returned, because a forced recovery can lose requeues.
+// delivered reports whether every message in r is unsettled and has not been requeued since its delivery. The last argument is the requeue
+// count at delivery. A lower current count is accepted too, because a forced recovery can lose requeues.
 func (q *Queue) delivered(r Range, returned uint32) bool {
 	for seq := r.First; seq <= r.Last; seq++ {
 		if it, ok := q.Lookup(seq); !ok || it.Returned > returned {
@@ -267,7 +267,7 @@ func (s *State) newPreparedPart(index uint64, c Tx) *PreparedPart {
 	return p
 }
 
-// txHold tracks the reservations of prepared parts in one queue. Its methods accept a nil receiver.
+// txHold tracks the capacity that prepared transactions reserve in one queue, and the messages they lock. The receiver may be nil.
 type txHold struct {
 	messages, bytes uint64   // queue capacity reserved for prepared messages
 	locks           []txLock // ascending and disjoint
@@ -301,7 +301,7 @@ func (h *txHold) locksIn(r Range) []txLock {
 	return rest[:sort.Search(len(rest), func(i int) bool { return rest[i].First > r.Last })]
 }
 
-// unlocked returns ranges without the locked messages.
+// unlocked returns the given ranges minus the messages that prepared transactions have locked.
 func (h *txHold) unlocked(ranges []Range) []Range {
 	if h == nil || len(h.locks) == 0 {
 		return ranges
@@ -324,7 +324,7 @@ func (h *txHold) unlocked(ranges []Range) []Range {
 	return free
 }
 
-// withLocked returns ranges together with the locked messages.
+// withLocked returns the given ranges plus the messages that prepared transactions have locked.
 func (h *txHold) withLocked(ranges []Range) []Range {
 	ranges = slices.Clip(ranges)
 	for _, l := range h.locksIn(Range{0, highest}) {
@@ -374,7 +374,7 @@ func (s *State) holdPart(p *PreparedPart) {
 	}
 }
 
-// releasePart undoes holdPart, if the transaction has a prepared part.
+// releasePart frees the queue capacity and message locks held by the transaction's prepared part, if it has one.
 func (s *State) releasePart(tx TxID) {
 	p := s.txs.prepared[tx]
 	if p == nil {
@@ -441,7 +441,7 @@ func (s *State) PreparedPart(id TxID) *PreparedPart { return s.txs.prepared[id] 
 // PreparedParts returns the prepared parts, in no order.
 func (s *State) PreparedParts() iter.Seq[*PreparedPart] { return maps.Values(s.txs.prepared) }
 
-// PreparedCount returns the number of prepared parts.
+// PreparedCount returns the number of transactions that are prepared in this log and await their outcome.
 func (s *State) PreparedCount() int { return len(s.txs.prepared) }
 
 // TxDecisions yields committed transactions and their participants, in unspecified order. It omits transactions known to be fully applied.

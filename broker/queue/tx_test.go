@@ -99,7 +99,7 @@ func TestPreparedMessagesCountAsStoredBytes(t *testing.T) {
 	}
 }
 
-func TestPreparedMessagesCountTowardTheirUsersStorageUsage(t *testing.T) {
+func TestPreparedTransactionsCountTowardPerUserStorageUsage(t *testing.T) {
 	owner := OwnerOf("guest")
 	var b Builder
 	b.Add([]ID{1, 2}, &Message{TTL: NoTTL, Body: []byte("abc"), Extensions: Extensions(nil).AppendOwner(owner)})

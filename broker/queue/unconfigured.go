@@ -10,8 +10,9 @@ import (
 // moved or dead-lettered message, the confirm makes the source queue drop its copy, so the message would be lost if the target was deleted.
 // From level 4, the group therefore refuses such a message, and the source queue routes it again.
 
-// refusesMoved reports whether q must refuse a section's moved messages because q may have been deleted. If another target of the section
-// is known to exist, q does not refuse: that target stores the messages, and would store them again when the source resent them.
+// refusesMoved reports whether q must refuse messages that come from another queue, because q has no settings and may have been deleted. It
+// returns false if another target of the same section is known to exist. That target stores the messages, and a refusal would make the
+// source resend them, creating duplicates there.
 func (s *State) refusesMoved(q *Queue, section *Section) bool {
 	if q.settings.Name != "" || s.level < level.Fourth {
 		return false
@@ -22,7 +23,7 @@ func (s *State) refusesMoved(q *Queue, section *Section) bool {
 	})
 }
 
-// isMoved reports whether message i of the section comes from another queue.
+// isMoved reports whether message i of a batch's section was moved or forwarded from another queue rather than published by a client.
 func (l *load) isMoved(i uint32) bool {
 	p, err := openPublish(l.batch)
 	if err != nil { // not expected: leaders check batches with Verify before proposing them

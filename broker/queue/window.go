@@ -13,12 +13,12 @@ const (
 	DefaultDeduplicationTTL = 60 * 60 * 1000
 	MaxDeduplicationTTL     = 30 * 24 * 60 * 60 * 1000
 
-	// DefaultDeduplicationSize and MaxDeduplicationSize are numbers of IDs.
+	// DefaultDeduplicationSize and MaxDeduplicationSize are the default and maximum number of IDs in a deduplication window.
 	DefaultDeduplicationSize = 250_000
 	MaxDeduplicationSize     = 5_000_000
 
 	// MaxDeduplicationIDs limits the total IDs in a group's deduplication windows, to keep snapshots well below their size limit. At the
-	// limit, each new ID evicts its window's oldest, unless that window has fewer than guaranteedIDs entries.
+	// limit, each new ID evicts the oldest ID in the same window. A window may always grow to guaranteedIDs entries.
 	MaxDeduplicationIDs = 20_000_000
 	guaranteedIDs       = 100
 
@@ -150,7 +150,7 @@ func (w *window) trim(now int64) (removed uint64) {
 	return removed
 }
 
-// worthTrimming reports whether trim would empty the window or release a block.
+// worthTrimming reports whether removing the expired IDs would empty the window or free at least one block of memory.
 func (w *window) worthTrimming(now int64) bool {
 	return w.expired(w.first, now) && w.expired(w.first+min(w.len(), blockEntries)-1, now)
 }

@@ -21,7 +21,7 @@ func (ws *windows) search(exchange uint64) (int, bool) {
 	return slices.BinarySearchFunc(ws.list, exchange, func(w *window, exchange uint64) int { return cmp.Compare(w.exchange, exchange) })
 }
 
-// find returns the window of an exchange, or nil. The receiver may be nil.
+// find returns the deduplication window for an exchange (0 for the queue's own), or nil. The receiver may be nil.
 func (ws *windows) find(exchange uint64) *window {
 	if ws == nil {
 		return nil
@@ -32,8 +32,8 @@ func (ws *windows) find(exchange uint64) *window {
 	return nil
 }
 
-// configure applies settings to an existing window and returns that window. It removes the window if deduplication is disabled. A change of
-// header also removes the window, because IDs from different headers are unrelated.
+// configure applies settings to an existing deduplication window and returns it. It removes the window instead if the settings disable
+// deduplication or take the ID from a different header, because IDs from different headers are unrelated.
 func (ws *windows) configure(exchange uint64, settings Deduplication) *window {
 	w := ws.find(exchange)
 	if w == nil {
@@ -53,7 +53,8 @@ func (ws *windows) remove(w *window) {
 	ws.ids -= uint64(w.len())
 }
 
-// add records an ID, evicting the oldest at a limit. others counts the IDs in the group's other queues, for MaxDeduplicationIDs.
+// add records an ID. It evicts the window's oldest ID if the window is full or the group has reached MaxDeduplicationIDs. The last argument
+// is the number of IDs in the group's other queues.
 func (ws *windows) add(exchange uint64, settings Deduplication, id messageID, now int64, others uint64) {
 	i, ok := ws.search(exchange)
 	if !ok {
@@ -118,8 +119,8 @@ func (q *Queue) NeedsTrim(now time.Time) bool {
 	return q.windows != nil && slices.ContainsFunc(q.windows.list, func(w *window) bool { return w.worthTrimming(now.UnixNano()) })
 }
 
-// TrimWindows frees deduplication state without waiting for a publish. If Exchange is 0, it removes expired IDs and stops after roughly
-// TrimLimit. Otherwise Exchange identifies a deleted exchange, whose window is removed. Answer.Count is the number of IDs removed.
+// TrimWindows frees deduplication state without waiting for a publish. If Exchange is 0, it removes up to roughly TrimLimit expired IDs. A
+// nonzero Exchange identifies a deleted exchange, whose whole window is removed. Answer.Count is the number of IDs removed.
 type TrimWindows struct {
 	Queue    ID
 	Exchange uint64

@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// This file models deduplication for TestReplicasAgree. The model ignores when expired IDs are physically removed. That timing cannot
-// affect the results here, because window sizes never change and no ID expires close to a generated timestamp.
+// This file models deduplication for TestReplicasAgree. It does not model the moment at which expired IDs are physically removed. That
+// timing cannot affect the results here, because window sizes never change and no ID expires close to a generated timestamp.
 
 var modelWindow = Deduplication{TTL: DefaultDeduplicationTTL, Size: 8}
 
@@ -38,7 +38,7 @@ func (s *script) deduplication() (d Deduplication) {
 	return d
 }
 
-// identify gives a message an ID, unless the batch must stay compatible with level 1.
+// identify gives m a random deduplication ID. The caller passes false to keep the batch compatible with level 1.
 func (s *script) identify(m *Message, identified bool) (sent sentID) {
 	if !identified {
 		return sent

@@ -50,8 +50,8 @@ func (a *account) setLimits(l limits, now time.Time) {
 	a.wakeStorageWaiters()
 }
 
-// takeRate takes the tokens for one message. If the publish must wait instead, takeRate adds it to a.waiters and stores its entry in *turn.
-// The caller passes the same turn when it retries, to keep its place. On success, *turn is nil.
+// takeRate charges one message to the rate quotas. If the publish must wait, takeRate puts it in line (a.waiters) and sets *turn to its
+// place there. The caller passes the same pointer when it retries, to keep that place. On success, *turn is nil.
 func (a *account) takeRate(bytes int, turn *chan struct{}) Wait {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -78,7 +78,7 @@ func (a *account) takeRate(bytes int, turn *chan struct{}) Wait {
 	return w
 }
 
-// checkRates returns the longest wait that any token bucket requires. Unless first is set, the publish must wait for earlier ones instead.
+// checkRates returns the longest wait that any token bucket requires. A publish that is not first in line always waits, with no timer.
 func (a *account) checkRates(first bool) (w Wait) {
 	now, scarcest := time.Now(), kind(-1)
 	for k := range rates {
@@ -125,7 +125,7 @@ func (a *account) wakeFirst() {
 	}
 }
 
-// takeStorage admits the bytes if any storage quota is left.
+// takeStorage charges the bytes to the storage quota, or returns a Wait if this node's share of that quota is used up.
 func (a *account) takeStorage(bytes uint64) Wait {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -156,7 +156,7 @@ func (a *account) wakeStorageWaiters() {
 	}
 }
 
-// tick ends a measurement interval and returns the demand during that interval.
+// tick ends a measurement interval and returns the tenant's use of its rate quotas on this node.
 func (a *account) tick(now time.Time) Demand {
 	a.mu.Lock()
 	defer a.mu.Unlock()

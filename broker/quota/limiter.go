@@ -87,8 +87,8 @@ func (l *Limiter) StorageTenants() (tenants []Tenant) {
 	return tenants
 }
 
-// Tick ends an Interval and returns the report for the other nodes. The stored argument becomes Report.Stored. The groups
-// argument must list all replicated queue groups in the cluster.
+// Tick ends an Interval and returns the report for the other nodes. The first argument holds the stored bytes of the groups that this node
+// leads, by tenant. The second must list all replicated queue groups in the cluster.
 func (l *Limiter) Tick(stored map[uint64]map[Tenant]uint64, groups map[uint64]bool) Report {
 	now := time.Now()
 	l.mu.Lock()
@@ -105,7 +105,7 @@ func (l *Limiter) Tick(stored map[uint64]map[Tenant]uint64, groups map[uint64]bo
 	return l.own
 }
 
-// Receive takes in another node's report.
+// Receive records another node's report of its publish rates and stored bytes.
 func (l *Limiter) Receive(node string, r Report) {
 	now := time.Now()
 	l.mu.Lock()

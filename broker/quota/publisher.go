@@ -5,14 +5,14 @@ import "time"
 // Publisher checks one connection's publishes against the quotas. It is not safe for concurrent use. The zero value has no quotas.
 type Publisher struct {
 	limiter *Limiter
-	tenants [2]Tenant // user first, so that a publish waiting for its user's quota does not occupy the vhost's wait queue
+	tenants [2]Tenant // user, then vhost; in this order, a publish that waits for its user's quota does not hold up the whole vhost
 
 	version  uint64
 	accounts [2]*account // nil for a tenant without quotas
 
 	// State of the publish that is being admitted.
 	paid int           // number of accounts already charged
-	turn chan struct{} // the publish's place among the waiters of the next account to charge; nil if not waiting
+	turn chan struct{} // the publish's place in line for the rate quota that it is waiting for; nil if it is not waiting
 }
 
 // Publisher returns the Publisher for a connection. l may be nil.
@@ -69,7 +69,7 @@ func (p *Publisher) Admit(bytes, queues int) Wait {
 	return Wait{}
 }
 
-// takeStorage charges the bytes to both accounts or to neither.
+// takeStorage charges the bytes to the storage quotas of both the user and the virtual host, or to neither.
 func (p *Publisher) takeStorage(bytes uint64) Wait {
 	var taken *account
 	for _, a := range p.accounts {

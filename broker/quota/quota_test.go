@@ -102,7 +102,7 @@ func (c *testCluster) flood(node int, user string, bytes int) *client {
 	return c.publish(node, user, bytes, 10*time.Microsecond)
 }
 
-// expectRates waits for the shares to converge. It then checks each client's message rate, with a tolerance of 10%.
+// expectRates waits until the nodes' shares of the quota have converged. It then checks each client's message rate, within 10%.
 func (c *testCluster) expectRates(want map[*client]float64) {
 	c.t.Helper()
 	time.Sleep(2 * time.Second)

@@ -26,8 +26,8 @@ type bucket struct {
 	tokens   float64
 	filledAt time.Time
 
-	// Demand is measured from the refills. A full bucket discards new tokens, so the tokens that it absorbs, including those that repay
-	// debt, show how many were spent.
+	// Token use is measured from the refills. A full bucket discards new tokens, so every token that it does accept, even to repay debt,
+	// replaces one that was spent.
 	offered, absorbed float64 // refill tokens generated, and tokens actually added, since the last measurement
 	demand            RateDemand
 }
@@ -66,10 +66,10 @@ func (b *bucket) measure(interval time.Duration, waiting int) {
 	b.demand, b.offered, b.absorbed = d, 0, 0
 }
 
-// fairShare returns this node's share of the limit, using weighted max-min fairness. A peer that has no waiting connections and uses less
-// than a fair share is allotted only its current rate, so an idle peer reserves nothing. The rest is split among the remaining nodes in
-// proportion to their waiting connections. Each counts as having at least one, so this node can start publishing at once. fairShare
-// reorders others.
+// fairShare returns this node's share of a rate limit, using weighted max-min fairness. A peer that has no waiting connections and uses
+// less than a fair share is allotted only its current rate, so an idle peer reserves nothing. The rest is split among the remaining nodes
+// in proportion to their waiting connections. Every node's weight is at least 1, so that this node gets a share even while idle and can
+// start publishing at once. fairShare reorders the slice passed to it.
 func fairShare(limit float64, own RateDemand, others []RateDemand) float64 {
 	weight := float64(max(own.Waiting, 1))
 	total := weight

@@ -1,10 +1,10 @@
 package quota
 
 const (
-	// recentIntervals is how many intervals, including the current one, a node keeps counting the bytes that it admitted. This bridges the
-	// delay until those bytes are committed and appear in the queue leader's report.
+	// recentIntervals is the number of intervals, including the current one, for which a node counts the bytes it admitted against the
+	// quota. It covers the delay until those bytes are committed and appear in the queue leader's report.
 	recentIntervals = 4
-	// warmupTicks is how many ticks a new storage quota blocks publishes, because usage is unknown until all nodes have reported.
+	// warmupTicks is the number of ticks for which a new storage quota blocks publishes. Usage is unknown until all nodes have reported.
 	warmupTicks = 2
 )
 

@@ -48,7 +48,7 @@ type Queue struct {
 // Records returns the number of records that follow the queue's header record in the backup.
 func (q Queue) Records() uint64 { return q.Messages + q.DeduplicationRecords }
 
-// QueueOf describes a section of a backup.
+// QueueOf converts a queue's header record in a backup to the description used in a restore Request.
 func QueueOf(q *backup.Queue) Queue {
 	described := Queue{Name: NameOf(q), Messages: q.Messages(), Paused: q.Paused, DeduplicationRecords: q.DeduplicationRecords}
 	if q.Kind == backup.KindStream {
@@ -76,7 +76,7 @@ type State string
 const (
 	Missing  State = "missing"
 	Empty    State = "empty"
-	Occupied State = "occupied" // the queue has other messages, offsets already in use, a different type, or another unfinished restore
+	Occupied State = "occupied" // the queue conflicts with the backup: it has other messages, used offsets, another type or another unfinished restore
 	Partial  State = "partial"  // the restore has begun
 	Complete State = "complete"
 	Failed   State = "failed"

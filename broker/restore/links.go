@@ -154,7 +154,7 @@ func (l *checkpointLoader) importShovel(ctx context.Context, c *backup.Checkpoin
 	return err
 }
 
-// flush stores the pending checkpoints. Saving one needs an owner, so flush waits for the meta leader to assign each worker to a node.
+// flush stores the pending checkpoints. It waits until the meta leader has assigned each worker to a node, because a save requires that.
 func (l *checkpointLoader) flush(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -177,20 +177,21 @@ func (l *checkpointLoader) flush(ctx context.Context) error {
 	return nil
 }
 
-// plan returns the commands that store the pending checkpoints. It counts and drops those already stored or not to be overwritten.
+// plan returns the commands that store the pending checkpoints. It counts and drops any whose stored version is equal or must be kept.
 func (l *checkpointLoader) plan(s *workerstate.State) (batch []workerstate.Command) {
 	l.pending = slices.DeleteFunc(l.pending, func(c *backup.Checkpoint) (done bool) {
 		r, known := s.Record(c.Key)
 		switch {
 		case !known || r.Removed || r.Revision < l.revisions[c.Key]:
-		// Already restored, or a federation link has its own checkpoint, which describes the upstream better than the backup's does.
+		// Count the checkpoint as restored if it is already stored. Do the same if a federation link has made its own checkpoint, because
+		// that one describes the upstream better than the backup's.
 		case bytes.Equal(r.Checkpoint, c.Data), len(r.Checkpoint) > 0 && c.Kind == workerstate.Federation:
 			l.counts.Restored++
 			return true
 		case len(r.Checkpoint) > 0 && !l.overwrite:
 			l.counts.Kept++
 			return true
-		default: // saves with a lower Sequence are refused, so the running worker cannot overwrite this one before it restarts
+		default: // use the highest Sequence, so that the running worker cannot overwrite this checkpoint before it restarts
 			batch = append(batch,
 				workerstate.Command{Action: workerstate.Save, Key: c.Key, Assignment: r.Owner, Sequence: math.MaxUint64, Checkpoint: c.Data},
 				workerstate.Command{Action: workerstate.Restart, Key: c.Key})

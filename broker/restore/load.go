@@ -155,7 +155,7 @@ func limitWarning(s queue.Settings, messages, bytes uint64) string {
 	return excess + ", so it rejects publishes until it is shorter"
 }
 
-// batcher reads the records of one section into batches.
+// batcher reads one queue's records from a backup and encodes them as batches of restore commands.
 type batcher struct {
 	reader    *backup.Reader
 	builder   *queue.RestoreBuilder
@@ -177,13 +177,13 @@ func (b *batcher) next() ([]byte, error) {
 	for ; b.left > 0 && b.builder.Bytes() < batchBytes; b.left-- {
 		record, err := b.reader.Next()
 		m, ok := record.(*backup.Message)
-		if !ok { // err is a real error here: the Reader fails if a queue has fewer messages than announced
+		if !ok { // err is not nil or io.EOF here, because the Reader fails if a queue has fewer messages than announced
 			return nil, fmt.Errorf("read the queue's messages: %w", err)
 		}
 		if m.State == backup.Queued {
 			b.queuedBytes += uint64(len(m.Body))
 		}
-		if b.converter != nil && !m.Died { // update the session queue's ID in the message, except in a dead letter, which was meant for another session
+		if b.converter != nil && !m.Died { // an MQTT message may name its session's queue, whose ID has changed; dead letters name another session, so skip them
 			m.Extensions = b.converter.Readdress(m.Extensions, b.session)
 		}
 		if b.skip > 0 {

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 )
 
-// These limits on in-flight MQTT records keep a restore from crowding client commands out of the store's queue.
+// These limits on in-flight MQTT records keep a restore from filling the MQTT store's command queue, which live clients also use.
 const (
 	mqttRecords = 1024
 	mqttBytes   = 4 << 20
@@ -52,8 +52,8 @@ func (l *mqttLoader) addSession(ctx context.Context, s *backup.Session) error {
 	return nil
 }
 
-// attachOutbound points a session's in-flight MQTT deliveries at the restored queue. They refer to messages by sequence number, so they are
-// valid only if the queue kept the backup's numbers. If it did not, they are dropped, and the client receives the messages again.
+// attachOutbound points a session's records of in-flight MQTT deliveries at the restored queue. The records refer to messages by sequence
+// number. If the restore renumbered the messages, the records are dropped, and the client receives the messages again.
 func (l *mqttLoader) attachOutbound(ctx context.Context, s *backup.Session) error {
 	x := s.Exchanges
 	if len(x.Released)+len(x.Pinned) == 0 {

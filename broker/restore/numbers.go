@@ -17,26 +17,27 @@ import (
 const renumberedWarning = "it has had other messages, so the restored ones have new MQTT packet IDs, and those that were in flight are delivered again; " +
 	"to keep the IDs, delete the queue and restore it with --overwrite"
 
-// isSessionQueue reports whether a name is a result of mqttstate.QueueName.
+// isSessionQueue reports whether name has the form of an MQTT session's queue name (see mqttstate.QueueName).
 func isSessionQueue(name string) bool {
 	return strings.HasPrefix(name, "mqtt-subscription-") && strings.HasSuffix(name, "qos1")
 }
 
-// nextSeq returns the value of queue.Restore.Next to use when loading a queue.
+// nextSeq returns the queue's next sequence number from the backup, or 0 if the restored messages must get new numbers.
 func (s *Service) nextSeq(want Queue, have leader.RestoreStatus, backup uint64) uint64 {
 	if want.SessionNextSeq == 0 {
 		return want.NextSeq
 	}
 	unused := have.NextSeq <= 1 && have.Stored == 0
-	// Keep the backup's numbers if the queue is unused, or if this restore began with them (Numbered). Below level 4, the leader may not
-	// report Numbered, so assume it. A wrong guess is harmless, because only the restore's first command decides the numbering.
+	// Keep the backup's sequence numbers if the queue is unused, or if an earlier attempt of this restore kept them (Numbered). Below level
+	// 4, the leader may not report Numbered, so assume that it is set. A wrong guess is harmless, because only the restore's first command
+	// decides the numbering.
 	if unused || (have.Backup == backup && (have.Numbered || s.requireLevel(level.Fourth) != nil)) {
 		return want.SessionNextSeq
 	}
 	return 0
 }
 
-// numberedQueue returns the queue's ID if it kept the backup's sequence numbers, and 0 otherwise. Below level 4, it may return 0 anyway.
+// numberedQueue returns the queue's ID if its leader reports that it kept the backup's sequence numbers (reliable from level 4), or 0.
 func (s *Service) numberedQueue(ctx context.Context, name Name, backup uint64) (queue.ID, error) {
 	q, ok := s.find(name)
 	if !ok || q.Group == 0 {

@@ -31,7 +31,7 @@ type Groups interface {
 	Restore(ctx context.Context, id queue.ID, next func() ([]byte, error)) error
 }
 
-// Converter knows the stored form of MQTT messages.
+// Converter adapts stored MQTT messages to the cluster that they are restored into.
 type Converter interface {
 	// Readdress returns a message's extensions, updated with the new ID of the session's queue.
 	Readdress(e queue.Extensions, to queue.ID) queue.Extensions
@@ -55,7 +55,7 @@ type Service struct {
 func (s *Service) Check(ctx context.Context, r Request) (Report, error) {
 	report, err := s.each(ctx, r, func(want Queue) (Status, error) {
 		switch q, err := s.findReplicated(want); {
-		case errors.Is(err, errOtherType): // report it here: the client checks types against exported definitions, which omit exclusive queues
+		case errors.Is(err, errOtherType): // the restore client may miss this conflict, because it checks exported definitions, which omit exclusive queues
 			return Status{State: Occupied, Reason: otherType}, nil
 		case err != nil:
 			return Status{State: Missing}, nil
@@ -102,15 +102,15 @@ func (s *Service) Delete(ctx context.Context, r Request, deleted func(Name)) (Re
 	})
 }
 
-// Begin marks each queue as being restored. A queue with no messages in the backup is complete immediately. Messages
-// published after Begin do not count as a conflict when the restore is resumed.
+// Begin marks each queue as being restored. If the backup has no messages for a queue, its restore is complete immediately. Messages that
+// clients publish after Begin do not count as a conflict when an interrupted restore is resumed.
 func (s *Service) Begin(ctx context.Context, r Request) (Report, error) {
 	return s.each(ctx, r, func(want Queue) (Status, error) {
 		q, err := s.findReplicated(want)
 		if err != nil {
 			return Status{}, err
 		}
-		if want.Paused && !want.Exchange { // pause first: if s.begin completed the restore and pausing then failed, a retry would skip the queue
+		if want.Paused && !want.Exchange { // pause first, because s.begin may complete the restore, and a retry after a failed pause would skip the queue
 			if _, err := s.Definitions.Apply(ctx, topology.PauseQueue{VHost: q.VHost, Name: q.Name, Paused: true}); err != nil {
 				return Status{}, err
 			}

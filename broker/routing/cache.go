@@ -14,8 +14,8 @@ const (
 	maxCachedQueues = 16 << 10 // total queue IDs across all cached routes
 )
 
-// admitEvery is the number of cache misses per insertion. A frequent route misses often, so it is still cached soon, while a routing key
-// that is used only once rarely costs an insertion.
+// admitEvery makes the cache store the result of only one in this many misses. A frequent route misses often, so it is still cached soon,
+// while a routing key that is used only once rarely costs an insertion.
 const admitEvery = 4
 
 // Cache caches the routes of one channel, so that a repeated route costs one lookup and no lock. A result stays valid
@@ -31,7 +31,7 @@ type Cache struct {
 
 type routeKey struct{ exchange, key string }
 
-// route is a cached result. It is valid until the generation of exchange x changes. Results with Delayed or Silent queues are not cached.
+// route is a cached result. It is valid until x or a downstream exchange changes. Routes to hidden delay or history queues are not cached.
 type route struct {
 	x          *exchange
 	definition *topology.Exchange

@@ -100,7 +100,7 @@ func TestCacheIsBounded(t *testing.T) {
 	}
 }
 
-func TestCacheKeysDoNotAliasTheCallersBuffer(t *testing.T) {
+func TestRouteCacheStoresCopiesOfItsKeys(t *testing.T) {
 	f := newFixture(t)
 	c := NewCache(f.table, "/")
 	f.queue("q")

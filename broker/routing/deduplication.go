@@ -8,8 +8,8 @@ import (
 )
 
 // A deduplicating exchange does not drop messages itself. Instead, each downstream queue keeps a deduplication window for that exchange and
-// checks messages against it. If several paths lead to a queue, only the exchanges on the path found first apply. Routing visits
-// deduplicating exchanges last, so if any path to the queue avoids them all, that path wins and no check applies.
+// checks messages against it. If several paths lead to a queue, the first path found decides which windows apply. Routing visits
+// deduplicating exchanges last, so a queue that can also be reached without passing any of them does no check.
 
 // checkFor returns the duplicate check to use when all of a message's routes pass through x. It returns nil if x does not deduplicate.
 func checkFor(x *topology.Exchange) *queue.DuplicateCheck {
@@ -19,14 +19,14 @@ func checkFor(x *topology.Exchange) *queue.DuplicateCheck {
 	return queue.NewDuplicateCheck(queue.ExchangeWindow{Exchange: x.Serial, Settings: x.Deduplication()})
 }
 
-// deferredExchange is a deduplicating exchange whose traversal is postponed to the end of a walk.
+// deferredExchange is a deduplicating exchange that routing has reached, but will enter only after the ordinary exchanges.
 type deferredExchange struct {
 	x      *exchange
 	parent int      // 1-based index of the previous deduplicating exchange on the path to x, or 0 if there is none
-	before progress // the walk's progress when it entered x
+	before progress // how many queues routing had found when it entered x
 }
 
-// progress is the length of each of a walk's lists of queues.
+// progress records how many ordinary, delay and history queues have been found so far while routing a message.
 type progress struct{ queues, delayed, histories int }
 
 func (w *walk) progress() progress { return progress{len(w.queues), len(w.delayed), len(w.histories)} }
@@ -36,7 +36,7 @@ func (w *walk) found(from, to progress) []queue.ID {
 	return slices.Concat(w.queues[from.queues:to.queues], w.delayed[from.delayed:to.delayed], w.histories[from.histories:to.histories])
 }
 
-// enterDeferred resumes the walk at the deferred deduplicating exchanges.
+// enterDeferred routes the message through the deduplicating exchanges, which were postponed until the other exchanges were done.
 func (w *walk) enterDeferred(v *vhost) {
 	for i := 0; i < len(w.deferred); i++ { // the loop appends to w.deferred
 		w.deferred[i].before = w.progress()

@@ -25,7 +25,7 @@ func (w *walk) waits(x *exchange) bool {
 	return true
 }
 
-// delay returns the requested delay. It returns 0 if the delay exceeds the maximum supported by RabbitMQ's plugin.
+// delay returns the message's x-delay. It returns 0 if the header is missing, invalid or above the maximum of RabbitMQ's plugin.
 func (w *walk) delay() time.Duration {
 	ms, ok := Delay(w.readHeaders())
 	if !ok || ms <= 0 || ms > math.MaxUint32 {

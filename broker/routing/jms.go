@@ -5,7 +5,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// selectorFilter is the filter of a binding to an x-jms-topic exchange.
+// selectorFilter builds a header filter from the JMS selector of a binding on an x-jms-topic exchange.
 func selectorFilter(b *topology.Binding) filter {
 	e, err := b.Selector()
 	if err != nil {

@@ -163,7 +163,7 @@ func randomChange(r *rand.Rand) topology.Command {
 }
 
 // After every change, an incrementally updated table and a long-lived cache must route like the model.
-func TestTableAndCacheFollowTheModel(t *testing.T) {
+func TestRoutingTableAndCacheMatchAModelAfterRandomChanges(t *testing.T) {
 	for s := *seed; s < *seed+4; s++ {
 		r := rand.New(rand.NewPCG(s, s))
 		f := newFixture(t)

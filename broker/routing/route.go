@@ -42,8 +42,8 @@ func (t *Table) Exchange(vhost, name string) *topology.Exchange {
 	return nil
 }
 
-// route routes a message from exchange x and appends the destinations to out.Queues. It returns the inputs that affected the result but
-// that the cache does not track, such as headers or randomness. A result that depends on any of them must not be cached.
+// route routes a message from exchange x and appends the destinations to out.Queues. It reports which inputs outside the cache key, such as
+// headers or randomness, affected the route. The route may be cached only if there are none.
 func (t *Table) route(v *vhost, x *exchange, r *request, out *Result) dependence {
 	out.Exchange = x.definition
 	if x.matcher == nil && len(r.also) == 0 { // fast path for the default exchange
@@ -76,7 +76,7 @@ type dependence uint8
 const (
 	onHeaders dependence = 1 << iota
 	onProperties
-	onQueueNames // the default exchange looked up a queue name; declaring or deleting a queue does not invalidate the cache
+	onQueueNames // the default exchange looked up a queue by name; not cacheable, since queue changes do not invalidate the cache
 	onChance     // randomness or leader placement
 )
 
@@ -109,7 +109,7 @@ func (w *walk) run(v *vhost, x *exchange) {
 	w.enterDeferred(v)
 }
 
-// follow visits the exchanges in w.path[from:]. It defers any deduplicating exchange.
+// follow routes the message through the exchanges in w.path[from:]. It postpones deduplicating exchanges (see enterDeferred).
 func (w *walk) follow(v *vhost, from, parent int) {
 	for i := from; i < len(w.path); i++ { // the loop appends to path
 		if x := w.path[i]; x.check == nil {
@@ -201,7 +201,7 @@ func (w *walk) readProperty(name string) (string, bool) {
 	return w.message.Property(name)
 }
 
-// reach adds x to the path. To break cycles, it skips an already visited exchange.
+// reach adds x to the exchanges that the message must visit. To break cycles, it skips an exchange that is already listed.
 func (w *walk) reach(x *exchange) {
 	const few = 16 // up to this size, a linear search is faster than a map
 	if len(w.path) < few {

@@ -317,7 +317,7 @@ func TestRouteThroughManyExchanges(t *testing.T) {
 	}
 }
 
-func TestVersionChangesWithEveryChange(t *testing.T) {
+func TestRoutingTableVersionChangesOnlyWhenTheTableIsModified(t *testing.T) {
 	f := newFixture(t)
 	before := f.table.Version()
 	f.queue("q")

@@ -139,7 +139,7 @@ type topicScratch struct {
 	current, next []*node // reachable nodes before and after the current word, excluding # nodes
 	hashes        []*node // reachable # nodes with children; a # node stays reachable for all later words
 	marks         []uint32
-	stamp         uint32 // ID of the current match, which has reached a # node if marks[node.slot] equals stamp
+	stamp         uint32 // ID of the current match; marks[node.slot] is set to it when the match reaches that # node
 }
 
 func (t *topic) match(w *walk) {
@@ -179,8 +179,9 @@ func (t *topic) matchKey(w *walk, key string) {
 	}
 }
 
-// enter marks n as reachable, and its # child too, since # can match zero words. Only the child needs a duplicate check: n has a single
-// parent, so it is entered at most once per word. A # can also match all remaining words, so the child's bindings match at once.
+// enter marks n as reachable, and its # child too, since # can match zero words. A # can also match all remaining words, so the child's
+// bindings match at once. The child is marked so that it is added only once. n needs no such check, because it has a single parent and is
+// therefore entered at most once per word.
 func (s *topicScratch) enter(n *node, w *walk) {
 	s.next = append(s.next, n)
 	h := n.hash

@@ -30,8 +30,8 @@ func (f *Fields) SetString(i int, s string) { f.values[i] = value{kind: kindStri
 // SetOpaque sets field i to an opaque value. The value is not null, but comparisons with it are never true.
 func (f *Fields) SetOpaque(i int) { f.values[i] = value{kind: kindOpaque} }
 
-// Matches reports whether e is true, and resets all fields to null. work is an upper bound on the steps spent in string operations. Only
-// these are counted, because only their cost depends on the message. The size of e bounds everything else.
+// Matches reports whether e is true for the current fields, and then resets all fields to null. The second result is an upper bound on the
+// steps spent in string operations. Other operations are not counted, because their cost depends only on the size of e.
 func (f *Fields) Matches(e Expr) (ok bool, work int) {
 	f.work = 0
 	ok = e.eval(scope{fields: f}) == isTrue

@@ -75,8 +75,8 @@ type wildcards struct {
 	characters bool     // the input is UTF-8, and wildcards match line feeds
 	last       int      // index of the state bit for a complete match
 	loops      []uint64 // bit set of the elements followed by %
-	// rows holds, for each distinct literal character in the pattern, the set of pattern elements that accept that character. Each row is a
-	// bit set of len(loops) words. Row 0 serves all characters that do not occur in the pattern.
+	// rows has one row for each distinct literal character in the pattern. A row is a bit set, len(loops) words long, of the pattern
+	// elements that match that character. Row 0 is for all characters that do not occur in the pattern.
 	rows  []uint64
 	ascii [utf8.RuneSelf]uint16 // maps each ASCII character to its row in rows
 	other map[rune]uint16

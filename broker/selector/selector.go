@@ -30,7 +30,7 @@ type Literal struct{ Value any }
 
 func (e Literal) eval(scope) value { return valueOf(e.Value) }
 
-// Identifier is the value of a header.
+// Identifier is an expression that evaluates to the value of the named header.
 type Identifier struct{ Name string }
 
 func (e Identifier) eval(s scope) value { return valueOf(s.headers[e.Name]) }
@@ -58,7 +58,8 @@ type Or struct{ Left, Right Expr }
 
 func (e Or) eval(s scope) value { return logical(e.Left, e.Right, s, isTrue, isFalse) }
 
-// logical implements three-valued AND and OR. AND passes decisive=false and neutral=true. OR passes the opposite values.
+// logical implements three-valued AND and OR. One operand with the decisive value (false for AND, true for OR) determines the result. The
+// neutral value is the opposite one.
 func logical(left, right Expr, s scope, decisive, neutral value) value {
 	l := left.eval(s)
 	if l == decisive {

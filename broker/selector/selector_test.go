@@ -123,7 +123,7 @@ func TestUnicodeLikeOperatorMatchesAnEquivalentRegexp(t *testing.T) {
 	})
 }
 
-func TestLongestLikePatternTakesAtMost65StepsPerByte(t *testing.T) {
+func TestMatchingAWorstCaseLIKEPatternTakesAtMost65StepsPerByte(t *testing.T) {
 	like, _ := CompileLike("%"+strings.Repeat("a", 4094)+"b", "")
 	fields := NewFields(1)
 	for _, last := range []string{"a", "b"} {

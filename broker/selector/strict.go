@@ -13,7 +13,7 @@ func (e StrictCompare) eval(s scope) value {
 	return compareStrictly(s, e.Op, e.Left.eval(s), e.Right.eval(s))
 }
 
-// bytesPerStep is the number of bytes per unit of work in a string comparison. See Fields.Matches.
+// bytesPerStep is the number of compared string bytes that count as one step in the cost reported by Fields.Matches.
 const bytesPerStep = 16
 
 func compareStrictly(s scope, op Comparison, l, r value) value {

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/worker"
 )
 
-// parse10 adds keys to a valid definition with two AMQP 1.0 ends.
+// parse10 parses a shovel definition with an AMQP 1.0 source and destination, after applying the given changes to its keys.
 func parse10(changes keys) (*Definition, error) {
 	value := keys{"src-protocol": amqp10, "src-queue": nil, "src-address": "/queues/a", "dest-protocol": amqp10, "dest-address": "/queues/b"}
 	maps.Copy(value, changes)
@@ -42,7 +42,7 @@ func TestAMQP10Definitions(t *testing.T) {
 	}
 }
 
-func TestErrorSuggestsAMQP10IfAnAddressIsSetWithoutAProtocol(t *testing.T) {
+func TestSettingAnAddressWithoutAProtocolFailsWithAHintToUseAMQP10(t *testing.T) {
 	const want = "src-address is an AMQP 1.0 address; set src-protocol to amqp10, or use src-queue or src-exchange"
 	if _, err := parse10(keys{"src-protocol": nil}); err == nil || err.Error() != want {
 		t.Errorf("got %v, want %q", err, want)

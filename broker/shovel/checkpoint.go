@@ -23,8 +23,8 @@ type checkpoint struct {
 	Position    position `json:"position,omitzero"`
 }
 
-// usesJSON reports whether the checkpoint can be saved as JSON, which releases before level 4 cannot parse. Below that level, JSON is used
-// only for shovels without src-delete-after, whose checkpoints those releases never read.
+// usesJSON reports whether the checkpoint can be saved as JSON. Releases before level 4 cannot parse JSON, but they read checkpoints only
+// for shovels with src-delete-after. Below level 4, those shovels therefore keep the older format.
 func (d *Definition) usesJSON(clusterLevel uint64) bool {
 	return d.deleteAfter == never || clusterLevel >= level.Fourth
 }
@@ -46,8 +46,8 @@ func (d *Definition) loadCheckpoint(stored []byte) (c checkpoint, err error) {
 	if c.Position.Source != d.sourceFingerprint() {
 		c.Position = position{}
 	}
-	// Editing the parameter normally resets the remaining count. Keep it for a stream with src-delete-after=queue-length: forwarded
-	// messages stay in a stream, so a new count taken from its length would include them.
+	// Editing the shovel normally resets its count of remaining messages. Keep the count for a stream with src-delete-after=queue-length.
+	// Forwarded messages stay in a stream, so measuring its length again would count them a second time.
 	continuesStream := c.QueueLength && d.deleteAfter == queueLength && c.Position.State == atOffset
 	if c.Revision != d.revision && !continuesStream {
 		c.Remaining = nil

@@ -24,7 +24,7 @@ var errStreamReplaced = errors.New("the stream is not the one that the shovel re
 type subscription struct {
 	forward.Source
 	origin   origin.Origin
-	reported bool // whether the source broker supplied origin, which tells for certain whether the source is a stream
+	reported bool // whether isStream is known for certain: the source broker reported its origin, or has no streams at all
 	isStream bool // the source is certainly a stream; an offset header is no proof, since any publisher can set it
 }
 
@@ -37,7 +37,7 @@ type cursor struct {
 	now func() time.Time // returns cluster time, because another node may resume from a saved timestamp
 
 	subscribe  subscribe
-	configured any // the definition's x-stream-offset, used to resume if only a start time was saved; nil in the first attempt
+	configured any // the configured x-stream-offset, needed to resume from a saved start time; nil if no position was saved
 	logger     *slog.Logger
 
 	// Set by open.
@@ -50,7 +50,7 @@ type cursor struct {
 	unacked []markedDelivery // oldest first; bounded by the prefetch count
 }
 
-// mark pairs a stream position with the number of earlier deliveries in this attempt.
+// mark is a position in the source stream, together with the number of messages that this connection received before it.
 type mark struct {
 	position
 	passed int64
@@ -72,7 +72,7 @@ func newCursor(d *Definition, saved position, now func() time.Time, logger *slog
 	return c
 }
 
-// safe returns the mark from which the next attempt can resume without missing a message.
+// safe returns the stream position from which the shovel can resume after a failure without missing a message.
 func (c *cursor) safe() mark {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -85,7 +85,7 @@ func (c *cursor) safe() mark {
 // tracks reports whether the source may be a stream. If so, the cursor must track its position.
 func (c *cursor) tracks() bool { return c.safe().Source != "" && (c.isStream || !c.reported) }
 
-// open is a forward.OpenSource. No other method may run concurrently.
+// open subscribes to the source at the cursor's position. It is a forward.OpenSource. No other method may run concurrently.
 func (c *cursor) open(ctx context.Context, prefetch int, noAck bool) (_ forward.Source, err error) {
 	at := &c.head.position
 	start := at.start(c.configured, c.now())
@@ -139,7 +139,7 @@ func (c *cursor) Receive(ctx context.Context) ([]forward.Message, error) {
 	return messages, err
 }
 
-// receiveFirst checks that the stream continues where the previous attempt ended.
+// receiveFirst receives the first messages after subscribing, and checks that the stream continues at the saved position.
 func (c *cursor) receiveFirst(ctx context.Context) ([]forward.Message, error) {
 	at, waiting := c.safe(), ctx
 	if at.rereads() {
@@ -161,7 +161,7 @@ func (c *cursor) receiveFirst(ctx context.Context) ([]forward.Message, error) {
 			"saved_offset", at.Next, "offset", offset)
 	case offset != at.Next-1 || digest != at.Digest:
 		return nil, c.rewind()
-	case c.isStream: // drop the message reread for verification; only in a known stream, as a queue could hold an identical new one
+	case c.isStream: // skip the message that was reread for verification; in an ordinary queue it could be a new, identical message
 		if err == nil && !c.noAck {
 			err = c.Source.Ack([]uint64{messages[0].Tag})
 		}
@@ -180,7 +180,7 @@ func (c *cursor) rewind() error {
 	return errStreamReplaced
 }
 
-// Ack advances the position even if the source has failed, because the destination has the messages.
+// Ack acknowledges deliveries at the source. The resume position advances even if that fails, because the destination has the messages.
 func (c *cursor) Ack(tags []uint64) error {
 	slices.Sort(tags)
 	acked := func(d markedDelivery) bool {

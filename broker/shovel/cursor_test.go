@@ -95,7 +95,7 @@ func TestRelativeStreamOffsetIsMeasuredFromTheFirstAttempt(t *testing.T) {
 	}
 }
 
-func TestCheckpointsAcrossLevelsAndRedefinitions(t *testing.T) {
+func TestShovelCheckpointKeepsItsStreamOffsetUnlessTheSourceChanges(t *testing.T) {
 	d := definitionWith(t, "src-delete-after", int64(9))
 	at := position{Source: d.sourceFingerprint(), State: atOffset, Next: 4}
 	var stored []byte

@@ -199,7 +199,8 @@ func (d *Definition) parseDestination(f *fields) {
 	}
 }
 
-// sticky reports whether the shovel should stay on its node. A move can lose messages with a temporary queue or without on-confirm acks.
+// sticky reports whether the shovel should stay on its node, because moving it could lose messages. That is the case if it consumes from a
+// temporary queue or its ack mode is not on-confirm.
 func (d *Definition) sticky() bool {
 	return d.hasTemporaryQueue() || d.ackMode != forward.OnConfirm
 }
@@ -220,7 +221,7 @@ func (d *Definition) LocalVHosts() (vhosts []string) {
 	return vhosts
 }
 
-// describe adds the end's status fields to info.
+// describe adds the status fields of the shovel's source or destination to info.
 func (e *end) describe(info map[string]any) {
 	info[e.prefix+"_protocol"], info[e.prefix+"_uri"] = e.protocol, e.uris[0].String()
 	for name, value := range map[string]*string{"_address": e.address, "_queue": e.queue, "_exchange": e.exchange, "_exchange_key": e.key} {

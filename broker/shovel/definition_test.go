@@ -14,7 +14,7 @@ import (
 
 type keys = map[string]any
 
-// parse adds keys to a valid definition. A nil value removes a key.
+// parse applies the given changes to a valid shovel definition, and parses the result. A nil value removes a key.
 func parse(changes keys) (*Definition, error) {
 	value := keys{"src-uri": "amqp://", "src-queue": "a", "dest-uri": []any{"amqp://u:secret@h/v"}}
 	maps.Copy(value, changes)
@@ -78,7 +78,7 @@ func TestLegacyKeysApplyAndIgnoredKeysCauseWarnings(t *testing.T) {
 	}
 }
 
-func TestDeleteAfterSettingAcceptsFloatsOnlyIfTheyAreWholeNumbers(t *testing.T) {
+func TestShovelMessageLimitAcceptsAFloatOnlyIfItIsAWholeNumber(t *testing.T) {
 	if d, err := parse(keys{"src-delete-after": 5.0}); err != nil || d.deleteAfter != 5 {
 		t.Errorf("5.0: %+v, %v", d, err)
 	}

@@ -75,7 +75,7 @@ func (f *fields) take(key string) (any, bool) {
 	return value, ok
 }
 
-// either chooses between a setting's prefixed key and its legacy unprefixed key.
+// either returns the key to read for a setting: the prefixed key if it is present, and the legacy unprefixed key otherwise.
 func (f *fields) either(prefix, old string) string {
 	if !f.has(prefix + old) {
 		return old
@@ -94,7 +94,7 @@ func (f *fields) rejectUnknown() {
 		}
 		value := show(f.values[key])
 		if _, isString := f.values[key].(string); isString {
-			value = "a string" // hide the value: the key could be something like src-password
+			value = "a string" // do not quote the value in the error, because it could be a secret such as src-password
 		}
 		unknown = append(unknown, "{"+show(key)+","+value+"}")
 	}
@@ -180,7 +180,7 @@ func (f *fields) table(key string) wire.Table {
 	return table
 }
 
-// fieldValue converts a JSON value to a value of a field table.
+// fieldValue converts a JSON value to the corresponding AMQP 0-9-1 field table value.
 func fieldValue(value any) any {
 	switch v := value.(type) {
 	case map[string]any:

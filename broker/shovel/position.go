@@ -44,7 +44,7 @@ func (p position) rewound() position { return position{Source: p.Source, State: 
 // rereads reports whether the last forwarded message must be read again, to verify that the source is still the same stream.
 func (p position) rereads() bool { return p.Stream == "" && p.Digest != 0 }
 
-// start returns the value for x-stream-offset, or nil to keep the configured value.
+// start returns the x-stream-offset that resumes reading at p, or nil if the configured x-stream-offset applies.
 func (p position) start(configured any, now time.Time) any {
 	switch {
 	case p.rereads():
@@ -71,8 +71,9 @@ func (d *Definition) configuredStart() any {
 	return "next"
 }
 
-// sourceFingerprint summarizes the source settings. A changed fingerprint invalidates the saved position. Host names are left out, so that
-// switching to another node of the same cluster keeps the position. A switch to another cluster is detected by the stream's identity.
+// sourceFingerprint hashes the source's vhost, queue and start offset. If the hash changes, the saved position is invalid. Host names are
+// left out, so that switching to another node of the same cluster keeps the position. A switch to another cluster is detected by the
+// stream's identity.
 func (d *Definition) sourceFingerprint() string {
 	e := &d.source
 	if d.hasTemporaryQueue() {

@@ -26,9 +26,9 @@ const (
 // progress saves a shovel's checkpoints and implements src-delete-after.
 //
 // The checkpoint lags behind the acknowledgements, so a failure makes a shovel move too many messages rather than too few. With
-// src-delete-after=queue-length, it lags until the source has made them durable, so that no message is left behind. After a failure, the
-// saved count of remaining messages may then be higher than the queue's length and never reach zero. Such a shovel therefore also finishes
-// when the queue is empty.
+// src-delete-after=queue-length, an acknowledgement counts only once the source has made it durable, so that no message is left behind.
+// Because of the lag, the saved count of remaining messages may exceed the queue's length after a failure, and would never reach zero. Such
+// a shovel therefore also finishes when the queue is empty.
 type progress struct {
 	*attempt
 	cursor *cursor
@@ -53,7 +53,7 @@ func loadProgress(ctx context.Context, a *attempt) (*progress, error) {
 	return p, p.save(ctx, 0)
 }
 
-// measure records the length of an AMQP 0-9-1 source queue, unless an earlier attempt has recorded it.
+// measure records the AMQP 0-9-1 source queue's length for src-delete-after=queue-length, unless a checkpoint already has a count.
 func (p *progress) measure(conn *amqpclient.Conn, queue *wire.QueueDeclareOk) {
 	p.conn, p.queue = conn, queue.Queue
 	if p.remaining == queueLength {
@@ -122,8 +122,8 @@ func (p *progress) save(ctx context.Context, acked int64) error {
 
 func (p *progress) savePeriodically(ctx context.Context, prefetch int64) {
 	for ctx.Err() == nil {
-		// Count only acks that have certainly reached the source. It allows at most prefetch unacknowledged deliveries, so at most that
-		// many acks can still be in transit.
+		// Count only the acks that have certainly reached the source. The source never has more unacknowledged deliveries than the prefetch
+		// count, so at most that many acks can still be in transit.
 		acked, wait := max(0, p.acked()-prefetch), ackDurableAfter
 		if p.deleteAfter != queueLength {
 			wait = countSaveInterval
@@ -146,9 +146,9 @@ func (p *progress) warnIfUnsaved(ctx context.Context, err error) {
 	}
 }
 
-// queueIsEmpty reports whether the source queue has nothing more to deliver. If the queue has a second consumer, that may be a leftover
-// from a failed attempt, holding messages that will be requeued when the source removes it. The queue then counts as empty only after it
-// has had no ready messages for staleConsumerTimeout.
+// queueIsEmpty reports whether the source queue has nothing more to deliver. A second consumer on the queue may be left over from this
+// shovel's failed connection, and its messages will be requeued when the source removes it. While there is a second consumer, the queue
+// counts as empty only after it has had no ready messages for staleConsumerTimeout.
 func (p *progress) queueIsEmpty(ctx context.Context) (bool, error) {
 	queue, err := forward.EnsureQueue(ctx, p.conn, p.queue, false, nil)
 	if err != nil {

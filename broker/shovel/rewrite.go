@@ -16,7 +16,7 @@ type property struct {
 	value []byte
 }
 
-// propertyNames are in the order of the property flags. Headers cannot be overridden.
+// propertyNames lists the properties that dest-publish-properties can set, in wire order. Headers cannot be overridden.
 var propertyNames = []string{
 	"content_type", "content_encoding", "", "delivery_mode", "priority", "correlation_id", "reply_to",
 	"expiration", "message_id", "timestamp", "type", "user_id", "app_id", "cluster_id",

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// newSubscription wraps a source and records whether its queue is a stream. A Warren broker states this in report, along with the stream's
-// identity. If the broker does not support streams (hasStreams is false), the queue is known not to be one even without a report.
+// newSubscription wraps a source and records whether its queue is a stream. The report argument is a Warren broker's statement of that
+// fact, with the stream's identity. Without a report, the answer is known only if the broker does not support streams at all.
 func newSubscription(source forward.Source, report string, hasStreams bool) subscription {
 	o, reported := origin.Parse(report)
 	return subscription{Source: source, origin: o, reported: reported || !hasStreams, isStream: o.Stream != ""}

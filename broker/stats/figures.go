@@ -22,7 +22,7 @@ type Figures struct {
 	Samples [][]uint64 // samples of each column, newest first; nil unless requested
 }
 
-// Figures returns the object's statistics. "now" holds the current values, and "second" is the time of the last sample.
+// Figures combines the object's current values with its rates and the requested samples. "second" is the time of the last sample.
 func (h *History) Figures(s Schema, now []uint64, second int64, r *Ranges) Figures {
 	f := Figures{Now: now}
 	h.mu.Lock()
@@ -81,7 +81,7 @@ func (f *Figures) Rate(s Schema, column int) float64 {
 	return s[column].rate(f.From[column], f.To[column])
 }
 
-// Rate is like Figures.Rate, but reads one column directly from the history.
+// Rate returns a column's change per second over the RateWindow that ends at the given second, without building a Figures.
 func (h *History) Rate(s Schema, column int, second int64) float64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()

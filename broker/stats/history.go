@@ -28,7 +28,7 @@ type History struct {
 	values  []uint64 // values of the changed columns, in row-major order
 }
 
-// Begin sets the baseline of an empty History: the values for all times before the first row. By default, the first Add sets it.
+// Begin sets the values that an empty History reports for all times before its first row. Without Begin, the first Add sets them.
 func (h *History) Begin(row []uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -62,8 +62,8 @@ func (h *History) Add(second int64, row []uint64, keep Retention) bool {
 	return true
 }
 
-// Shift adds by[c] to column c of every recorded row, for when counter values move between nodes. To subtract, pass the negated value. This
-// node's samples may then wrap below zero, but their sum across nodes stays correct.
+// Shift adds by[c] to column c of every recorded row. It is used when counts move between nodes, so that the move does not show up as a
+// rate. To subtract, pass the negated value. This node's samples may then wrap below zero, but their sum across nodes stays correct.
 func (h *History) Shift(by []uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -125,13 +125,13 @@ func (h *History) differs(row []uint64) (differs bool) {
 	return true
 }
 
-// downsample drops expired rows and keeps only the last row in each step.
+// downsample drops expired rows, and keeps only the last row in each sampling interval of the retention policy.
 func (h *History) downsample(now int64, keep Retention) {
 	width, kept := len(h.changed), 0
 	for i, at := range h.times {
 		step := keep.step(now - at)
 		if i+1 < len(h.times) && (step == 0 || h.times[i+1]/step == at/step) {
-			if step == 0 { // the row has expired, so its values become h.first, which stands for all earlier times
+			if step == 0 { // the row has expired, so fold it into h.first, the baseline for all times before the oldest kept row
 				for j, c := range h.changed {
 					h.first[c] = h.values[i*width+j]
 				}

@@ -54,7 +54,7 @@ var LengthSchema = Schema{{"messages", Lengths, true}, {"messages_ready", Length
 var QueueSchema = slices.Concat(LengthSchema, MessageSchema[:1], MessageSchema[publisherColumns:],
 	Schema{{Name: "disk_reads", Family: Rates}, {"messages_dlx", Lengths, true}})
 
-// publisherColumns is the number of publisher columns at the start of MessageSchema.
+// publisherColumns is the number of columns at the start of MessageSchema that count publish events rather than deliveries.
 const publisherColumns = 4
 
 // Publishes is the index of the publish counter in QueueSchema.

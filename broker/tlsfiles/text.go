@@ -26,7 +26,7 @@ func DecodeText(file []byte) []byte {
 	return bytes.ReplaceAll(bytes.TrimPrefix(file, []byte(string(mark))), []byte("\n"+string(mark)), []byte("\n"))
 }
 
-// ReadText is os.ReadFile followed by DecodeText.
+// ReadText reads a text file, converts it to UTF-8 and removes byte order marks.
 func ReadText(path string) ([]byte, error) {
 	file, err := os.ReadFile(path)
 	return DecodeText(file), err

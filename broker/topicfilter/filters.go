@@ -83,7 +83,7 @@ func (t *Filters[V]) Match(topic string, visit func(V)) {
 func (n *filterNode[V]) match(topic string, wildcards bool, visit func(V)) {
 	level, rest, more := strings.Cut(topic, "/")
 	var next [2]*filterNode[V]
-	if level != "+" && level != "#" { // a literal + or # in a topic from another protocol would find the wildcard child, which is handled below
+	if level != "+" && level != "#" { // other protocols allow a literal + or # in a topic; looking it up here would visit the wildcard child twice
 		next[0] = n.children[level]
 	}
 	if wildcards {

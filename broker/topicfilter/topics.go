@@ -65,9 +65,9 @@ func (t *Topics[V]) From(from string) iter.Seq2[string, V] {
 	}
 }
 
-// Match calls visit, in order, for each topic that matches a valid filter. One call examines at most limit topics. Pass "" as from to
-// start, then pass each result as the next from, until the result is "". The tree may change between calls, but not during a call. The
-// empty filter matches every topic, even a topic that begins with $.
+// Match calls visit, in order, for each topic that matches a valid filter. The search is paginated: each call examines no more topics than
+// the limit, and returns the "from" value for the next call, or "" at the end. Start with "". The tree may change between calls, but not
+// during a call. The empty filter matches every topic, even a topic that begins with $.
 func (t *Topics[V]) Match(filter, from string, limit int, visit func(V)) (next string) {
 	for from != pastEnd {
 		start := from
@@ -88,7 +88,7 @@ func (t *Topics[V]) Match(filter, from string, limit int, visit func(V)) (next s
 	return ""
 }
 
-// skip returns where to resume the search after a topic that does not match filter. No topic between the two can match.
+// skip returns the key at which to resume the search after a topic that does not match filter. None of the skipped topics can match.
 func skip(filter, topic string) string {
 	if isSystem(topic) && startsWithWildcard(filter) {
 		return "%" // skip all topics that start with "$"; "%" is the next byte value

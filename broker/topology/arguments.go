@@ -123,7 +123,7 @@ func checkQueueArguments(q *Queue, at uint64) error {
 }
 
 // belongsToAType reports whether RabbitMQ 4.2 defines the named argument for at least one queue type. Only such an argument may be rejected
-// for being used with the wrong type. RabbitMQ does not know the others, and therefore accepts them on every type.
+// for being used with the wrong type, because RabbitMQ accepts arguments that it does not know on every type.
 func belongsToAType(name string) bool {
 	return slices.Contains(typeArguments[classic], name) || slices.Contains(typeArguments[quorum], name) || slices.Contains(typeArguments[stream], name)
 }

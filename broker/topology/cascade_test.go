@@ -108,7 +108,7 @@ func TestDeletionCascades(t *testing.T) {
 	}
 }
 
-func TestMainChangeOfACommandExcludesItsSideEffects(t *testing.T) {
+func TestCommandResultDistinguishesTheRequestedChangeFromSideEffects(t *testing.T) {
 	top := New()
 	for _, tt := range []struct {
 		command Command

@@ -16,7 +16,7 @@ const maxDepth = 64
 // errCorrupt is the error for any malformed encoding.
 var errCorrupt = errors.New("topology: corrupt encoding")
 
-// writer appends values; equal values give equal bytes.
+// writer encodes commands and snapshots. The encoding is deterministic: equal values produce equal bytes.
 type writer struct{ buf []byte }
 
 func (w *writer) byte(b byte)     { w.buf = append(w.buf, b) }

@@ -53,7 +53,7 @@ type DeclareExchange struct {
 	Exchange Exchange
 	Group    uint64
 	Max      uint64 // cluster-wide exchange limit; see Limits
-	Legacy   bool   // see Exchange.HasLegacyArguments; must be false below cluster level 4
+	Legacy   bool   // store deduplication arguments without effect, as below level 3; must be false below cluster level 4
 }
 
 // DeleteExchange removes an exchange, if it exists.
@@ -68,7 +68,7 @@ type DeclareQueue struct {
 	Queue       Queue
 	ServerNamed bool
 	Max         uint64 // cluster-wide queue limit; see Limits
-	Legacy      bool   // see Queue.HasLegacyArguments; must be false below cluster level 4
+	Legacy      bool   // store deduplication and x-group-key arguments as below level 3; must be false below cluster level 4
 }
 
 // ReviseQueue updates a queue's arguments from a new declaration; see Revise.
@@ -92,7 +92,7 @@ type DropTransient struct {
 }
 
 // DropVolatile removes each non-durable exchange with a serial number <= Through, along with its bindings. Such exchanges must not survive
-// a restart of the cluster, so the command is used once every node has stopped at least once since their declaration.
+// a cluster restart. The cluster counts as restarted once every node has stopped at least once since the exchange was declared.
 type DropVolatile struct{ Through uint64 }
 
 // Bind adds a binding, unless it already exists.

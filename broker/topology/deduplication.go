@@ -9,8 +9,8 @@ import (
 )
 
 // Below cluster level 3, deduplication arguments are stored but ignored. An upgrade must not make an existing queue or exchange start
-// dropping messages, so each declaration records whether the cluster had reached level 3. If it had not, only a policy can enable
-// deduplication for the object. A policy is always a deliberate opt-in, because policies could not contain these keys before level 3.
+// dropping messages. For an object declared below level 3, the arguments alone therefore never enable deduplication, and a policy is
+// required. A policy is always a deliberate opt-in, because policies could not contain these keys before level 3.
 
 // Deduplication returns the effective settings of a queue's own deduplication window.
 func (t *Topology) Deduplication(q *Queue) queue.Deduplication {
@@ -29,7 +29,8 @@ func (t *Topology) AwaitsOptIn(q *Queue) bool {
 	return !q.sinceLevel3 && onByArgument(q.Arguments, user, operator)
 }
 
-// ExchangeAwaitsOptIn is AwaitsOptIn for an exchange.
+// ExchangeAwaitsOptIn reports whether an exchange's x-message-deduplication argument is ignored, because the exchange was declared below
+// level 3 and no policy sets the corresponding key.
 func (t *Topology) ExchangeAwaitsOptIn(x *Exchange) bool {
 	user, operator := t.ExchangePolicies(x)
 	return !x.sinceLevel3 && onByArgument(x.Arguments, user, operator)
@@ -50,8 +51,8 @@ func (x *Exchange) asksForDeduplication() bool {
 	return on || x.RoutingType() == Deduplicating
 }
 
-// exchangeDeduplication computes Exchange.Deduplication. A policy cannot enable deduplication on an ordinary exchange, because policies
-// meant for queues often have apply-to=all and would make matching exchanges deduplicate by accident.
+// exchangeDeduplication computes an exchange's effective deduplication settings. A policy cannot enable deduplication on an ordinary
+// exchange, because policies meant for queues often have apply-to=all and would make exchanges deduplicate by accident.
 func (v *vhost) exchangeDeduplication(x *Exchange) queue.Deduplication {
 	if !x.asksForDeduplication() {
 		return queue.Deduplication{}
@@ -122,7 +123,8 @@ func checkDeduplicationEquivalent(old, declared *Queue) error {
 	return nil
 }
 
-// checkExchangeDeduplicationEquivalent is checkDeduplicationEquivalent for an exchange.
+// checkExchangeDeduplicationEquivalent rejects an exchange redeclaration with different deduplication settings. Exchanges declared below
+// level 3 are not checked.
 func checkExchangeDeduplicationEquivalent(old, declared *Exchange) error {
 	if !old.sinceLevel3 {
 		return nil

@@ -95,7 +95,7 @@ func TestExchangeRedeclareRejectsDifferentDeduplicationSettings(t *testing.T) {
 	}
 }
 
-func TestDeduplicationDeclaredBeforeLevel3StaysOffUntilEnabled(t *testing.T) {
+func TestExistingQueuesAndExchangesMustOptInToDeduplicationAfterAnUpgrade(t *testing.T) {
 	top := atLevel(level.Second)
 	odd := deduplicating(Arguments{"x-cache-size": "many"})
 	must(t, top, durable("old", odd), durable("plain", nil), ofType("old", Fanout, odd))

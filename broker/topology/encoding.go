@@ -125,7 +125,7 @@ func EncodeCommand(c Command) []byte {
 	return w.buf
 }
 
-// begin writes a command's kind and the names that identify its subject.
+// begin writes a command's kind, followed by the names of the object that it applies to, such as a vhost and a queue.
 func (w *writer) begin(kind byte, names ...string) {
 	w.byte(kind)
 	for _, name := range names {
@@ -264,7 +264,7 @@ func (r *reader) policy() policy.Policy {
 
 // The methods below omit the vhost name. The caller writes it once, beforehand.
 
-// flagInternal shares an exchange's flags byte with flagSinceLevel3.
+// flagInternal marks an internal exchange in the encoded flags byte. Its bit must differ from flagSinceLevel3, which is in the same byte.
 const flagInternal = 1
 
 func (w *writer) exchange(x *Exchange) {

@@ -22,7 +22,7 @@ var typeArguments = map[string][]string{
 }
 
 // comparedArguments lists the arguments that must match when q is redeclared at the given cluster level. Unlike RabbitMQ, Warren allows
-// quorum queue arguments on classic queues and vice versa. Such an argument is compared only if q was created with it.
+// quorum queue arguments on classic queues and vice versa. An argument of the other type is compared only if q was created with it.
 func comparedArguments(q *Queue, at uint64) []string {
 	lacks := func(name string) bool {
 		_, has := q.Arguments[name]
@@ -44,7 +44,8 @@ func comparedArguments(q *Queue, at uint64) []string {
 	return names
 }
 
-// knownArguments are the queue arguments that Revise merges, unless immutable. At level 1, a redeclaration compares them in this order.
+// knownArguments lists the queue arguments that Revise takes from a redeclaration, apart from those in fixedArguments. At level 1, it is
+// also the order in which a redeclaration's arguments are compared.
 var knownArguments = [...]string{
 	"x-expires", "x-message-ttl", deadLetterExchange, "x-dead-letter-routing-key", "x-max-length",
 	"x-max-length-bytes", "x-max-priority", "x-overflow", "x-queue-mode", "x-queue-version",
@@ -70,7 +71,7 @@ var optionalAtLevel1 = map[string][]string{
 func checkArgumentEquivalent(name string, r resource, current, declared Arguments) error {
 	was, had := current[name]
 	is, has := declared[name]
-	if name == queueType { // RabbitMQ 4 fills in a missing queue type
+	if name == queueType { // treat a missing x-queue-type as "classic", as RabbitMQ 4 does
 		if !had {
 			was, had = classic, true
 		}

@@ -188,8 +188,8 @@ func (t *Topology) autoDelete(v *vhost, names []string, changes []Change) []Chan
 	return changes
 }
 
-// dropVolatile applies DropVolatile. This may remove a durable auto-delete exchange's last binding, but does not trigger auto-delete: the
-// command stands for a restart, which a durable exchange must survive.
+// dropVolatile removes non-durable exchanges after a cluster restart. A durable auto-delete exchange may lose its last binding as a result.
+// It is kept anyway, because a durable exchange must survive a restart.
 func (t *Topology) dropVolatile(c DropVolatile) (Result, error) {
 	var changes []Change
 	for _, name := range t.VHosts() {

@@ -22,7 +22,7 @@ const (
 	Deduplicating  = "x-message-deduplication" // requires cluster level 3
 )
 
-// ExchangeTypes lists the types by name.
+// ExchangeTypes returns the names of the exchange types that applications can declare, sorted.
 func ExchangeTypes() []string {
 	return []string{Direct, Fanout, Headers, Topic, ConsistentHash, Delayed, JMSTopic, LocalRandom, Deduplicating, ModulusHash, Random, RecentHistory}
 }
@@ -41,7 +41,7 @@ const (
 // HeadersMatch is the binding argument that selects the matching mode of a headers exchange.
 const HeadersMatch = "x-match"
 
-// KeepsMessages reports whether the exchange's type has a hidden queue.
+// KeepsMessages reports whether the exchange stores messages in a hidden queue, as x-delayed-message and x-recent-history do.
 func (x *Exchange) KeepsMessages() bool { return x.Type == Delayed || x.Type == RecentHistory }
 
 // RoutingType returns the exchange type used for routing. An x-delayed-message exchange uses its x-delayed-type argument.
@@ -86,7 +86,7 @@ func checkExchangeArguments(x *Exchange) error {
 		if err := checkExchangeType(inner); err != nil {
 			return err
 		}
-		if inner == Delayed || inner == RecentHistory || inner == FederationUpstream { // an exchange has only one hidden queue, and an inner Delayed or RecentHistory would need another
+		if inner == Delayed || inner == RecentHistory || inner == FederationUpstream { // the first two types would need a second hidden queue, and an exchange can have only one
 			return refuse(ErrPreconditionFailed, "Invalid argument, '%s' can't be used for 'x-delayed-type'", inner)
 		}
 		kind = inner

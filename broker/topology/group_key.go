@@ -31,8 +31,8 @@ func checkGroupKeyEquivalent(old, declared *Queue) error {
 	return checkArgumentEquivalent(policy.GroupKeyArgument, queueNamed(old.VHost, old.Name), old.Arguments, declared.Arguments)
 }
 
-// revisableGroupKey returns ["x-group-key"] if revise may copy that argument from the redeclaration. It returns nil below level 3 or if the
-// new value is invalid. An invalid value is thus never stored, and fails the equivalence check as a mismatch instead.
+// revisableGroupKey returns ["x-group-key"] if a redeclaration may update that argument. It returns nil below level 3 or if the new value
+// is invalid. An invalid value is thus never stored, and fails the equivalence check as a mismatch instead.
 func revisableGroupKey(declared *Queue, at uint64) []string {
 	if v := declared.Arguments[policy.GroupKeyArgument]; at < level.Third || (v != nil && checkGroupKey(declared, at) != nil) {
 		return nil

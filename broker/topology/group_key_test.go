@@ -41,7 +41,7 @@ func TestGroupKeyDeclarations(t *testing.T) {
 	}
 }
 
-func TestAStoredGroupKeyTakesEffectAtLevel3(t *testing.T) {
+func TestExistingGroupKeyArgumentTakesEffectAfterAnUpgradeToLevel3(t *testing.T) {
 	top := New()
 	top.SetLevel(level.Second)
 	declarations := []DeclareQueue{

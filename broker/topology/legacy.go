@@ -13,7 +13,8 @@ func (q *Queue) HasLegacyArguments() bool {
 	return !q.sinceLevel3 && (deduplicates || groups)
 }
 
-// HasLegacyArguments is Queue.HasLegacyArguments for an exchange.
+// HasLegacyArguments reports whether the exchange was declared with x-message-deduplication below level 3, where that argument was ignored.
+// To re-create such an exchange unchanged, set DeclareExchange.Legacy.
 func (x *Exchange) HasLegacyArguments() bool {
 	_, deduplicates := x.Arguments[policy.MessageDeduplication]
 	return !x.sinceLevel3 && deduplicates

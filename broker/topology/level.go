@@ -31,7 +31,7 @@ func (t *Topology) RequireLevel(needed uint64, feature string) error {
 	return nil
 }
 
-// untilUpgraded adds an upgrade hint to an error that occurs only below level 2.
+// untilUpgraded extends an error with the hint that the feature becomes available at cluster level 2.
 func untilUpgraded(refusal error, feature string, at uint64) error {
 	return refuse(ErrPreconditionFailed, "%v; %v", refusal, level.Require(feature, level.Second, at))
 }

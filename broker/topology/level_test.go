@@ -17,7 +17,7 @@ func atLevel(n uint64) *Topology {
 	return top
 }
 
-// The expected lists are those of RabbitMQ 4.2.5.
+// A redeclaration compares the same arguments for each queue type as RabbitMQ 4.2.5 does.
 func TestRedeclareComparesTheArgumentsOfTheQueueType(t *testing.T) {
 	values := map[string][2]any{
 		"x-expires": {int64(1000), int64(2000)}, "x-message-ttl": {int64(1), int64(2)}, "x-dead-letter-exchange": {"a", "b"},

@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// Limits holds the cluster-wide limits (compatibility row K9). Zero means unlimited. As in RabbitMQ, each node has its own configured
-// values. Replicas must reach the same result even if those differ, so each command carries the limit of the node that received it.
+// Limits holds the cluster-wide limits (compatibility row K9). Zero means unlimited. As in RabbitMQ, they are configured on each node and
+// may differ. So that all replicas reach the same result, each command carries the limit of the node that received it.
 type Limits struct {
 	VHosts    uint64 // vhost_max
 	Queues    uint64 // cluster_queue_limit
 	Exchanges uint64 // cluster_exchange_limit; includes the predeclared exchanges
 }
 
-// Attach adds the applicable limit to a declaration. Other commands are returned unchanged.
+// Attach copies the vhost, exchange or queue limit into a command that declares such an object. Other commands are returned unchanged.
 func (l Limits) Attach(c Command) Command {
 	switch c := c.(type) {
 	case DeclareVHost:
@@ -33,7 +33,7 @@ func (l Limits) Attach(c Command) Command {
 // PredeclaredExchanges is the number of exchanges that a new vhost has.
 const PredeclaredExchanges = len(predeclared)
 
-// Usage counts the objects that Limits apply to.
+// Usage returns the current numbers of vhosts, exchanges and queues that count toward the cluster-wide limits.
 func (t *Topology) Usage() (used Limits) {
 	used.VHosts = uint64(len(t.vhosts))
 	for _, v := range t.vhosts {
@@ -75,7 +75,7 @@ func (t *Topology) CheckQueueReplacement(q *Queue, limits Limits) error {
 	return t.checkQueueCount(v, q.Name, limits.Queues, 1)
 }
 
-// checkQueueCount checks that the limits allow one more queue in v, assuming that "deleted" existing queues are removed first.
+// checkQueueCount checks that the limits allow one more queue in v. The last argument is the number of queues that will be deleted first.
 func (t *Topology) checkQueueCount(v *vhost, name string, clusterMax uint64, deleted int) error {
 	if IsReplyQueue(name) {
 		return nil

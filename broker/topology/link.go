@@ -63,7 +63,7 @@ func (t *Topology) Link(vhost, component, name string) (Link, bool) {
 	return t.link(key), true
 }
 
-// link returns the Link of an existing parameter. A parameter without an entry in t.links predates level 3 and counts as paused.
+// link returns the state of an existing shovel or upstream. One without an entry in t.links predates level 3 and counts as paused.
 func (t *Topology) link(key parameterKey) Link {
 	if l, ok := t.links[key]; ok {
 		return l
@@ -84,8 +84,8 @@ func (t *Topology) HasLinks() bool {
 	return false
 }
 
-// reviseLink gives a parameter's Link a new revision. Call it before storing the parameter. Afterward, a new parameter would be mistaken
-// for one that predates level 3, and would be paused.
+// reviseLink gives a shovel or federation upstream a new revision. Call it before storing the parameter, because a stored parameter that
+// has no Link yet is taken to predate level 3, and would be paused.
 func (t *Topology) reviseLink(key parameterKey) {
 	if t.level < level.Third || !IsLink(key.component) {
 		return
@@ -132,7 +132,7 @@ func (t *Topology) pauseLink(c PauseLink) (Result, error) {
 	return Result{Changes: []Change{{Kind: ParametersChanged, VHost: c.VHost}}}, nil
 }
 
-// linksTurnedOn returns a change for each virtual host that has a shovel or federation upstream.
+// linksTurnedOn returns the changes to report on reaching level 3: one for each virtual host with a shovel or federation upstream.
 func (t *Topology) linksTurnedOn() (changes []Change) {
 	for _, p := range t.Parameters() {
 		if IsLink(p.Component) && (len(changes) == 0 || changes[len(changes)-1].VHost != p.VHost) {
@@ -142,8 +142,8 @@ func (t *Topology) linksTurnedOn() (changes []Change) {
 	return changes
 }
 
-// appendLinks writes the last section of a snapshot: the state of each link, in parameter order. Older releases cannot read this section,
-// so it is omitted until a link has been set or resumed at level 3.
+// appendLinks writes the last section of a snapshot: the state of each shovel and federation upstream, in parameter order. Older releases
+// cannot read this section, so it is omitted until a shovel or upstream has been set or resumed at level 3.
 func (t *Topology) appendLinks(w *writer, parameters []Parameter) {
 	if t.linkRevision == 0 {
 		return

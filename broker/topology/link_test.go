@@ -59,7 +59,7 @@ func TestLinkStaysPausedUntilResumed(t *testing.T) {
 	})
 }
 
-func TestALinkFromBeforeLevel3StartsPaused(t *testing.T) {
+func TestExistingShovelIsPausedAfterAnUpgradeToLevel3(t *testing.T) {
 	top, other := New(), New()
 	top.SetLevel(level.Second)
 	unrelated := shovelWith("a")

@@ -81,7 +81,7 @@ func (t *Topology) Revisions() uint64 { return t.revisions }
 // QueuesOf lists the exclusive queues of a connection, sorted by ID.
 func (t *Topology) QueuesOf(owner string) []*Queue { return t.owned.sorted(owner) }
 
-// Exchanges lists the exchanges of a vhost by name.
+// Exchanges lists the exchanges of a vhost, sorted by name.
 func (t *Topology) Exchanges(vhost string) []*Exchange {
 	v := t.vhosts[vhost]
 	if v == nil {

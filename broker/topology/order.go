@@ -57,7 +57,7 @@ func (t *Topology) orderBindings(c OrderBindings) (Result, error) {
 	}
 	slices.Sort(serials)
 	v := t.vhosts[c.VHost]
-	var removed, added []Change // removals go first: the bindings swap serial numbers, so a later removal could hit a binding just added
+	var removed, added []Change // report all removals before the additions; the bindings swap serial numbers, so a removal could hit a new one
 	for i, old := range stored {
 		if old.Serial == serials[i] {
 			continue

@@ -59,7 +59,7 @@ func (t *Topology) hasScope(vhost string) error {
 	return err
 }
 
-// sameJSON is like SameValue, but distinguishes 1 from 1.0 because they are displayed differently.
+// sameJSON reports whether two JSON values are identical. It distinguishes 1 from 1.0, because they are displayed differently.
 func sameJSON(a, b any) bool {
 	v, w := writer{}, writer{}
 	v.value(a)

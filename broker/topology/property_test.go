@@ -58,7 +58,7 @@ func randomValue(r *rand.Rand, depth int) any {
 	}[n]()
 }
 
-// randomCommand uses only a few names, so that commands interact.
+// randomCommand returns a random command. It draws from only a few names, so that commands often affect the same objects.
 func randomCommand(r *rand.Rand) Command {
 	pick := func(names ...string) string { return names[r.IntN(len(names))] }
 	vhost := pick("/", "/", "/", "v")

@@ -47,7 +47,7 @@ func (t *Topology) Complete(q *Queue) {
 	none := typed && (kind == "" || kind == "undefined") // some clients send these values to mean that no type is specified
 	if v := t.vhosts[q.VHost]; v != nil && (!typed || none) {
 		if kind = v.def.DefaultQueueType; (kind == quorum || kind == stream) && (!q.Durable || q.Exclusive || q.AutoDelete) {
-			kind = "" // quorum queues and streams do not allow these flags, so fall back to classic, as RabbitMQ does
+			kind = "" // a quorum queue or stream cannot be transient, exclusive or auto-delete, so use classic, as RabbitMQ does
 		}
 		typed, none = kind != "", none || kind != ""
 	}

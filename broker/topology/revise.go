@@ -18,7 +18,7 @@ var fixedArguments = []string{
 func Revise(old, declared *Queue) (*Queue, error) { return revise(old, declared, level.Known) }
 
 func revise(old, declared *Queue, at uint64) (*Queue, error) {
-	now, same := *old, *declared // now is the result; same is the declaration with now's mutable arguments, used to check the immutable ones
+	now, same := *old, *declared // both get the updated arguments, so comparing them checks only the immutable properties; "now" is the result
 	now.Arguments, same.Arguments = make(Arguments), make(Arguments)
 	maps.Copy(now.Arguments, old.Arguments)
 	maps.Copy(same.Arguments, declared.Arguments)

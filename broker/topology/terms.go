@@ -74,7 +74,7 @@ func FieldType(v any) string {
 // Term formats a field value as an Erlang term, to match RabbitMQ's error messages.
 func Term(v any) string { return term(v) }
 
-// term writes a value as Erlang's ~tp does.
+// term formats a value as an Erlang term, like io:format("~tp", [V]).
 func term(v any) string {
 	if n, ok := Integer(v); ok {
 		return strconv.FormatInt(n, 10)

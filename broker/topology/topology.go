@@ -34,7 +34,7 @@ type Topology struct {
 	groups index // replicated queues by their group
 
 	parameters   map[parameterKey]Parameter
-	links        map[parameterKey]Link // state of shovels and upstreams; has no entry for one untouched since before level 3
+	links        map[parameterKey]Link // state of shovels and federation upstreams; omits those created below level 3 and never changed since
 	linkRevision uint64                // the most recently assigned Link.Revision
 
 	lastID queue.ID
@@ -102,7 +102,7 @@ const (
 	BindingAdded
 	BindingRemoved
 	VHostChanged    // a vhost's metadata or limits changed
-	PoliciesChanged // followed by the resulting queue and exchange changes
+	PoliciesChanged // a vhost's policies changed; the resulting queue and exchange changes follow
 	QueueChanged    // the queue's settings or arguments changed
 	ExchangeChanged // a policy changed the alternate exchange or deduplication; Exchange is the new value
 	ParametersChanged

@@ -67,7 +67,7 @@ func world(t testing.TB) *Topology {
 	return top
 }
 
-// ofStream declares a stream with further arguments.
+// ofStream returns a command that declares a stream with the given additional arguments.
 func ofStream(args Arguments) DeclareQueue {
 	c := durable("new", Arguments{"x-queue-type": "stream"})
 	maps.Copy(c.Queue.Arguments, args)

@@ -21,7 +21,7 @@ type vhost struct {
 	policies  policies
 }
 
-// end is the destination of bindings.
+// end identifies the destination of a binding: a queue or an exchange.
 type end struct {
 	name     string
 	exchange bool
@@ -114,7 +114,7 @@ func (v *vhost) allQueues() []*Queue {
 	return append(sortedQueues(v.hidden), sortedQueues(v.queues)...)
 }
 
-// addVHost makes a vhost with its predeclared exchanges and appends the changes.
+// addVHost creates a vhost with its predeclared exchanges, and appends a Change for each new object.
 func (t *Topology) addVHost(def VHost, changes []Change) []Change {
 	v := t.newVHost(def)
 	changes = append(changes, Change{Kind: VHostAdded, VHost: def.Name})

@@ -12,7 +12,7 @@ import (
 // header is the message header that carries the W3C trace context.
 const header = "traceparent"
 
-// parent is the span that a message belongs to.
+// parent holds the trace ID and span ID from a message's traceparent header. The broker's spans are children of that span.
 type parent struct{ trace, span []byte }
 
 // parentOf returns a message's trace context. It returns false if the context is missing or not marked as sampled.

@@ -94,7 +94,7 @@ func New(cfg Config) (*Tracer, error) {
 	return &Tracer{cfg: cfg, conn: conn, spans: make(chan *trace.Span, spansMax)}, nil
 }
 
-// add queues a finished span. It drops the span instead of blocking.
+// add queues a finished span for export. If the export queue is full, it drops the span instead of blocking.
 func (t *Tracer) add(s *trace.Span) {
 	select {
 	case t.spans <- s:

@@ -25,7 +25,7 @@ func (l *Log) oldest() (entries []liveEntry) {
 		size += uint64(len(l.batches[index])) + entryBytes
 		return size < want
 	})
-	if size < want { // too few live entries to fill a file, so most memory holds settled messages; free those instead
+	if size < want { // too few live entries to fill a spill file; the memory must be held by settled messages, so free those
 		l.sweep()
 		return nil
 	}
@@ -37,7 +37,7 @@ func (l *Log) evict(entries []liveEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, e := range entries {
-		if batch, ok := l.batches[e.index]; ok { // look the batch up again: a sweep may have shrunk or dropped it while the file was written
+		if batch, ok := l.batches[e.index]; ok { // look the batch up again, because it may have been compacted or freed while the file was being written
 			l.kept -= uint64(len(batch)) + entryBytes
 			delete(l.batches, e.index)
 		}

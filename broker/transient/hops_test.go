@@ -142,7 +142,7 @@ func TestDeadLetteringBetweenFullNodesDoesNotDeadlock(t *testing.T) {
 		"two rounds through one node":     {[]int{0, 1, 0, 2}, map[queue.ID]queue.ID{1: 2, 2: 1, 3: 4, 4: 3}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { // the log throttles sweeps in proportion to their duration, which is 0 on the fake clock
+			synctest.Test(t, func(t *testing.T) { // virtual time disables sweep throttling: the pause is a multiple of the last sweep's duration, here 0
 				n := newNodes(t, c.homes, c.routes)
 				for round := range 60 {
 					for id := range c.routes { // publishers fill any free space

@@ -28,15 +28,15 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// sweepBytes is the number of appended or settled bytes that justifies another sweep. A sweep frees settled messages.
+// sweepBytes is the number of appended or settled bytes after which a sweep, which frees settled messages, is worth its cost.
 const sweepBytes = 4 << 20
 
-// sweepRest keeps a full log from spending all its time on sweeps that free little memory. Such a sweep must wait for sweepRest times the
-// duration of the previous sweep.
+// sweepRest keeps a full log from spending all its time on sweeps, the scans that free settled messages. A sweep that would free little
+// memory must wait for sweepRest times the duration of the previous sweep.
 const sweepRest = 8
 
-// stepParts sets how far a dead letter from a transient queue may push memory use past the limit: limit/stepParts for each time it has been
-// dead-lettered. A dead letter that moves between this node's queues gets additional headroom equal to the limit.
+// stepParts sets the headroom above the memory limit for a dead letter from a transient queue: limit/stepParts for each time that the
+// message has been dead-lettered. If it moves between this node's own queues, the headroom grows by another whole limit.
 const stepParts = 16
 
 // entryBytes is the approximate memory overhead per entry.
@@ -58,10 +58,10 @@ type Log struct {
 	batches map[uint64][]byte // by entry index
 	index   uint64
 	kept    uint64    // total size of the batches, plus an overhead of entryBytes per batch
-	moved   uint64    // bytes appended or settled since the last sweep, used to time the next one; unknown sizes count as 0
+	moved   uint64    // bytes appended or settled since memory was last freed (see sweepBytes); unknown sizes count as 0
 	live    uint64    // message count at the last sweep, plus messages appended since then
 	settled uint64    // messages settled since the last sweep
-	rested  time.Time // until this time, a sweep runs only if it would free enough memory; see sweepRest
+	rested  time.Time // until this time, a full log skips sweeps that would free only a few messages; see sweepRest
 
 	proposing        sync.Mutex // keeps responses in proposal order; guards the fields below
 	waiting          []proposal // FIFO of publishes waiting for memory; short, since each edge limits its batches in flight
@@ -85,8 +85,8 @@ func NewLog(limit uint64, onApply func(touched []queue.ID)) *Log {
 	}
 }
 
-// Propose normally applies batch and calls done before returning. If the log is full, a publish is queued until memory is freed. A dead
-// letter from a transient queue is rejected instead, because it could be waiting for the memory that it occupies itself.
+// Propose normally applies batch and calls done before returning. If the log is full, a publish waits until memory is freed. A dead letter
+// from a transient queue is rejected instead: its original keeps using memory until the copy is stored, so waiting could deadlock.
 func (l *Log) Propose(batch []byte, done func([]queue.Answer, error)) {
 	commands, err := queue.Decode(batch)
 	if err != nil {
@@ -127,8 +127,8 @@ func (l *Log) admit() {
 	l.scheduleRecheck()
 }
 
-// scheduleRecheck retries the waiting publishes once sweeps are no longer throttled (l.rested). Normally the next proposal triggers the
-// sweep that frees memory for them, but there may be no next proposal. The caller holds the proposing mutex.
+// scheduleRecheck sets a timer to retry the publishes that are waiting for memory. Freeing settled messages is throttled until l.rested,
+// and is otherwise triggered only by a new proposal, which may never come. The caller holds the proposing mutex.
 func (l *Log) scheduleRecheck() {
 	l.mu.Lock()
 	settled, rested := l.settled, l.rested
@@ -152,8 +152,8 @@ func (l *Log) run(p proposal) {
 	p.done(answers, nil)
 }
 
-// fits reports whether a batch fits within the memory limit plus headroom of steps*limit/stepParts. Any batch fits if at most half the
-// limit is in use. Otherwise a batch larger than the limit could never be accepted.
+// fits reports whether a batch fits within the memory limit plus headroom of steps*limit/stepParts. So that even a batch larger than the
+// limit is accepted eventually, any batch fits while at most half the limit is in use.
 func (l *Log) fits(steps uint8, size int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -178,8 +178,8 @@ func (p *proposal) moves() bool {
 	return ok && !slices.ContainsFunc(c.Sections, func(s queue.Section) bool { return !s.Moves })
 }
 
-// hops returns how often the batch's messages have been dead-lettered if they come from transient queues, and 0 otherwise. It reads only
-// the first message, because the edge never mixes hop counts in a batch.
+// hops returns how often the batch's messages have been dead-lettered, or 0 if they do not come from a transient queue. It reads only the
+// first message, because the edge never mixes different counts in one batch.
 func (p *proposal) hops() uint8 {
 	m, err := queue.ReadMessage(p.batch, 0)
 	if err != nil {
@@ -188,7 +188,7 @@ func (p *proposal) hops() uint8 {
 	return m.Hops
 }
 
-// refuse rewrites the publish so that it advances the client session but stores no messages.
+// refuse marks the publish batch as rejected. Applying it then stores no messages, but still uses up the batch's sequence number.
 func (p *proposal) refuse() {
 	c := p.commands[0].(queue.Publish)
 	c.Refuse = true
@@ -203,7 +203,7 @@ func (l *Log) apply(batch []byte, commands []queue.Command) ([]queue.Answer, []q
 	answers, touched := l.state.Apply(queue.Entry{Index: l.index, AppendedAt: l.Clock.Now(), Commands: commands})
 	carried := queue.CarriedMessages(commands)
 	l.live += carried
-	l.settled += carried // assume that each message in a mixed batch leaves one to sweep: the original it replaces, or itself if skipped
+	l.settled += carried // assume that each message carried by a command leaves garbage: the original it replaces, or itself if skipped
 	if carried > 0 || stored(commands, answers) {
 		l.batches[l.index] = batch
 		l.kept += uint64(len(batch)) + entryBytes
@@ -212,7 +212,7 @@ func (l *Log) apply(batch []byte, commands []queue.Command) ([]queue.Answer, []q
 	for i, c := range commands {
 		l.count(c, answers[i])
 	}
-	l.settled += returned - min(l.returned(commands), returned) // add messages removed by the delivery limit, which Answer.Count omits
+	l.settled += returned - min(l.returned(commands), returned) // if a requeue shortened a queue, the delivery limit removed messages, which Answer.Count omits
 	l.maybeSweep(0)
 	if l.spiller != nil && l.filling() {
 		l.spiller.signal()
@@ -220,7 +220,7 @@ func (l *Log) apply(batch []byte, commands []queue.Command) ([]queue.Answer, []q
 	return append([]queue.Answer(nil), answers...), append([]queue.ID(nil), touched...)
 }
 
-// returned sums the current lengths of the queues named by Requeue commands.
+// returned sums the lengths of the queues named by Requeue commands. A drop across Apply shows how many messages hit the delivery limit.
 func (l *Log) returned(commands []queue.Command) (n uint64) {
 	for _, c := range commands {
 		if c, ok := c.(queue.Requeue); ok {
@@ -254,11 +254,11 @@ func (l *Log) count(c queue.Command, a queue.Answer) {
 			l.moved += c.Bytes
 		}
 	case queue.Tx:
-		l.settled += 1 + a.Count // an abort frees prepared messages that Count omits; add 1, since a full log sweeps only if settled > 0
+		l.settled += 1 + a.Count // Count omits the prepared messages that an abort frees; add 1, or a full log might never sweep them
 	case queue.Purge, queue.DeadLettered, queue.CancelScheduled, queue.DropDeadLetters, queue.DropScheduled:
 		l.settled += a.Count
 	case queue.Forget:
-		l.settled += a.Count + 1 // Count omits the freed dead letters; add 1, since a full log sweeps only if settled > 0
+		l.settled += a.Count + 1 // Count omits the deleted queue's dead letters; add 1, or a full log might never sweep them
 	}
 }
 
@@ -301,8 +301,8 @@ func (l *Log) Encoded(ref queue.Ref) ([]byte, error) {
 	return nil, fmt.Errorf("transient queues: no entry %d", ref.Index)
 }
 
-// HasRoom reports whether a transaction may add a batch now. A transaction may exceed the memory limit by limit/stepParts. It does not
-// queue for memory as publishes do, so without this headroom, the queued publishes could take all freed memory before each retry.
+// HasRoom reports whether a transaction may add a batch now. A transaction may exceed the memory limit by limit/stepParts. Without this
+// headroom it could starve: it only retries, while publishes wait in line and take memory as soon as it is freed.
 func (l *Log) HasRoom(bytes int) bool { return l.fits(1, bytes) }
 
 // Locked calls f with the state locked, so that no batch is applied concurrently.
@@ -315,11 +315,11 @@ func (l *Log) Locked(f func(*queue.State)) {
 // Leased always returns true, because no other node can lead these queues.
 func (l *Log) Leased() bool { return true }
 
-// Latency is 0: a batch is applied at once.
+// Latency returns the log's commit latency. It is always 0, because batches are applied without replication or disk writes.
 func (l *Log) Latency() time.Duration { return 0 }
 
-// maybeSweep frees settled messages if there are enough of them to be worth a sweep. more is the size of a batch about to be added. If that
-// batch would exceed the memory limit, fewer settled messages are enough. The caller holds mu.
+// maybeSweep frees the memory of settled messages if there are enough of them to be worth the scan. The threshold is lower if adding a
+// batch of the given size would exceed the memory limit. The caller holds mu.
 func (l *Log) maybeSweep(more uint64) {
 	much := l.kept >= sweepBytes && ((l.moved >= sweepBytes && l.moved >= l.kept/2) || l.settled > l.live/2)
 	pressured := l.kept+more > l.limit && l.settled > 0

@@ -43,7 +43,7 @@ type Spiller struct {
 	stalled atomic.Bool // whether the last spill failed
 
 	// Used only by Run.
-	examined uint64    // log index when the last reclaim pass began; no new pass runs until the index differs, so 0 forces one
+	examined uint64    // log index when the last reclaim pass began; passes are skipped while it is unchanged; set to 0 to force one
 	cursor   uint64    // next entry index for the current reclaim pass; 0 between passes
 	warned   time.Time // time of the last logged reclaim error
 }
@@ -75,7 +75,7 @@ func (s *Spiller) Run(ctx context.Context) error {
 			s.cfg.Logger.Warn("cannot remove the temporary files of transient queues; they will be removed at the next start", "error", err)
 		}
 	}()
-	var check <-chan time.Time // nil while there is nothing to check
+	var check <-chan time.Time // timer for the next spill retry or reclaim step; nil if neither is pending
 	for {
 		wake := s.wake
 		if s.stalled.Load() {
@@ -193,7 +193,7 @@ func (s *Spiller) readEncoded(ref queue.Ref) ([]byte, error) {
 	return encoded, nil
 }
 
-// readFailed reports whether err indicates a loss of spilled messages. If so, it stops Run.
+// readFailed reports whether err means that spilled messages are lost. If so, it makes Spiller.Run return an error.
 func (s *Spiller) readFailed(err error) bool {
 	if _, ok := errors.AsType[*spill.ReadError](err); !ok || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
 		return false

@@ -205,7 +205,7 @@ func TestQueueWithoutBacklogNeverSpills(t *testing.T) {
 	})
 }
 
-func TestAFewLiveMessagesDoNotPinTheirFiles(t *testing.T) {
+func TestSpillFilesAreCompactedWhenMostOfTheirDataIsPurged(t *testing.T) {
 	withSpiller(t, func(t *testing.T, s *spilling) {
 		const n = 1000
 		for seq := uint64(1); seq <= n; seq++ {
@@ -223,7 +223,7 @@ func TestAFewLiveMessagesDoNotPinTheirFiles(t *testing.T) {
 	})
 }
 
-func TestPublishersWaitWhileNothingCanBeSpilled(t *testing.T) {
+func TestPublishersAreBlockedUntilSpillingToDiskWorksAgain(t *testing.T) {
 	for name, fault := range map[string]func(*memDisk, error){
 		"low on disk": func(d *memDisk, err error) { d.spaceErr = err },
 		"write error": func(d *memDisk, err error) { d.writeErr = err },

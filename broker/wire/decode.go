@@ -100,7 +100,7 @@ func (d *decoder) longOctets() []byte {
 
 func (d *decoder) longstr() string { return string(d.longOctets()) }
 
-// bytes returns a copy, which is never nil.
+// bytes reads a long string and returns a copy of it. The result is never nil.
 func (d *decoder) bytes() []byte { return append([]byte{}, d.longOctets()...) }
 
 // table reads a field table. It returns nil for an empty table.

@@ -11,15 +11,15 @@ var brokerHeaders = [...]string{
 	"x-acquired-count", "x-delivery-count", "x-stream-offset",
 }
 
-// Decoding fails if a table would take more memory than four times its encoded size plus one of these allowances, in bytes.
+// Memory allowances for decoding a table, in bytes. Decoding fails if it would need more than 4 times the encoded size plus the allowance.
 const (
 	tableSlack = 62 << 10
-	// acceptedSlack applies to published messages, which the broker accepts without decoding their headers. Decoding them later for routing
-	// or display must not fail, so the allowance covers any headers that fit in a default-size frame.
+	// acceptedSlack is the allowance for a published message's headers. The broker accepts a message without decoding them, so decoding
+	// them later for routing or display must not fail. The allowance therefore covers any headers that fit in a default-size frame.
 	acceptedSlack = 8 << 20
 )
 
-// countEntries counts all entries in a validated table, and separately the distinct brokerHeaders in the table.
+// countEntries returns the number of entries in a validated table, and how many distinct broker-added headers are among them.
 func countEntries(b []byte) (all, ofBroker int) {
 	var s scan
 	var seen [len(brokerHeaders)]bool

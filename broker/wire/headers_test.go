@@ -83,7 +83,7 @@ func TestBrokerAddedHeadersAreExemptFromTheEntryLimit(t *testing.T) {
 	}
 }
 
-func TestWorstCaseHeadersInADefaultSizeFrameCanBeDecoded(t *testing.T) {
+func TestDecoderAcceptsWorstCaseHeadersUpToTheDefaultFrameSize(t *testing.T) {
 	smallTable := appendBytes([]byte("F"), []byte("\x00V"))
 	array := appendBytes([]byte("\x01aA"), slices.Repeat(smallTable, (128<<10-32)/len(smallTable)))
 	checkAccepted(t, appendBytes(appendShort(nil, uint16(HasHeaders)), array))

@@ -23,7 +23,7 @@ func (m *BasicAck) Decode(payload []byte) error {
 	return d.finish(KeyBasicAck, payload)
 }
 
-// begin returns a decoder of the fields of the method named by key.
+// begin checks that payload holds the method identified by key, and returns a decoder for the method's fields.
 func begin(payload []byte, key MethodKey) (decoder, error) {
 	if PeekMethod(payload) != key {
 		return decoder{}, decodeFault(key, payload, errOtherMethod)
@@ -52,7 +52,7 @@ func AppendNack(dst []byte, channel uint16, deliveryTag uint64, multiple bool) [
 	return endFrame(m.append(beginMethod(dst, channel, KeyBasicNack)), start)
 }
 
-// beginMethod begins a method frame and writes the ids.
+// beginMethod appends a method frame's header, class ID and method ID.
 func beginMethod(dst []byte, channel uint16, key MethodKey) []byte {
 	return appendLong(beginFrame(dst, FrameMethod, channel), uint32(key))
 }

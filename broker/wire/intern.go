@@ -29,7 +29,7 @@ func (in *Interner) String(b []byte) string {
 	return *slot
 }
 
-// internHash is fast but not collision resistant. A collision only costs a copy.
+// internHash is fast but not collision resistant. That is enough, because a collision only causes a cache miss.
 func internHash(b []byte) uint64 {
 	const mul = 0x9E3779B97F4A7C15
 	h := uint64(len(b)) * mul

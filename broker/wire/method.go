@@ -11,7 +11,7 @@ const methodHeaderSize = 4
 
 // Method is an AMQP method. Every implementation is a pointer to a struct.
 type Method interface {
-	// ID returns the ids of class and method.
+	// ID returns the method's class ID and method ID.
 	ID() (class, method uint16)
 	// Name returns the method's name in the specification, such as "queue.declare".
 	Name() string
@@ -23,7 +23,7 @@ type Method interface {
 // MethodKey packs a class ID and a method ID as class<<16 | method.
 type MethodKey uint32
 
-// IDs returns the ids of class and method.
+// IDs splits k into its class ID and method ID.
 func (k MethodKey) IDs() (class, method uint16) { return uint16(k >> 16), uint16(k) }
 
 // PeekMethod returns the key of the method in payload, or 0 if payload is too short. It lets hot paths skip
@@ -51,8 +51,8 @@ func ParseMethod(payload []byte) (Method, error) {
 	return m, nil
 }
 
-// AppendMethodFrame appends a method frame. It truncates a short string over 255 bytes, and sends an empty table in place of one that
-// AppendTable rejects. Such values are bugs in the caller, but must not crash the node.
+// AppendMethodFrame appends a method frame. It truncates any short-string field longer than 255 bytes, and replaces a table that cannot be
+// encoded with an empty one. Such values are bugs in the caller, but must not crash the node.
 func AppendMethodFrame(dst []byte, channel uint16, m Method) []byte {
 	start := len(dst)
 	dst = beginFrame(dst, FrameMethod, channel)

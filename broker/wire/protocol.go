@@ -39,8 +39,8 @@ func ParseGreeting(h [8]byte) Greeting {
 	return GreetingUnknown
 }
 
-// Refusal returns the protocol header for rejecting an unsupported greeting. A 0-9-1-only server sends this header and closes the
-// connection. The header matches RabbitMQ's, except that an AMQP 1.0 client gets the 0-9-1 header.
+// Refusal returns the protocol header that a server sends before it disconnects a client with an unsupported greeting. The header matches
+// RabbitMQ's, except that an AMQP 1.0 client gets the 0-9-1 header, because only a 0-9-1-only server refuses such a client.
 func (g Greeting) Refusal() string {
 	switch g {
 	case GreetingOtherVersion, GreetingAMQP10:

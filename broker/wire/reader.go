@@ -9,7 +9,7 @@ import (
 const (
 	readBufferMin = 4 << 10  // for a new or idle connection
 	readBufferMax = 64 << 10 // for a busy connection; exceeded only to fit a larger frame
-	quietReads    = 16       // halve the buffer, once it is empty, after this many consecutive reads that fill under 25% of it
+	quietReads    = 16       // after this many consecutive reads that fill under 25% of the buffer, it is halved when next empty
 	emptyReadsMax = 100      // give up after this many reads that return neither data nor an error
 
 	// frameSizeFudge is the number of bytes by which a frame may exceed frame-max. RabbitMQ has the same tolerance, because clients often

@@ -85,7 +85,7 @@ func LookupTable(b []byte, key string) (any, bool) {
 	return nil, false
 }
 
-// parseValue decodes one table value. The memory limit is derived from "whole", the encoded size of the enclosing table.
+// parseValue decodes one table value. The last argument is the enclosing table's encoded size, which determines the memory limit.
 func parseValue(b []byte, whole int) (any, bool) {
 	s := scan{counting: true}
 	if _, err := s.value(b, 1); err != nil || s.checkCost(whole, acceptedSlack) != nil {

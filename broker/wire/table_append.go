@@ -20,7 +20,7 @@ func appendEntries(dst []byte, t Table, depth int) ([]byte, error) {
 	return appendSorted(dst, t, depth)
 }
 
-// appendSorted appends a table without checking how many entries it has.
+// appendSorted appends a table with its keys sorted. It does not enforce the limit on the number of entries.
 func appendSorted(dst []byte, t Table, depth int) ([]byte, error) {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)

@@ -19,5 +19,5 @@ func Entries(table []byte) iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// ParseValue decodes a value that Entries has yielded.
+// ParseValue decodes one encoded table value, starting at its type tag, such as a value yielded by Entries.
 func ParseValue(value []byte) (any, bool) { return parseValue(value, len(value)) }

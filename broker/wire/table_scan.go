@@ -54,7 +54,7 @@ func (s *scan) table(b []byte, depth int) error {
 	return err
 }
 
-// entries checks up to limit entries, and counts them.
+// entries validates b as a sequence of table entries and returns their number. It fails if that number exceeds the limit.
 func (s *scan) entries(b []byte, depth, limit int) (n int, err error) {
 	if depth > TableDepthMax {
 		return 0, errTableDepth

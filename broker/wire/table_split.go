@@ -52,7 +52,7 @@ func JoinTable(dst []byte, entries []Entry) ([]byte, error) {
 	return joinEntries(dst, entries)
 }
 
-// joinEntries appends a table without checking how many entries it has.
+// joinEntries appends the entries as a table. It does not enforce the limit on the number of entries.
 func joinEntries(dst []byte, entries []Entry) ([]byte, error) {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
@@ -107,7 +107,7 @@ func AppendLongstr(dst []byte, s string) []byte {
 	return append(binary.BigEndian.AppendUint32(dst, uint32(len(s))), s...)
 }
 
-// Longstr reads a value that is a long string.
+// Longstr decodes a table or array value that is a long string. It returns false for any other type.
 func Longstr(value []byte) (string, bool) {
 	if len(value) == 0 || value[0] != 'S' {
 		return "", false

@@ -22,7 +22,7 @@ func beginComposite(dst []byte, code uint64) composite {
 
 func (w *composite) end() []byte { return EndList(w.b[:w.keptLength], w.mark, w.keptCount) }
 
-// put records one more field. The caller appends the field to w.b and passes the result.
+// put records one more field. The argument is w.b with the encoded field appended, as in w.put(AppendNull(w.b)).
 func (w *composite) put(b []byte) {
 	w.count++
 	if b[len(w.b)] != fcNull {
@@ -31,7 +31,7 @@ func (w *composite) put(b []byte) {
 	w.b = b
 }
 
-// has handles an optional field. It returns present, and writes a null if that is false. If it is true, the caller writes the value.
+// has writes a null if an optional field is absent. It returns its argument, so that the caller can write the value if it is present.
 func (w *composite) has(present bool) bool {
 	if !present {
 		w.put(AppendNull(w.b))
@@ -116,7 +116,7 @@ func (f *fields) open(r Raw) {
 	}
 }
 
-// enter starts reading the next field as a nested composite, or returns false if it is null. outer is the position to return to.
+// enter descends into the next field, a nested composite. It also returns the position to restore afterward, or false for a null field.
 func (f *fields) enter() (code uint64, outer position, ok bool) {
 	r := f.next()
 	if r == nil {
@@ -152,7 +152,7 @@ func (f *fields) next() Raw {
 	return nil
 }
 
-// must records a decoding error if the next field is null.
+// must marks the next field as mandatory: it records a decoding error if that field is null.
 func (f *fields) must(name string) *fields {
 	if f.items.left == 0 || Raw(f.items.rest).IsNull() {
 		f.fail(InvalidField, "%s lacks the mandatory field %s", Name(f.code), name)
@@ -160,7 +160,7 @@ func (f *fields) must(name string) *fields {
 	return f
 }
 
-// check records a decoding error if ok is false and the field r is not null.
+// check records that field r has the wrong type if ok is false. A null field is always accepted.
 func (f *fields) check(r Raw, ok bool, want string) {
 	if r != nil && !ok && f.err == nil {
 		f.fail(DecodeError, "field %d of %s is not a valid %s (its type is %s)", f.index, Name(f.code), want, r.Type())

@@ -124,7 +124,7 @@ const wideHeader = 9
 // BeginList begins a list. The caller appends the items and passes mark to EndList.
 func BeginList(dst []byte) (out []byte, mark int) { return beginCompound(dst, fcList32) }
 
-// EndList completes a list of count items. It may move the items.
+// EndList completes a list begun with BeginList. It may shorten the list's header, which moves the items within dst.
 func EndList(dst []byte, mark, count int) []byte {
 	if count == 0 {
 		return append(dst[:mark], fcList0)
@@ -135,7 +135,7 @@ func EndList(dst []byte, mark, count int) []byte {
 // BeginMap begins a map. The caller appends keys and values and passes mark to EndMap.
 func BeginMap(dst []byte) (out []byte, mark int) { return beginCompound(dst, fcMap32) }
 
-// EndMap completes a map. It may move the entries.
+// EndMap completes a map begun with BeginMap. It may shorten the map's header, which moves the entries within dst.
 func EndMap(dst []byte, mark, pairs int) []byte { return endCompound(dst, mark, 2*pairs) }
 
 func beginCompound(dst []byte, wide byte) ([]byte, int) {

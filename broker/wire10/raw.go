@@ -56,7 +56,7 @@ func counted(code byte, body []byte) (count uint32, items []byte, ok bool) {
 	return 0, nil, false
 }
 
-// cut is like Split, but does not validate the contents of lists, maps and arrays.
+// cut returns the first value in b and the remaining bytes. It does not validate the contents of lists, maps and arrays.
 func cut(b []byte) (v Raw, rest []byte, ok bool) {
 	rest = b
 	for pending := 1; pending > 0; {
@@ -144,7 +144,7 @@ func validateElements(count uint32, b []byte, depth int) (rest []byte, err *Erro
 	}
 	code, b := b[0], b[1:]
 	if code>>4 == 0x4 {
-		count = min(count, 1) // these elements take no bytes, so a tiny array can claim billions; checking one covers them all
+		count = min(count, 1) // zero-width elements are all identical, and a tiny array can declare billions of them, so check only one
 	}
 	for ; count > 0 && err == nil; count-- {
 		b, err = validateContent(code, b, depth)
@@ -258,10 +258,10 @@ func (r Raw) Decode() (any, error) {
 	return v, err
 }
 
-// List iterates over a list. Any other type has no items.
+// List returns an iterator over the items of r. If r is not a list, the iterator is empty.
 func (r Raw) List() Iter { return r.items(TypeList) }
 
-// Map iterates over a map. Any other type has no entries.
+// Map returns an iterator over the entries of r. If r is not a map, the iterator is empty.
 func (r Raw) Map() MapIter { return MapIter{r.items(TypeMap)} }
 
 func (r Raw) items(t Type) Iter {

@@ -23,7 +23,7 @@ type (
 	Rejected struct{ Error *Error }
 	// Released is the outcome of a message that was not processed.
 	Released struct{}
-	// Modified is like Released, but also asks the sender to change the message.
+	// Modified is the outcome of a message that was not processed and that the sender should change before redelivering it.
 	Modified struct {
 		DeliveryFailed, UndeliverableHere bool
 		MessageAnnotations                Map
@@ -33,7 +33,7 @@ type (
 		SectionNumber uint32
 		SectionOffset uint64
 	}
-	// Declared is the outcome of a Declare.
+	// Declared is the outcome of a request to start a transaction. It carries the new transaction's ID.
 	Declared struct{ TxnID []byte }
 	// TransactionalState associates a delivery with a transaction. It may also carry the delivery's outcome.
 	TransactionalState struct {

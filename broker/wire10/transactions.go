@@ -5,7 +5,7 @@ type Declare struct {
 	GlobalID any // set only for a distributed transaction
 }
 
-// Append appends the value of the message's amqp-value section.
+// Append encodes d. The result belongs in the amqp-value section of a message to the transaction coordinator.
 func (d Declare) Append(dst []byte) []byte {
 	w := beginComposite(dst, CodeDeclare)
 	w.put(AppendValue(w.b, d.GlobalID))
@@ -18,7 +18,7 @@ type Discharge struct {
 	Fail  bool
 }
 
-// Append appends the value of the message's amqp-value section.
+// Append encodes d. The result belongs in the amqp-value section of a message to the transaction coordinator.
 func (d Discharge) Append(dst []byte) []byte {
 	w := beginComposite(dst, CodeDischarge)
 	w.put(AppendBinary(w.b, d.TxnID))

@@ -70,7 +70,7 @@ type Optional[T any] struct {
 	Set   bool
 }
 
-// Some returns a field that is present.
+// Some returns an Optional that is present and holds v.
 func Some[T any](v T) Optional[T] { return Optional[T]{v, true} }
 
 // Or returns the value, or def if the field is absent.

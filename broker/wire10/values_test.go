@@ -115,7 +115,7 @@ func TestForgedElementCountCannotForceALargeAllocation(t *testing.T) {
 	}
 }
 
-// drawBytes favors the lengths at which an encoding changes its width.
+// drawBytes draws random bytes. It favors the lengths at which the encoding switches to a wider size prefix.
 func drawBytes(t *rapid.T) []byte {
 	n := rapid.OneOf(rapid.IntRange(0, 4), rapid.IntRange(248, 258)).Draw(t, "length")
 	return bytes.Repeat([]byte{rapid.ByteRange('a', 'z').Draw(t, "letter")}, n)

@@ -12,17 +12,17 @@ import (
 	"github.com/warrenmq/warren/broker/workerstate"
 )
 
-// defined describes a worker required by the cluster's definitions. It is immutable.
+// defined describes a worker (a shovel or federation link) as it appears in the cluster's definitions. It is immutable.
 type defined struct {
 	Spec
 	topology.Link
 	since time.Time // when this node first saw the current revision and pause state
 }
 
-// runnable reports whether the worker's owner should run it.
+// runnable reports whether the worker should run: it is not paused, and its definition is valid.
 func (d *defined) runnable() bool { return d.Pause == topology.NotPaused && d.Err == nil }
 
-// catalog caches the providers' lists of workers.
+// catalog caches the list of shovels and federation links that the providers derive from the definitions.
 type catalog struct {
 	definitions Definitions
 	providers   map[Kind]Provider

@@ -166,8 +166,8 @@ func pause(paused bool) topology.PauseLink {
 	return topology.PauseLink{VHost: "/", Component: topology.ShovelComponent, Name: key.Name, Paused: paused}
 }
 
-// assignTo acts as the meta leader and assigns all workers to p. It never treats the supervisor under test as stopped, so a worker that
-// moves away can start on p only after the supervisor has released it.
+// assignTo acts as the meta leader and assigns all workers to p. It never assumes that the supervisor under test has stopped a worker. A
+// worker that moves to p can therefore start there only after that supervisor has sent a Release command.
 func (f *fixture) assignTo(p workerstate.Process) {
 	f.t.Helper()
 	wanted := f.wanted()

@@ -43,7 +43,7 @@ type slot struct {
 	cleanedUp  bool // whether the last attempt called Handle.CleanedUp
 }
 
-// run is a series of attempts with one definition and one assignment. Its goroutine exits only when the supervisor stops it.
+// run is a series of attempts to run a worker, with one definition and one assignment. It lasts until the supervisor stops it.
 type run struct {
 	*defined
 	assignment workerstate.Assignment
@@ -63,7 +63,7 @@ func (sl *slot) stop(cause error) {
 	}
 }
 
-// adopt sets the configuration for the next run. The slot must be idle.
+// adopt sets the definition and the assignment with which the worker will next start. The worker must not be running.
 func (sl *slot) adopt(d *defined, a workerstate.Assignment) {
 	sl.run = nil
 	sl.mu.Lock()
@@ -116,7 +116,7 @@ func (sl *slot) try(ctx context.Context, r *run) (ranFor time.Duration, err erro
 	h.running = func() { sl.setRunning(h) }
 	var record workerstate.Record
 	sl.s.cfg.Store.Read(func(s *workerstate.State) { record, _ = s.Record(r.Key) })
-	if record.Owner != r.assignment { // reassigned: the stored checkpoint is now the new owner's, so just wait for the supervisor to stop this run
+	if record.Owner != r.assignment { // the worker was reassigned, so do not start from the new owner's checkpoint; wait to be stopped
 		<-ctx.Done()
 		return 0, context.Cause(ctx)
 	}
@@ -140,7 +140,7 @@ func (sl *slot) try(ctx context.Context, r *run) (ranFor time.Duration, err erro
 	return ranFor, err
 }
 
-// call runs the provider. A panic fails the worker instead of the node.
+// call runs one attempt of the worker through its Provider. It turns a panic into an error, so that the node does not crash.
 func (sl *slot) call(ctx context.Context, r *run, h *Handle) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // stops any goroutines left behind by a panic
@@ -177,7 +177,7 @@ func (sl *slot) finish(ctx context.Context, r *run) {
 	}
 }
 
-// removed announces the deletion of the worker's definition, and warns about leftovers. The slot must be idle.
+// removed publishes an event for the deleted worker, which must not be running. It warns about any resources left on another broker.
 func (sl *slot) removed() {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
@@ -234,7 +234,7 @@ func (sl *slot) report() Report {
 	sl.mu.Lock()
 	attempt, earlier := sl.attempt, sl.forwarded
 	r := Report{Key: sl.defined.Key, Generation: sl.assignment.Generation, State: sl.state, Reason: sl.reason, Since: sl.since, Failures: sl.failures}
-	sl.mu.Unlock() // unlock first to avoid deadlock: Stats may take a provider lock, which is held while Handle.Running takes sl.mu
+	sl.mu.Unlock() // unlock before calling Stats, which may take a provider's lock; Handle.Running takes sl.mu under that lock
 	if attempt != nil {
 		r.Stats = attempt.Stats()
 	}

@@ -60,7 +60,7 @@ const (
 	reasonNoReport   = "its node has not reported on it; the node is unreachable or still starting"
 )
 
-// PauseReason explains a pause to an operator.
+// PauseReason returns the text that tells an operator why a worker is paused.
 func PauseReason(kind Kind, pause topology.Pause) string {
 	resume := "resume it with warrenctl resume_shovel"
 	if kind == Federation {
@@ -139,7 +139,7 @@ func (s *Supervisor) status(d *defined, r *workerstate.Record, reports map[uint6
 		status.Reason = reasonHandover
 	case !reported:
 		status.Reason = reasonNoReport
-	case report.State != Paused: // ignore a Paused report: the worker has been resumed, but its node does not know yet
+	case report.State != Paused: // a Paused report is stale here, so skip it: the worker was resumed, but its node does not know yet
 		status.State, status.Reason = report.State, report.Reason
 	}
 	return status

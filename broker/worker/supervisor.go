@@ -119,7 +119,7 @@ func (s *Supervisor) awaitChange(ctx context.Context, active bool) {
 	}
 }
 
-// owns reports whether this node has held the lease recently enough to trust its copy of the assignments.
+// owns reports whether this node has held the metadata lease recently enough to keep running the workers assigned to it.
 func (s *Supervisor) owns() bool { return time.Since(s.verified) < workerstate.FenceAfter }
 
 // verify checks the metadata lease and reports whether this node can still trust its assignments.
@@ -133,8 +133,9 @@ func (s *Supervisor) verify() bool {
 // reconcile starts and stops workers to match the assignments and the definitions. It reports whether any worker
 // should run on this node.
 func (s *Supervisor) reconcile() (active bool) {
-	// Read once only to decide whether a lease check is needed. The check guarantees freshness only for later reads, so read again after
-	// it. Read the definitions after the assignments, so that an assignment never refers to a newer definition than the one read.
+	// The state is read twice. The first read only decides whether the metadata lease must be checked. That check guarantees freshness only
+	// for later reads, hence the second read. The definitions are read after the assignments, so that no assignment refers to a newer
+	// definition than the one read.
 	records := s.ownRecords()
 	workers, _ := s.catalog.current()
 	for key, r := range records {
@@ -174,7 +175,7 @@ func (s *Supervisor) reconcile() (active bool) {
 	return active
 }
 
-// ownRecords returns the records that list this process in Owner or Stopping.
+// ownRecords returns the records of the workers that this process owns, or used to own and has not released yet.
 func (s *Supervisor) ownRecords() map[Key]workerstate.Record {
 	records := make(map[Key]workerstate.Record)
 	own := func(a workerstate.Assignment) bool { return a.Process == s.cfg.Self }
@@ -242,7 +243,7 @@ func (s *Supervisor) start(r *workerstate.Record, d *defined, owned bool) {
 	}
 }
 
-// release sends a Release command for each earlier assignment that this process has stopped running. The caller holds mu.
+// release tells the meta group that this process has stopped a reassigned worker, so the new owner can start. The caller holds mu.
 func (s *Supervisor) release(r *workerstate.Record) {
 	for _, a := range r.Stopping {
 		slot := s.slots[r.Key]

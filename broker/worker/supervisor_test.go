@@ -253,7 +253,7 @@ func TestWorkerCheckpointsAreBatchedIntoFewLogEntries(t *testing.T) {
 	})
 }
 
-func TestAWorkerThatIsDeletedWithoutCleanupIsReported(t *testing.T) {
+func TestWorkerRemovalEventListsResourcesThatWereNotCleanedUp(t *testing.T) {
 	for state, want := range map[State]string{
 		Running: "shovel.worker.removed", Paused: "shovel.worker.removed a queue", Failed: "shovel.worker.removed a queue",
 	} {

@@ -75,7 +75,7 @@ type Spec struct {
 	ReconnectDelay time.Duration
 	// KeepCheckpoint keeps the checkpoint when the parameter changes.
 	KeepCheckpoint bool
-	// KeepCheckpointPrefix, if set, is like KeepCheckpoint, but keeps only a checkpoint with this prefix.
+	// KeepCheckpointPrefix, if set, keeps the checkpoint when the parameter changes, provided that it starts with this prefix.
 	KeepCheckpointPrefix string
 	// Sticky excludes the worker from rebalancing. Set it if the worker can miss messages while stopped.
 	Sticky bool

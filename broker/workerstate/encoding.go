@@ -10,7 +10,7 @@ const formatVersion = 1
 
 var errFormat = errors.New("unrecognized format of shovel and federation link state; it is corrupt or was written by a newer version of Warren")
 
-// EncodeBatch returns the form of a batch in the meta group's log.
+// EncodeBatch encodes a batch of commands for the meta group's log.
 func EncodeBatch(batch []Command) []byte {
 	var w writer
 	w.uint(formatVersion, uint64(len(batch)))
@@ -115,7 +115,7 @@ func (w *writer) assignment(a Assignment) {
 	w.uint(a.Process.Epoch, a.Generation)
 }
 
-// reader returns zero values after its first failure.
+// reader decodes batches and snapshots. After the first failure, all reads return zero values.
 type reader struct {
 	rest   []byte
 	failed bool

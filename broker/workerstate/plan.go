@@ -11,9 +11,9 @@ type Wanted struct {
 	Revision       uint64
 	KeepCheckpoint bool
 	Sticky         bool // whether the worker is excluded from rebalancing
-	Runnable       bool // neither paused nor malformed; only then can the worker's node be expected to renew its metadata lease
+	Runnable       bool // neither paused nor malformed; a node without runnable workers is not expected to renew its metadata lease
 
-	KeepCheckpointPrefix string // if set, like KeepCheckpoint, but only for checkpoints with this prefix
+	KeepCheckpointPrefix string // if set, a checkpoint that starts with this prefix is kept when the worker's parameter changes
 }
 
 func (w *Wanted) keeps(checkpoint []byte) bool {
@@ -71,7 +71,7 @@ func (s *State) Plan(wanted []Wanted, c Cluster) (batch []Command) {
 // load maps each process to its number of workers. Each kind of worker has a separate load.
 type load map[Process]int
 
-// place returns the process that should run a worker, and updates the counts.
+// place chooses the process for a worker: its current owner if it can stay, or else the least loaded one. It updates the counts.
 func (l load) place(owner Process, sticky bool, c *Cluster) Process {
 	var least Process
 	for i, p := range c.Eligible {

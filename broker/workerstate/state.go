@@ -26,7 +26,7 @@ const FenceAfter = 5 * time.Second
 // Kind is the type of a worker.
 type Kind string
 
-// The values are stored and must not change.
+// The kinds of worker. The values are persisted and must not change.
 const (
 	Shovel     Kind = "shovel"
 	Federation Kind = "federation"
@@ -68,7 +68,7 @@ type Record struct {
 	Key        Key
 	Owner      Assignment   // current assignment; its Process is zero if no node can run the worker
 	Stopping   []Assignment // earlier owners that may still be running the worker
-	Revision   uint64       // the parameter revision that the owner must run (topology.Link)
+	Revision   uint64       // revision of the worker's runtime parameter that the owner must run (see topology.Link)
 	Removed    bool         // whether the worker's definition is gone; if so, the record is deleted once Stopping is empty
 	Checkpoint []byte
 
@@ -76,7 +76,7 @@ type Record struct {
 	savedGeneration, savedSequence uint64
 }
 
-// heldBy reports whether the assignment may still be running the worker.
+// heldBy reports whether the worker is still defined, and the assignment is its current one or an earlier one not yet released.
 func (r *Record) heldBy(a Assignment) bool {
 	return !r.Removed && (r.Owner == a || slices.Contains(r.Stopping, a))
 }
@@ -109,7 +109,7 @@ func (s *State) sorted() []Record {
 // Action is the operation of a Command.
 type Action uint8
 
-// The values are stored and must not change.
+// The actions of a Command. The values are persisted and must not change.
 const (
 	// Assign assigns a worker to Command.Process. Command.Generation must be the current owner's generation, or 0 for a new worker. Raising
 	// the Revision resets the checkpoint, unless KeepCheckpoint is set.

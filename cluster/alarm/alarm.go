@@ -35,7 +35,7 @@ func (k Kind) Reason() string {
 	return ""
 }
 
-// String lists RabbitMQ's names of the resources.
+// String returns RabbitMQ's names for the resources that have an alarm, separated by commas.
 func (k Kind) String() string { return strings.Join(k.Resources(), ",") }
 
 // Resources returns RabbitMQ's names for the resources that have an alarm.

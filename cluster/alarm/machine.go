@@ -118,8 +118,8 @@ func (m *Machine) machineMemory() (uint64, error) {
 	return 0, errNoTotal
 }
 
-// cgroupLimit returns the lowest memory limit of the process's cgroups (v1 and v2) and their ancestors. Including the root also covers
-// containers, where /proc may report a path that exists only on the host and the container's own cgroup is mounted as the root.
+// cgroupLimit returns the lowest memory limit of the process's cgroups (v1 and v2) and their ancestors, including the root. The root
+// matters in a container, whose own cgroup is mounted there, while /proc may report a path that exists only on the host.
 func (m *Machine) cgroupLimit() uint64 {
 	limit := uint64(math.MaxUint64)
 	groups, err := fs.ReadFile(m.Root, "proc/self/cgroup")

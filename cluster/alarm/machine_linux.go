@@ -18,8 +18,8 @@ func diskUsage(dir string) (used, free uint64, err error) {
 	return (s.Blocks - s.Bfree) * uint64(cmp.Or(s.Frsize, s.Bsize)), availableBytes(&s), err
 }
 
-// availableBytes uses Frsize as the block size, because Bsize is only the preferred I/O size. On some file systems, such as Docker
-// Desktop's shared folders, using Bsize would overstate the free space 256 times.
+// availableBytes returns a file system's free space. It multiplies by Frsize, because Bsize is only the preferred I/O size. On some file
+// systems, such as Docker Desktop's shared folders, Bsize would overstate the free space 256 times.
 func availableBytes(s *unix.Statfs_t) uint64 {
 	return s.Bavail * uint64(cmp.Or(s.Frsize, s.Bsize))
 }

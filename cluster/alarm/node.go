@@ -84,7 +84,7 @@ type report struct {
 	at   time.Time
 }
 
-// alarmedNodes is the set of nodes with an alarm. The map never contains the value None.
+// alarmedNodes holds the alarms of each node that has any. Nodes without an alarm have no entry.
 type alarmedNodes struct {
 	nodes   map[string]Kind
 	changed chan struct{} // closed when this set is replaced, which happens within a second
@@ -272,7 +272,7 @@ func (a *Alarms) Heard(serverID string, k Kind) {
 	}
 }
 
-// Gone forgets a node whose process has ended.
+// Gone clears the alarms of a node whose process has exited.
 func (a *Alarms) Gone(serverID string) { a.Heard(serverID, None) }
 
 // SetWatermark changes the memory watermark of this node until it restarts.

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// gauge is a Resources whose values the test sets.
+// gauge is a fake Resources that reports the memory and disk values set by the test.
 type gauge struct {
 	mu                sync.Mutex
 	used, total, free uint64
@@ -158,7 +158,7 @@ func TestAlarmsOnAMajorityOfReplicasBlockAQueue(t *testing.T) {
 		check(nil)
 		a.Heard("a", Disk) // node "a" leads queue 2 and hosts queue 3
 		check(map[queue.ID]string{2: "low on disk", 3: "low on disk"})
-		a.Heard("b", Memory) // now two of three replicas have an alarm
+		a.Heard("b", Memory) // two of queue 1's three replicas, "a" and "b", now have an alarm
 		check(map[queue.ID]string{1: "low on disk & memory", 2: "low on disk & memory", 3: "low on disk", 5: "low on disk & memory"})
 		a.Gone("a")
 		check(nil)
@@ -233,7 +233,7 @@ func TestLimitsCanBeChanged(t *testing.T) {
 	})
 }
 
-// A limit below DiskNeeded would raise the alarm too late.
+// A node needs DiskNeeded bytes of free space to operate. With a lower limit, the disk alarm would come too late.
 func TestDiskFreeLimitIsRaisedToTheRequiredMinimum(t *testing.T) {
 	g := &gauge{used: 1, total: 1000, free: 149}
 	for _, c := range []struct {
@@ -264,7 +264,7 @@ func TestFailedMeasurementRaisesNoAlarm(t *testing.T) {
 	})
 }
 
-func TestWithoutAnAlarmAPublishCostsNoAllocation(t *testing.T) {
+func TestAlarmCheckDoesNotAllocateWhenNoAlarmIsActive(t *testing.T) {
 	a, err := New(Config{Self: "self", Resources: &gauge{}, Locate: func(queue.ID) (string, []string, bool) {
 		t.Error("a queue was looked up")
 		return "", nil, false

@@ -55,7 +55,7 @@ type Config struct {
 	Conn      func(serverID string) (*grpc.ClientConn, error)
 	NodeName  func(serverID string) string
 	DiskAlarm func() bool // reports whether this node has a disk alarm
-	// Groups lists all queue groups, and Defined reports whether a queue is in the definitions. Only Cut uses them.
+	// Groups lists all queue groups. Defined reports whether a queue is in the definitions. Only Service.Cut uses these two.
 	Groups  func() []uint64
 	Defined func(queue.ID) bool
 }
@@ -66,7 +66,7 @@ type Service struct {
 	slots chan struct{}
 }
 
-// New returns a Service. It runs nothing between backups.
+// New returns a Service, which does no background work between backups.
 func New(cfg Config) *Service { return &Service{cfg: cfg, slots: make(chan struct{}, maxBackups)} }
 
 // Register adds the service to a gRPC server.
@@ -75,7 +75,7 @@ func (s *Service) Register(r grpc.ServiceRegistrar) { pb.RegisterBackupServer(r,
 // source is an active capture of one group's replica. The replica may be local or remote.
 type source interface {
 	cut() (messages, bytes uint64, err error)
-	// step performs one step of Service.Cut. The last step copies the queues, taking the place of the cut method.
+	// step performs one step of Service.Cut. The last step copies the queues, so a caller that uses step does not also call cut.
 	step(*pb.BackupCaptureRequest) (*pb.BackupCaptureReply, error)
 	// read emits a backup section for each queue, in order. The caller fills in the queue names.
 	read(queues []queue.ID, emit func(backup.Record) error) error
@@ -90,7 +90,7 @@ type Capture struct {
 
 	mu              sync.Mutex // guards the fields below until Service.Capture returns
 	sources         map[uint64]source
-	nodes           map[uint64]string // the name of each source's node
+	nodes           map[uint64]string // name of the node that each group is read from
 	messages, bytes uint64
 }
 

@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	// shortPause limits the pauses of the first shortAttempts attempts. Later ones use group.MaxPause.
+	// shortPause limits how long leaders pause during the first shortAttempts attempts at a cut. Later attempts use group.MaxPause.
 	shortPause    = time.Second
 	shortAttempts = 3
 	// maxAttempts limits the number of attempts per cut. An attempt that fails with errDeletedQueue does not count.
 	maxAttempts = 6
-	// retryPeriod is the time limit for retrying a cut. A cut fails while a deleted queue still has pending dead letters, which can last 30
-	// s, so the limit must be longer than that.
+	// retryPeriod is the time limit for retrying a cut. Cuts fail while a deleted queue still has pending dead letters. That can last for
+	// 30 s, so retryPeriod must be longer.
 	retryPeriod = 45 * time.Second
 	maxBackoff  = 2 * time.Second
 )
@@ -56,12 +56,13 @@ func (s *Service) Cut(ctx context.Context, expected []*topology.Queue, view func
 	return c, nil
 }
 
-// cutter takes a consistent cut, retrying on failure. Even groups with no queue in the backup take part, because they may hold a deleted
-// queue's dead letters bound for a queue that is in it. A group is skipped only if it is leaderless and not in cutter.needed.
+// cutter takes a consistent cut of all groups, retrying on failure. A group takes part even if none of its queues is being backed up,
+// because a deleted queue there may still be dead-lettering into a queue that is. A group is skipped only if it has no leader and is not in
+// cutter.needed.
 type cutter struct {
 	service    *Service
 	view       func(context.Context) ([]*topology.Queue, error)
-	needed     map[uint64][]*topology.Queue // the groups that hold selected queues or decide transactions
+	needed     map[uint64][]*topology.Queue // groups that hold a queue to back up or a transaction's commit decision
 	leaderless map[uint64]bool
 }
 
@@ -94,7 +95,7 @@ func (k *cutter) run(ctx context.Context) (*Capture, error) {
 	}
 }
 
-// attempt is one pass through the steps in the package's documentation.
+// attempt is one try at a consistent cut. The package documentation lists its steps.
 type attempt struct {
 	*cutter
 	id      uint64 // nonzero ID that identifies this attempt in pause requests
@@ -162,7 +163,7 @@ func (a *attempt) finishTransactions() error {
 	if len(states.decided()) == 0 {
 		return a.check(states)
 	}
-	for { // poll again before trusting states: one group may have replied before preparing a part that another then committed
+	for { // poll at least once more: a group's first reply may predate its part of a transaction that is now decided
 		states, err = a.step(pb.BackupStep_INSPECT, nil)
 		if err == nil {
 			err = a.check(states)
@@ -206,7 +207,7 @@ func (a *attempt) cut(ctx context.Context) error {
 	return nil
 }
 
-// step performs a step in all groups.
+// step performs one step of the cut in all groups and returns their replies.
 func (a *attempt) step(kind pb.BackupStep_Kind, queues map[uint64][]*topology.Queue) (replies, error) {
 	all := make(replies, len(a.groups))
 	step := &pb.BackupStep{Kind: kind, Backup: a.id, LimitMillis: uint32(a.limit.Milliseconds())}

@@ -16,7 +16,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// scriptedNode has the replicas of groups 1 and 2.
+// scriptedNode is a fake peer that answers backup requests for groups 1 and 2.
 type scriptedNode struct {
 	pb.UnimplementedBackupServer
 	olderReplica, olderLeader bool
@@ -72,7 +72,7 @@ func TestBackupSnapshotSucceedsOnlyIfItsConsistencyIsVerified(t *testing.T) {
 	}
 }
 
-// coordinatorOf returns a Service without replicas. Group 3 has no running replica.
+// coordinatorOf returns a Service that has no local replicas and reads from the given node. Group 3 has no running replica.
 func coordinatorOf(t *testing.T, node *scriptedNode) *Service {
 	listener, server := bufconn.Listen(1<<16), grpc.NewServer()
 	pb.RegisterBackupServer(server, node)

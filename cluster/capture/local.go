@@ -137,7 +137,7 @@ func (src *localSource) cut() (messages, bytes uint64, err error) {
 		src.copies, err = src.capture.Cut()
 		src.cutAt = time.Now()
 	}
-	if src.ctx.Err() != nil { // fail if the capture has ended: it then stopped recording dead letters, so the copies may lack some
+	if src.ctx.Err() != nil { // an ended capture no longer records dead letters, so the copies may be incomplete
 		return 0, 0, context.Cause(src.ctx)
 	}
 	messages, bytes = src.size()

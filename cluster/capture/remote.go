@@ -133,7 +133,7 @@ func (src *remoteSource) read(queues []queue.ID, emit func(backup.Record) error)
 	return err
 }
 
-// Read returns the data of the replies.
+// Read implements io.Reader over the backup data in the peer's replies.
 func (src *remoteSource) Read(p []byte) (int, error) {
 	for len(src.data) == 0 {
 		reply, err := src.call(nil)
@@ -147,7 +147,7 @@ func (src *remoteSource) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// server is the other side of remoteSource.
+// server handles the capture requests that a remoteSource on another node sends.
 type server struct {
 	pb.UnimplementedBackupServer
 	service *Service
@@ -193,7 +193,7 @@ func (s server) capture(stream pb.Backup_CaptureServer) error {
 	return w.Close()
 }
 
-// serveCut handles the requests after the start request. When the read request arrives, serveCut returns it.
+// serveCut handles the cut and step requests of a started capture until the request to read the queues arrives. It returns that request.
 func serveCut(stream pb.Backup_CaptureServer, src source) (*pb.BackupCaptureRequest, error) {
 	reply := &pb.BackupCaptureReply{SupportsSteps: true}
 	for cut := false; !cut; {

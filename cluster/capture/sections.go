@@ -40,7 +40,7 @@ func writeSections(queues []*queue.Capture, at time.Time, payload func(index uin
 	return nil
 }
 
-// smallQueues returns the number of leading queues that together fit in prefetchBytes. The result is at least 1.
+// smallQueues returns how many queues from the start of the list fit in prefetchBytes together. The result is at least 1.
 func smallQueues(queues []*queue.Capture) int {
 	size := uint64(0)
 	for i, q := range queues {

@@ -42,7 +42,7 @@ func (src *localSource) step(request *pb.BackupCaptureRequest) (*pb.BackupCaptur
 	return reply, err
 }
 
-// describe lists the unfinished transactions and dead letters of a group.
+// describe adds a group's unfinished transactions to the reply, along with the queues that have pending dead letters.
 func describe(s *queue.State, reply *pb.BackupCaptureReply) {
 	encode := func(id queue.TxID, primary uint64) *pb.BackupTransaction {
 		return &pb.BackupTransaction{Incarnation: id.Coordinator.Incarnation, Epoch: id.Coordinator.Epoch, Number: id.Number, Primary: primary}
@@ -83,7 +83,7 @@ func leaderBarrier(ctx context.Context, g *group.Group, step *pb.BackupStep, for
 	if step.GetKind() == pb.BackupStep_CUT {
 		g.Pauses().Resume(step.Backup)
 	}
-	if err == nil && forFollower { // a follower learns that index is committed only from the next append, so append now to spare it the wait
+	if err == nil && forFollower { // cause another append now, because a follower learns that index is committed only from the next append
 		_, err = g.ReadIndex(ctx, false)
 	}
 	return &pb.BackupReadIndexReply{Index: index, SupportsSteps: true}, err

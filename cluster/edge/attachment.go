@@ -26,18 +26,18 @@ type attachment struct {
 	events sync.Mutex
 
 	mu             sync.Mutex
-	over           bool // the node that held these transient queues is gone, so new subscriptions fail
+	over           bool // set once the node that hosted the target's transient queues is gone; new subscriptions then fail
 	subs           map[uint64]*subscription
 	work           []*subscription // subscriptions with requests to send
 	urgent         bool            // whether to send pending requests without waiting for earlier settlements to commit
 	number         uint64          // sequence number of the last settlement
 	unsettled      []leader.Settle // uncommitted settlements, sent or unsent, in sequence order
 	rests          bool            // whether acknowledgements are being held back for batching; see settleRest
-	returns        bool            // a requeue or rejection is unsent; settleRest must not delay it, since another consumer may be waiting
+	returns        bool            // whether a requeue or rejection is unsent; it skips the batching delay, as another consumer may be waiting
 	link           *consumeLink
 	pendingCancels map[uint64]struct{} // ended subscriptions, kept until the engine confirms their cancellation
 	term           uint64              // highest term seen from a leader
-	releasing      int                 // number of subscriptions in the releasing state
+	releasing      int                 // number of subscriptions that wait only for their last settlements to commit
 	progress       chan struct{}       // closed when a settlement commits or a subscription ends
 }
 
@@ -84,7 +84,7 @@ func (a *attachment) add(s *subscription) error {
 	return nil
 }
 
-// run keeps a link to the leader open while the attachment needs one. It returns when ctx is canceled or the home node is gone.
+// run keeps a link to the leader open while one is needed. It returns when ctx ends or the host of the transient queues is gone.
 func (a *attachment) run(ctx context.Context) {
 	for tries := 0; ctx.Err() == nil; {
 		a.mu.Lock()
@@ -120,7 +120,7 @@ func (a *attachment) run(ctx context.Context) {
 	}
 }
 
-// use resumes the subscriptions on a new link and reports their unacknowledged messages. It then forwards requests until the link breaks.
+// use resumes the subscriptions on a new link, listing their unacknowledged messages. It then sends requests until the link breaks.
 func (a *attachment) use(ctx context.Context, link *consumeLink) {
 	a.events.Lock()
 	a.mu.Lock()
@@ -201,7 +201,7 @@ func (a *attachment) resumption() []leader.Request {
 		case s.state == subscribing:
 			after = append(after, s.startRequest())
 			continue
-		case s.state == getting: // the unanswered Get may have taken a message; the Resume requeues that message, so repeat the Get afterward
+		case s.state == getting: // repeat the unanswered Get after the Resume, which requeues any message that the first Get took
 			after = append(after, s.startRequest())
 		case s.state == cancelling:
 			after = append(after, leader.Cancel{Sub: id})
@@ -241,8 +241,8 @@ func appendSpan(spans []leader.Span, seq uint64, returned uint32) []leader.Span 
 	return append(spans, leader.Span{First: seq, Last: seq, Returned: returned})
 }
 
-// flush returns the requests to send now. To batch settlements, it returns nothing while earlier ones are uncommitted or during the
-// settleRest after their commit, unless a request is urgent.
+// flush returns the requests to send now. To batch settlements, it holds all requests back until the earlier settlements have committed and
+// settleRest has passed. An urgent request ends that wait.
 func (a *attachment) flush() []leader.Request {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -371,8 +371,8 @@ func (a *attachment) queue(s *subscription, urgent bool) {
 	}
 }
 
-// announced handles a leader announcement for the given node and term. It reports whether the attachment will resume its subscriptions on
-// that node.
+// announced handles a node's announcement that it leads in the given term, and closes any link to another node or from an older term. It
+// reports whether the attachment has subscriptions or settlements to resume on the new leader.
 func (a *attachment) announced(node string, term uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

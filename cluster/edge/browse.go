@@ -15,8 +15,8 @@ import (
 // operateTimeout is the time limit for one attempt to move messages. It includes the wait for the destination queues.
 const operateTimeout = 5 * time.Second
 
-// Browse reads messages on the queue's leader without consuming them. The leader passes filter to Config.Match. An
-// empty filter matches all messages.
+// Browse reads messages on the queue's leader without consuming them. It returns only messages that match filter, which the leader compiles
+// with Config.Match. An empty filter matches all messages.
 func (e *Edge) Browse(ctx context.Context, id queue.ID, b leader.Browse, filter string) (s leader.Sight, err error) {
 	r, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Browse{Browse: &pb.BrowseCall{
 		After: b.After, Letters: b.Letters, Held: b.Held, Limit: uint32(b.Limit), Bytes: uint64(b.Bytes), Filter: filter,

@@ -18,7 +18,7 @@ type budget struct {
 	waiters []*waiter
 }
 
-// waiter is a publish that waits for budget.
+// waiter is a publish that is blocked by the session's limit on unconfirmed bytes.
 type waiter struct {
 	n        int
 	since    time.Time
@@ -99,7 +99,7 @@ func (b *budget) taken() int {
 	return b.used
 }
 
-// admit admits waiters in order while they fit. The caller holds mu.
+// admit unblocks waiting publishes in order, until the next one would exceed the byte limit. The caller holds mu.
 func (b *budget) admit() {
 	n := 0
 	for n < len(b.waiters) && b.fits(b.waiters[n].n) {

@@ -37,8 +37,8 @@ func fromCounts(r *pb.CallReply) leader.Counts {
 	}
 }
 
-// Purge drops a queue's ready messages and returns their number. If a response is lost, Purge retries, and the number omits the messages
-// dropped by the first attempt. It returns that low number rather than an error, which would close an AMQP client's connection.
+// Purge drops a queue's ready messages and returns their number. If a response is lost, Purge retries and counts only the messages that the
+// retry drops. The undercount is preferable to an error, which would close an AMQP client's connection.
 func (e *Edge) Purge(ctx context.Context, id queue.ID) (uint64, error) {
 	r, interrupted, err := e.callCounting(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Purge{Purge: true}})
 	if interrupted && err == nil {
@@ -64,7 +64,7 @@ func (e *Edge) Configure(ctx context.Context, id queue.ID, settings queue.Settin
 	return e.Revise(ctx, queue.Revise{Queue: id, Settings: settings})
 }
 
-// Revise is Configure for settings with a revision.
+// Revise sends a queue's settings to its group, like Configure. The group ignores them if it already has a later revision.
 func (e *Edge) Revise(ctx context.Context, c queue.Revise) error {
 	_, err := e.call(ctx, c.Queue, &pb.CallRequest{Call: &pb.CallRequest_Configure{Configure: queue.EncodeCommands(c.Command())}})
 	return err

@@ -17,9 +17,9 @@ func (e *Edge) HasCapacity(to []queue.ID, m *queue.Message) bool {
 	return true
 }
 
-// AwaitCapacity waits for each queue's session in turn to have room for a message of the given size, behind any publishes already waiting.
-// It does not reserve the room, so Publish could block again unless the caller sets Receipt.Admitted. If mayFail is set, AwaitCapacity can
-// time out with ErrUnanswered, like Publish.
+// AwaitCapacity waits until the session of each queue has had room for a message of the given size. Publishes that were already waiting go
+// first. The room is not reserved, so the caller must set Receipt.Admitted to keep Publish from blocking. If mayFail is set, AwaitCapacity
+// can time out with ErrUnanswered, like Publish.
 func (e *Edge) AwaitCapacity(ctx context.Context, to []queue.ID, size int, mayFail bool) error {
 	for _, id := range to {
 		if s := e.sessionOf(id); s != nil {
@@ -50,7 +50,7 @@ func (b *budget) available(n int) bool {
 	return len(b.waiters) == 0 && b.fits(n)
 }
 
-// overdraw takes n bytes even if they do not fit.
+// overdraw acquires n bytes without waiting, even if that exceeds the limit.
 func (b *budget) overdraw(n int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -227,7 +227,8 @@ func fromSpans(rs []*pb.Span) []leader.Span {
 	return list
 }
 
-// refinedAnswer returns the code that is sent in addition to a.Basic(), the outcome that older releases understand. It is 0 if a is basic.
+// refinedAnswer returns the wire code of an outcome that older releases do not know, or 0 if they know it. The code is sent along with
+// a.Basic(), the fallback outcome that those releases use.
 func refinedAnswer(a leader.Answer) uint32 {
 	if a == a.Basic() {
 		return 0

@@ -21,8 +21,8 @@ type Target struct {
 	Group uint64 // 0 for transient queues
 	Home  string // ServerID of a transient queue's node
 	Epoch uint64 // epoch of the process on Home that holds the queue
-	// Moves and Hops are set only for dead letters from transient queues, to give them separate publishing sessions. In a shared session, a
-	// dead letter could be stuck behind publishes that wait for the very memory that forwarding it would free. Moves is set for a
+	// Moves and Hops give dead letters from transient queues their own publishing sessions, and are zero otherwise. Forwarding such a dead
+	// letter frees memory, so it must not be stuck in a session behind publishes that are waiting for memory. Moves is set for a
 	// destination on this node. For a remote destination, Hops is the number of times that the message has been dead-lettered. A remote
 	// node without free memory rejects the message instead of making it wait.
 	Moves bool
@@ -98,7 +98,7 @@ type Edge struct {
 
 	ended     bool
 	subs      uint64 // last assigned subscription number
-	over      uint64 // number of sessions that ended because their home node was gone
+	over      uint64 // number of sessions that ended because the node hosting their transient queues was gone
 	deletions pendingDeletions
 }
 
@@ -141,8 +141,7 @@ func (e *Edge) start(run func(context.Context)) (stop context.CancelFunc) {
 	return stop
 }
 
-// followEvery is the polling interval of Edge.follow. Each poll checks the links against the leaders known to the local replicas, and
-// checks that home nodes are alive.
+// followEvery is how often Edge.follow checks for links to former leaders and for transient queues on dead nodes.
 const followEvery = 400 * time.Millisecond
 
 // follow periodically closes links to former leaders, and ends the sessions and attachments for transient queues on dead nodes. It polls

@@ -15,8 +15,8 @@ func (e *Edge) homeGone(t Target) bool {
 	return t.Group == 0 && home != e.cfg.Self && !e.cfg.HomeAlive(home)
 }
 
-// endGone closes the sessions and attachments whose transient queues belonged to a process that has exited. They would notice the exit only
-// when trying to connect, so idle ones would otherwise never be freed.
+// endGone closes the sessions and attachments for transient queues whose host process has exited. A session or attachment notices the exit
+// by itself only when it tries to connect, so an idle one would never be freed.
 func (e *Edge) endGone() {
 	var sessions []*session
 	var attachments []*attachment
@@ -44,7 +44,7 @@ func (e *Edge) endGone() {
 	}
 }
 
-// end permanently abandons s. If the home node turns out to be alive, the edge creates a new session.
+// end closes s permanently because the host of its transient queues is gone. If the host reappears, the edge creates a new session.
 func (s *session) end() {
 	e := s.e
 	e.mu.Lock()
@@ -57,7 +57,7 @@ func (s *session) end() {
 	s.abandon()
 }
 
-// end permanently abandons the attachment, like session.end.
+// end closes the attachment permanently and cancels its consumers, because the host of its transient queues is gone.
 func (a *attachment) end() {
 	e := a.e
 	e.mu.Lock()

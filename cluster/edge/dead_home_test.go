@@ -38,7 +38,7 @@ func publishTo(t *testing.T, s *session, to confirm.Hearer, tag uint64) {
 
 // The session and attachment for a dead process are freed, even if callers still refer to them. If the process turns out to be alive, the
 // edge creates a new session and attachment.
-func TestSessionsAreFreedWhenATransientQueuesHostDies(t *testing.T) {
+func TestEdgeFreesItsTransientQueueSessionsWhenTheHostNodeDies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, log, home, gone := homeRig(t)
 		before := runtime.NumGoroutine()

@@ -1,6 +1,6 @@
 //go:build !race
 
-// The race detector makes sync.Pool drop buffers at random.
+// Allocation counts are unreliable under the race detector, which makes sync.Pool drop buffers at random.
 
 package edge
 

@@ -21,7 +21,7 @@ var _ peer.Framed = deliveriesFrame(nil)
 // MarshalFrame passes the buffers to gRPC.
 func (f deliveriesFrame) MarshalFrame() mem.BufferSlice { return mem.BufferSlice(f) }
 
-// UnmarshalFrame fails, because the receiver decodes a generated ConsumeEvent.
+// UnmarshalFrame always fails. The type is only for sending, and receivers decode into pb.ConsumeEvent.
 func (deliveriesFrame) UnmarshalFrame(mem.BufferSlice) error { return errors.ErrUnsupported }
 
 // frameDeliveries encodes deliveries as a ConsumeEvent. It copies small bodies into a pooled buffer. Large bodies are referenced without a

@@ -11,7 +11,8 @@ import (
 // demandTimeout is the time limit for one AwaitDemand attempt. The leader may delay its response for up to leader.DemandWait.
 const demandTimeout = leader.DemandWait + tryTimeout
 
-// AwaitDemand calls leader.Engine.AwaitDemand on the queue's leader. It needs cluster level 3.
+// AwaitDemand reports whether a queue's consumers want more messages (see leader.Engine.AwaitDemand). The leader responds once the answer
+// differs from "known", or after leader.DemandWait. The call needs cluster level 3.
 func (e *Edge) AwaitDemand(ctx context.Context, id queue.ID, known bool) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, demandTimeout)
 	defer cancel()

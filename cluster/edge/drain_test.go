@@ -30,7 +30,7 @@ func TestDrainsAndModificationsRoundTrip(t *testing.T) {
 }
 
 // Each round calls Modify on the only message, then Drain. Meanwhile, links break and leaders change with log entries in flight.
-func TestDrainsAndModificationsTakeEffectOnce(t *testing.T) {
+func TestDrainAndModifyRequestsAreAppliedOnceDespiteRandomFaults(t *testing.T) {
 	for s := *seed; s < *seed+20; s++ {
 		synctest.Test(t, func(t *testing.T) {
 			rng, r := rand.New(rand.NewSource(s)), newConsumerRig(t)
@@ -112,7 +112,7 @@ func TestAwaitCapacity(t *testing.T) {
 
 // Lowering the credit while deliveries are in flight can make it negative. In a Resume request, a negative value means unlimited, so the
 // edge must send the deficit separately.
-func TestNegativeCreditSurvivesResume(t *testing.T) {
+func TestConsumerCreditStaysNegativeAfterAReconnectOrLeaderChange(t *testing.T) {
 	for _, interrupt := range []func(*consumerRig){(*consumerRig).change, func(r *consumerRig) { r.breakLink() }} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newConsumerRig(t)

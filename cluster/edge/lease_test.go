@@ -19,7 +19,7 @@ type deposable struct {
 
 func (l *deposable) Leased() bool { return !l.deposed.Load() }
 
-// leaseRig returns a consumerRig, its deposable log and an edge. If remote is set, the edge is not on the leader's node.
+// leaseRig returns a consumerRig, a log that can lose its Raft lease, and an edge. If remote is set, the edge is on another node.
 func leaseRig(t *testing.T, remote bool) (*consumerRig, *deposable, *Edge) {
 	r := newConsumerRig(t)
 	log := &deposable{Log: r.log}

@@ -25,7 +25,7 @@ func (e *Edge) connect(ctx context.Context, t Target, handle responseHandler) (*
 	return e.connectRemote(ctx, node, t.Group, handle)
 }
 
-// connectLocal publishes to an engine in this process.
+// connectLocal opens a publishing link to a group's engine in this process.
 func (e *Edge) connectLocal(group uint64, handle responseHandler) (*publishLink, error) {
 	engine, _, ok := e.cfg.Local.Engine(group)
 	if !ok {
@@ -39,7 +39,7 @@ func (e *Edge) connectLocal(group uint64, handle responseHandler) (*publishLink,
 	return link, nil
 }
 
-// connectRemote publishes over a stream to another node.
+// connectRemote opens a publishing link to another node, over a gRPC stream.
 func (e *Edge) connectRemote(ctx context.Context, node string, group uint64, handle responseHandler) (*publishLink, error) {
 	conn, err := e.cfg.Conns.Conn(node)
 	if err != nil {
@@ -72,7 +72,7 @@ func (e *Edge) connectRemote(ctx context.Context, node string, group uint64, han
 	return link, nil
 }
 
-// leaderQueryTimeout limits the query to one replica.
+// leaderQueryTimeout is the time limit for asking one replica which node leads its group.
 const leaderQueryTimeout = 400 * time.Millisecond
 
 // queryLeader asks a group's replicas which node is the leader. It is used when this node has no replica of the group.

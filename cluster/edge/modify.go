@@ -2,7 +2,7 @@ package edge
 
 import "github.com/warrenmq/warren/broker/leader"
 
-// Modify requeues or rejects one delivery with a modification. It never blocks, and needs cluster level 3.
+// Modify requeues or rejects one delivery, applying the consumer's changes to the message. It never blocks, and needs cluster level 3.
 func (h *Subscription) Modify(outcome leader.Answer, seq uint64, m leader.Modification) {
 	s := h.s
 	s.a.mu.Lock()

@@ -18,7 +18,7 @@ type movedMessage struct {
 	deleted   atomic.Uint64 // number of destination queues deleted before they could store the message
 }
 
-// Confirmed receives the combined outcome of all parts.
+// Confirmed completes the original receipt once all destinations have an outcome. If all were deleted, the publish is rejected.
 func (m *movedMessage) Confirmed(_ []uint64, err error) {
 	switch deleted := m.deleted.Load(); {
 	case err != nil:
@@ -49,9 +49,9 @@ func (d *pendingDeletions) countUnstored(r confirm.Receipt, n int) {
 	}
 }
 
-// completeDeletedParts handles moved messages that this group refused because their destination queues were deleted. A refusal would fail
-// the whole move, even if a queue in another group stored the message. It therefore reports them as merely not stored, which lets
-// movedMessage decide, and removes their receipts from the batch.
+// completeDeletedParts handles moved messages that a group refused because their destination queues there were deleted. Passing the refusal
+// on would fail the whole move, even if another group stored the message. The queues are counted as deleted instead, so the move fails only
+// if no queue stored the message. The handled receipts are removed from the batch.
 func (e *Edge) completeDeletedParts(f *flight, refused []int) {
 	defined := func(id queue.ID) bool { _, ok := e.cfg.Locate(id); return ok }
 	for _, i := range refused {

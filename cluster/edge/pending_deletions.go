@@ -19,8 +19,8 @@ const (
 )
 
 // pendingDeletions defers the confirms for messages published to a sealed queue, which is being deleted and stores nothing new. If the
-// deletion completes, the messages are confirmed, as in RabbitMQ. If it is abandoned, they are rejected, because the queue still exists and
-// a confirm would falsely claim that it has them.
+// deletion completes, the messages are confirmed, as in RabbitMQ. If the deletion is abandoned, they are rejected, because the queue lives
+// on without them.
 type pendingDeletions struct {
 	mu     sync.Mutex
 	queues map[queue.ID][]*deferredConfirms
@@ -36,7 +36,7 @@ type deferredConfirms struct {
 	left     int // number of queues not yet deleted; 0 once the receipts are completed
 }
 
-// completeUnstored completes a publish whose queue was deleted after routing.
+// completeUnstored confirms a publish whose queue was deleted after routing, or rejects it if r.MustStore is set.
 func (d *pendingDeletions) completeUnstored(r confirm.Receipt) {
 	if r.MustStore {
 		r.Tell(ErrRefused)
@@ -92,7 +92,7 @@ func (d *pendingDeletions) gone(id queue.ID) {
 	}
 }
 
-// stayed handles a queue whose deletion has not completed. It rejects the messages that began waiting for it before the given time.
+// stayed times out the wait for a queue's deletion. It rejects the messages that began waiting before the given time.
 func (d *pendingDeletions) stayed(id queue.ID, before time.Time) {
 	d.mu.Lock()
 	var over []*deferredConfirms

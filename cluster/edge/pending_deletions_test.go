@@ -108,7 +108,7 @@ func TestI4PublishToAQueueBeingDeletedIsConfirmed(t *testing.T) {
 		wantOutcomes(t, "at its end", o, "ack", "ack", "ack", "nack")
 		m := queue.Message{Body: []byte("late"), TTL: queue.NoTTL}
 		e.mu.Lock()
-		e.targets[2] = Target{Group: 1} // routed before the deletion, but published after it
+		e.targets[2] = Target{Group: 1} // simulate a message that is routed before the deletion but published after it
 		e.mu.Unlock()
 		must(t, e.Publish(t.Context(), []queue.ID{2}, &m, confirm.Receipt{Confirms: o, Tag: 9}))
 		time.Sleep(time.Second)
@@ -121,7 +121,7 @@ func TestI4PublishToAQueueBeingDeletedIsConfirmed(t *testing.T) {
 	})
 }
 
-// A lagging node gets the definitions as a snapshot, which does not list the deleted queues.
+// A lagging node receives the definitions as a snapshot, so it is not notified of each deleted queue.
 func TestDeletionIsDetectedWithoutANotification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, d, o := deletionRig(t)
@@ -144,7 +144,7 @@ func TestPublishIsNackedIfTheDeletionDoesNotComplete(t *testing.T) {
 }
 
 // Nacks reach their publishers even if the batch also has messages from channels without confirm mode.
-func TestNackIsSentEvenIfBatchedWithPublishesThatNeedNoConfirm(t *testing.T) {
+func TestNackReachesItsPublisherEvenIfOnlyPartOfTheBatchUsesConfirms(t *testing.T) {
 	o := &confirmRecorder{results: make(map[uint64]error)}
 	complete([]confirm.Receipt{{}, {Confirms: o, Tag: 1}}, []int{0, 1}, nil)
 	wantOutcomes(t, "both refused", o, "", "nack")

@@ -47,7 +47,7 @@ func (e *Edge) publishToSeveral(ctx context.Context, to []queue.ID, m *queue.Mes
 		moved = &movedMessage{receipt: r, deletions: &e.deletions, queues: uint64(len(to))}
 		r.Confirms = moved
 	}
-	r.MustStore = false // no single queue must store the message; movedMessage checks that at least one does
+	r.MustStore = false // one deleted destination must not fail the move; movedMessage fails it only if all were deleted
 	targets := make([]Target, 0, 16)
 	targetOf := make([]int, 0, 64) // for each queue, an index into targets, or -1 if the queue was deleted
 	for _, id := range to {
@@ -97,8 +97,8 @@ func (e *Edge) publish(ctx context.Context, t Target, to []queue.ID, m *queue.Me
 	return s.add(ctx, to, m, r)
 }
 
-// onward returns a copy of a dead letter bound for a transient queue. If its source queue is transient too, onward sets t.Moves or t.Hops,
-// which selects a session that is not blocked by publishes waiting for memory.
+// onward prepares a copy of a dead letter for a transient destination queue. If the source queue is transient too, forwarding frees memory.
+// onward then sets t.Moves or t.Hops to select a separate session, which bypasses publishes that are waiting for memory.
 func (e *Edge) onward(t *Target, m *queue.Message) *queue.Message {
 	on := *m
 	switch {

@@ -29,9 +29,9 @@ func (e *Edge) expirePublishes() {
 // failTimedOut fails messages that arrived before the given time, if the target has had no reachable leader since then. Nothing times out
 // while a leader is reachable, because that leader may just be waiting for free space.
 //
-// Only messages whose publisher can be notified (Receipt.MayFail) fail. An unsent one is dropped, so republishing it creates no duplicate.
-// A sent one is reported as failed but stays in flight, because it may already be stored. One that still waits for the session's byte
-// budget fails too, because messages without MayFail never time out and could hold the whole budget forever.
+// A message fails only if its publisher can be notified (Receipt.MayFail). An unsent message is dropped, so republishing it creates no
+// duplicate. A sent message is reported as failed but stays in flight, because it may already be stored. A publish that is blocked by the
+// session's byte limit fails too, because messages without MayFail could keep the session full forever.
 func (s *session) failTimedOut(before time.Time) {
 	s.mu.Lock()
 	if !s.busy() || !s.unserved(before) {
@@ -79,7 +79,7 @@ func (s *session) drop(before time.Time, failed []confirm.Receipt) (_ []confirm.
 	}
 	later := slices.Clone(s.sealed[first:])
 	clear(s.sealed[first:])                                      // let the dropped batches be garbage collected
-	s.sealed, s.seq = s.sealed[:first], s.seq-uint64(len(later)) // never sent, so renumber these batches; a dropped batch must not leave a gap in the sequence
+	s.sealed, s.seq = s.sealed[:first], s.seq-uint64(len(later)) // renumber the unsent batches, so that dropping one leaves no gap in the sequence
 	for _, f := range later {
 		if !f.begun.After(before) && f.mayFail() {
 			var freed int

@@ -55,7 +55,7 @@ func TestQ7PublishesTimeOutWithoutALeader(t *testing.T) {
 	})
 }
 
-// Publishes time out even if messages without MayFail hold the session's whole byte budget.
+// A blocked publish times out even if the session is full of messages that never time out (those without MayFail).
 func TestQ7BlockedPublishesTimeOutWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := newSlowRig(t)

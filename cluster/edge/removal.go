@@ -9,8 +9,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// pingTimeout limits the leader's ping to a consumer's node during a Removal call. It is shorter than tryTimeout, so that the caller gets a
-// reply even if the ping times out.
+// pingTimeout limits how long a leader that handles a Removal call waits for a consumer's node to answer a ping. It is shorter than the
+// caller's timeout (tryTimeout), so that the caller gets a reply even if the ping times out.
 const pingTimeout = time.Second
 
 // Removal asks a queue's leader whether the queue is about to be removed. The result's Abandoned field is set only if autoDelete is true.
@@ -23,8 +23,8 @@ func removalRequest(autoDelete bool) *pb.CallRequest {
 	return &pb.CallRequest{Call: &pb.CallRequest_Observe{Observe: true}, Removal: true, AutoDelete: autoDelete}
 }
 
-// removal is the leader's side of Removal. After a node fails, its clients may redeclare an auto-delete queue before the engine has dropped
-// their old consumers. A consumer therefore counts as keeping the queue alive only if its node responds to a ping.
+// removal handles a Removal call on the leader. An auto-delete queue survives while it has a consumer, but the engine may still list
+// consumers on a node that has just failed. A consumer therefore counts only if its node responds to a ping.
 func (e *Edge) removal(ctx context.Context, engine *leader.Engine, r *pb.CallRequest) (*pb.CallReply, error) {
 	removal, err := engine.Removal(ctx, queue.ID(r.Queue))
 	reply := &pb.CallReply{RemovalPending: removal.Pending}
@@ -34,8 +34,8 @@ func (e *Edge) removal(ctx context.Context, engine *leader.Engine, r *pb.CallReq
 	return reply, err
 }
 
-// responds reports whether a process is reachable and not shutting down. As a ping, it sends the process's transient queue engine a Removal
-// request for the nonexistent queue 0. The reply reports a pending removal only during shutdown.
+// responds reports whether a process is reachable and not shutting down. It asks the process whether transient queue 0 is about to be
+// removed. No such queue exists, so the answer is yes only during shutdown.
 func (e *Edge) responds(ctx context.Context, process leader.EdgeID) bool {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()

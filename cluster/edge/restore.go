@@ -38,7 +38,7 @@ func restoreStatus(ctx context.Context, engine *leader.Engine, id queue.ID) (*pb
 }
 
 // Restore applies batches from a queue.RestoreBuilder in order, until next() returns io.EOF. It keeps several batches in flight and resends
-// them after a leader change. It needs no publishing session, because the queue detects duplicate batches. If next() fails, the earlier
+// them after a leader change. The queue itself detects duplicate batches, so no publishing session is needed. If next() fails, the earlier
 // batches are still applied.
 func (e *Edge) Restore(ctx context.Context, id queue.ID, next func() ([]byte, error)) error {
 	r := restorer{e: e, next: next, progressed: time.Now()}
@@ -115,7 +115,7 @@ func (r *restorer) attempt(ctx context.Context, t Target) (retry bool, err error
 			}
 			sent++
 		case r.ended == nil && len(r.flights) < restoreFlights && r.bytes < restoreBytes:
-			timeout.Stop() // time spent in r.read must not count against the leader; it may wait for input or a resource alarm
+			timeout.Stop() // r.read may block on input or a resource alarm, which must not count toward the leader's timeout
 			r.read()
 			timeout.Reset(restoreTimeout)
 		case len(r.flights) == 0 && r.ended == io.EOF:
@@ -148,7 +148,7 @@ func (r *restorer) read() {
 	r.progressed = time.Now()
 }
 
-// handle handles the response to the oldest batch. The status is 0 if the outcome is unknown.
+// handle processes the leader's response to the oldest unconfirmed batch. a.Status is 0 if the outcome is unknown.
 func (r *restorer) handle(a queue.Answer) (retry bool, err error) {
 	if a.Seq != r.flights[0].seq {
 		return true, errLinkBroken

@@ -29,13 +29,13 @@ func (e *Edge) ListScheduled(ctx context.Context, id queue.ID, q leader.Schedule
 	return page, nil
 }
 
-// errOutcomeUnknown means that a response was lost, so the cancellation may or may not have succeeded.
+// errOutcomeUnknown means that a scheduled message may or may not have been canceled, because the leader's response was lost.
 var errOutcomeUnknown = fmt.Errorf("%w: the request was interrupted, and the message is no longer scheduled; it was either canceled or released",
 	leader.ErrUnavailable)
 
 // ChangeScheduled asks the queue's leader to cancel or reschedule messages, and returns the number affected. It needs cluster level 3. If a
-// response is lost, the call retries, and the count omits the messages canceled by the lost attempt. A count of 0 is then ambiguous: the
-// messages were either canceled by that attempt or already released. ChangeScheduled returns an error in that case.
+// response is lost, the call retries and counts only what the retry did. If a retried cancellation finds no messages, the call returns an
+// error, because the messages may have been either canceled by the first attempt or already released.
 func (e *Edge) ChangeScheduled(ctx context.Context, id queue.ID, c leader.ScheduleChange) (count uint64, err error) {
 	t, ok := e.target(id)
 	if !ok {
@@ -65,7 +65,7 @@ func (e *Edge) ChangeScheduled(ctx context.Context, id queue.ID, c leader.Schedu
 	return count, nil
 }
 
-// tryChange makes one attempt. The result "sent" is false if the request definitely did not reach a leader.
+// tryChange makes one attempt at a ChangeScheduled request. "sent" is false if the request definitely did not reach a leader.
 func (e *Edge) tryChange(ctx context.Context, t Target, r *pb.CallRequest) (reply *pb.CallReply, sent bool, err error) {
 	finding, cancel := context.WithTimeout(ctx, tryTimeout)
 	defer cancel()

@@ -83,7 +83,7 @@ func (s *Server) batches(stream grpc.BidiStreamingServer[pb.PublishRequest, pb.P
 
 var errEvicted = errors.New("the queue group leader disconnected this node's consumers")
 
-// Consume attaches one edge to a group's engine.
+// Consume connects a remote edge to a group's engine, and relays consumer requests and events between them.
 func (s *Server) Consume(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.ConsumeEvent]) error {
 	caller, ok := s.edge.cfg.Caller(stream.Context())
 	if !ok {
@@ -105,7 +105,7 @@ func (s *Server) Consume(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.C
 	defer cancel()
 	events := newOutbox(ctx, cancel, func(ev any) error {
 		if ev == nil {
-			return errEvicted // a nil event marks the edge's eviction; all events before it have been sent, so end the gRPC stream
+			return errEvicted // nil means that the engine evicted the edge; all earlier events are sent, so end the gRPC stream
 		}
 		return stream.SendMsg(ev)
 	})

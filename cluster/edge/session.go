@@ -35,7 +35,7 @@ type flight struct {
 	sent     time.Time // time of the first send
 }
 
-// session is the publishing side of one target.
+// session batches this node's publishes to one Target, and keeps each batch until the leader responds.
 type session struct {
 	e      *Edge
 	target Target
@@ -45,31 +45,31 @@ type session struct {
 	stop   context.CancelFunc // stops the run goroutine; guarded by e.mu until that goroutine starts
 
 	mu             sync.Mutex
-	over           bool // the node that held these transient queues is gone, so nothing more is sent
+	over           bool // set once the node that hosted the target's transient queues is gone; nothing more is sent
 	builder        queue.Builder
 	receipts       []confirm.Receipt // receipts of the open batch, in arrival order
-	bytes          int               // budget used by the open batch
+	bytes          int               // bytes that the open batch counts toward the limit on unconfirmed data
 	begun          time.Time         // when the first message of the open batch arrived
 	sealed         []*flight         // closed, not sent yet
 	flights        []*flight         // batches awaiting a response, in send order
 	seq            uint64            // sequence number of the last closed batch
 	link           *publishLink
 	disconnectedAt time.Time // time of the first link failure since the last response, or zero
-	silent         bool      // publishes have timed out since the leader was lost; avoids repeating the warning
+	silent         bool      // whether the publish timeout warning has been logged since the leader was lost
 }
 
 func newSession(e *Edge, t Target) *session {
 	id := e.cfg.Session
 	if t.Group == 0 {
-		// A new session numbers its batches from 1, but late batches from an earlier session can still reach the home node. Under the same
-		// ID, they would use up those numbers, and the new batches would be dropped as duplicates. So vary the ID with both causes of a new
-		// session: a restart of the home node (t.Epoch) and an abandoned session (e.over).
+		// Give each new session to a transient queue's host its own ID. Every session numbers its batches from 1, so under a shared ID,
+		// late batches from the old session would make new ones look like duplicates. A new session starts when the host restarts (t.Epoch
+		// changes) or when the edge abandons a session (e.over changes).
 		id.Incarnation ^= (t.Epoch<<32 + e.over) * mix
 	}
 	if t.Moves {
 		id.Incarnation = ^id.Incarnation
 	}
-	id.Incarnation ^= uint64(t.Hops) << 56 // each hop count has its own session, so it needs its own ID; the top byte avoids clashes with other epochs
+	id.Incarnation ^= uint64(t.Hops) << 56 // give each hop count's session its own ID; using the top byte avoids clashes with other epochs' IDs
 	return &session{e: e, target: t, id: id, budget: budget{limit: e.cfg.UnconfirmedBytes}, wake: make(chan struct{}, 1)}
 }
 
@@ -89,7 +89,7 @@ func messageBytes(m *queue.Message) int {
 	return m.PayloadSize() + len(m.RoutingKey) + len(m.Exchange) + 64
 }
 
-// add puts m into the open batch.
+// add appends m to the batch that is being built.
 func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
 	size := messageBytes(m)
 	if r.Admitted {
@@ -172,7 +172,7 @@ func (s *session) next() *flight {
 	return f
 }
 
-// run sends batches until ctx is canceled or the home node is gone. Batches in flight at cancellation stay unconfirmed.
+// run sends batches until ctx ends or the host of the transient queues is gone. Batches in flight when ctx ends stay unconfirmed.
 func (s *session) run(ctx context.Context) {
 	for tries := 0; ctx.Err() == nil; tries++ {
 		if !s.waitForWork(ctx) {
@@ -232,7 +232,7 @@ func (s *session) moved(node string) {
 	}
 }
 
-// idleLink is a placeholder for a session that has no link and nothing to send. With a nil link, session.add would not wake it.
+// idleLink is the placeholder link of an idle, unconnected session. It exists because session.add wakes only sessions that have a link.
 var idleLink = &publishLink{}
 
 // use resends the unconfirmed batches, then sends new batches until the link breaks. It reports whether any response arrived.
@@ -250,7 +250,7 @@ func (s *session) use(ctx context.Context, link *publishLink) bool {
 		s.mu.Lock()
 		s.link = nil
 		if s.disconnectedAt.IsZero() || time.Since(began) >= s.e.cfg.PublishTimeout {
-			s.disconnectedAt = time.Now() // the publish timeout runs from here; a short-lived link does not restart it, but a long-lived one does
+			s.disconnectedAt = time.Now() // start the publish timeout at the first disconnect, and restart it only if the link outlasted that timeout
 		}
 		s.mu.Unlock()
 	}()
@@ -318,9 +318,9 @@ func (s *session) handleResponse(link *publishLink, a queue.Answer, seq uint64, 
 	complete(f.receipts, refused, nil)
 }
 
-// restartAfterRecovery handles a group that lost confirmed batches in a forced recovery. The group expects those batches next, but the edge
-// no longer has them. The session therefore takes a new ID and renumbers its unconfirmed batches from 1. This creates no duplicates,
-// because those batches came after the gap and cannot have been applied.
+// restartAfterRecovery handles a group that lost confirmed batches in a forced recovery. The group accepts no later batch until it gets the
+// lost ones, but the edge no longer has them. The session therefore takes a new ID and renumbers its unconfirmed batches from 1. This
+// creates no duplicates, because the group cannot have applied any batch after the gap.
 func (s *session) restartAfterRecovery(link *publishLink, seq uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -374,8 +374,8 @@ func arrivals(b *queue.Builder, n int) []int {
 	return list
 }
 
-// abandon completes all pending publishes after the home node is gone. In-flight batches may have reached the node, so they fail with
-// ErrLost. Unsent messages are treated as if their queue had been deleted.
+// abandon completes all pending publishes after the host of their transient queues is gone. In-flight batches may have reached the host, so
+// they fail with ErrLost. Unsent messages are treated as if their queue had been deleted.
 func (s *session) abandon() {
 	s.mu.Lock()
 	s.over = true

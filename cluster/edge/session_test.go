@@ -293,9 +293,9 @@ func TestLargeMessageIsNotStarved(t *testing.T) {
 	})
 }
 
-// A restarted home node may receive batches meant for its previous process. They must not use up the sequence numbers of the new session,
-// or batches for the node's new queues would be dropped as duplicates.
-func TestRestartedTransientQueueHostGetsANewSession(t *testing.T) {
+// A restarted host of transient queues may receive batches meant for its previous process. If those used up the new session's sequence
+// numbers, batches for the host's new queues would be dropped as duplicates.
+func TestEdgeUsesANewSessionForTransientQueuesAfterTheirNodeRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}
 		log := transient.NewLog(1<<30, func([]queue.ID) {})
@@ -317,8 +317,8 @@ func TestRestartedTransientQueueHostGetsANewSession(t *testing.T) {
 	})
 }
 
-// A home node loses its transient queues when it is presumed dead. If it returns, publishing to a new queue on it must work. Earlier unsent
-// messages are confirmed too, as if their queue had been deleted.
+// A node loses its transient queues when it is presumed dead. Unsent messages for those queues are confirmed, as if the queues had been
+// deleted. If the node returns, publishing to a new queue on it must work.
 func TestPublishingResumesWhenANodePresumedDeadReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}

@@ -35,7 +35,7 @@ func (s *subscription) settled() bool {
 	return s.state == released || (!s.hasUnsentOutcomes() && s.committed())
 }
 
-// hasUnsentOutcomes reports whether s has outcomes to send, apart from Unseen ones, which need no commit. The caller holds a.mu.
+// hasUnsentOutcomes reports whether s has unsent outcomes that need a commit, which is all kinds but Unseen. The caller holds a.mu.
 func (s *subscription) hasUnsentOutcomes() bool {
 	for answer, spans := range s.outcomes {
 		if len(spans) > 0 && leader.Answer(answer) != leader.Unseen {
@@ -53,7 +53,7 @@ func (a *attachment) progressing() <-chan struct{} {
 	return a.progress
 }
 
-// progressed wakes all waiters on the channel from a.progressing. The caller holds mu.
+// progressed wakes the goroutines that are waiting for a settlement to commit or a subscription to end. The caller holds mu.
 func (a *attachment) progressed() {
 	if a.progress != nil {
 		close(a.progress)

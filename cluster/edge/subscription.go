@@ -43,7 +43,7 @@ type subscription struct {
 	modified      []leader.Settle // unsent outcomes from Modify; they have no settlement numbers yet
 	drains        []drainRequest  // awaiting a response
 	drainSent     bool            // whether drains[0] was sent over the current link
-	peakCredit    int             // highest message credit so far; for a consumer that started with none, half of this counts as low credit
+	peakCredit    int             // highest message credit so far; if the initial credit was 0, credit counts as low at half of this peak
 	activeChanged func(bool)      // may be nil
 
 	// resumed is set if the link changed while messages were unacknowledged. The leader may have given them to another consumer.
@@ -212,8 +212,8 @@ func (h *Subscription) Release(held leader.Answer) {
 	s.release(held)
 }
 
-// Released waits until the leader has confirmed Release and stopped delivering to the subscription. If the link breaks, it returns without
-// confirmation: no leader delivers to a disconnected edge, and the edge reports the release as soon as it reconnects.
+// Released waits until the leader has confirmed Release and stopped delivering to the subscription. It returns early if the link breaks.
+// That is safe, because a disconnected edge gets no deliveries and reports the release as soon as it reconnects.
 func (h *Subscription) Released(ctx context.Context) error {
 	a := h.s.a
 	for {
@@ -263,7 +263,7 @@ func (s *subscription) recordOutcomes(kind leader.Answer, ranges []queue.Range) 
 		s.a.releasing++
 	}
 	s.a.returns = s.a.returns || kind.Basic() != leader.Ack
-	// Send a canceled consumer's last acknowledgement at once, because its message groups cannot pass to another consumer until then.
+	// Do not delay a canceled consumer's last ack. Its message groups cannot pass to another consumer until the leader has that ack.
 	last := s.state == holding && len(s.unacked) == 0
 	s.a.queue(s, last || (s.a.returns && s.a.rests))
 }
@@ -354,9 +354,9 @@ func (s *subscription) startRequest() leader.Request {
 	return leader.Subscribe{Sub: s.id, Queue: s.queue, Consumer: s.takeCredit()}
 }
 
-// takeCredit returns the consumer's settings and current credit for a Subscribe or Resume request, and clears the unsent credit. Those
-// requests treat negative message credit as unlimited. If the consumer has overdrawn its credit, takeCredit therefore reports 0 and leaves
-// the deficit for a later Credit request. The caller holds a.mu.
+// takeCredit returns the consumer's settings and current credit for a Subscribe or Resume request, and clears the unsent credit. If the
+// message credit is negative, it reports 0, because those requests treat a negative value as unlimited. A later Credit request carries the
+// deficit. The caller holds a.mu.
 func (s *subscription) takeCredit() leader.Consumer {
 	s.clearPendingCredit()
 	c := s.consumer
@@ -431,7 +431,7 @@ func (s *subscription) cancelled(err error) (Deliveries, error) {
 	return nil, nil
 }
 
-// abandoned ends s without contacting the leader. It returns the sink to notify, if any. The caller holds a.mu.
+// abandoned ends s without contacting the leader. It returns the consumer to notify, or nil. The caller holds a.mu.
 func (s *subscription) abandoned() Deliveries {
 	state := s.state
 	if state == releasing {

@@ -267,9 +267,9 @@ func (l *slowLog) hold(on bool) {
 	l.waiting = nil
 }
 
-// A message is requeued as Unseen and delivered again. The link then breaks before the leader confirms the requeue. The message must stay
-// with its current consumer.
-func TestRedeliveryKeepsItsConsumerIfLinkBreaksBeforeRequeueIsConfirmed(t *testing.T) {
+// A message is requeued without having reached the client (Unseen), and is delivered again. The link then breaks before the leader confirms
+// the requeue. The message must stay with its current consumer.
+func TestRedeliveredMessageStaysWithItsConsumerAfterAnEdgeReconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log := newSlowRig(t)
 		s, h := r.subscribe(2)
@@ -297,7 +297,7 @@ func TestRedeliveryKeepsItsConsumerIfLinkBreaksBeforeRequeueIsConfirmed(t *testi
 }
 
 // If the link fails, the requeue of messages that never reached the client (Unseen) is not resent. Release must not wait for its commit.
-func TestConsumerReleaseDoesNotWaitForALostRequeueOfUnsentMessages(t *testing.T) {
+func TestClosedConsumerIsCleanedUpEvenIfARequeueRequestIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log := newSlowRig(t)
 		s, h := r.subscribe(2)

@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// abortTimeout limits the time that a coordinator spends aborting prepared parts. Any participant not reached by then must query the
-// primary for the outcome.
+// abortTimeout limits the time that a coordinator spends telling a transaction's participants to abort. A participant that is not reached
+// in time must ask the primary group for the outcome.
 const abortTimeout = 2 * time.Second
 
 // Transaction is a set of publishes and settlements that take effect together or not at all.
@@ -22,7 +22,7 @@ type Transaction struct {
 	Settlements []Settlement
 }
 
-// Settlement is one outcome for deliveries of a subscription.
+// Settlement acknowledges, rejects or requeues some of a subscription's deliveries as part of a transaction.
 type Settlement struct {
 	Subscription *Subscription
 	Outcome      leader.Answer
@@ -74,9 +74,9 @@ func (e *Edge) commitWithRetries(ctx context.Context, messages []queue.Routed, h
 		case !ok, abort.Reason == queue.TxQueueDeleted && publishesTo(messages, abort.Queue):
 			return err
 		case abort.Reason == queue.TxQueueDeleted && (len(messages) == 0 || heldUntilDeleted(ctx, held, abort.Queue)):
-			// A queue that the transaction consumed from was deleted, so retry without its settlements. If the transaction also publishes,
-			// this is safe only if no other consumer received those messages, since it could have processed them and published the same
-			// results.
+			// A queue that the transaction consumed from was deleted, so retry without that queue's settlements. If the transaction also
+			// publishes, retry only if no other consumer got the consumed messages. Such a consumer could have published the same results
+			// already.
 			held = slices.DeleteFunc(slices.Clone(held), func(h heldDelivery) bool { return h.Queue == abort.Queue })
 			continue
 		case abort.Reason == queue.TxQueueDeleting && time.Since(began) < deletionTimeout:
@@ -89,7 +89,7 @@ func (e *Edge) commitWithRetries(ctx context.Context, messages []queue.Routed, h
 	}
 }
 
-// commitParts runs the commit protocol once. The first part is the primary's.
+// commitParts runs the commit protocol once. parts[0] is the primary, whose commit decides the whole transaction.
 func (e *Edge) commitParts(ctx context.Context, parts []*txPart) error {
 	if len(parts) == 0 {
 		return nil
@@ -153,8 +153,8 @@ func (e *Edge) beginPart(ctx context.Context, step queue.TxStep, id queue.TxID, 
 	return e.step(ctx, p.target, leader.TxRequest{Command: c, Messages: p.messages})
 }
 
-// prepare prepares a participant's part. After any failure, the coordinator never asks the primary to commit. Even a lost response is
-// therefore a definite abort, not an unknown outcome.
+// prepare asks a participant to prepare its part of a transaction. Any failure, even a lost response, is a definite abort, because the
+// coordinator then never asks the primary to commit.
 func (e *Edge) prepare(ctx context.Context, id queue.TxID, p, primary *txPart) error {
 	result, err := e.beginPart(ctx, queue.TxPrepare, id, p, []queue.TxTarget{primary.target.tx()})
 	switch {

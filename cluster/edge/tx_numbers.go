@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// maxFinished limits the finished transactions that wait to be reported to one primary, which can then drop their commit decisions. Further
-// ones are not reported, so the primary must find out on its own that they have finished.
+// maxFinished limits the backlog of finished transactions to report to one primary group. The report lets the group drop their commit
+// decisions. Transactions beyond the limit are not reported, and the group must find out on its own that they have finished.
 const maxFinished = 4096
 
 // coordinator assigns numbers to this process's transactions and keeps their statistics. The zero value is ready to use.
@@ -27,8 +27,8 @@ type TxStats struct {
 	Commits uint64
 	Aborts  [queue.TxReasons]uint64 // by reason
 	Unknown uint64                  // commits that timed out with an unknown outcome
-	// ResolvedCommits and ResolvedAborts count the prepared parts that a leader on this node resolved by asking the primary for the
-	// outcome, because their coordinator had stopped responding.
+	// ResolvedCommits and ResolvedAborts count the prepared transaction parts whose coordinator stopped responding, so that a leader on
+	// this node had to get the outcome from the primary group.
 	ResolvedCommits, ResolvedAborts uint64
 }
 
@@ -76,7 +76,7 @@ func (c *coordinator) finished(primary Target, number uint64) {
 	}
 }
 
-// command builds one transaction step for target t. It also sets Floor and Finished, so that t can drop earlier transactions' state.
+// command builds one transaction step for t. The step also tells t which earlier transactions are over, so that t can drop their state.
 func (c *coordinator) command(step queue.TxStep, id queue.TxID, t Target) queue.Tx {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -85,7 +85,7 @@ func (c *coordinator) command(step queue.TxStep, id queue.TxID, t Target) queue.
 	return queue.Tx{Step: step, ID: id, Floor: c.open[t][0], Finished: done}
 }
 
-// count counts a result of Edge.Commit.
+// count adds the result of one Edge.Commit call to the statistics.
 func (c *coordinator) count(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -36,7 +36,7 @@ func (s *subscription) appendHeld(held []heldDelivery, t Settlement) ([]heldDeli
 	for _, r := range t.Ranges {
 		for seq := r.First; seq <= r.Last; seq++ {
 			returned, ok := s.unacked[seq]
-			if !ok && s.state != released { // an ended subscription holds nothing, so do not blame a redelivery; the leader reports the real cause
+			if !ok && s.state != released { // a missing message was redelivered, unless the subscription has ended; then let the leader report the cause
 				return nil, aborted(queue.TxRedelivered, s.queue)
 			}
 			if len(held) == first || held[len(held)-1].Returned != returned {
@@ -76,7 +76,7 @@ func heldUntilDeleted(ctx context.Context, held []heldDelivery, id queue.ID) boo
 	return !slices.ContainsFunc(held, func(h heldDelivery) bool { return h.Queue == id && !h.s.awaitDeletion(ctx) })
 }
 
-// awaitDeletion waits for the leader to report the deletion of s.queue, then returns s.heldUntilDeleted.
+// awaitDeletion waits for the leader to report the deletion of s.queue. It reports whether s kept its unacknowledged messages until then.
 func (s *subscription) awaitDeletion(ctx context.Context) bool {
 	for {
 		s.a.mu.Lock()
@@ -120,7 +120,7 @@ func (parts *txParts) of(t Target) *txPart {
 	return (*parts)[len(*parts)-1]
 }
 
-// locate is like Edge.target, but returns false for a transient queue whose home node is gone.
+// locate returns a queue's Target. It returns false if the queue is unknown, or is transient and its host is gone.
 func (e *Edge) locate(id queue.ID) (Target, bool) {
 	t, ok := e.target(id)
 	return t, ok && !e.homeGone(t)

@@ -132,7 +132,7 @@ func (e *Edge) Finish(ctx context.Context, participant queue.TxTarget, id queue.
 	return e.finishPart(ctx, fromTxTarget(participant), queue.Tx{Step: queue.TxFinish, ID: id})
 }
 
-// finishPart applies a TxFinish step. If the part's home node is gone, there is nothing to finish.
+// finishPart sends a TxFinish step to one participant. If the participant's transient queues died with their node, it does nothing.
 func (e *Edge) finishPart(ctx context.Context, t Target, finish queue.Tx) error {
 	result, err := e.step(ctx, t, leader.TxRequest{Command: finish})
 	switch {

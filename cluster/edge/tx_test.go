@@ -348,7 +348,7 @@ func wantAbort(t *testing.T, err error, reason queue.TxReason) {
 	}
 }
 
-func TestMessageIsUnlockedSoonAfterCoordinatorCrash(t *testing.T) {
+func TestTransactionUnlocksItsMessageSoonAfterTheCoordinatorCrashes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTxRig(t)
 		r.fill(txInput, "a")
@@ -386,7 +386,7 @@ func TestSlowCommitStepsDoNotAbortTheTransaction(t *testing.T) {
 	})
 }
 
-func TestCommitToFullQueueLeavesDeliveryUnacked(t *testing.T) {
+func TestTransactionAbortsWithoutApplyingItsAckIfATargetQueueIsFull(t *testing.T) {
 	for _, full := range []queue.ID{txLocal, txLeft, txRight} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newTxRig(t)
@@ -435,7 +435,7 @@ func TestRequeuesInATransactionCountTowardTheDeliveryLimit(t *testing.T) {
 // txDeleted is a queue that is no longer in the definitions.
 const txDeleted queue.ID = 29
 
-func TestCommitToDeletedQueueLeavesDeliveryUnacked(t *testing.T) {
+func TestTransactionAbortsWithoutApplyingItsAckIfATargetQueueWasDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTxRig(t)
 		r.fill(txInput, "a")

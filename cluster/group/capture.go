@@ -36,7 +36,7 @@ func (g *Group) ReadIndex(ctx context.Context, forFollower bool) (uint64, error)
 		return 0, err
 	}
 	index := g.fsm.position()
-	if forFollower { // a follower learns that index is committed only from the next append, so append now to spare it the wait
+	if forFollower { // append a barrier now, because a follower learns that index is committed only from the next append
 		return index, g.barrier(ctx)
 	}
 	return index, nil
@@ -60,8 +60,8 @@ func (g *Group) AwaitApplied(ctx context.Context, index uint64) error {
 	return g.await(ctx, func() bool { return g.fsm.last >= index })
 }
 
-// AwaitTransactions waits until each currently prepared transaction in this group is applied or aborted. Another group may already have
-// committed its own part of the transaction, so a backup must not miss this group's part.
+// AwaitTransactions waits until each transaction now prepared in this group is applied or aborted. Without the wait, a backup could include
+// a part that another group has already committed, yet miss this group's part.
 func (g *Group) AwaitTransactions(ctx context.Context) error {
 	var prepared []*queue.PreparedPart
 	g.Locked(func(s *queue.State) { prepared = slices.Collect(s.PreparedParts()) })
@@ -107,7 +107,7 @@ type Capture struct {
 	changedAt uint64 // index of the first entry applied after Mark, or 0
 }
 
-// StartCapture begins to capture the given queues.
+// StartCapture protects the log from compaction for a backup, and starts recording the dead letters that leave the given queues.
 func (g *Group) StartCapture(queues []queue.ID) *Capture {
 	c := &Capture{group: g, hold: g.entries.Hold(), waiting: make(map[queue.ID][]queue.DeadLetter, len(queues))}
 	for _, id := range queues {
@@ -120,7 +120,7 @@ func (g *Group) StartCapture(queues []queue.ID) *Capture {
 	return c
 }
 
-// observe is called under the state's lock, before an entry's commands are applied.
+// observe notes that an entry is about to be applied, and records the dead letters that it removes. The caller holds the state's lock.
 func (c *Capture) observe(index uint64, commands []queue.Command) {
 	if c.changedAt == 0 {
 		c.changedAt = index
@@ -173,7 +173,7 @@ func (c *Capture) UnchangedThrough(index uint64) (err error) {
 	return err
 }
 
-// Copy is like Cut, for the given queues.
+// Copy copies the current state of the given queues. It omits queues missing from the group.
 func (c *Capture) Copy(ids []queue.ID) (copies map[queue.ID]*queue.Capture, err error) {
 	f := c.group.fsm
 	copies = make(map[queue.ID]*queue.Capture, len(ids))
@@ -219,7 +219,7 @@ func (c *Capture) Payload(index uint64) ([]byte, error) {
 		payload, err = c.hold.Payload(index)
 	}
 	select {
-	case <-c.group.closed: // the group's log may have been replaced, so the index may refer to another entry
+	case <-c.group.closed: // a closed replica's log may have been replaced, so index could now refer to a different entry
 		return nil, errReplicaStopped
 	default:
 		return payload, err

@@ -16,7 +16,7 @@ func TestBackupOnAFollowerIncludesConcurrentlyForwardedDeadLetters(t *testing.T)
 		leader := awaitLeading(t, ps)
 		follower := without(ps, leader)[0]
 		catchUp := func() {
-			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond) // shorter than Raft's periodic commit index update, so that the test cannot pass by waiting for it
+			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond) // time out before Raft's periodic commit index update, which would let the test pass by just waiting
 			defer cancel()
 			index, err := leader.group.ReadIndex(ctx, true)
 			if err = errors.Join(err, follower.group.AwaitApplied(ctx, index)); err != nil {

@@ -95,7 +95,7 @@ func TestUnreadableLogTailIsRepairedFromOtherReplicas(t *testing.T) {
 	})
 }
 
-// The log loses data of an unknown group. A group created after the loss cannot be affected, so it starts normally.
+// The log has corruption that cannot be traced to a group. A group created afterward cannot be affected, so it starts normally.
 func TestNewGroupStartsDespiteEarlierLogCorruption(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -126,7 +126,7 @@ func TestNewGroupStartsDespiteEarlierLogCorruption(t *testing.T) {
 
 // After a node loses log data and its Raft hard state, a group that lost all its entries looks like a new group. The node must not
 // bootstrap such a group again.
-func TestReplicaThatMayHaveLostItsDataIsNotBootstrappedAgain(t *testing.T) {
+func TestReplicaIsNotBootstrappedAgainAfterPossibleDataLoss(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps, l := w.startWithQueue()

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// fail handles a failed snapshot write. If the error indicates a broken disk, fail makes Run return, as after a failed log write, so that
-// the process exits and other nodes take over. It ignores other errors, such as a full disk, which may clear up.
+// fail handles a failed snapshot write. If the disk is broken, it makes Run return, so that the process exits and other nodes take over. A
+// failed log write has the same effect. Errors that may clear up, such as a full disk, are ignored.
 func (h *Host) fail(group uint64, err error) {
 	if !errors.Is(err, syscall.EIO) && !errors.Is(err, syscall.EROFS) { // EROFS: the kernel remounts a failed disk read-only
 		return

@@ -119,7 +119,7 @@ func TestFailedLeaderWriteDoesNotMakeReplicasDiverge(t *testing.T) {
 
 // With SendEarly, the leader sends entries before syncing them. These sends may interleave arbitrarily with bursts of entries and with
 // empty AppendEntries requests.
-func TestEntriesSentBeforeLeaderSyncCanInterleaveWithOtherAppends(t *testing.T) {
+func TestReplicasStayConsistentWhenTheLeaderSendsEntriesBeforeSyncingThem(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		disks, a, followers := startWithSlowDisks(t)
 		want := []uint64{1}

@@ -13,7 +13,7 @@ func TestElectionsOfTheLastHour(t *testing.T) {
 		term  uint64 // term in which a leader is observed
 		want  uint64
 	}{
-		{0, 7, 0}, // the time of the first leader's election is unknown
+		{0, 7, 0}, // not counted, because the first leader seen may have been elected long ago
 		{time.Minute, 7, 0},
 		{time.Second, 8, 1},
 		{time.Second, 12, 2}, // terms 9 to 11 had no winner

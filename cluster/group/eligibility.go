@@ -15,7 +15,7 @@ import (
 // transferRetryPause is the delay before failed leadership transfers are retried.
 const transferRetryPause = 200 * time.Millisecond
 
-// Yield sets whether this node refuses all leadership transfers.
+// Yield sets whether this node refuses to accept leadership transfers, in all groups.
 func (h *Host) Yield(yes bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

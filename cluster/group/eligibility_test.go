@@ -137,7 +137,7 @@ func TestForgottenMemberIsRemovedBeforeItsReplacementJoins(t *testing.T) {
 	})
 }
 
-// If a node in a group's new replica set dies during the move, the new set may lack a live majority. The move must then keep the old live
+// A node dies while a group is moving to it, which leaves the new replica set without a live majority. The move must keep the old live
 // voters, because removing one would make the group unavailable.
 func TestVoterIsNotRemovedIfTheRemainingOnesWouldLackAMajority(t *testing.T) {
 	bubble(t, func(t *testing.T) {

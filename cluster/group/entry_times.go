@@ -16,8 +16,9 @@ type entryTimes struct {
 	ledTerm uint64 // the latest term in which this replica stored entries as the leader
 }
 
-// stamp sets the time on entries that this replica created as leader, and leaves entries from other leaders alone. During a shutdown, Raft
-// may store its own proposals after r.State() has left Leader, so stamp checks whether this replica has led in the current term.
+// stamp sets the cluster time on entries that this replica created as leader, and leaves other leaders' entries alone. It checks whether
+// this replica has led in the current term, not whether it still leads, because a leader that is shutting down may store its last proposals
+// after leaving the Leader state.
 func (t *entryTimes) stamp(r *raft.Raft, clock leader.TimeSource, entries []*raft.Log) {
 	term := r.CurrentTerm()
 	if r.State() == raft.Leader {

@@ -46,8 +46,8 @@ func (h *Host) isStale(id uint64, stable raft.StableStore) (epoch Life, yes bool
 	return epoch, number < epoch.Number, err
 }
 
-// admit checks whether a replica may be opened in the current recovery epoch. Only the recovery source may have data from an earlier epoch.
-// The result "begins" is true if this replica must start the epoch.
+// admit checks whether a replica may be opened in the current recovery epoch. It refuses a replica with data from an earlier epoch, except
+// for the recovery source. "begins" is true if this replica is the source and has yet to start the epoch.
 func (h *Host) admit(id uint64, stable raft.StableStore) (epoch Life, begins bool, err error) {
 	epoch, stale, err := h.isStale(id, stable)
 	if err != nil || !stale {
@@ -114,11 +114,13 @@ func (g *Group) beginEpoch(epoch Life, snapshots raft.SnapshotStore) error {
 	return g.host.enterEpoch(g.stable, epoch)
 }
 
-// lostSettled is stored under keySettledBy after a forced recovery, if the replica may list messages whose bodies are gone. Normally, later
-// log entries settle such messages. Here those entries were lost with the other replicas, so the new leader must settle the messages again.
+// lostSettled is a special value for keySettledBy, set by a forced recovery. A replica's snapshot may list messages that have no bodies
+// because later log entries settled them. The value means that those entries were lost with the other replicas, so the new leader must
+// settle the messages again.
 const lostSettled = math.MaxInt64
 
-// settleLost redoes the lost settlements (see lostSettled) when the recovery source first becomes leader.
+// settleLost removes the messages whose bodies are gone but whose settlements were lost in a forced recovery. It runs when the recovery
+// source first becomes leader.
 func (g *Group) settleLost(ctx context.Context) error {
 	by, err := storedNumber(g.stable, keySettledBy)
 	if err != nil || by != lostSettled {
@@ -141,9 +143,9 @@ func (g *Group) settleLost(ctx context.Context) error {
 	return g.stable.SetUint64(keySettledBy, 0)
 }
 
-// authorizeWipe asks the leader of the current recovery epoch for permission to delete a replica's data. Requiring a leader keeps the data
-// until the recovery has succeeded, in case another attempt needs it. isSource is true if this replica is the recovery source and must be
-// kept.
+// authorizeWipe asks the leader of the current recovery epoch for permission to delete a replica's data. That epoch has no leader until the
+// forced recovery succeeds, so a failed recovery leaves the data available for another attempt. isSource is true if this replica is the
+// recovery source and must be kept.
 func (h *Host) authorizeWipe(ctx context.Context, id uint64, stable raft.StableStore, corrupt bool) (isSource bool, err error) {
 	epoch, stale, err := h.isStale(id, stable)
 	switch {

@@ -121,7 +121,7 @@ func TestCorruptReplicaDuringForcedRecovery(t *testing.T) {
 
 // No replica discards its data before the recovery source has started the new epoch. If that never happens, the group can still be
 // recovered from another replica.
-func TestRecoverySourceThatNeverStartsCanBeReplaced(t *testing.T) {
+func TestForcedRecoveryCanUseAnotherReplicaIfTheFirstChoiceNeverStarts(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps, l := w.startWithQueue()
@@ -183,9 +183,9 @@ func (l thinned) Payload(index uint64) ([]byte, bool, error) {
 	return batch, fromDisk, err
 }
 
-// A recovery source may have a snapshot but lack the later settlement entries. The bodies of the settled messages were never sent to it, so
-// the recovered group drops those messages.
-func TestLaggingRecoverySourceDropsMessagesWithoutBodies(t *testing.T) {
+// A recovery source has a snapshot but lacks the later entries that settled some of its messages. It never received the bodies of those
+// messages, so the recovered group drops them.
+func TestForcedRecoveryDropsMessagesIfTheSurvivingReplicaLacksTheirBodies(t *testing.T) {
 	for name, wrap := range map[string]func(Entries, uint64) Entries{
 		"an entry is missing":  func(e Entries, index uint64) Entries { return hiding{e, index} },
 		"a message is missing": func(e Entries, index uint64) Entries { return thinned{e, index} },

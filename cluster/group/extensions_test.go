@@ -33,7 +33,7 @@ func TestGroupLevelIsRaisedBeforeTheFirstBatchWithExtensions(t *testing.T) {
 	})
 }
 
-func TestTheNextLeaderDropsADuplicate(t *testing.T) {
+func TestDuplicatePublishIsDroppedAfterALeaderChange(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps := newWorld(t).startThree()
 		l := awaitLeading(t, ps)

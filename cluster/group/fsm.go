@@ -37,9 +37,9 @@ type fsm struct {
 	captures []*Capture // captures that have not copied their queues yet; guarded by mu
 }
 
-// awaited tracks the log entries that a restored snapshot refers to but that are no longer stored. This is normal if their messages were
-// settled after the snapshot and then compacted, on the sender or on this node before a restart. The replica only has to apply those
-// settlements. It reads no bodies until then, because only a leader reads them, and a leader first applies its whole log.
+// awaited tracks the message bodies that a restored snapshot refers to but that the log lacks. Bodies can be missing legitimately if the
+// messages were settled after the snapshot and then compacted, on the sender or on this node before a restart. The replica applies those
+// settlements before it could need the bodies, because only a leader reads bodies, and a leader first applies its whole log.
 type awaited struct {
 	settledBy uint64   // log index by which all messages with missing bodies must be settled
 	entries   []uint64 // ascending
@@ -132,8 +132,8 @@ func (f *fsm) stop(cause error) {
 	}
 }
 
-// checkAwaited verifies that the restored snapshot's messages without bodies have since been settled. The check is due only once entry
-// settledBy is applied, so it does nothing before then. The caller holds mu.
+// checkAwaited fails if a message from the restored snapshot has no body and is still unsettled. It does nothing until entry settledBy, the
+// deadline for those settlements, is applied. The caller holds mu.
 func (f *fsm) checkAwaited() error {
 	if f.halted != nil || f.awaited.settledBy == 0 || f.last < f.awaited.settledBy {
 		return nil
@@ -151,7 +151,7 @@ func (f *fsm) caughtUp() error {
 	return f.complete()
 }
 
-// complete checks that no live message has a missing body. The caller holds mu.
+// complete stops tolerating the restored snapshot's missing bodies, and fails if an unsettled message needs one. The caller holds mu.
 func (f *fsm) complete() error {
 	missing := f.awaited.entries
 	f.awaited = awaited{}
@@ -163,8 +163,8 @@ func (f *fsm) complete() error {
 	return nil
 }
 
-// settleBodiless returns commands to settle every message without a body, because its log entry is missing or a snapshot payload omitted
-// it. It reads the entries to tell these apart from messages in corrupt records, which it keeps because they may be repaired.
+// settleBodiless returns commands that settle every message whose body is gone: either the log entry is missing, or a snapshot payload
+// omitted the message. Messages in corrupt records are kept, because the records may still be repaired.
 func (f *fsm) settleBodiless(ctx context.Context) ([]queue.Command, error) {
 	f.mu.Lock()
 	last, awaited := f.last, f.awaited.entries
@@ -225,8 +225,8 @@ func (f *fsm) live(index uint64) (found bool) {
 	return found
 }
 
-// LiveEntries implements log.Live. It reports all unapplied entries as live. A resynchronizing replica receives message bodies before the
-// snapshot that refers to them, and compaction would otherwise drop them as unused in between.
+// LiveEntries implements log.Live. Besides entries with unsettled messages, it reports all unapplied entries as live. This keeps compaction
+// from dropping the bodies that a resynchronizing replica receives ahead of the snapshot that refers to them.
 func (f *fsm) LiveEntries(first, last uint64, yield func(index uint64, ordinals []uint32) bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -25,7 +25,7 @@ const (
 	proposeTimeout = 10 * time.Second
 	// barrierTimeout limits a new leader's wait for its Raft barrier. The barrier ensures that all earlier entries are applied.
 	barrierTimeout = 10 * time.Second
-	// responseTimeout limits the wait for pending Raft calls during shutdown. After this time, the replica closes its transport.
+	// responseTimeout limits the wait for pending Raft calls during shutdown. The replica then disconnects, so that the calls fail.
 	responseTimeout = 15 * time.Second
 	// barrierPause is the delay before a leader retries a failed barrier.
 	barrierPause = 100 * time.Millisecond
@@ -49,7 +49,7 @@ type Group struct {
 	transfers        transfers
 	learners         learners
 	pendingRemoval   voterRemoval
-	transferRequests chan string        // sends Group.rebalance the node to transfer leadership to; "" means the preferred node
+	transferRequests chan string        // asks Group.rebalance to transfer leadership to the named node; "" means the preferred node
 	retire           context.CancelFunc // stops Group.run; nil until that goroutine starts; guarded by Host.mu
 	openedIn         uint64             // the term when the replica was opened
 	elections        elections          // elections in the last hour
@@ -63,12 +63,12 @@ type Group struct {
 
 	reader queue.MessageReader
 
-	level atomic.Uint64 // lower bound on the cluster level of the group's state; see raiseFor
+	level atomic.Uint64 // cached cluster level of the group's state, which may lag behind the real one; see raiseFor
 
 	proposing sync.Mutex     // keeps the proposals channel in Raft submission order
 	stopping  bool           // whether new calls to Raft are refused
 	ended     bool           // whether the group is closed, so that new proposals cannot be queued
-	proposals chan *proposal // proposals awaiting results; pointers keep the buffer small, since a leader ends up touching all of it
+	proposals chan *proposal // proposals awaiting results; holding pointers keeps the channel's buffer small
 	calls     sync.WaitGroup // calls to Raft that have not completed
 	closed    chan struct{}
 	pauses    Pauses
@@ -103,8 +103,8 @@ func (g *Group) Propose(batch []byte, done func([]queue.Answer, error)) {
 	}
 }
 
-// enqueue submits a proposal to Raft and adds it to g.proposals to await the result. If the group is closed or has stepped down because of
-// a disk stall, no result would be delivered, so enqueue returns false and the caller must fail the proposal.
+// enqueue submits a proposal to Raft and adds it to g.proposals to await the result. It returns false if the group is closed or has stepped
+// down because of a disk stall. The caller must then fail the proposal, since no result will arrive.
 func (g *Group) enqueue(p *proposal, batch []byte) bool {
 	g.proposing.Lock()
 	defer g.proposing.Unlock()
@@ -124,8 +124,8 @@ func (g *Group) enqueue(p *proposal, batch []byte) bool {
 	return true
 }
 
-// begin registers a call to Raft, or returns false if calls are no longer allowed. The caller must call g.calls.Done afterward. The group
-// stops Raft only after all registered calls have finished, because a stopped Raft leaves some futures pending forever.
+// begin registers a call to Raft, or returns false if the group is stopping. After a registered call, the caller must call g.calls.Done.
+// The group waits for these calls before it stops Raft, because a stopped Raft leaves some futures pending forever.
 func (g *Group) begin() bool {
 	g.proposing.Lock()
 	defer g.proposing.Unlock()
@@ -339,8 +339,8 @@ func (g *Group) lead(ctx context.Context) {
 
 // stop transfers leadership if this node has it, takes a final snapshot, and shuts Raft down.
 func (g *Group) stop() error {
-	// Stopping waits for pending Raft calls. These can block forever on an unreadable entry, or if this node stays leader although it
-	// cannot commit. After responseTimeout, disconnect the replica to make them fail.
+	// Stopping waits for pending Raft calls, which can hang if an entry is unreadable or if this node leads but cannot commit. After
+	// responseTimeout, disconnect the replica so that the calls fail.
 	defer time.AfterFunc(responseTimeout, func() {
 		g.isCutOff.Store(true)
 		g.closeTransport()
@@ -357,8 +357,8 @@ func (g *Group) stop() error {
 	if retire != nil {
 		retire()
 	}
-	// With a corrupt log, this leader may be unable to replicate, yet its heartbeats would keep it in office and the pending calls would
-	// never complete. Disconnect, so that it steps down and the calls fail.
+	// A leader with a corrupt log may be unable to replicate, yet its heartbeats prevent an election, so its pending calls would never
+	// complete. Disconnect it, so that it steps down and the calls fail.
 	if _, err := g.entries.LastIndex(); errors.Is(err, log.ErrCorrupt) || (g.repairer != nil && len(g.repairer.records.CorruptRecords()) > 0) {
 		g.closeTransport()
 	}

@@ -387,7 +387,7 @@ func cut(network *memconn.Network, p *process) {
 }
 
 // If a replica is retired just as the host's context ends, the host's shutdown still stops that replica.
-func TestReplicaRetiredDuringShutdownIsStopped(t *testing.T) {
+func TestShutdownCompletesEvenIfAReplicaIsRemovedConcurrently(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
 		awaitLeading(t, []*process{p})

@@ -13,8 +13,8 @@ import (
 type growth struct {
 	limits SnapshotLimits
 	due    chan struct{} // signals that a snapshot is due
-	// cut truncates the log after each snapshot. It always drops the entries up to atLeast. It drops those up to index too, except for
-	// entries needed by a follower that is receiving a snapshot. A value of 0 drops nothing.
+	// cut is called after each snapshot to truncate the log up to index. It may truncate less if a follower that is receiving a snapshot
+	// needs the entries, but always truncates up to atLeast. A value of 0 drops nothing.
 	cut func(index, atLeast uint64)
 
 	mu               sync.Mutex
@@ -25,7 +25,7 @@ type growth struct {
 	marks            []mark    // sampled positions, ascending
 	idleCheckPending bool      // checkIdle is scheduled
 	empty            bool      // whether all of the group's queues are empty
-	idleAt           mark      // where the group last went idle with no need for its log; a snapshot taken here releases the whole log
+	idleAt           mark      // position at which the group was last idle and empty; a snapshot at this position releases the whole log
 	cleared          int64     // value of end.bytes when the whole log was last released
 }
 
@@ -42,8 +42,8 @@ const (
 	idleTime = 10 * time.Second
 	// marksKept is the number of sampled log positions per SnapshotLimits.Trailing bytes of log.
 	marksKept = 32
-	// stateShare is the number of snapshot bytes that take as long to load as one log entry takes to replay. The entry count triggers a
-	// snapshot only once it reaches (last snapshot size)/stateShare, so a large state is snapshotted less often.
+	// stateShare makes snapshots of a large state less frequent: the entry count triggers a snapshot only once it reaches (last snapshot
+	// size)/stateShare. Loading stateShare bytes of a snapshot takes about as long as replaying one log entry.
 	stateShare = 256
 )
 
@@ -79,8 +79,8 @@ func (g *growth) checkDue(empty bool) {
 // signal reports that a snapshot is due.
 func (g *growth) signal() { wait.Signal(g.due) }
 
-// scheduleIdleCheck sets a timer to snapshot and truncate the log if the group stays idle. Waiting for the log to grow is not enough: a
-// disk alarm may be blocking the publishers until this very log is truncated. No timer is set if the log is too small for a snapshot to
+// scheduleIdleCheck sets a timer to snapshot and truncate the log if the group stays idle. Normally log growth triggers snapshots, but a
+// log that has caused a disk alarm blocks its own publishers and stops growing. No timer is set if the log is too small for a snapshot to
 // free anything. The caller holds mu.
 func (g *growth) scheduleIdleCheck() {
 	worth := g.end.bytes-g.last.bytes >= max(g.limits.Trailing, int64(g.size)) || g.logUnneeded()
@@ -98,7 +98,7 @@ func (g *growth) logUnneeded() bool {
 	return g.empty && g.end.bytes-g.cleared >= max(g.limits.TrailingEmpty, int64(g.size))
 }
 
-// checkIdle requests a snapshot if nothing was applied since scheduleIdleCheck, which passes the entry count that it saw.
+// checkIdle requests a snapshot if the group has stayed idle, that is, if the count of applied entries still equals the argument.
 func (g *growth) checkIdle(entries uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -121,14 +121,14 @@ func (g *growth) grown() bool {
 	return g.end.entries > g.last.entries
 }
 
-// now returns the current position, for a snapshot.
+// now returns the position of the last applied entry, to be recorded with a snapshot.
 func (g *growth) now() mark {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.end
 }
 
-// taken records a durable snapshot and calls cut.
+// taken records that a snapshot is durable, and decides how much of the log to truncate.
 func (g *growth) taken(at mark, size int) {
 	g.mu.Lock()
 	g.last, g.size, g.takenAt = at, size, time.Now()
@@ -151,8 +151,8 @@ func (g *growth) snapshot() (index uint64, bytes int, at time.Time) {
 	return g.last.index, g.size, g.takenAt
 }
 
-// before returns the index of the newest mark with at least the given number of log bytes after it. It returns 0 if there is no such mark.
-// The caller holds mu.
+// before returns the newest sampled log index that has at least the given number of log bytes after it, or 0 if there is none. The caller
+// holds mu.
 func (g *growth) before(bytes int64) uint64 {
 	n := sort.Search(len(g.marks), func(i int) bool { return g.end.bytes-g.marks[i].bytes < bytes })
 	if n == 0 {

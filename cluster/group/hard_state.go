@@ -15,8 +15,8 @@ import (
 // other replica is discarded and resynchronized as if it were corrupt.
 //
 // Having forgotten its vote, the replica may vote twice in one term, but this cannot elect two leaders. Before the replica rejoins, a
-// majority of the others commit an entry that removes it. The forgotten vote was cast before that entry existed, so its candidate's log
-// lacks the entry. That majority will not vote for such a candidate, so the forgotten vote can no longer help it win.
+// majority of the others commit an entry that removes it. The candidate that got the forgotten vote campaigned before that entry existed,
+// so its log lacks the entry. That majority therefore rejects the candidate, which can no longer win.
 func VotesLost(self string, stable raft.StableStore, entries Entries, snapshots raft.SnapshotStore) error {
 	term, servers, err := stored(entries, snapshots)
 	if err != nil && !errors.Is(err, log.ErrCorrupt) {

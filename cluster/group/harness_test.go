@@ -61,7 +61,7 @@ type world struct {
 	segments int64
 	cache    int64                              // log cache size in bytes; 0 for the default
 	files    int                                // limit on the log's open files; 0 for the default
-	unwiped  atomic.Int64                       // number of wipes that will fail
+	unwiped  atomic.Int64                       // number of upcoming attempts to delete a replica's data that will fail
 	marks    func()                             // called before the stable store is accessed
 	replicas []string                           // the nodes that a corrupt replica contacts
 	forgets  string                             // node that has lost its Raft hard state and part of its log

@@ -30,12 +30,12 @@ type Entries interface {
 	Body(index uint64) (term uint64, payload []byte, err error)
 	// Has reports whether Body would find the entry, without reading it.
 	Has(index uint64) bool
-	// Adopt ingests a Body from a snapshot payload. It is durable after SyncAdopted.
+	// Adopt stores an entry's message bodies that arrived with a snapshot. They are durable after SyncAdopted.
 	Adopt(index, term uint64, payload []byte) error
 	SyncAdopted() error
-	// Adopted reports whether the log holds ingested Bodies.
+	// Adopted reports whether the log holds message bodies that arrived with a snapshot.
 	Adopted() bool
-	// SetLive registers the liveness source for compaction. Compaction asks it which truncated entries are still needed.
+	// SetLive tells compaction where to ask which of the entries that Raft has truncated are still needed.
 	SetLive(log.Live)
 	// Hold keeps entries readable for a backup.
 	Hold() *log.Hold
@@ -94,8 +94,8 @@ type Config struct {
 	Conn func(serverID string) (*grpc.ClientConn, error)
 	// Wipe deletes a group's log and snapshots, but keeps the Raft hard state (term and vote).
 	Wipe func(group uint64) error
-	// Forgot reports whether this node may have lost both a group's Raft hard state and part of the log. Normally, a group without a stored
-	// term is new on this node. If Forgot returns true, it may instead be an old group whose data was lost.
+	// Forgot reports whether this node may have lost both a group's Raft hard state and part of the log. If so, a missing term does not
+	// prove that the group is new on this node.
 	Forgot func(group uint64) bool
 	// Preferred returns a group's preferred leader, or "" if unknown.
 	Preferred func(group uint64) string
@@ -140,8 +140,8 @@ type Host struct {
 	discarding map[uint64]*discardState // replicas that are being discarded
 	gone       map[uint64]bool          // groups that have no data on this node
 	tooNew     map[uint64]error         // replicas whose data requires a newer version
-	awaitsCopy map[uint64]error         // replicas that could not be opened because of errAwaitsCopy
-	salvaged   map[uint64]bool          // corrupt replicas reopened as the source of a forced recovery; an entry is deleted once its replica leads
+	awaitsCopy map[uint64]error         // replicas that cannot open until a peer supplies an intact copy of a corrupt entry
+	salvaged   map[uint64]bool          // corrupt replicas that were reopened as the source of a forced recovery and have not led yet
 	ctx        context.Context          // Run's context; nil before Run
 	running    sync.WaitGroup
 	moving     sync.Mutex // serializes leadership transfers
@@ -264,7 +264,7 @@ func (h *Host) Group(id uint64) (*Group, bool) {
 	return g, ok
 }
 
-// Comes reports whether the local replica of a group is waiting to be opened or reopened. Such a replica is not lost.
+// Comes reports whether the local replica of a group is waiting to be opened or reopened, as opposed to being lost.
 func (h *Host) Comes(id uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -317,7 +317,7 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 		err := g.stop()
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		h.endOpening(id) // a wipe waits for the open to end, so it may proceed from here on
+		h.endOpening(id) // unblocks the discard, which cannot wipe the data while the replica is being opened
 		return err
 	}
 	h.endOpening(id)
@@ -369,8 +369,8 @@ func (h *Host) close(id uint64, cause error) {
 	}
 }
 
-// startGroup starts g's goroutine, which runs until g is stopped or retired. During host shutdown, g keeps serving as leader until the
-// leadership transfer is done. The caller holds mu.
+// startGroup starts g's goroutine, which runs until g is stopped or retired. The goroutine outlives the host's context, so that during
+// shutdown g keeps serving as leader until it has transferred leadership. The caller holds mu.
 func (h *Host) startGroup(g *Group) {
 	ctx, retire := context.WithCancel(context.WithoutCancel(h.ctx))
 	g.retire = retire
@@ -384,7 +384,7 @@ func (h *Host) startGroup(g *Group) {
 func (h *Host) Retire(id uint64) error {
 	h.mu.Lock()
 	g := h.groups[id]
-	if g == nil || h.stopping() { // Run stops all remaining groups when it returns
+	if g == nil || h.stopping() { // a stopping host stops all its groups itself
 		h.mu.Unlock()
 		return nil
 	}
@@ -478,9 +478,9 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	return g, nil
 }
 
-// clearUnusedGroup clears the corruption mark of a group that is new on this node. If the log cannot trace corruption to one group, it
-// marks all groups, even those created later. Without this function, such marks on a majority of nodes would keep every new group from
-// starting. A group without a stored term never had entries here, so it cannot have lost any.
+// clearUnusedGroup clears the corruption mark of a group that is new on this node. Such a group has no stored term and never had entries
+// here, so it cannot have lost any. It can still be marked, because the log marks all groups, even future ones, when it cannot trace
+// corruption to one group. If those marks stayed on a majority of nodes, no new group could start.
 func (h *Host) clearUnusedGroup(id uint64, entries Entries, stable raft.StableStore) error {
 	if _, err := entries.LastIndex(); !errors.Is(err, log.ErrCorrupt) || (h.cfg.Forgot != nil && h.cfg.Forgot(id)) {
 		return nil // not marked corrupt, or not provably new; other LastIndex errors surface when the log is used

@@ -16,7 +16,7 @@ import (
 
 // A replica stops at a log entry for an unsupported cluster level. It applies nothing further, reports the reason, and keeps its whole log
 // for use after an upgrade.
-func TestOlderVersionStopsItsReplicaAndKeepsItsData(t *testing.T) {
+func TestUnsupportedClusterLevelStopsAReplicaWithoutDeletingItsData(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps, l := w.startWithQueue()

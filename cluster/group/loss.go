@@ -23,8 +23,8 @@ func (r *repairer) requestLoss(ctx context.Context, record *log.CorruptRecord) e
 	l := loss{record.Index(), make(chan error, 1)}
 	select {
 	case r.losses <- l:
-		return <-l.done // on success, the record has no live messages left, so the next repair attempt just forgets it
-	case <-time.After(repairRetry): // nothing receives losses unless this node is serving as leader
+		return <-l.done // on success, the record's messages are gone, so the next repair attempt has nothing left to repair
+	case <-time.After(repairRetry): // the request was not picked up, because only a serving leader reads r.losses
 		return errNoCopy
 	case <-ctx.Done():
 		return ctx.Err()
@@ -50,7 +50,7 @@ func (g *Group) serve(ctx context.Context, term uint64) {
 			stop()
 			return
 		case l := <-losses:
-			g.host.cfg.Resign(ctx, g.id) // record how far the engine has delivered, or its successor would flag undelivered messages as redelivered
+			g.host.cfg.Resign(ctx, g.id) // commit the delivery positions, or the next engine would flag undelivered messages as redelivered
 			stop()
 			<-stopped
 			l.done <- g.lose(ctx, l.index)
@@ -76,7 +76,7 @@ func (g *Group) lose(ctx context.Context, index uint64) error {
 	if len(commands) == 0 {
 		return nil
 	}
-	// Report the loss first. The removal can commit without this node learning the result, so a report afterward might never be made.
+	// Log the loss before proposing the removal. This node may never learn that the removal committed, and would then log nothing.
 	for _, attrs := range reports {
 		g.logger.Error("messages lost: their log entry is corrupt on every replica", append(attrs, "index", index)...)
 	}

@@ -76,7 +76,7 @@ func (h *Host) Transfer(group uint64, to string) {
 	}
 }
 
-// requestTransfer wakes rebalance. An empty target stands for the preferred node.
+// requestTransfer asks Group.rebalance to transfer leadership to the given node, or to the preferred node if "to" is empty.
 func (g *Group) requestTransfer(to string) {
 	select {
 	case g.transferRequests <- to:
@@ -84,9 +84,9 @@ func (g *Group) requestTransfer(to string) {
 	}
 }
 
-// transferCandidates returns the transfer targets for moving leadership toward the preferred node. Normally that is just the preferred
-// node. After a transfer to it times out, this leader must not try it again for a while (see transfers). The result is then the caught-up
-// followers, any of which can take over and pass leadership on to the preferred node.
+// transferCandidates returns the nodes that this leader may hand leadership to when rebalancing. Normally that is only the preferred node.
+// If a recent transfer to that node timed out, this leader must not retry it yet (see transfers). The candidates are then the caught-up
+// followers, which can pass leadership on to the preferred node.
 func (g *Group) transferCandidates(preferred string) []string {
 	term := g.raft.CurrentTerm()
 	if g.transfers.mayTry(term, preferred) || g.transfers.refused(term, preferred) {
@@ -128,8 +128,8 @@ func (l *learners) seen(term uint64, now []string) {
 	}
 }
 
-// learned reports whether a non-voter has caught up. A member that was removed and added again may have been wiped in between, so learned
-// ignores the log positions that it reported before it became a non-voter.
+// learned reports whether a non-voter has caught up. It ignores log positions reported before the member became a non-voter, because the
+// member may have been removed, wiped and added again since.
 func (g *Group) learned(id string) bool {
 	since, known := g.learners.since[id]
 	_, at := g.transport.LastIndex(id)
@@ -200,9 +200,9 @@ type voterRemoval struct {
 	since time.Time
 }
 
-// hasMajorityWithout reports whether a majority of the voters other than id is responsive. A removal takes effect as soon as it is
-// appended, so without that majority, the group could neither commit nor elect a leader. To exclude voters that have just died, a response
-// counts only if it is recent and arrived after id's removal became pending.
+// hasMajorityWithout reports whether a responsive majority would remain after removing voter id. Raft applies a removal as soon as it is
+// appended, so without that majority the group could neither commit nor elect a leader. A voter counts as responsive only if it answered
+// recently and after the removal became pending, which rules out voters that have just died.
 func (g *Group) hasMajorityWithout(id string, s *Status) bool {
 	if g.pendingRemoval.id != id || g.pendingRemoval.term != s.Term {
 		g.pendingRemoval = voterRemoval{id, s.Term, time.Now()}

@@ -18,10 +18,10 @@ type Pauses struct {
 	// The remaining fields are guarded by group.proposing.
 	decisions, proposals pause
 	delayed              []delayedProposal // proposals held back by the pause; always fewer than maxProposals
-	suspended            int               // number of leadership transfers in progress
+	suspended            int               // number of leadership transfers in progress; no pause may start while it is nonzero
 }
 
-// pause is one pause, shared by concurrent backups. The first backup sets the deadline, so later backups cannot extend the pause.
+// pause is a period in which a leader delays work for backups. Concurrent backups share it, and cannot extend the first one's deadline.
 type pause struct {
 	backups map[uint64]struct{}
 	ended   chan struct{} // closed when the pause ends; nil while not paused
@@ -35,7 +35,7 @@ type delayedProposal struct {
 	term    uint64
 }
 
-// Pauses returns the pauses of this replica.
+// Pauses returns the controls with which a backup briefly delays this leader's proposals and transaction commits.
 func (g *Group) Pauses() *Pauses { return &g.pauses }
 
 // AwaitDecisionPause blocks while commits of multi-part transactions are paused. The engine calls it.
@@ -85,7 +85,7 @@ func (ps *Pauses) begin(p *pause, backup uint64, limit time.Duration) {
 	p.backups[backup] = struct{}{}
 }
 
-// Resume ends the pauses of a backup, unless another backup shares them.
+// Resume withdraws a backup's pause requests. A pause continues if another backup has also requested it.
 func (ps *Pauses) Resume(backup uint64) {
 	ps.group.proposing.Lock()
 	defer ps.group.proposing.Unlock()
@@ -137,7 +137,7 @@ func (ps *Pauses) submitDelayedLocked() {
 	ps.delayed = nil
 }
 
-// submitLocked passes a proposal to Raft, now or at the end of the pause.
+// submitLocked passes a proposal to Raft. If a backup has paused proposals, it holds the proposal until the pause ends.
 func (ps *Pauses) submitLocked(p *proposal, batch []byte) raft.ApplyFuture {
 	if ps.proposals.ended == nil {
 		return ps.group.submit(batch)
@@ -147,8 +147,8 @@ func (ps *Pauses) submitLocked(p *proposal, batch []byte) raft.ApplyFuture {
 	return pending
 }
 
-// endIfFullLocked ends the pause if the proposal channel is full. The channel does not drain during a pause, so the next proposal would
-// block on it while holding group.proposing. That would deadlock, because ending the pause needs the same lock.
+// endIfFullLocked ends a backup's pause if the proposal channel is full, to avoid a deadlock. The next proposal would hold group.proposing
+// while waiting for room. The channel drains only after the pause, and ending the pause needs that same lock.
 func (ps *Pauses) endIfFullLocked() {
 	if len(ps.group.proposals) == cap(ps.group.proposals) {
 		ps.endLocked(&ps.proposals)

@@ -12,23 +12,23 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// raftLog wraps a group's log for hashicorp/raft. Raft panics if it cannot read a committed entry, and a panic would stop all groups on the
-// node. If an unapplied entry is corrupt, raftLog therefore returns a no-op entry instead. Before doing so, it isolates the replica: the
-// replica stops applying entries and stops communicating. The replica is then closed and resynchronized, like any corrupt replica.
+// raftLog wraps a group's log for hashicorp/raft. Raft panics if it cannot read an entry that it must apply, which would stop all groups on
+// the node. If such an entry is corrupt, raftLog therefore returns a fake no-op entry. It first isolates the replica, so that the fake
+// entry is neither applied nor sent to a peer. The replica is then closed and resynchronized, like any corrupt replica.
 type raftLog struct {
 	Entries
 	group *Group
 	times entryTimes
 	raft  atomic.Pointer[raft.Raft] // nil while Raft starts
 	lost  atomic.Pointer[error]     // error that caused the replica's isolation
-	cut   sync.Once                 // isolates the replica; readers wait for it, so a no-op that replaces a corrupt entry never reaches a peer
+	cut   sync.Once                 // isolates the replica; concurrent reads block until that is done, so no fake no-op entry reaches a peer
 }
 
 // readPause is the delay after a failed read. During a leadership transfer, Raft retries a failed read at once, so without the delay it
 // would spin until the election timeout.
 const readPause = 10 * time.Millisecond
 
-// GetLog reads an entry that Raft has not released.
+// GetLog reads an entry that is still in the Raft log.
 func (l *raftLog) GetLog(index uint64, entry *raft.Log) error {
 	err := l.Entries.GetLog(index, entry)
 	if errors.Is(err, log.ErrCorruptRecord) && l.group.repairer != nil {
@@ -53,8 +53,9 @@ func (l *raftLog) GetLog(index uint64, entry *raft.Log) error {
 	return nil
 }
 
-// readRepaired waits for the repair of a corrupt record, then reads the entry. If an unapplied entry is not repaired in time, an error
-// would make Raft panic. readRepaired then isolates the replica, returns a no-op entry, and reopens the replica with its data intact.
+// readRepaired waits for the repair of a corrupt record, then reads the entry. If the entry is unapplied and still corrupt, returning an
+// error would make Raft panic. In that case, it isolates the replica, returns a fake no-op entry, and reopens the replica, keeping its
+// data.
 func (l *raftLog) readRepaired(index uint64, entry *raft.Log, err error) error {
 	g, r := l.group, l.raft.Load()
 	applied := func() bool { return r != nil && index <= r.AppliedIndex() }
@@ -83,9 +84,9 @@ func (l *raftLog) readRepaired(index uint64, entry *raft.Log, err error) error {
 	return nil
 }
 
-// retryRead handles a read that failed for lack of file descriptors. Raft panics if it cannot read an entry that it must apply, so
-// retryRead retries any unapplied entry. It gives up if the replica is stopping, or is a leader and has waited two heartbeat timeouts. It
-// then isolates the replica and returns a no-op entry instead of an error. An isolated leader is reopened afterward.
+// retryRead handles a read that failed for lack of file descriptors. It keeps retrying while the entry is unapplied, because an error would
+// make Raft panic. It gives up if the replica is stopping, or is a leader and has waited two heartbeat timeouts. To give up without an
+// error, it isolates the replica and returns a fake no-op entry. An isolated leader is reopened afterward.
 func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 	r := l.raft.Load()
 	if r == nil {
@@ -118,8 +119,8 @@ func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 
 // DeleteRange releases a prefix of the log or truncates a suffix.
 //
-// An installed snapshot may end before the last log entry. Raft then asks to delete the whole log, yet still expects to read the entries
-// after the snapshot. In that case, DeleteRange deletes nothing and reopens the replica. Group.prepare then keeps the entries that are
+// After installing a snapshot, Raft asks to delete the whole log. If the log extends past the snapshot, Raft still expects to read those
+// later entries. DeleteRange then deletes nothing and reopens the replica instead, so that Group.prepare can keep the entries that are
 // consistent with the snapshot.
 func (l *raftLog) DeleteRange(first, last uint64) error {
 	if r := l.raft.Load(); r != nil && first <= r.AppliedIndex() && r.AppliedIndex() < last {

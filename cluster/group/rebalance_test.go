@@ -24,7 +24,7 @@ func TestGroupIsRebalancedAsSoonAsThePreviousLeaderTransferEnds(t *testing.T) {
 	})
 }
 
-// An explicit request to rebalance does not wait for settleTime.
+// An explicit request to rebalance takes effect even if the current leader was only just elected.
 func TestLeadershipGoesToThePreferredNodeAtOnceWhenAsked(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

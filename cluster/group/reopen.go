@@ -3,7 +3,7 @@ package group
 // reopen closes a replica and opens it again from disk.
 func (h *Host) reopen(g *Group, why string) {
 	h.mu.Lock()
-	for h.opening[g.id] == g { // the request came while the replica was still opening
+	for h.opening[g.id] == g { // g is still being opened, so wait before closing it
 		h.opened.Wait()
 	}
 	if h.groups[g.id] != g || h.stopping() {

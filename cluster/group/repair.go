@@ -46,8 +46,8 @@ type repairer struct {
 	ineligible bool // whether the replica refuses incoming leadership transfers; guarded by Host.mu
 
 	mu            sync.Mutex
-	failed        map[*log.CorruptRecord]string // last repair error of each record; readers do not wait for these records
-	reconstructed map[uint64]raft.Log           // best guesses for corrupt entries, by log index; kept until applied (see prepareEntry)
+	failed        map[*log.CorruptRecord]string // last error of each record whose repair failed; reads of these records fail at once instead of waiting
+	reconstructed map[uint64]raft.Log           // guessed contents of unrepairable entries, by log index; kept until applied (see prepareEntry)
 }
 
 // newRepairer returns a repairer for g, or nil if the host or the log does not support repairs.
@@ -92,8 +92,8 @@ func (r *repairer) run(ctx context.Context) {
 	}
 }
 
-// avoidLeadership sets whether this replica gives up leadership. A voter with an intact copy of the corrupt entry is a better leader,
-// because it can read the entry and send it to new replicas.
+// avoidLeadership sets whether this replica gives up leadership because it has a corrupt entry. A voter with an intact copy is a better
+// leader, because it can read the entry and send it to new replicas.
 func (r *repairer) avoidLeadership(ctx context.Context, avoid bool) {
 	g := r.group
 	g.host.mu.Lock()
@@ -187,7 +187,7 @@ func (r *repairer) repair(ctx context.Context, record *log.CorruptRecord) error 
 		return found.waiting()
 	}
 	r.fail(record, errNoCopy)
-	if g.raft.State() != raft.Leader { // only the leader removes lost messages; asking it for a copy has already made it find its own corruption
+	if g.raft.State() != raft.Leader { // leave removing the messages to the leader, which found its own copy corrupt when this node requested it
 		return nil
 	}
 	return r.requestLoss(ctx, record)
@@ -248,7 +248,8 @@ func (r *repairer) logRepaired(record *log.CorruptRecord, from entryCopy) {
 	r.group.logger.Warn("corrupt log entry repaired from another replica", "index", record.Index(), "source", from.node)
 }
 
-// release snapshots and truncates the log through an applied entry, so Raft never reads it again. Lagging followers get the snapshot.
+// release takes a snapshot and truncates the log up to an applied entry, so that Raft never reads that entry again. Followers that lack the
+// entry get the snapshot instead.
 func (r *repairer) release(index uint64) error {
 	g := r.group
 	first, err := g.entries.FirstIndex()
@@ -268,8 +269,8 @@ func (r *repairer) release(index uint64) error {
 	return g.entries.DeleteRange(first, index)
 }
 
-// replace overwrites a corrupt record in place with another node's copy, which may have been compacted less. If the copy is too large,
-// replace strips it down to the live messages. These always fit, because the record held them.
+// replace overwrites a corrupt record in place with another node's copy. A less compacted copy may be too large for the record, so replace
+// then strips it down to the unsettled messages. Those always fit, because the record held them before.
 func (r *repairer) replace(record *log.CorruptRecord, live []uint32, found search) error {
 	for _, c := range found.different {
 		missing, err := queue.Thinned(c.payload, live)
@@ -291,8 +292,8 @@ func (r *repairer) replace(record *log.CorruptRecord, live []uint32, found searc
 	return errCopyAhead
 }
 
-// resynchronize discards the whole local replica, provided that the responding nodes can run the group alone. The returned error wraps
-// cause.
+// resynchronize discards the local replica so that it is rebuilt from its peers, but only if the peers that responded can run the group
+// without it. The returned error wraps cause.
 func (r *repairer) resynchronize(found search, cause error) error {
 	if log.NoDescriptor(cause) {
 		return cause

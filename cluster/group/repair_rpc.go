@@ -46,8 +46,8 @@ func (s repairServer) Entry(request *pb.RepairEntryRequest, stream pb.Repair_Ent
 	}
 	leader, _ := s.host.Leader(request.Group)
 	if errors.Is(err, raft.ErrLogNotFound) && leader == "" {
-		// A node whose log ends before the entry can supply neither the entry nor a snapshot that covers it, so it counts as having a
-		// corrupt copy. This does not apply to an empty log, which may have been replaced by such a snapshot.
+		// If this node's log ends before the entry, the node has neither the entry nor a snapshot that covers it. Report that like a
+		// corrupt copy. An empty log is not reported, because a snapshot that covers the entry may have replaced it.
 		last, err := entries.LastIndex()
 		if err != nil {
 			return err

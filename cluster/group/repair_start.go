@@ -14,8 +14,8 @@ import (
 // errAwaitsCopy means that a replica cannot open until a peer supplies an intact copy of an entry. The replica keeps its data.
 var errAwaitsCopy = errors.New("a corrupt log entry must be repaired first")
 
-// prepareReplay repairs the entries that Raft will replay at startup, from the newest snapshot onward. The "forced" flag marks this replica
-// as the source of a forced recovery. In that case, the log is truncated at the first unrepairable entry.
+// prepareReplay repairs the entries that Raft will replay at startup, from the newest snapshot onward. If this replica is the source of a
+// forced recovery ("forced"), prepareReplay truncates the log at the first entry that it cannot repair.
 func (r *repairer) prepareReplay(ctx context.Context, snapshots raft.SnapshotStore, forced bool) error {
 	g := r.group
 	snapshot, first, last, err := replayRange(g.entries, snapshots)
@@ -60,9 +60,9 @@ func replayRange(entries Entries, snapshots raft.SnapshotStore) (snapshot raft.S
 // prepareEntry makes a corrupt entry available for replay. Skipping the entry would shift the sequence numbers of later messages, so later
 // settlements would remove the wrong ones.
 //
-// If all copies are corrupt, Raft gets a best guess (CorruptRecord.Reconstruct). The stored record stays corrupt, so its messages are not
-// served, and the next leader removes them. There is one exception: Raft may send the guess to a follower that lacks the entry. That
-// follower stores it as intact, and the other replicas then repair their records from it.
+// If all copies are corrupt, Raft replays a best guess at the content (CorruptRecord.Reconstruct). Normally the guessed messages are never
+// served: the stored record stays corrupt, and the next leader removes them. However, Raft may send the guess to a follower that lacks the
+// entry. That follower stores the guess as an intact entry, and the other replicas then repair their records from it.
 func (r *repairer) prepareEntry(ctx context.Context, record *log.CorruptRecord, forced bool) error {
 	found := r.restore(ctx, record, nil)
 	switch {
@@ -92,7 +92,7 @@ func reconstruct(record *log.CorruptRecord) (raft.Log, error) {
 	return entry, err
 }
 
-// reconstruction returns the best guess for a corrupt entry. The guess is available only until the entry is applied.
+// reconstruction returns the guessed content of an entry that could not be repaired. The guess is kept only until the entry is applied.
 func (r *repairer) reconstruction(index uint64) (raft.Log, bool) {
 	record := r.find(index)
 	r.mu.Lock()

@@ -36,7 +36,7 @@ func repairWorld(t *testing.T, w *world, ids ...string) (ps []*process, l *proce
 			b.Add([]queue.ID{theQueue}, &queue.Message{Body: markedBody(m), TTL: queue.NoTTL})
 		}
 		mustPropose(t, l, b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, n))
-		awaitEqual(t, ps) // give each entry its own write, since corruption anywhere in the last write looks like a torn write
+		awaitEqual(t, ps) // write each entry separately; corruption of any entry in the last write would be mistaken for a torn write
 	}
 	awaitEqual(t, ps)
 	time.Sleep(time.Second)
@@ -129,7 +129,7 @@ func (c compactedCopies) Body(index uint64) (uint64, []byte, error) {
 	return term, queue.Thin(payload, []uint32{1}), err
 }
 
-func TestRepairFromACopyThatWasCompactedDifferently(t *testing.T) {
+func TestCorruptRecordIsRepairedEvenIfPeersCompactedItDifferently(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.wrap = func(_ string, e Entries) Entries { return compactedCopies{e.(*compactingLog)} }

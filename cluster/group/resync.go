@@ -59,8 +59,8 @@ func (h *Host) Rebuild(id uint64, cause error) error {
 	return h.beginDiscard(id, nil, &discardState{cause: cause, reopen: true})
 }
 
-// Corrupt is an asynchronous version of Rebuild. The shared log calls it on finding a corrupt entry. Corrupt affects only the current
-// replica. A replacement opened after the call is left alone.
+// Corrupt discards and rebuilds a group's local replica in the background. The shared log calls it on finding a corrupt entry. If a new
+// replica replaces the current one in the meantime, the new one is left alone.
 func (h *Host) Corrupt(id uint64, cause error) {
 	h.mu.Lock()
 	g := cmp.Or(h.groups[id], h.opening[id])
@@ -91,8 +91,8 @@ func (h *Host) Spares(id uint64, alive func(serverID string) bool) bool {
 	return s.Leader != "" && well > others/2
 }
 
-// reportCorrupt is like Rebuild, but for the specific replica g. It does nothing if g is already closed, because the corruption report does
-// not apply to g's replacement.
+// reportCorrupt discards and rebuilds the corrupt replica g. It does nothing if g is already closed, so that a late report cannot discard
+// the replica that replaced g.
 func (h *Host) reportCorrupt(g *Group, cause error) {
 	if err := h.beginDiscard(g.id, g, &discardState{cause: cause, reopen: true}); err != nil {
 		g.logger.Error("corrupt replica did not stop cleanly", "error", err)
@@ -114,7 +114,7 @@ func (h *Host) Discard(id uint64) error {
 	case gone:
 		return nil
 	case opening:
-		return errOpening // let the caller retry; a queued discard could hit a replica that has been reassigned here meanwhile
+		return errOpening // let the caller retry; by the time a queued discard ran, the group might be assigned to this node again
 	}
 	if !open {
 		empty, err := h.empty(id)
@@ -146,7 +146,7 @@ func (h *Host) empty(id uint64) (bool, error) {
 		return false, nil
 	}
 	last, err := entries.LastIndex()
-	if err != nil || last > 0 || entries.Adopted() { // ingested bodies count as data: a replica that is receiving a snapshot may have nothing else
+	if err != nil || last > 0 || entries.Adopted() { // message bodies from a partly received snapshot count as data, even if there is no log entry yet
 		return false, nil
 	}
 	snapshots, err := h.cfg.Snapshots(id)
@@ -160,7 +160,7 @@ func (h *Host) empty(id uint64) (bool, error) {
 	return len(taken) == 0, err
 }
 
-// beginDiscard starts to discard the given replica, or the current replica if the argument is nil.
+// beginDiscard starts to discard a group's local replica. If "only" is set, it does nothing unless "only" is still that replica.
 func (h *Host) beginDiscard(id uint64, only *Group, l *discardState) error {
 	h.mu.Lock()
 	if only != nil && h.groups[id] != only && h.opening[id] != only {
@@ -192,7 +192,7 @@ func (h *Host) beginDiscard(id uint64, only *Group, l *discardState) error {
 		delete(h.discarding, id)
 		h.mu.Unlock()
 	}
-	err = errors.Join(err, h.Retire(id)) // stop serving it, even if marking failed
+	err = errors.Join(err, h.Retire(id)) // stop the replica, even if the start of the discard could not be recorded on disk
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	l.closed = true
@@ -203,7 +203,7 @@ func (h *Host) beginDiscard(id uint64, only *Group, l *discardState) error {
 }
 
 // isOnlyReplica reports whether this node has a group's only replica. Such a replica is kept even if it is corrupt, and read again at the
-// next start. There is no peer to resynchronize from, and no other candidate that its vote could wrongly elect.
+// next start, because there is no peer to resynchronize from. Its vote is harmless, since there is no other candidate.
 func (h *Host) isOnlyReplica(id uint64) bool {
 	return slices.Equal(h.cfg.Replicas(id), []string{h.cfg.Self})
 }
@@ -357,7 +357,7 @@ func (g *Group) removeReplica(serverID string) error {
 		g.logger.Warn("corrupt or discarded replica removed from its queue group", "node", serverID)
 		return nil
 	}
-	// The replica is already absent from the latest configuration, but that configuration may not be committed yet, so wait for it.
+	// The replica was already removed, but the removal may be uncommitted. Wait for it to commit.
 	if err := g.callRaft(func() raft.Future { return g.raft.Barrier(barrierTimeout) }); err != nil {
 		return fmt.Errorf("group %d: %w", g.id, err)
 	}

@@ -188,8 +188,8 @@ type unreadable struct{ Entries }
 
 func (unreadable) FirstIndex() (uint64, error) { return 0, log.ErrCorrupt }
 
-// A former recovery source must keep its recovery epoch even if it loses its data. Otherwise the recovery would look as if it had never
-// started, and the other replicas could not resynchronize the source.
+// The source of a past forced recovery must remember its recovery epoch even if it loses its data. Otherwise it would conclude that the
+// recovery had never started, and the other replicas could not resynchronize it.
 func TestRecoveryEpochSurvivesTheLossOfHardStateAndLog(t *testing.T) {
 	snapshots, stable := raft.NewInmemSnapshotStore(), raft.NewInmemStore()
 	if _, err := snapshots.Create(raft.SnapshotVersionMax, 9, peer.FirstTerm(2)+3, raft.Configuration{}, 1, nil); err != nil {
@@ -275,7 +275,7 @@ func TestRebuildResumesAfterACrash(t *testing.T) {
 	}
 }
 
-func TestDiscardedReplicaLeavesNothing(t *testing.T) {
+func TestDiscardingAReplicaDeletesItsLogAndSnapshots(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
 		ps, l := w.startWithQueue()
@@ -300,7 +300,7 @@ func TestDiscardedReplicaLeavesNothing(t *testing.T) {
 
 // A replica in the middle of a snapshot transfer has message bodies but no log or snapshot. Discarding the replica must
 // delete those bodies.
-func TestReplicaWithAPartiallyReceivedSnapshotIsNotTreatedAsEmpty(t *testing.T) {
+func TestReplicaIsNotEmptyOnceItHasReceivedPartOfASnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		p := w.startThree()[0]

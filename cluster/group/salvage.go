@@ -14,7 +14,7 @@ import (
 
 // A corrupt replica can be the source of a forced recovery, because most of its data may still be readable. The recovery uses its snapshot,
 // plus the log up to the first unusable entry. Normally a corrupt replica must not vote, since it may have lost entries that it
-// acknowledged. A recovery source may, because a new recovery epoch does not rely on earlier votes or acknowledgements.
+// acknowledged. That rule does not apply here, because a new recovery epoch does not rely on earlier votes or acknowledgements.
 
 // ClosedReplica asks a node how much of its corrupt replica is still readable. The node may be local or remote.
 func (h *Host) ClosedReplica(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error) {
@@ -98,8 +98,8 @@ func readOrReconstruct(entries Entries, index uint64) (e raft.Log, err error) {
 	return e, err
 }
 
-// salvage allows a corrupt replica to be opened as the recovery source. The replica gets only one attempt. Otherwise every later recovery
-// could choose the same failing replica.
+// salvage allows a corrupt replica to be opened as the source of a forced recovery. Each replica gets only one attempt, so that later
+// recoveries do not keep choosing a replica that fails to open.
 func (h *Host) salvage(id uint64, stable raft.StableStore) error {
 	c, err := h.inspectClosed(id)
 	if err != nil {

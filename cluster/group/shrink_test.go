@@ -24,8 +24,8 @@ func (c configurationHook) StoreLogs(entries []*raft.Log) error {
 	return c.Entries.StoreLogs(entries)
 }
 
-// A group shrinks from two replicas to one, and both nodes may crash at any point. Afterward, the remaining replica must either work alone,
-// or depend only on a node that the cluster has not forgotten. A node is forgotten only after Group.Members stops listing it as a voter.
+// A group shrinks from two replicas to one, and both nodes may crash at any point. The cluster forgets the removed node once Group.Members
+// stops listing it as a voter. From then on, the remaining replica must be able to run alone, even after a crash.
 func TestGroupRecoversFromCrashWhileShrinkingToOneReplica(t *testing.T) {
 	for _, step := range []string{"transferred", "removal not stored", "removal stored", "reported"} {
 		for _, both := range []bool{false, true} {

@@ -25,7 +25,7 @@ type snapshotPayload struct {
 	mu       sync.Mutex
 	number   int    // identifies the incoming transfer
 	term     uint64 // term of the sending leader
-	received uint64 // index up to which all bodies are stored; valid only for the sender's term
+	received uint64 // index up to which all bodies have been received; a transfer in another term cannot resume from it
 }
 
 // liveEntry identifies a log entry and lists the ordinals of its unsettled messages.
@@ -37,8 +37,8 @@ type liveEntry struct {
 // Send sends the bodies of the currently unsettled messages. It is safe to omit messages settled after the snapshot, because the receiver
 // reads no messages until it has applied those settlements.
 //
-// A message can also look unsettled here although its body is compacted, if this replica has yet to apply the settlement. Send skips that
-// body too. Waiting for the settlement could deadlock, because committing it may need the receiver's acknowledgement.
+// Send also skips a body that is already compacted although this replica has yet to apply the message's settlement. Waiting for that
+// settlement could deadlock, because the group may be unable to commit until the receiver has the snapshot.
 func (b *snapshotPayload) Send(serverID string, have, through uint64, to func(index, term uint64, payload []byte) error) (settledBy uint64, err error) {
 	g := b.group
 	g.holds.begin(serverID, through)
@@ -71,8 +71,8 @@ func (b *snapshotPayload) send(e liveEntry, to func(index, term uint64, payload 
 	return to(e.index, term, queue.Thin(payload, e.ordinals))
 }
 
-// Receive starts to ingest a snapshot payload. It resumes an interrupted transfer only within the same term. A new leader may still
-// consider messages unsettled that the old leader skipped as settled, and resuming past them would leave them without bodies.
+// Receive starts to store the message bodies that accompany a snapshot. An interrupted transfer resumes only within the same term. The old
+// leader skipped the messages that it had settled, and a new leader's snapshot may still need their bodies.
 func (b *snapshotPayload) Receive(term uint64) peer.BodySink {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -142,7 +142,7 @@ func (s *payloadSink) sync() error {
 	return nil
 }
 
-// Finish makes the received bodies and settledBy durable.
+// Finish syncs the received bodies. It also stores settledBy, the log index by which every message that the sender omitted is settled.
 func (s *payloadSink) Finish(settledBy uint64) error {
 	if err := s.checkCurrent(); err != nil {
 		return err
@@ -153,11 +153,11 @@ func (s *payloadSink) Finish(settledBy uint64) error {
 	return s.payload.group.awaitSettlement(settledBy)
 }
 
-// keySettledBy is the stable store key for the log index up to which missing bodies are tolerated. A snapshot payload omits messages that
-// were settled after the snapshot, but the restored state lists them until the replica has applied that index.
+// keySettledBy is the stable store key for the log index up to which missing bodies are tolerated. The sender of a snapshot omits the
+// bodies of messages that were settled after it. The receiver's state still lists those messages until it has applied that index.
 var keySettledBy = []byte("SettledBy")
 
-// awaitSettlement stores settledBy durably, before Raft installs the snapshot.
+// awaitSettlement durably records that bodies may be missing until entry settledBy is applied. It runs before Raft installs the snapshot.
 func (g *Group) awaitSettlement(settledBy uint64) error {
 	known, err := storedNumber(g.stable, keySettledBy)
 	if err != nil {
@@ -195,7 +195,7 @@ func (f *fsm) settledBy() uint64 {
 	return max(f.last, f.awaited.settledBy)
 }
 
-// needs reports whether an entry must have a body here.
+// needs reports whether an entry has unsettled messages and is not one of the entries that may be missing after a restore.
 func (f *fsm) needs(index uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -203,7 +203,7 @@ func (f *fsm) needs(index uint64) bool {
 	return !awaited && f.live(index)
 }
 
-// liveIn returns the live entries in the next chunk of a window.
+// liveIn advances w by one chunk of the log, and returns that chunk's entries that have unsettled messages.
 func (f *fsm) liveIn(w *window) (batch []liveEntry) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

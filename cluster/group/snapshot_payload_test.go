@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A snapshot transfer starts over after a leader change. The old leader skipped messages as settled that the new leader may still consider
-// unsettled, so resuming could leave them without bodies.
+// A snapshot transfer starts over after a leader change. The old leader skipped the messages that it had settled, and the new leader's
+// snapshot may still need their bodies.
 func TestSnapshotTransferRestartsAfterLeaderChange(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
@@ -30,7 +30,7 @@ func TestSnapshotTransferRestartsAfterLeaderChange(t *testing.T) {
 
 // After a power failure, the only up-to-date replica becomes leader. It can neither commit nor apply its log until a follower has caught up
 // from a snapshot. Sending the snapshot must therefore not wait for the log to be applied.
-func TestRestartedLeaderSendsASnapshotBeforeItCanCommit(t *testing.T) {
+func TestRestartedLeaderCanSendASnapshotWithoutFirstApplyingItsLog(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
 		ps, l := w.startWithQueue()

@@ -21,8 +21,8 @@ type SnapshotLimits struct {
 	Trailing int64  // log bytes kept after a snapshot; default 16 MiB
 	// TrailingEmpty limits the log bytes kept by an idle, empty group. The default is 256 KiB.
 	TrailingEmpty int64
-	// TrailingHeld replaces Trailing while a follower is receiving a snapshot. It is higher because the follower will next need every entry
-	// written since that snapshot. The default is 1 GiB.
+	// TrailingHeld limits the log bytes kept while a follower is receiving a snapshot. It is higher than Trailing, because the follower
+	// will next need every entry written since that snapshot. The default is 1 GiB.
 	TrailingHeld int64
 }
 
@@ -41,10 +41,10 @@ const (
 	never = 100 * 365 * 24 * time.Hour
 	// snapshotPause is the retry delay after a failed snapshot.
 	snapshotPause = time.Second
-	// holdTime is how long the leader keeps the entries after a snapshot for a follower that received the snapshot and then went silent.
+	// holdTime is how long a follower may stay silent after receiving a snapshot before the leader stops keeping log entries for it.
 	holdTime = 30 * time.Second
-	// holdSlack is the number of extra entries to keep for a snapshot receiver. Raft is told how many trailing entries to keep, not from
-	// which index. Each entry appended before Raft truncates would therefore push out an old entry that the receiver needs.
+	// holdSlack is the number of extra entries to keep for a follower that is receiving a snapshot. Raft counts the entries to keep from
+	// the end of the log, so appends just before the truncation would otherwise push out entries that the follower needs.
 	holdSlack = 256
 )
 
@@ -81,8 +81,8 @@ func (g *Group) lastSnapshot() {
 	}
 }
 
-// trail configures Raft to keep the entries after index. Earlier entries are also kept if a snapshot receiver needs them, but entries up to
-// atLeast are always dropped.
+// trail configures Raft to truncate the log up to index. It keeps more if a follower that is receiving a snapshot needs the entries, but
+// always truncates up to atLeast.
 func (g *Group) trail(index, atLeast uint64) {
 	last := g.raft.LastIndex()
 	index = max(atLeast, g.holds.lowest(index, g.transport.LastIndex))
@@ -129,7 +129,7 @@ func (h *holds) end(serverID string, sent bool) {
 	h.byServer[serverID] = s
 }
 
-// lowest returns the index up to which the log may be truncated: natural, or less if a follower catching up from a snapshot needs more.
+// lowest lowers the planned truncation index (natural) as far as needed for the followers that are catching up from a snapshot.
 func (h *holds) lowest(natural uint64, progress func(string) (uint64, time.Time)) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// start starts Raft, and distinguishes corruption from temporary failures. It has to recover from panics, because Raft panics on an
-// unreadable entry. Raft returns an error if it cannot restore any snapshot.
+// start starts Raft, and classifies any failure as corruption or as temporary. Raft fails in two ways: it panics on an unreadable entry,
+// and it returns an error if it cannot restore any snapshot.
 func (g *Group) start(conf *raft.Config, snapshots raft.SnapshotStore) (err error) {
 	taken := &openedSnapshots{SnapshotStore: snapshots}
 	defer func() {
@@ -90,8 +90,8 @@ func (h *Host) raftConfig(g *Group) *raft.Config {
 	return conf
 }
 
-// firstConfiguration writes the initial Raft configuration of a new group, and is safe to repeat after a crash. raft.BootstrapCluster is
-// not: after a crash between storing the term and the entry, it sees existing state and refuses to run again.
+// firstConfiguration writes the initial Raft configuration of a new group, and is safe to repeat after a crash. It replaces
+// raft.BootstrapCluster, which refuses to run again after a crash between storing the term and storing the configuration.
 func (g *Group) firstConfiguration(snapshots raft.SnapshotStore, initial []string) error {
 	last, err := g.entries.LastIndex()
 	if err != nil || last > 0 {

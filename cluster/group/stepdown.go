@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A disk stall blocks Raft's main loop, so the transport steps down on Raft's behalf, and Raft reports no leadership change. The group must
-// stop its engine anyway. Otherwise the engine would see its consumers leave for the new leader, and would wrongly delete their auto-delete
-// queues as unused.
+// A disk stall blocks Raft's main loop, so the transport gives up leadership on Raft's behalf. Raft does not report this change, so the
+// group has to stop its engine itself. A running engine would see its consumers leave for the new leader, and would wrongly delete their
+// auto-delete queues as unused.
 
 // maxAppendEntries is Raft's batch size, and also the capacity of its queue of proposals.
 const maxAppendEntries = 64
@@ -37,7 +37,7 @@ func (g *Group) steppedDown() bool {
 // submit passes a batch to Raft, blocking while Raft's queue is full. If the transport steps down during that wait, submit returns so that
 // the caller can switch to the new leader. The caller holds g.proposing.
 func (g *Group) submit(batch []byte) raft.ApplyFuture {
-	if len(g.proposals) < maxAppendEntries/2 { // with few proposals pending, Raft's queue has room, even with barriers, so call ApplyLog without a goroutine
+	if len(g.proposals) < maxAppendEntries/2 { // fast path: Raft's proposal queue has room, even allowing for barriers, so ApplyLog will not block
 		return g.raft.ApplyLog(raft.Log{Data: batch}, proposeTimeout)
 	}
 	var ended <-chan struct{}
@@ -52,7 +52,7 @@ func (g *Group) submit(batch []byte) raft.ApplyFuture {
 	select {
 	case <-f.submitted:
 	case <-ended:
-		if !g.steppedDown() { // return early only after a disk stall; otherwise wait, so that proposals reach Raft in order
+		if !g.steppedDown() { // unless a disk stall ended the leadership, keep waiting, so that proposals reach Raft in order
 			<-f.submitted
 		}
 	}

@@ -11,12 +11,12 @@ import (
 
 var errCutOff = errors.New("the replica is being closed and stores no more entries")
 
-// StoreLog is StoreLogs for one entry.
+// StoreLog appends one entry; see StoreLogs.
 func (l *raftLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs appends entries. After some failed appends, Raft continues with in-memory state that does not match the disk (see
-// divergesFromDisk). It could then commit with, or snapshot, a configuration that was never stored. To prevent that, StoreLogs isolates the
-// replica before returning and refuses further appends. The host then reopens the replica from disk.
+// StoreLogs appends entries. Some failed appends leave Raft's in-memory state inconsistent with the disk (see divergesFromDisk). Raft could
+// then use a configuration that was never stored to commit entries or take a snapshot. After such a failure, StoreLogs isolates the replica
+// before returning and refuses further appends. The host then reopens the replica from disk.
 func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	g := l.group
 	if g.isCutOff.Load() {

@@ -20,9 +20,9 @@ const (
 
 // transfers records the failed leadership transfers of the current term.
 //
-// A refused transfer is retried after a pause, but a timed-out transfer only once the follower has caught up. After a timeout,
-// hashicorp/raft leaves the request in a per-follower channel of capacity 1 until replication makes progress (raft.go, leadershipTransfer).
-// A second transfer would block on that full channel, and Raft refuses all proposals during a transfer.
+// A refused transfer is retried after a pause. A timed-out transfer is retried only once the follower has caught up, because hashicorp/raft
+// leaves the old request in a per-follower channel of capacity 1 until replication makes progress (raft.go, leadershipTransfer). An earlier
+// retry would block on that channel, and Raft would refuse all proposals meanwhile.
 type transfers struct {
 	running atomic.Bool // a transfer is in progress
 
@@ -69,8 +69,8 @@ func (t *transfers) timedOut(term uint64, to string, index uint64) {
 	t.timeouts[to] = timeout{index, min(max(2*t.timeouts[to].pause, refusedPause), maxRetryPause)}
 }
 
-// progressed allows another transfer to a follower after a timeout, once the follower has caught up to the leader's last index at that
-// time. The retry is delayed a little more, so that Raft can first drain the abandoned request (see transfers).
+// progressed re-enables leadership transfers to a follower after one timed out, once the follower has every entry that the leader had at
+// the timeout. It adds a delay, so that Raft can first drain the abandoned request (see transfers).
 func (t *transfers) progressed(term uint64, to string, index uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -115,8 +115,8 @@ func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 	return errNoTransferTarget
 }
 
-// transferTo attempts one leadership transfer and records any failure. It repeats the caller's mayTry check after locking out other
-// transfers, because a concurrent transfer to the same follower may have failed in between.
+// transferTo attempts one leadership transfer and records any failure. After locking out other transfers, it checks again that the follower
+// may be tried, because a concurrent transfer to it may have just failed.
 func (g *Group) transferTo(to string) error {
 	if !g.transfers.running.CompareAndSwap(false, true) {
 		return raft.ErrLeadershipTransferInProgress

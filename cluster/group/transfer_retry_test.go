@@ -9,7 +9,7 @@ import (
 
 // A leadership transfer to the preferred node times out. The only other follower is in maintenance mode, so it cannot take over and retry.
 // The leader must retry in the same term, once the preferred node has caught up.
-func TestTimedOutLeaderTransferIsRetriedInTheSameTermAfterCatchUp(t *testing.T) {
+func TestLeaderRetriesATimedOutTransferOnceTheTargetCatchesUp(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()

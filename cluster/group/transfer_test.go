@@ -6,7 +6,7 @@ import (
 )
 
 // After a transfer times out, the leader does not try the same follower again in that term, unless the follower makes progress.
-func TestLeaderTransferToAStalledFollowerIsNotRetriedInTheSameTerm(t *testing.T) {
+func TestLeaderTriesOnlyOncePerTermToTransferLeadershipToAStalledFollower(t *testing.T) {
 	var tried transfers
 	may := func(term uint64, to string, want bool) {
 		t.Helper()

@@ -24,7 +24,7 @@ type cache struct {
 	first  uint64              // slot number of blocks[0][0]
 	head   uint64              // number of the oldest slot
 	tail   uint64              // number of the next slot to fill
-	seen   uint64              // tail at the last call to rest or age; if tail still equals it, nothing was added since
+	seen   uint64              // value of tail at the last periodic cleanup (rest or age); slots from here on were filled since
 }
 
 type cacheKey struct {
@@ -142,7 +142,7 @@ func (c *cache) at(n uint64) *slot {
 	return &c.blocks[i/blockSlots][i%blockSlots]
 }
 
-// dropLocked removes an entry. Its slot counts toward the budget until all older slots are freed.
+// dropLocked removes an entry. The empty slot still counts toward the byte budget until all older slots are freed.
 func (c *cache) dropLocked(key cacheKey) {
 	n, ok := c.slots[key]
 	if !ok {

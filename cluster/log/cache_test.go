@@ -44,7 +44,7 @@ func TestCacheMemoryMatchesItsBudget(t *testing.T) {
 	}
 }
 
-// The second call to cache.rest empties an idle cache. New entries are then cached as usual.
+// A cache is emptied if nothing is added between two calls to cache.rest. New entries are then cached as usual.
 func TestIdleCacheIsEmptied(t *testing.T) {
 	c := newCache(1 << 20)
 	held := func(index uint64) bool {

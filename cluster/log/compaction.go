@@ -27,7 +27,7 @@ type compaction struct {
 	moved map[uint64]move
 }
 
-// move describes how a compaction changes a group's extents.
+// move records which of a group's entries a compaction may have removed, for updating the group's entry locations afterward.
 type move struct {
 	spanned uint64 // compaction may have dropped any entry up to this index; later entries were copied unchanged
 	gone    uint64 // all entries up to this index were removed
@@ -91,13 +91,13 @@ func (w *compaction) abandon(err error) error {
 	if failed != nil {
 		return fmt.Errorf("clean up after failed compaction: %w", errors.Join(failed, err))
 	}
-	if again := r.prepare(); !NoDescriptor(again) { // prepare a new output file; a descriptor shortage is retried later, so do not let it mask err
+	if again := r.prepare(); !NoDescriptor(again) { // prepare the next output file; a lack of file descriptors is not reported, because it is retried later
 		err = errors.Join(err, again)
 	}
 	return err
 }
 
-// write writes the whole file, durably.
+// write writes the compacted segment to the output file and syncs it.
 func (w *compaction) write(ctx context.Context) error {
 	ids := map[uint64]bool{}
 	for _, s := range w.segs {
@@ -115,7 +115,7 @@ func (w *compaction) write(ctx context.Context) error {
 	w.out.end = w.pos
 	w.out.lost = w.segs[0].lost // a segment with lost data is always compacted alone, so only segs[0] can have the flag
 	w.out.left, w.out.sealed = w.out.lost, !w.out.lost
-	if w.out.sealed { // write a footer unless data was lost; without one, every startup rescans the segment and finds the loss
+	if w.out.sealed { // a segment with lost data gets no footer, so that every startup rescans it and detects the loss
 		record, trailer := w.out.footer(w.out.index, w.pos)
 		w.buf = append(append(w.buf, record...), trailer...)
 		w.pos += int64(len(record) + len(trailer))
@@ -132,7 +132,7 @@ func (w *compaction) write(ctx context.Context) error {
 	))
 }
 
-// group writes the surviving records of a group.
+// group copies the records that one group still needs to the output file.
 func (w *compaction) group(ctx context.Context, id uint64) error {
 	g := w.r.l.Group(id)
 	v := g.view()
@@ -190,8 +190,8 @@ func (w *compaction) group(ctx context.Context, id uint64) error {
 	return nil
 }
 
-// span writes the surviving entries of the index range in s, plus span records that account for the omitted indexes. Entries released by
-// Raft may be omitted. Unreleased survivors are copied unchanged.
+// span writes the entries in s's index range that survive compaction. It covers the omitted indexes with span records, so that they do not
+// look lost. Entries that Raft has released may be omitted, and entries that Raft still needs are copied unchanged.
 func (w *compaction) span(ctx context.Context, g *Group, s step, released uint64, left []survivor) error {
 	next := s.first
 	gap := func(last uint64) {
@@ -206,7 +206,7 @@ func (w *compaction) span(ctx context.Context, g *Group, s step, released uint64
 	for i := range left {
 		c := &left[i]
 		if c.index > released {
-			gap(c.index - 1) // unreleased entries missing before c were truncated by a later record, so a span can stand in for them
+			gap(c.index - 1) // cover any gap before c with a span record; such entries are missing only because Raft truncated them
 			next = c.index + 1
 		}
 		if err := w.entry(ctx, g, c); err != nil {
@@ -293,7 +293,7 @@ func (w *compaction) name() error {
 	return nil
 }
 
-// swap switches all groups to the new segment.
+// swap makes all groups read from the compacted segment instead of the segments that it replaces.
 func (w *compaction) swap() {
 	l := w.r.l
 	for _, g := range l.allGroups() {
@@ -308,7 +308,7 @@ func (w *compaction) swap() {
 	}
 }
 
-// moved points the group's extents at the new segment.
+// moved updates the locations of the group's entries after compaction has copied them to a new segment.
 func (g *Group) moved(w *compaction) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

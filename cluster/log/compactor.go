@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// compactDelay is the wait between a change to the log and the next liveness computation, so that the new entries are applied first. If
-	// nothing else changes, the compactor computes liveness once more after compactRecheck.
+	// compactDelay is how long the compactor waits after a change to the log before it looks for dead data. The wait lets the new entries
+	// be applied first. If nothing else changes, the compactor looks once more after compactRecheck.
 	compactDelay    = 500 * time.Millisecond
 	compactRecheck  = 10 * time.Second
 	livenessShare   = 50              // the compactor spends about 1/50 of its time computing liveness
-	compactMaxPause = 2 * time.Second // caps the pause derived from livenessShare, so that compaction keeps up with writes
+	compactMaxPause = 2 * time.Second // longest pause between compactor passes; overrides livenessShare, so that compaction keeps up with writes
 
-	// A segment is normally compacted once its live fraction is below mostlyDead and has stopped falling. Waiting often leaves nothing to
-	// copy. If less than half of the entire log is live, freeing space is more urgent, so any segment below somewhatDead is compacted
-	// without waiting.
+	// A segment is normally compacted once its live fraction is below mostlyDead and has stopped falling. A fraction that is still falling
+	// often reaches zero, which leaves nothing to copy. If less than half of the entire log is live, freeing space is more urgent, so any
+	// segment below somewhatDead is compacted without waiting.
 	mostlyDead     = 0.3
 	somewhatDead   = 0.85
 	shrinkingDelay = 3 * time.Second
@@ -37,9 +37,9 @@ type compactor struct {
 	pulse    *watchdog.Pulse
 	pace     pace
 	spare    File // output file for the next compaction, preallocated in case the disk fills up; may be nil
-	diskFull bool // the disk is full, so compact only segments without live data, along with small, already compacted neighbors
+	diskFull bool // while set, compact only fully dead segments, merging them with small, already compacted neighbors
 	deferred bool // whether this pass skipped a segment because its live data was still shrinking
-	swept    int  // each pass recounts live entries in only some segments; the next pass starts at this list position
+	swept    int  // position in the segment list at which the next pass resumes recounting live entries
 }
 
 // wakeCompactor signals that there may be something to compact.
@@ -69,7 +69,7 @@ func (r *compactor) run(ctx context.Context) error {
 			return nil
 		}
 		select {
-		case <-r.l.compactWake: // consume any wakeup from the delay, because the coming pass covers that change too
+		case <-r.l.compactWake: // discard any wakeup that arrived during the delay, because the coming pass covers its change too
 			again = time.After(compactRecheck)
 		default:
 		}
@@ -110,7 +110,7 @@ func (p *pace) add(bytes int64) {
 	}
 }
 
-// pass computes liveness and compacts the segments with enough dead data. It returns the time spent on liveness.
+// pass finds the live data in each segment and compacts those with enough dead data. It returns the time that the first step took.
 func (r *compactor) pass(ctx context.Context) (livenessTime time.Duration, err error) {
 	began := time.Now()
 	r.deferred = false
@@ -224,8 +224,8 @@ func (r *compactor) selectForCount(segments []*segment, counts counts) map[*segm
 	return asked
 }
 
-// measureAll updates the candidates' live bytes. This is costly, so it measures a segment again only if its live count has dropped enough
-// (see count.fewer).
+// measureAll estimates the live bytes in each candidate segment. Estimating is costly, so an earlier estimate is reused until the segment's
+// count of live entries and messages has dropped noticeably (see count.fewer).
 func (r *compactor) measureAll(ctx context.Context, candidates []candidate) ([]candidate, error) {
 	measured := 0
 	for i := range candidates {
@@ -271,7 +271,7 @@ func (r *compactor) measureAll(ctx context.Context, candidates []candidate) ([]c
 // preferring the oldest in a tie. It then adds neighbors that are mostly dead or small.
 func (r *compactor) choose(all []candidate) (from, to int) {
 	segment := r.l.cfg.SegmentBytes
-	least := min(reserveBytes, segment/8) // a smaller gain is not worth a new file
+	least := min(reserveBytes, segment/8) // minimum number of freed bytes that justifies writing a new file
 	var need, waste int64
 	for _, c := range all {
 		need += c.need

@@ -92,7 +92,7 @@ func (s *liveSet) set(index uint64, ordinals ...uint32) {
 	s.live[index] = ordinals
 }
 
-// store replaces the data of each entry with a batch of messages.
+// store fills each entry with a random batch of messages.
 func (s *liveSet) store(rng *rand.Rand, es []*raft.Log) []*raft.Log {
 	for _, e := range es {
 		e.Data = batch(rng, 9, e.Index, e.Term, len(e.Data))
@@ -149,8 +149,8 @@ func (s *liveSet) check(g *log.Group, e *raft.Log) error {
 	return nil
 }
 
-// only removes all entries except acked from the live set. The removed entries were truncated from the log, so a real state machine would
-// never have applied them.
+// only reduces the live set to the entries in acked. The others were truncated from the log, so a real state machine would never have
+// applied them.
 func (s *liveSet) only(acked []*raft.Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -196,7 +196,7 @@ func (m *model) install(g *log.Group) error {
 	return nil
 }
 
-// again replaces each entry in es whose index an earlier snapshot covered with that snapshot's entry, as committed entries never change.
+// again replaces entries in es with those that an earlier snapshot had at the same indexes, because committed entries never change.
 func (m *model) again(es []*raft.Log) {
 	for i, e := range es {
 		if c := m.committed[e.Index]; c != nil {
@@ -306,7 +306,7 @@ func compactUntilCrash(l *log.Log, disk *memfs.FS, models []*model, rng *rand.Ra
 	return next, errors.Join(errs...)
 }
 
-// segments counts the files and their bytes.
+// segments returns the number of segment files and their total size.
 func segments(t testing.TB, disk *memfs.FS) (files int, size int64) {
 	t.Helper()
 	names, err := disk.ReadDir(dir)
@@ -362,7 +362,7 @@ func TestStuckMessageDoesNotBlockCompaction(t *testing.T) {
 	})
 }
 
-// Nil ordinals mark a whole entry as live. Compaction leaves such an entry unchanged, but strips settled messages from other entries.
+// Compaction leaves an entry unchanged if it is reported as fully live (nil ordinals). It strips settled messages from other entries.
 func TestCompactionLeavesFullyLiveEntriesUnchanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)

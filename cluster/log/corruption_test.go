@@ -292,7 +292,7 @@ func TestTornTailIsWiped(t *testing.T) {
 	b := peek(t, disk, name)
 	third := int64(strings.Index(string(b), string(content(1, 3, 1, 1000)))) - 56
 	sixth := int64(strings.Index(string(b), string(content(1, 6, 1, 1000))))
-	// Erase all of that write except entries 4 and 5, along with the mark record that would prove that the write was synced.
+	// Simulate a torn write in which only entries 4 and 5 survive. Also erase the mark record, which would prove that it was synced.
 	for at, n := range map[int64]int64{third: 512, sixth: int64(len(b)) - sixth} {
 		must(t, disk.Poke(name, make([]byte, n), at))
 	}
@@ -307,8 +307,8 @@ func TestTornTailIsWiped(t *testing.T) {
 	r.Close()
 }
 
-// A segment's "begin" record proves that the previous segment was fully synced.
-func TestCorruptionAtTheEndOfASegmentThatIsNotYetSealed(t *testing.T) {
+// A bad record at the end of a segment is corruption, not a torn write, if the next segment's "begin" record proves that it was synced.
+func TestCorruptionInAFullySyncedSegmentIsNotMistakenForATornWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		l := start(t, disk, dir, small)

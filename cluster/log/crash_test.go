@@ -27,7 +27,7 @@ type model struct {
 	first   uint64      // first index that Raft sees
 	acked   []*raft.Log // acknowledged entries, including released entries; starts at index 1 or after a gap
 	pending *operation
-	live    *liveSet // nil if the group has no Live
+	live    *liveSet // the group's unsettled messages; nil if the group is not compacted
 
 	committed map[uint64]*raft.Log // entries from snapshots; no other entry may use their indexes
 }
@@ -45,7 +45,7 @@ func (m *model) last() uint64 {
 	return m.acked[len(m.acked)-1].Index
 }
 
-// visible returns the acknowledged entries that are not released.
+// visible returns the acknowledged entries that Raft can still read.
 func (m *model) visible() []*raft.Log {
 	for i, e := range m.acked {
 		if e.Index >= m.first {
@@ -252,7 +252,7 @@ func live(l *log.Log, disk *memfs.FS, models []*model, rng *rand.Rand) (*memfs.F
 	return next, errors.Join(errs...)
 }
 
-func TestWithoutSyncNothingIsAcknowledged(t *testing.T) {
+func TestSyncErrorFailsTheAppendAndStopsTheLog(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
 	store(t, l.Log, 1, entries(1, 1, 5, 1, 100))

@@ -67,7 +67,7 @@ type counted struct {
 	of *scarce
 }
 
-// scarce simulates running out of file descriptors if the argument is true.
+// scarce starts or ends a simulated shortage of file descriptors.
 func (d *scarce) scarce(now bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -160,9 +160,9 @@ func TestLogStopsIfDiskFillsWhileReplacingConflictingEntries(t *testing.T) {
 	})
 }
 
-// A follower with a full disk installs a snapshot, which deletes its log, and then fails to store the next entries. Unlike after a
-// conflict, this is not fatal, because Raft no longer relies on the deleted entries. The append succeeds once there is space.
-func TestFullDiskAfterSnapshotRejectsAppendsUntilSpaceIsFreed(t *testing.T) {
+// A follower with a full disk installs a snapshot, which deletes its log, and then fails to store the next entries. The log keeps running,
+// because Raft no longer relies on the deleted entries. The append succeeds once there is space.
+func TestLogKeepsRunningIfTheDiskIsFullAfterASnapshotIsInstalled(t *testing.T) {
 	for _, first := range []uint64{51, 60} {
 		synctest.Test(t, func(t *testing.T) {
 			disk := memfs.New(1)
@@ -190,8 +190,8 @@ func TestFullDiskAfterSnapshotRejectsAppendsUntilSpaceIsFreed(t *testing.T) {
 	}
 }
 
-// A conflict at the first entry deletes the whole log, just as installing a snapshot does. The log must tell the two apart, because only
-// after a conflict is it fatal if the next entries cannot be stored.
+// Raft deletes the whole log both after installing a snapshot and after a conflict at the first entry. The log must tell the two apart,
+// because failing to store the next entries is fatal only after a conflict.
 func TestLogStopsIfDiskFillsWhileReplacingAllEntriesAfterAConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)

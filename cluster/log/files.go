@@ -69,14 +69,14 @@ func (f *files) retire(s *segment) {
 	}
 }
 
-// alone reports whether the caller is the only user of a retired segment's file. A true result stays true, as no new user can acquire it.
+// alone reports whether the caller is the only user of a replaced segment's file. If so, that stays true, as no new user can acquire it.
 func (f *files) alone(s *segment) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return s.gone && s.handle != nil && s.handle.refs == 1
 }
 
-// idleLocked takes s's file out of the cache for the caller to close, if s is retired and unused. Otherwise it returns nil.
+// idleLocked removes and returns s's cached file if compaction has replaced s and no reader uses it, or else nil. The caller closes it.
 func (f *files) idleLocked(s *segment) File {
 	if !s.gone || s.handle == nil || s.handle.refs > 0 {
 		return nil

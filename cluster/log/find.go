@@ -58,7 +58,7 @@ func (l *Log) find() ([]found, error) {
 	return all, nil
 }
 
-// loadRepaired is like load. If the segment has no usable footer, loadRepaired first repairs the segment's structure.
+// loadRepaired loads a segment. If repairs are enabled and there is no usable footer, it tries to correct the record heads and footer.
 func (l *Log) loadRepaired(s *segment) (found, error) {
 	f, err := load(l.fs, l.dir, s.number, s.generation)
 	if err != nil || f.scan == nil || !l.cfg.RepairRecords {
@@ -72,8 +72,8 @@ func (l *Log) loadRepaired(s *segment) (found, error) {
 	return load(l.fs, l.dir, s.number, s.generation)
 }
 
-// blank reports whether a segment was preallocated but never used, which leaves a header followed by a page of zeros. A segment whose
-// header is zeroed too is not blank: a header is always written, so the disk has probably lost both pages.
+// blank reports whether a segment was preallocated but never used, which leaves a header followed by a page of zeros. It returns false if
+// the header is zeroed too. Every segment gets a header, so that case probably means data loss.
 func (l *Log) blank(s *segment) bool {
 	zeros := func(from, to int64) bool {
 		return l.walk(s, from, min(to, s.size), func(_ File, b []byte, _ int64) error {

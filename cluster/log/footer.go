@@ -214,7 +214,7 @@ func (s *segment) loadFooter(f File, size int64) (bool, error) {
 	}
 	b := make([]byte, min(size-blockBytes, directoryGuess))
 	err := readFull(f, b, size-int64(len(b)))
-	if unreadable(err) { // the read covered more than is needed, so the bad sector may not matter; retry with just the trailer
+	if unreadable(err) { // the bad sector may lie outside the footer, so retry with just the trailer
 		b = b[len(b)-trailerBytes:]
 		err = readFull(f, b, size-trailerBytes)
 	}

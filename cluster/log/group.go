@@ -23,14 +23,14 @@ type Group struct {
 	id  uint64
 
 	tail         bounds // index range including unsynced writes; owned by the writer
-	short        bool   // entries were deleted and not yet replaced; a full disk is fatal if it blocks their replacements; owned by the writer
-	possibleLoss error  // set during recovery if lost records may have been this empty group's first entries; a drop clears it
+	short        bool   // Raft deleted the last entries; if a full disk blocks their replacements, the log must stop; owned by the writer
+	possibleLoss error  // set in recovery if the group is empty but may have had entries in lost records; dropping the group clears it
 
 	mu       sync.RWMutex
 	bounds            // the durable entries
 	extents  []extent // locations of all entries, released or not; ascending and disjoint
 	ingested []extent // locations of snapshot payloads, in record order
-	held     bool     // compaction is paused from an ingest until Raft's next write, since ingested bodies look dead meanwhile
+	held     bool     // pauses compaction until Raft's next write, as bodies sent with a snapshot look dead until it is restored
 	corrupt  error
 	changed  uint64 // counts truncates and drops
 	live     Live   // nil until SetLive
@@ -123,8 +123,8 @@ func (g *Group) retryIfCompacted(do func() error) error {
 	}
 }
 
-// Payload returns the Data of an entry, including a released or ingested entry. The caller must not modify the result. If compaction has
-// removed some of the entry's messages, the result is the output of Config.Thin. On a cache miss, fromDisk is true.
+// Payload returns the Data of an entry, even one that Raft has released or that arrived with a snapshot. The caller must not modify the
+// result. Compaction may have removed the entry's settled messages (see Config.Thin). On a cache miss, fromDisk is true.
 //
 // The error raft.ErrLogNotFound means that the entry was compacted away or never stored on this node. If such an entry has live messages,
 // the group will be found corrupt.
@@ -133,7 +133,7 @@ func (g *Group) Payload(index uint64) (payload []byte, fromDisk bool, err error)
 	return e.Data, fromDisk, err
 }
 
-// StoreLog is StoreLogs for one entry.
+// StoreLog appends one entry and returns when it is durable; see StoreLogs.
 func (g *Group) StoreLog(entry *raft.Log) error { return g.StoreLogs([]*raft.Log{entry}) }
 
 // StoreLogs appends entries and returns when they are durable. The log retains each entry's Data and Extensions, so the caller must not
@@ -178,7 +178,7 @@ type location struct {
 	group    *Group
 	index    uint64
 	seg      *segment
-	last     uint64 // last index up to which the entries after this one are also current in seg
+	last     uint64 // the group's following entries, up to this index, can also be read from seg
 	changed  uint64
 	ingested bool
 }
@@ -232,7 +232,7 @@ func (g *Group) spannedLocked(seg *segment, first, last uint64) {
 	g.apply(kindEntry, last)
 }
 
-// ingestedLocked records that seg holds bodies of a snapshot payload.
+// ingestedLocked records that seg holds message bodies that arrived with a snapshot, for indexes in [first, last].
 func (g *Group) ingestedLocked(seg *segment, first, last uint64) {
 	g.log.recent.remove(g.id, true, first, last)
 	g.log.ahead.remove(g.id, true, first, last)
@@ -245,7 +245,7 @@ func (g *Group) ingestedLocked(seg *segment, first, last uint64) {
 	g.ingested = append(g.ingested, extent{seg: seg, first: first, last: last, span: true})
 }
 
-// controlLocked applies a truncate, release or drop.
+// controlLocked applies a truncate, release or drop record to the group's in-memory state.
 func (g *Group) controlLocked(k kind, index uint64) {
 	switch k {
 	case kindDrop:
@@ -288,7 +288,7 @@ func (g *Group) markCorrupt(err error) (first bool) {
 	return g.markCorruptLocked(err)
 }
 
-// markCorruptAt is like markCorrupt, but does nothing if the group no longer uses the corrupt location.
+// markCorruptAt marks the group corrupt because of bad data at p, unless the group no longer uses that data.
 func (g *Group) markCorruptAt(p *location, err error) (first, has bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -51,7 +51,7 @@ func (g *Group) find(index uint64) error {
 	return g.log.holds(p)
 }
 
-// inGaplessExtentLocked reports whether an entry lies in an extent from which compaction has removed nothing.
+// inGaplessExtentLocked reports whether an entry lies in an index range from which compaction has removed nothing.
 func (g *Group) inGaplessExtentLocked(index uint64) bool {
 	if g.corrupt != nil || index > g.last {
 		return false

@@ -30,7 +30,7 @@ type Hold struct {
 	limit  int64 // end of the segment's records
 	base   int64 // offset of window
 	window []byte
-	// Read buffers for a Raft entry and for an ingested body. They are separate because Group.body may read both for the same index.
+	// Read buffers for a Raft entry and for a body received with a snapshot. Group.body may need both at once for the same index.
 	own, ingested []byte
 }
 
@@ -43,7 +43,7 @@ func (g *Group) Hold() *Hold {
 	return h
 }
 
-// Limit stops holding the entries after index.
+// Limit lets compaction remove the entries after index. Earlier entries stay pinned.
 func (h *Hold) Limit(index uint64) {
 	h.group.mu.Lock()
 	defer h.group.mu.Unlock()

@@ -74,7 +74,7 @@ func (g *groupIndex) entry(index uint64, offset uint32, bytes int64) {
 	g.events = append(g.events, e)
 }
 
-// span starts a span covering [first, last]. The caller then adds the span's surviving entries.
+// span adds an index range in which compaction may have left gaps. The caller then adds the entries that remain in the range.
 func (g *groupIndex) span(first, last uint64) {
 	g.events = append(g.events, event{kind: kindSpan, first: first, last: last})
 }
@@ -136,7 +136,7 @@ func (e *event) cut(index uint64) {
 	e.count = uint32(at)
 }
 
-// find returns the newest event that contains an entry. next is the first later index that the event lacks or a newer event overrides.
+// find returns the newest event that contains a group's entry. The same event is valid for all indexes in [index, next).
 func (x index) find(group, index uint64) (e event, next uint64, ok bool) {
 	g := x[group]
 	if g == nil {

@@ -32,9 +32,9 @@ func (g *Group) bodyAgain(index uint64, fetch fetchFunc) (e raft.Log, fromDisk b
 // epochShift is the bit position of the recovery epoch within a Raft term. Each forced recovery of a group starts a new epoch.
 const epochShift = 32
 
-// body reads the entry at index. The group may have both a Raft entry and a body ingested from a snapshot payload. The newest ingested body
-// normally wins: the Raft entry either has the same term and content, or has another term and was never committed. The Raft entry wins only
-// if it is from a later recovery epoch, because the ingested body is then left over from a snapshot that was never restored.
+// body reads the entry at index, choosing between a Raft entry and a body that arrived with a snapshot ("ingested"). The newest ingested
+// body normally wins, because a Raft entry at the same index is either equivalent or was never committed. The Raft entry wins only if it is
+// from a later recovery epoch. The ingested body is then left over from a snapshot that was never restored.
 func (g *Group) body(index uint64, fetch fetchFunc) (e raft.Log, fromDisk bool, err error) {
 	ingested, ingestedDisk, err := g.ingestedBody(index, fetch)
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
@@ -47,7 +47,7 @@ func (g *Group) body(index uint64, fetch fetchFunc) (e raft.Log, fromDisk bool, 
 		own, ownDisk, errOwn = fetch(p)
 	}
 	if errOwn != nil && !errors.Is(errOwn, raft.ErrLogNotFound) {
-		return raft.Log{}, false, errOwn // do not fall back to the ingested body: the unreadable Raft entry might supersede it (later recovery epoch)
+		return raft.Log{}, false, errOwn // fail instead of using the snapshot's body, which the unreadable Raft entry may have superseded
 	}
 	if err == nil && (errOwn != nil || own.Term>>epochShift <= ingested.Term>>epochShift) {
 		return ingested, ingestedDisk, nil
@@ -70,7 +70,7 @@ func (g *Group) ingestedBody(index uint64, fetch fetchFunc) (e raft.Log, fromDis
 	}
 }
 
-// Adopted reports whether the group has ingested bodies, whether or not their snapshot was restored.
+// Adopted reports whether the group has message bodies that arrived with a snapshot, even if that snapshot was never restored.
 func (g *Group) Adopted() bool {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -97,7 +97,7 @@ func (g *Group) locateIngested(index uint64, n int) (location, bool, error) {
 	return location{}, false, nil
 }
 
-// ingestBuffer holds ingested bodies that have not been passed to the writer yet.
+// ingestBuffer batches the message bodies that arrive with a snapshot, before they are passed to the writer.
 type ingestBuffer struct {
 	mu    sync.Mutex
 	logs  []*raft.Log
@@ -145,7 +145,7 @@ func (g *Group) Adopt(index, term uint64, payload []byte) error {
 	return nil
 }
 
-// SyncAdopted returns when all ingested bodies are durable.
+// SyncAdopted returns when all bodies passed to Adopt are durable.
 func (g *Group) SyncAdopted() error {
 	g.ingesting.mu.Lock()
 	defer g.ingesting.mu.Unlock()

@@ -148,9 +148,9 @@ func TestIngestedBodiesAreDurableAfterSync(t *testing.T) {
 	}
 }
 
-// When Raft deletes a whole log, all its indexes count as released, even uncommitted ones. Bodies ingested at those indexes look dead until
-// the snapshot is restored, so compaction could remove them. The log must keep them until Raft appends again.
-func TestIngestedBodiesStayUntilRaftAppendsAgain(t *testing.T) {
+// When Raft deletes a whole log, all its indexes become eligible for compaction, even uncommitted ones. A snapshot's message bodies at
+// those indexes look dead until the snapshot is restored. The log must keep them anyway, until Raft appends again.
+func TestCompactionKeepsMessageBodiesFromASnapshotUntilTheNextAppend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1), dir, small)
 		store(t, l.Log, 1, entries(1, 1, 100, 2, 100))

@@ -38,7 +38,7 @@ type RangeReport struct {
 type GroupReport struct {
 	ID             uint64
 	Released, Last uint64 // Raft sees the entries in (Released, Last]
-	Kept           uint64 // number of released entries still on disk
+	Kept           uint64 // number of entries that Raft no longer needs but that are still on disk
 	Bytes          uint64 // total size of the group's entries, including truncated and dropped entries
 	Adopted        uint64 // number of bodies ingested from snapshots
 	Corrupt        string

@@ -1,6 +1,6 @@
 package log
 
-// Live reports which of a group's released entries are still needed.
+// Live tells compaction which entries still hold needed messages after Raft has released them.
 type Live interface {
 	// LiveEntries calls yield, in ascending order, for each entry in [first, last] with a live message. The ordinals identify the entry's
 	// live messages, in ascending order. A nil slice means that all messages are live. The yield function must not retain the slice, and
@@ -11,10 +11,10 @@ type Live interface {
 	LiveEntries(first, last uint64, yield func(index uint64, ordinals []uint32) bool)
 }
 
-// SetLive registers the group's Live and thereby enables compaction for the group. Call it after restoring the newest snapshot.
+// SetLive tells the log where to ask which entries are live, and so enables compaction. Call it after restoring the newest snapshot.
 //
-// The restored state may list messages that were settled and compacted after the snapshot. They cannot be read, and disappear from the
-// state once the log is replayed up to the previously applied index.
+// The restored state may list messages that were settled and compacted after the snapshot. Those messages cannot be read. They disappear
+// from the state once the log is replayed up to the previously applied index.
 func (g *Group) SetLive(live Live) {
 	g.mu.Lock()
 	g.live = live

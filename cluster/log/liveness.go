@@ -21,14 +21,14 @@ const (
 	sweepMax = 64 << 10
 
 	measuresMax = 64 // maximum number of segments measured in one pass
-	samplesMax  = 16 // sample size for estimating the savings from Config.Thin, in entries per group and segment
+	samplesMax  = 16 // entries sampled per group and segment to estimate the bytes saved by removing their dead messages
 )
 
 // liveness holds the compactor's estimates of the live data in an inactive segment.
 type liveness struct {
 	known bool
 	need  int64 // estimated live bytes
-	live  count // the live count when need was last estimated
+	live  count // count of live entries and messages when the live bytes were last estimated
 
 	counted bool
 	last    count     // the most recent count
@@ -47,7 +47,7 @@ type count struct {
 // total returns the sum of the counters. The sum decreases whenever the live data shrinks.
 func (c count) total() uint64 { return c.entries + c.ordinals + c.kept }
 
-// fewer reports whether now is more than 1/16 below c, which is enough of a drop to justify measuring the segment again.
+// fewer reports whether the live data has shrunk by more than 1/16 from c to now. Such a drop justifies measuring the segment again.
 func (c count) fewer(now count) bool {
 	was, is := c.total(), now.total()
 	return is < was-was/16 || now.entries+now.kept < c.entries+c.kept-(c.entries+c.kept)/16
@@ -90,7 +90,7 @@ func (v *view) visitLive(first, last uint64, visit func(index uint64, ordinals [
 	}
 }
 
-// counts has an element for each segment that holds data of any group.
+// counts holds the amount of live data in each segment. It has an element for every segment that any group uses.
 type counts map[*segment]*count
 
 func (cs counts) of(s *segment) *count {
@@ -102,7 +102,7 @@ func (cs counts) of(s *segment) *count {
 	return c
 }
 
-// outline counts the group's unreleased entries in each segment, and marks the pinned segments.
+// outline adds the group's entries that Raft still needs to each segment's count, and marks the segments that must not be compacted.
 func (v *view) outline(cs counts) {
 	for _, x := range v.extents {
 		c := cs.of(x.seg)
@@ -249,10 +249,10 @@ func (v *view) survivors(segs []*segment, files []File) ([]survivor, error) {
 	if n := len(bodies); n > 0 && bodies[n-1].index > v.released {
 		return nil, errPinned
 	}
-	oldest := slices.Concat(own[:min(1, len(own))], bodies[:min(1, len(bodies))]) // the oldest entry of each list, for the Hold check below; copy now, as filterLive overwrites its input
+	oldest := slices.Concat(own[:min(1, len(own))], bodies[:min(1, len(bodies))]) // save the oldest entry of each list for the Hold check below, before filterLive overwrites the lists
 	live := append(v.filterLive(own), v.filterLive(bodies)...)
-	// Check for Holds only after querying liveness. A Hold taken later covers only entries that are still live then, and all of those are
-	// in the list that compaction copies.
+	// Check for Holds after querying liveness, not before. A Hold taken after this check is still honored: it protects only entries that
+	// are live at that time, and those were also live during the query, so compaction copies them.
 	if slices.ContainsFunc(oldest, v.group.isHeld) {
 		return nil, errPinned
 	}

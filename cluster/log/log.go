@@ -122,7 +122,7 @@ type Log struct {
 	buffers      [][]byte // pool of read-ahead buffers
 	err          error    // why the log stopped
 
-	wake        chan struct{} // signals that the queue is not empty
+	wake        chan struct{} // wakes the writer when a request is waiting
 	ended       chan struct{} // closed when err is set
 	offers      chan offer    // carries the next segment from the preallocator to the writer
 	sealing     chan *segment // carries full segments to the preallocator for sealing
@@ -189,8 +189,8 @@ func (l *Log) Close() error {
 	return errors.Join(l.files.close(), l.lock.Close())
 }
 
-// Group returns the log of one group. A group without records normally starts empty. But if the log has lost data of an unknown group (see
-// Damaged), that data may have been all of this group's entries. The group then counts as corrupt until DropGroup is called.
+// Group returns the log of one group. A group without records normally starts empty. If the log has lost records of an unknown group (see
+// Damaged), such a group counts as corrupt until DropGroup is called, because the lost records may have been its own.
 func (l *Log) Group(id uint64) *Group {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -25,8 +25,8 @@ func (p *mergedSteps) add(e event) {
 	}
 }
 
-// tail returns the last step, and the span that new entries may extend (nil if there is none). That span is either the last step, or is
-// followed only by a release whose index is not past the span's end.
+// tail returns the last step, and the span that new entries may extend, or nil. A span can be extended if it is the last step, or if the
+// only step after it is a release that does not reach past the span's end.
 func (p mergedSteps) tail() (last, span *step) {
 	n := len(p)
 	if n == 0 {
@@ -52,7 +52,7 @@ func (p *mergedSteps) span(first, last uint64) {
 
 func (p *mergedSteps) release(index uint64) {
 	if last, _ := p.tail(); last != nil && last.kind == kindRelease {
-		last.first = max(last.first, index) // merge the two releases; the earlier one can be higher if mergedSteps.head created it from dead spans
+		last.first = max(last.first, index) // merge with the previous release, whose index may be higher if an earlier compaction created it
 		return
 	}
 	*p = append(*p, step{kind: kindRelease, first: index})
@@ -87,8 +87,8 @@ func (p *mergedSteps) truncate(index uint64) {
 	}
 }
 
-// head simplifies the steps for a segment at the front of the log. Leading drop and truncate steps go, because there is no older data for
-// them to void. Spans that are released and precede firstLeft, the first surviving entry, collapse into one release step.
+// head simplifies the steps for the oldest segment of the log. It removes leading drop and truncate steps, because there is no older data
+// for them to void. It also merges the released spans before the first surviving entry (firstLeft) into one release step.
 func (p *mergedSteps) head(released, firstLeft uint64) {
 	for len(*p) > 0 && ((*p)[0].kind == kindDrop || (*p)[0].kind == kindTruncate) {
 		*p = (*p)[1:]

@@ -8,8 +8,8 @@ const offsetBlock = 64
 // offsetUnit is the alignment of offsets; see align.
 const offsetUnit = 8
 
-// offsets is a compressed list of a run's file offsets. Compression matters because the active segment may hold a million small entries.
-// Each block stores one full offset, followed by varint deltas in multiples of offsetUnit.
+// offsets is a compressed list of the file offsets of consecutive entries. Compression matters because the active segment may hold a
+// million small entries. Each block stores one full offset, followed by varint deltas in multiples of offsetUnit.
 type offsets struct {
 	count  int
 	last   uint32

@@ -65,8 +65,8 @@ func (k *preallocator) run(ctx context.Context) error {
 	return err
 }
 
-// make creates the next segment, waiting for a file descriptor if necessary. A full disk is not fatal, so that error goes to the writer
-// inside the offer. Any other error is returned directly.
+// make creates the next segment, waiting for a file descriptor if necessary. If the disk is full, the returned offer carries that error to
+// the writer. Any other error is fatal and is returned directly.
 func (k *preallocator) make(ctx context.Context) (offer, error) {
 	seg := k.spare
 	k.spare = nil
@@ -181,7 +181,7 @@ func (k *preallocator) seal(s *segment) error {
 	return nil
 }
 
-// sealed returns a copy of x. The copy shares the offset lists with x.
+// sealed returns a copy of x for writing the segment's footer. The copy shares the offset lists with x.
 func (x index) sealed() index {
 	c := make(index, len(x))
 	for id, g := range x {

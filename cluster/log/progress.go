@@ -14,7 +14,7 @@ type activity struct {
 	reads                stall.Tracker
 }
 
-// WriteProgress reports the progress of appends. See stall.Source.Progress.
+// WriteProgress returns a counter that changes as disk writes complete, and whether one is pending. It is used to detect disk stalls.
 func (l *Log) WriteProgress() (completed uint64, pending bool) {
 	completed, pending = l.activity.writer.Progress()
 	if l.activity.awaitsSegment.Load() {
@@ -24,5 +24,5 @@ func (l *Log) WriteProgress() (completed uint64, pending bool) {
 	return completed, pending
 }
 
-// ReadProgress reports the progress of entry reads from disk. See stall.Source.Progress.
+// ReadProgress returns a counter that changes as disk reads complete, and whether one is pending. It is used to detect disk stalls.
 func (l *Log) ReadProgress() (completed uint64, pending bool) { return l.activity.reads.Progress() }

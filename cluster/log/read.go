@@ -110,8 +110,8 @@ func readWritten(f File, b []byte, off int64) error {
 	return err
 }
 
-// readStart fills b, starting at a record's offset. b may extend into later records, whose bad sectors must not fail this one. If the read
-// fails, readStart therefore retries with only the record's head.
+// readStart fills b, starting at a record's offset. If the read fails, it retries with only the record's head, because b may extend past
+// the record and the bad sector may belong to a later one.
 func readStart(f File, b []byte, off int64) ([]byte, error) {
 	if err := readFull(f, b, off); err == nil {
 		return b, nil
@@ -129,7 +129,7 @@ func (g *Group) keep(p location, logs []*raft.Log) {
 	}
 }
 
-// places returns between 1 and n entry locations, starting at p. It also returns a file offset that no record extends past.
+// places returns the file offsets of up to n entries (at least one), starting at p. It also returns an upper bound on where records end.
 func (s *segment) places(f File, p location, n int) ([]pair, int64, error) {
 	s.mu.RLock()
 	limit, sealed := s.end, s.sealed
@@ -211,9 +211,9 @@ func (s *segment) entryInto(buf []byte, f File, b []byte, offset int64, p locati
 	return h.entry(body), nil
 }
 
-// reportCorruption handles a read error at p, and returns errors other than ErrCorrupt unchanged. It first tries to confine the corruption
-// to one record. Failing that, it marks the group corrupt, but only if the entry is still at p. If the entry has since been moved or
-// removed, the corrupt data no longer matters, and errGone tells the caller to repeat the lookup.
+// reportCorruption handles ErrCorrupt from a read at p, and returns other errors unchanged. It first tries to confine the corruption to one
+// record. If that fails, it marks the whole group corrupt. The exception is an entry that has since been moved or removed: the corrupt data
+// then no longer matters, and the result errGone tells the caller to repeat the lookup.
 func (l *Log) reportCorruption(p location, err error) error {
 	if !errors.Is(err, ErrCorrupt) {
 		return err
@@ -236,10 +236,10 @@ func (l *Log) reportCorruption(p location, err error) error {
 	return err
 }
 
-// reportBackgroundCorruption is like reportCorruption, but for the scrubber and the compactor. Marking a group corrupt takes the local
-// replica out of service, so it does that only if the group can run without the replica. Otherwise the replica keeps serving its intact
-// entries, and compaction of the segment is postponed. The group is marked later, when a reader needs the corrupt entry or when the
-// corruption is found again while the other replicas are healthy.
+// reportBackgroundCorruption handles corruption found by the scrubber or the compactor. Marking a group corrupt takes the local replica out
+// of service, so the group is marked only if it can run without this replica. If it cannot, the replica keeps serving its intact entries,
+// and the segment is left uncompacted. The group is then marked when a reader needs the corrupt entry, or when the corruption is found
+// again while the other replicas are healthy.
 func (l *Log) reportBackgroundCorruption(p location, err error) error {
 	if !errors.Is(err, ErrCorrupt) || p.group.check() != nil || l.cfg.Spare(p.group.id) {
 		return l.reportCorruption(p, err)

@@ -127,7 +127,7 @@ func (h *head) entry(body []byte) raft.Log {
 	return e
 }
 
-// entryHead is the head of an entry.
+// entryHead returns the record header for a group's Raft entry.
 func entryHead(group uint64, e *raft.Log) head {
 	h := head{
 		bodyBytes: uint32(len(e.Extensions) + len(e.Data)),

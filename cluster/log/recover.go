@@ -57,9 +57,9 @@ func (l *Log) recover() error {
 	return nil
 }
 
-// sealRepaired queues a corrupt segment for sealing once no group with a bad record in it is still marked corrupt. Until then it stays
-// unsealed, so that every startup rescans it and finds the corruption. A CorruptRecord does not prevent sealing, because every read detects
-// it again.
+// sealRepaired queues segments with bad records for sealing, unless an affected group is still marked corrupt. Startup scans only unsealed
+// segments, so sealing earlier would make the next startup miss the corruption. A CorruptRecord does not prevent sealing, because every
+// read detects it again.
 func (l *Log) sealRepaired(all []found) {
 	for _, f := range all {
 		if f.scan == nil || f.seg == l.start.tail || f.seg.lost || !f.scan.corrupt() || len(f.scan.unread) > 0 {
@@ -78,7 +78,7 @@ func (l *Log) sealRepaired(all []found) {
 	}
 }
 
-// checkComplete marks the group corrupt if any unreleased entries are missing.
+// checkComplete marks the group corrupt if any entry that Raft still needs is missing.
 func (g *Group) checkComplete() {
 	if g.possibleLoss != nil && !g.used() {
 		g.markCorrupt(g.possibleLoss)
@@ -150,8 +150,8 @@ func (l *Log) settle(all []found, i int) error {
 	return nil
 }
 
-// precedes takes the end of f's valid records from the "begin" record of the next segment. Unreadable pages beyond that offset cannot hide
-// any valid records, so they do not count as corruption.
+// precedes learns how far segment f was synced from the "begin" record of the next segment. No valid record lies beyond that offset, so
+// unreadable pages there do not count as corruption.
 func (f *found) precedes(next *found) {
 	if next.prev == f.seg.number {
 		f.scan.synced = max(f.scan.synced, int64(min(next.prevEnd, maxFileBytes)))
@@ -161,8 +161,9 @@ func (f *found) precedes(next *found) {
 
 // settleTail syncs the valid records of the last segment, zeroes the rest of the file, and prepares the segment for the writer.
 //
-// If the segment is corrupt or partly unreadable, appending to it could fail or hide the corruption, so the writer starts a new segment.
-// Its "begin" record gives the highest offset that the old records may have reached, so later startups still see the loss as corruption.
+// If the segment is corrupt or partly unreadable, the writer starts a new one, because appending could fail or hide the corruption. The new
+// segment's "begin" record declares the old segment synced as far as its records may have reached. Later startups therefore still treat the
+// lost records as corruption, not as a torn write.
 func (l *Log) settleTail(seg *segment, sc *scan, proven int64) error {
 	for _, part := range sc.readable(proven, sc.end) {
 		if err := l.rewrite(seg, part.from, part.to); err != nil {
@@ -289,7 +290,7 @@ func (l *Log) replay(f found) {
 func (g *Group) replay(seg *segment, k kind, first, last uint64) {
 	startsLog := first == 1 && (k == kindEntry || k == kindSpan || k == kindTruncate)
 	if g.possibleLoss != nil && !g.used() && k != kindDrop && !startsLog {
-		g.markCorrupt(g.possibleLoss) // the group's first surviving record does not start a log, so earlier records may have been in the lost data
+		g.markCorrupt(g.possibleLoss) // the group's log seems to begin in the middle, so its earlier records may be among the lost ones
 	}
 	if k == kindDrop {
 		g.possibleLoss = nil
@@ -317,9 +318,9 @@ func (g *Group) replay(seg *segment, k kind, first, last uint64) {
 	g.appendedLocked(seg, first, last-first+1)
 }
 
-// markAllCorrupt handles lost records whose group is unknown. It marks every nonempty group corrupt. A dropped group is empty, but may have
-// been re-created within the lost records, so the decision is left to Group.replay. If that group's next surviving record starts at index 1
-// or is another drop, the group lost nothing. Any other record makes it corrupt.
+// markAllCorrupt handles lost records whose group is unknown. It marks every nonempty group corrupt. A group that is empty at this point
+// may have had its first entries in the lost records, so Group.replay decides from its next surviving record. The group is intact if that
+// record starts at index 1 or drops the group, and corrupt otherwise.
 func (l *Log) markAllCorrupt(err error) {
 	l.unattributed = errors.Join(l.unattributed, err)
 	for _, g := range l.groups {

@@ -70,7 +70,7 @@ func (r *CorruptRecord) obsolete() bool {
 	return errors.Is(err, raft.ErrLogNotFound) || (err == nil && int64(places[0].offset) != r.offset)
 }
 
-// current reports whether the group still uses the location.
+// current reports whether the group still has the entry in p's segment.
 func (p *location) current() bool {
 	p.group.mu.RLock()
 	defer p.group.mu.RUnlock()
@@ -95,8 +95,8 @@ func (r *CorruptRecord) Restore(body []byte) error {
 }
 
 // Replace durably overwrites the record with a differently compacted copy, which must contain all live messages. It returns ErrCopyDiffers
-// if the copy is larger than the record, or if Raft has not released the entry. The record must keep its size, so a smaller copy is padded
-// in the Extensions field. Only Raft uses that field, and it never reads a released entry.
+// if the copy is larger than the record, or if Raft still needs the entry. A smaller copy is padded to the record's size in the Extensions
+// field. The padding is harmless, because only Raft uses that field, and Raft no longer reads the entry.
 func (r *CorruptRecord) Replace(payload []byte) error {
 	h := r.head
 	if h.kind == 0 || len(payload) > int(h.bodyBytes) || (!r.at.ingested && r.at.index > r.at.group.view().released) {
@@ -247,13 +247,13 @@ func (l *Log) isolateScanned(all []found) {
 		for _, it := range f.scan.items {
 			if l.isolates(it) {
 				p := location{group: l.groups[it.group], index: it.index, seg: f.seg, ingested: it.kind == kindIngested}
-				_ = l.isolate(p, fmt.Errorf("%w in segment %d: %w", errBodyChecksum, f.seg.number, ErrCorrupt)) // ignore the result: if the record is not listed for repair now, the next read finds it again
+				_ = l.isolate(p, fmt.Errorf("%w in segment %d: %w", errBodyChecksum, f.seg.number, ErrCorrupt)) // ignore failures, because the next read of the record finds the corruption again
 			}
 		}
 	}
 }
 
-// isolates reports whether a scanned item's corruption can be confined to that one record.
+// isolates reports whether a bad record found at startup can be repaired individually, without marking its whole group corrupt.
 func (l *Log) isolates(it item) bool {
 	return l.cfg.RepairRecords && it.state == badBody && !it.unread && (it.kind == kindEntry || it.kind == kindIngested)
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 )
 
-// patch is the correct content of a part of a segment.
+// patch holds the bytes to write at an offset in order to repair a segment.
 type patch struct {
 	offset int64
 	data   []byte
@@ -79,8 +79,8 @@ func (s *segment) structurePatches(f File, withFooter bool) (patches []patch, er
 	}
 }
 
-// footerPatches recomputes the footer from the records, and returns patches for the parts that differ on disk. The stored footer's head
-// holds the original checksum. If the recomputed footer does not match that head, it is not the original, and no patches are returned.
+// footerPatches rebuilds the footer from the records, and returns patches for the parts that differ on disk. It returns none unless the
+// rebuilt footer matches the stored footer's head, whose checksum proves that the rebuilt footer equals the original.
 func (s *segment) footerPatches(f File, x index, end int64, stored head) (patches []patch, err error) {
 	record, trailer := s.footer(x, end)
 	if h, _ := parseHead(record, s.seed); h != stored {
@@ -128,8 +128,8 @@ func (s *scanner) hasBody(pos int64, h *head) bool {
 }
 
 // overwrite writes and syncs patches in order. The caller must have acquired the segment, which keeps the file from being reused. overwrite
-// opens its own file descriptor, because the kernel reports a write error only to the first sync on each descriptor. On a shared one, this
-// sync could receive the error, and the log writer's sync would then falsely succeed.
+// opens its own file descriptor, because the kernel reports a write error only once per descriptor. With a shared descriptor, this sync
+// could consume an error from the log writer's write, and the writer's own sync would then falsely succeed.
 func (l *Log) overwrite(seg *segment, patches ...patch) error {
 	seg.faulty.Store(true)
 	f, err := l.fs.Open(seg.name)

@@ -74,7 +74,7 @@ func flipInEntry(t *testing.T, disk *memfs.FS, index uint64) {
 }
 
 // Older releases must be able to read repaired files. A log opened without RepairRecords simulates such a release.
-func TestBackgroundReadsFindCorruptionAndRepairIsBackwardCompatible(t *testing.T) {
+func TestCorruptRecordsAreFoundAndRepairedInABackwardCompatibleFormat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		l := start(t, disk, dir, repairing)

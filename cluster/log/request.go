@@ -24,8 +24,8 @@ const (
 	requestIngest
 )
 
-// request is an operation for the writer. The caller encodes the records and computes the body checksums. The writer
-// completes the heads (see stamp) and writes the records.
+// request is an operation for the writer. The caller encodes the records and computes the body checksums. The writer adds the synced offset
+// and the checksum to each record head, and writes the records.
 type request struct {
 	kind     requestKind
 	group    *Group

@@ -51,14 +51,14 @@ func (r *compactor) remove(segs []*segment, files []File) error {
 	if len(kept)+len(large) == 0 {
 		return nil
 	}
-	if err := r.syncNames(); err != nil { // make the removals durable first, or a crash could restore an old name with truncated or reused content
+	if err := r.syncNames(); err != nil { // sync the removals before truncating or reusing the files, or a crash could bring back damaged segments
 		return fmt.Errorf("remove segments: %w", err)
 	}
 	for _, u := range kept {
 		l.used <- u // cannot block: there is capacity, and no other sender
 	}
 	for _, i := range large {
-		if l.files.alone(segs[i]) { // shrink only a file that no reader is using; any other is freed when its last reader closes it
+		if l.files.alone(segs[i]) { // do not truncate a file that is being read; its space is freed when the last reader closes it
 			r.shrink(files[i], segs[i].name, segs[i].size)
 		}
 	}

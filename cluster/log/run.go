@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// cacheAge is the longest that a newly written entry needs to stay cached, since caught-up followers and consumers read it sooner.
-	// Evicting by age keeps a trickle of small entries from gradually filling the cache with data that is not read again.
+	// cacheAge is the age after which a newly written entry is due for eviction. Caught-up followers and consumers have read it by then.
+	// Without an age limit, a trickle of small entries would gradually fill the cache with data that is not read again.
 	cacheAge = 10 * time.Second
 	// cacheRest is the idle time after which the read-ahead cache is emptied.
 	cacheRest = 30 * time.Second
@@ -92,8 +92,9 @@ func (l *Log) run(ctx context.Context) error {
 			l.ahead.rest()
 			l.dropBuffers()
 		case <-tick.C:
-			// A blocked goroutine counts as a stall only if something waits for it. Appends wait for the writer, which may wait for the
-			// preallocator. A stopping log waits for every goroutine, including the compactor and the scrubber.
+			// A goroutine stuck on the disk counts as a stall only if something waits for it. The writer always counts, and the
+			// preallocator counts while the writer waits for it. During shutdown, every goroutine counts, including the compactor and the
+			// scrubber.
 			stopping := ctx.Err() != nil
 			preallocStalled, compactStalled, scrubStalled := preallocating.Stalled(), compacting.Stalled(), scrubbing.Stalled()
 			writerStalled := writing.Stalled() || (preallocStalled && l.activity.awaitsSegment.Load())

@@ -19,11 +19,11 @@ type scan struct {
 	items  []item
 	synced int64 // highest synced offset in any intact record
 	end    int64 // offset after the last record
-	stray  bool  // data beyond end could be mistaken for records, so it must be zeroed before the segment is appended to
+	stray  bool  // whether leftover data after the last record could pass for records; it must be zeroed before appending
 	short  bool  // the file is truncated
 
 	unread []int64 // pages that the disk cannot read, ascending
-	blind  int64   // end of the unreadable pages that may hide synced records, whose groups are unknown; 0 if there are none
+	blind  int64   // end offset of the unreadable pages that may hide synced records of any group; 0 if there are none
 }
 
 // item is a record, or a range of bytes that is not a valid record.
@@ -45,7 +45,7 @@ const (
 	noHead            // the content is unknown
 )
 
-// scanner reads a segment's file through a window.
+// scanner reads a segment's file through a sliding buffer.
 type scanner struct {
 	f    File
 	seed uint32
@@ -200,8 +200,8 @@ func scanSegment(f File, seed uint32, size int64) (*scan, error) {
 }
 
 // checkUnreadableGap examines [pos, at), a range without intact records. It sets out.blind if unreadable pages there may hide synced
-// records. Records are written back to back, so if the range held any, the first would start at pos. If the bytes at pos are readable
-// zeros, the range therefore holds none.
+// records. That is ruled out if the bytes at pos are readable zeros, because records are written back to back and the first hidden one
+// would start at pos.
 func (s *scanner) checkUnreadableGap(out *scan, pos, at int64) error {
 	end := s.missed(pos, at)
 	if end == 0 {
@@ -235,8 +235,8 @@ func (s *scan) add(pos int64, h *head, bodyOK, unread bool) {
 // bound returns the offset up to which data may have been synced. A bad record below it is corruption, not a torn write.
 func (s *scan) bound() int64 { return max(s.synced, s.blind) }
 
-// cut drops the torn tail of an unacknowledged write, and reports whether there was one. The tail starts at the first bad item at or above
-// s.bound. An item with an unreadable page counts as corruption instead, because that page may hide the evidence of a sync.
+// cut drops the torn tail of an unacknowledged write, and reports whether there was one. The tail starts at the first bad record beyond the
+// synced data (s.bound). A record with an unreadable page counts as corrupt instead, because the page may hold proof of a sync.
 func (s *scan) cut() bool {
 	for i, it := range s.items {
 		if it.state != intact && !it.unread && it.at >= s.bound() {

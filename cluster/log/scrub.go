@@ -121,7 +121,7 @@ func (s *scrubber) isIntact(ctx context.Context, f File, seg *segment) bool {
 	return true
 }
 
-// examine reads g's live entries in a corrupt segment. It passes each read error to reportBackgroundCorruption.
+// examine reads g's live entries in a segment that failed scrubbing, and reports the ones that are corrupt.
 func (s *scrubber) examine(f File, seg *segment, g *Group) {
 	if g.check() != nil {
 		return // the corruption is already known

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// The scrubber finds a flipped bit in an entry that nothing else reads. A flipped bit in dead data affects no group.
+// The scrubber finds a flipped bit in an entry that nothing else reads. If the entry is no longer needed, no group is marked corrupt.
 func TestScrubberFindsCorruptionInUnreadEntries(t *testing.T) {
 	for _, tc := range []struct {
 		name   string

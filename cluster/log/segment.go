@@ -38,7 +38,7 @@ var ErrCorrupt = errors.New("log is corrupt")
 // segment is one file of the log. Fields without a lock are set before the segment is shared.
 type segment struct {
 	number     uint64
-	through    uint64 // number of the last segment that this segment replaces
+	through    uint64 // a compacted segment replaces the segments numbered [number, through]
 	generation uint32 // number of times that the segment's oldest content has been compacted
 
 	nonce uint64
@@ -48,7 +48,7 @@ type segment struct {
 	allocated int64
 	recycled  bool // whether the file is reused, and so consists of previously written blocks
 
-	lost bool // whether data of an unknown group was lost here; compaction preserves this flag
+	lost bool // whether records were lost here and their group is unknown; compaction preserves this flag
 	left bool // whether the segment is corrupt or partly unreadable; if so, it is never written or sealed
 
 	mu        sync.RWMutex
@@ -57,7 +57,7 @@ type segment struct {
 	size      int64     // file size
 	sealed    bool      // whether the segment is closed to further writes
 	checked   time.Time // time of the last complete read or write; zero if there was none since Open
-	corruptAt time.Time // when a background read last found corruption here but could not take the replica out of service
+	corruptAt time.Time // when the scrubber or compactor last found corruption here but had to keep the replica in service
 	liveness  liveness
 
 	faulty atomic.Bool // whether corruption was found; if so, the file is not reused
@@ -118,7 +118,7 @@ func segmentNumber(name string) (number uint64, generation uint32, ok bool) {
 	return number, generation, true
 }
 
-// headerBlock is the first block of a segment.
+// headerBlock encodes the first block of the segment's file, which holds two copies of the header.
 func (s *segment) headerBlock() []byte {
 	b := make([]byte, blockBytes)
 	copy(b, segmentMagic)

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-// freeing is a file system that records the size of each removed file at the last Close. That Close frees the file's space.
+// freeing is a file system that records how much space is freed at once when a removed file is closed for the last time.
 type freeing struct {
 	log.FS
 	mu      sync.Mutex

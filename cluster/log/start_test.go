@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-// metered counts reads, and their bytes.
+// metered is a file system that counts reads and the bytes read.
 type metered struct {
 	log.FS
 	reads, bytes atomic.Int64

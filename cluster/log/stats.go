@@ -21,14 +21,14 @@ type Stats struct {
 	Reclaimed   uint64        // segments that compaction deleted or replaced
 	Rewritten   uint64        // bytes written by compaction
 	Reused      uint64        // number of segment files reused
-	Judging     time.Duration // duration of the compactor's last liveness computation
+	Judging     time.Duration // time that the compactor last spent determining which data is live
 	Scrubbed    uint64        // bytes read by the scrubber
 	Damages     uint64        // corrupt records and groups, found during Open or later
-	Full        bool          // whether the disk is too full for a new segment; appends succeed until the active segment fills
+	Full        bool          // whether the disk is too full for a new segment; appends still succeed until the active segment is full
 }
 
 // spareSegments is the free disk space that the log needs, measured in segments. Preallocation takes one segment, and compaction output
-// takes another. The other four hold the messages that arrive between crossing this limit and the disk alarm blocking publishers.
+// takes another. The other four absorb the messages that arrive before the disk alarm has blocked the publishers.
 const spareSegments = 6
 
 // Needs returns the minimum free disk space, in bytes, for the log to keep running reliably.

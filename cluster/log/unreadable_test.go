@@ -116,8 +116,8 @@ func TestUnreadableTailSectorCausesNoSilentLoss(t *testing.T) {
 	}
 }
 
-// Proof that a write was synced is stored in the next write, which a crash can lose. Even without that proof, an unreadable sector must be
-// reported as corruption rather than silently dropped as a torn write.
+// After a crash, nothing may show that the last write was synced, because only the next write records that. An unreadable sector in the
+// last write must still be reported as corruption, not silently dropped as a torn write.
 func TestUnreadableSectorAfterACrashCausesNoSilentLoss(t *testing.T) {
 	corrupt, well := 0, 0
 	for seed := range uint64(200) {
@@ -179,7 +179,7 @@ func TestUnreadableSectorAfterACrashCausesNoSilentLoss(t *testing.T) {
 }
 
 // A group is dropped and then stores new entries. The log must detect the loss even if one unreadable sector hides all those entries.
-func TestLossIsDetectedEvenIfOneBadSectorHoldsAllEntriesOfAGroup(t *testing.T) {
+func TestLogDetectsThatAGroupLostAllItsEntriesToOneBadSector(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
 	store(t, l.Log, 1, entries(1, 1, 5, 1, 100))
@@ -253,7 +253,7 @@ func TestUnreadableSectorInUnwrittenSpaceIsHarmless(t *testing.T) {
 	}
 }
 
-// A segment with an all-zero header does not count as unused, even if no record follows.
+// A segment with an all-zero header is corrupt, not unused, even if it has no records.
 func TestZeroedHeaderIsCorruption(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
@@ -269,7 +269,7 @@ func TestZeroedHeaderIsCorruption(t *testing.T) {
 }
 
 // Like TestUnreadableSectorInUnwrittenSpaceIsHarmless, but with reused files that are full of old records.
-func TestUnreadableSectorInStaleDataOfAReusedFileIsHarmless(t *testing.T) {
+func TestLogIgnoresBadSectorsInTheUnusedPartOfARecycledFile(t *testing.T) {
 	for what, c := range map[string]struct {
 		fromEnd int // position in the list of files, counted from the end
 		at      int64
@@ -308,7 +308,7 @@ func TestUnreadableSectorInStaleDataOfAReusedFileIsHarmless(t *testing.T) {
 	}
 }
 
-// If a group had entries in a lost segment, a later release record must not hide the loss.
+// A group that had entries in a lost segment is reported as corrupt, even if Raft later truncated that part of its log.
 func TestPrefixTruncationDoesNotHideALostSegment(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
@@ -369,9 +369,9 @@ func TestCorruptSegmentIsEventuallyRemoved(t *testing.T) {
 	}
 }
 
-// Open reads more than the footer from the end of each sealed segment, so a bad sector in the last entry fails that read. The footer must
-// still be loaded, so that only the entry's group is affected.
-func TestUnreadableSectorBeforeAFooterAffectsOnlyItsGroup(t *testing.T) {
+// To load a footer, Open reads the end of the segment, which includes the last entries. A bad sector in one of those entries must not keep
+// the footer from loading, so that only the entry's group is affected.
+func TestSegmentFooterIsLoadedEvenIfThePrecedingEntryIsUnreadable(t *testing.T) {
 	const size = 1200 // large enough that a 512-byte sector starting in the entry's first half lies entirely within it
 	w := writeGroups(t, 150, size)
 	b := peek(t, w.disk, tailName)

@@ -16,8 +16,8 @@ import (
 const writeMax = 4 << 20
 
 const (
-	// markDelay is the longest that a sync goes without a mark record, which tells recovery that the earlier records were synced. At most
-	// one mark record is written per markDelay.
+	// markDelay is the longest delay between a sync and the mark record that tells recovery about that sync. At most one mark record is
+	// written per markDelay.
 	markDelay = 20 * time.Millisecond
 
 	// The first write to a preallocated block is slow to sync, because the file system must also update metadata. To pay that cost less
@@ -39,9 +39,9 @@ type writer struct {
 	file   File
 	pos    int64    // offset of the next record
 	synced int64    // offset below which all data is synced
-	marked bool     // whether some record already stores the current w.synced; if not, a mark record is due
+	marked bool     // whether a record on disk states the current synced offset; if not, a mark record must be written
 	filled int64    // offset below which every block has been written, with records or zeros
-	ready  *segment // next segment from the preallocator; kept here if growing its file for a large request fails
+	ready  *segment // next segment, not yet in use; kept for the next attempt if it cannot be grown to fit a large request
 
 	start   int64 // offset of the pending write
 	gather  [][]byte
@@ -50,7 +50,7 @@ type writer struct {
 	batch   []*request
 }
 
-// effect is the in-memory update to apply once a staged record is durable.
+// effect is the in-memory update to apply once a record in the pending write is durable.
 type effect struct {
 	group *Group
 	kind  kind
@@ -94,7 +94,7 @@ func (w *writer) run(ctx context.Context) error {
 	return w.finish()
 }
 
-// take moves queued requests to batch, up to writeMax bytes.
+// take moves waiting write requests to batch, and stops once they add up to writeMax bytes.
 func (l *Log) take(batch []*request) []*request {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -129,8 +129,8 @@ func (w *writer) stage(ctx context.Context, r *request) error {
 		r.done <- err
 		return nil
 	case err != nil:
-		// ErrNoSpace gets here only if these entries replace truncated ones. It is fatal then, because after a failed append, Raft would
-		// continue as if the truncated entries still existed (raft.appendEntries).
+		// A full disk is fatal only if these entries replace ones that Raft has just truncated. After a failed append, Raft would continue
+		// as if the truncated entries still existed (raft.appendEntries).
 		return err
 	}
 	if k != 0 {
@@ -155,14 +155,14 @@ func (w *writer) stage(ctx context.Context, r *request) error {
 	return nil
 }
 
-// replaces reports whether an append that follows a deletion may be replacing conflicting entries. The only other cause of such a deletion
-// is a snapshot install, which is recognizable: the log is empty, and the new entries start beyond its old end.
+// replaces reports whether an append that follows a deletion may be replacing entries deleted in a Raft conflict. It returns false if the
+// log is empty and the new entries start beyond its old end, because the deletion then came from installing a snapshot.
 func (r *request) replaces() bool {
 	t := r.group.tail
 	return r.kind == requestAppend && (t.released != t.last || r.logs[0].Index <= t.last)
 }
 
-// plan returns the control record to write for the request, if any. For an append, the record precedes the entries.
+// plan returns the truncate, release or drop record that the request needs, if any. For an append, it is written before the entries.
 func (r *request) plan() (kind, uint64, error) {
 	t := r.group.tail
 	switch r.kind {
@@ -190,16 +190,17 @@ func (r *request) plan() (kind, uint64, error) {
 	case empty && first > t.last:
 		return kindRelease, first - 1, nil // Raft continues after a snapshot
 	case empty:
-		return kindTruncate, first, nil // reused indexes show that the log was emptied by a conflict, so void the old entries from here on
+		return kindTruncate, first, nil // Raft is reusing indexes of the emptied log, so the old entries from here on conflicted and must be voided
 	}
 	return 0, 0, fmt.Errorf("group %d: cannot append entry %d after entry %d: %w", r.group.id, first, t.last, ErrOrder)
 }
 
-// controlRoom returns the space in a segment that only control records may use. Compaction can free entries only after their release is
-// recorded, so without this space, a full disk could never be freed.
+// controlRoom returns the space in a segment that is reserved for control records, such as release records. Compaction can free entries
+// only after their release is recorded, so without this reserve, a full disk would stay full.
 func controlRoom(size int64) int64 { return min(64<<10, size/16) }
 
-// room makes space for the given bytes, starting the next segment if necessary. Entries (stores is true) may not use the controlRoom.
+// room makes space for a write, starting the next segment if necessary. A write of entries (stores is true) may not use the space reserved
+// for control records.
 func (w *writer) room(ctx context.Context, bytes int64, stores bool) error {
 	if w.file != nil {
 		free := w.seg.size - w.pos
@@ -279,7 +280,7 @@ func (w *writer) enter(ctx context.Context, next *segment, file File) error {
 	return nil
 }
 
-// put stages a record without a body.
+// put adds a record without a body to the pending write.
 func (w *writer) put(h head) {
 	at := len(w.control)
 	var b [headBytes]byte
@@ -290,7 +291,7 @@ func (w *writer) put(h head) {
 	w.pos += headBytes
 }
 
-// append stages the entries of r.
+// append adds the entries of r to the pending write.
 func (w *writer) append(r *request) {
 	from := 0
 	for i := range r.frames {
@@ -429,8 +430,9 @@ func (e *effect) show(seg *segment) {
 	}
 }
 
-// mark writes a record stating that all earlier records are synced. Normally the next write states this. If none follows, recovery would
-// mistake corruption in the last write for a torn write, and silently drop acknowledged entries. The mark itself is not synced.
+// mark writes a record stating that all earlier records are synced. Normally the next write states this, but an idle log has no next write.
+// Recovery would then mistake corruption in the last write for a torn write, and silently drop acknowledged entries. The mark itself is not
+// synced.
 func (w *writer) mark() error {
 	if w.marked || !w.canMark() {
 		return nil

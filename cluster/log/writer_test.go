@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-// writeCounter counts the writes to opened files. A second counter tracks the writes that reach a new highest offset.
+// writeCounter counts all writes to opened files, and separately those that go past the highest offset written so far.
 type writeCounter struct {
 	log.FS
 	writes, extending, end atomic.Int64
@@ -65,7 +65,7 @@ func TestSmallAppendTakesOneWriteAndRarelyNeedsANewDiskBlock(t *testing.T) {
 	})
 }
 
-// Without the mark record, corruption of the last write would look like a torn, unacknowledged write.
+// The log must record that its last write was synced. Otherwise corruption in that write would look like a torn, unacknowledged write.
 func TestCorruptionOfTheLastWriteIsDetectedAfterAKill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)

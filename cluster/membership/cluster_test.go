@@ -26,7 +26,7 @@ const (
 	clusterY = "fedcba9876543210fedcba9876543210"
 )
 
-// incarnation returns an incarnation that repeats one hex digit.
+// incarnation returns a value for Config.Incarnation that consists of one repeated hex digit.
 func incarnation(digit byte) string { return strings.Repeat(string(digit), 16) }
 
 func id(name string, digit byte) string { return name + "@" + incarnation(digit) }

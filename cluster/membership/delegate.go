@@ -62,7 +62,7 @@ func (d *delegate) examine(n *memberlist.Node) (Member, error) {
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	m, err := d.examine(n)
 	if why, ok := err.(*refusal); ok && why.reason == otherCluster {
-		d.table.drop(m.ID) // the member may be in the table already, admitted while it or this node had no cluster ID yet
+		d.table.drop(m.ID) // the member may have been admitted earlier, while either node had no cluster ID
 	}
 	return err
 }

@@ -28,7 +28,7 @@ func (t *socketTransport) StreamCh() <-chan net.Conn { return t.streams }
 
 // Shutdown implements memberlist.Transport.
 func (t *socketTransport) Shutdown() error {
-	defer t.end() // stop accepting streams last: NetTransport.Shutdown blocks until its pending streams have been received
+	defer t.end() // keep receiving streams until NetTransport.Shutdown returns, because it waits for pending ones to be received
 	return t.NetTransport.Shutdown()
 }
 

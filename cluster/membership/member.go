@@ -36,12 +36,12 @@ const (
 var errNodeName = errors.New("invalid node name")
 
 // nodeName returns a process's gossip name, ServerID#epoch. The epoch makes a restarted process a new gossip member, which peers accept
-// immediately, even at a new address. It also ignores pings for the old name, so peers still notice that the old process is gone.
+// immediately, even at a new address. The new process ignores pings for the old name, so peers still notice that the old one is gone.
 func nodeName(id string, epoch uint64) string {
 	return id + "#" + strconv.FormatUint(epoch, 10)
 }
 
-// parseNodeName is the inverse of nodeName: it fills ID, Name and Epoch.
+// parseNodeName parses a gossip name (ServerID#epoch) into a Member with ID, Name and Epoch set.
 func parseNodeName(s string) (Member, error) {
 	id, number, ok := strings.Cut(s, "#")
 	name, incarnation, ok2 := security.SplitServerID(id)

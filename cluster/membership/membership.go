@@ -118,7 +118,7 @@ func (m *Membership) create(streams context.Context) (*memberlist.Memberlist, er
 	return list, nil
 }
 
-// introduce adds the gossip address to the local node's member record.
+// introduce records this node's gossip address, and uses its host to complete the peer and AMQP addresses.
 func (m *Membership) introduce(list *memberlist.Memberlist) {
 	local := list.LocalNode()
 	self := m.table.update(func(self *Member) {
@@ -143,8 +143,8 @@ func (m *Membership) announcements(ctx context.Context, list *memberlist.Memberl
 	}
 }
 
-// SkipFarewell makes Run return without sending a leave notice. Use it if another running process has the same name and epoch. The notice
-// cannot distinguish the two, so peers would conclude that the surviving process has left.
+// SkipFarewell makes Run return without sending a leave notice. Use it if another running process has the same name and epoch, because
+// peers would conclude from the notice that the other process has left.
 func (m *Membership) SkipFarewell() { m.silent.Store(true) }
 
 // leave sends a leave notice to every live member and then leaves the gossip cluster.

@@ -150,7 +150,7 @@ func TestNodeRestartedDuringPartitionRejoinsThroughSeeds(t *testing.T) {
 	})
 }
 
-func TestARestartAtAnotherAddressIsSeenAtOnce(t *testing.T) {
+func TestPeersQuicklyDetectThatANodeRestartedAtANewAddress(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, b, c := trio(t, net)
 		c.kill()
@@ -178,7 +178,7 @@ func TestARestartAtAnotherAddressIsSeenAtOnce(t *testing.T) {
 	})
 }
 
-func TestARestartAtTheSameAddressIsSeenAtOnce(t *testing.T) {
+func TestPeersQuicklyDetectThatANodeRestartedAtTheSameAddress(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, b, c := trio(t, net)
 		c.kill()

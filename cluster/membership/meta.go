@@ -44,7 +44,7 @@ func metaField(m *Member, tag byte) *string {
 	return nil
 }
 
-// encodeMeta is deterministic: equal members give equal bytes.
+// encodeMeta encodes a member's metadata for gossip. Equal members give equal bytes.
 func encodeMeta(m Member) ([]byte, error) {
 	b := []byte{metaVersion}
 	for tag := byte(tagClusterID); tag <= tagVersion; tag++ {

@@ -91,7 +91,8 @@ func readMessageType(r *bufio.Reader) (byte, error) {
 	return r.ReadByte()
 }
 
-// plaintextConn validates a stream, then replays it to memberlist. It waits for the first Read, by which time a read deadline is set.
+// plaintextConn validates an unencrypted gossip stream before passing it on to memberlist. Validation is deferred to the first Read, so
+// that it runs under memberlist's read deadline.
 type plaintextConn struct {
 	net.Conn
 	checked io.Reader
@@ -110,7 +111,7 @@ func (c *plaintextConn) Read(b []byte) (int, error) {
 	return c.checked.Read(b)
 }
 
-// checkResponses returns a dialFunc that wraps each new connection in a plaintextConn.
+// checkResponses wraps a dial function so that the peers' unencrypted responses are validated before memberlist decodes them.
 func checkResponses(dial dialFunc) dialFunc {
 	return func(addr string, timeout time.Duration) (net.Conn, error) {
 		conn, err := dial(addr, timeout)

@@ -62,8 +62,8 @@ func probeResult(seed, addr string, members []Member) Sight {
 	return s
 }
 
-// probe performs a full state exchange with addr through a temporary memberlist. An exchange normally joins the two lists. To prevent that,
-// the temporary list's only member is marked as having left.
+// probe fetches the member list of the node at addr, by exchanging state with it through a temporary memberlist. The temporary member first
+// marks itself as having left, so that the probed node does not add it to the cluster.
 func (m *Membership) probe(ctx context.Context, addr string) ([]Member, error) {
 	if security.RequireLoopback(addr) != nil {
 		if len(m.cfg.Key) == 0 {

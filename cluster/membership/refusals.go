@@ -19,11 +19,11 @@ const (
 	tooMany                        // the table is full
 )
 
-// refusalMark starts the text of every refusal. Refusals are logged where they occur, so callers look for this prefix to avoid logging a
-// failed join twice. They cannot check the error's type, because memberlist preserves only its text.
+// refusalMark is the prefix of every error that refuses a member. Refusals are logged where they occur, so callers check for the prefix to
+// avoid logging a failed join twice. They cannot check the error's type, because memberlist preserves only its text.
 const refusalMark = "refused: "
 
-// refusal is the error that table.check returns.
+// refusal is an error that says why a node is not accepted as a member.
 type refusal struct {
 	reason reason
 	node   Member // the refused node

@@ -16,7 +16,7 @@ type rejoiner struct {
 	list      *memberlist.Memberlist
 	lastFull  time.Time            // time of the last seed lookup
 	complete  bool                 // whether all members were present at the last seed lookup
-	contacted map[string]time.Time // when each address that belongs to no member last responded; see skipAliases
+	contacted map[string]time.Time // last response time of each address that is not a member's, such as a load balancer; see skipAliases
 	alone     int                  // consecutive rounds that ended with no other live member
 }
 
@@ -76,8 +76,8 @@ func (r *rejoiner) peers() (lost []string, living map[string]bool) {
 	return lost, living
 }
 
-// skipAliases removes from targets the addresses that responded recently but belong to no member, such as a load balancer or a second
-// address of this node. They always look like missing members, and would otherwise be contacted in every round.
+// skipAliases drops the targets that responded recently but are not any member's gossip address, such as a load balancer or a second
+// address of this node. Such a target always looks like a missing member, and would otherwise be contacted in every round.
 func (r *rejoiner) skipAliases(targets map[string]bool) {
 	for addr, at := range r.contacted {
 		if !targets[addr] || time.Since(at) >= repeatAfter {
@@ -128,7 +128,7 @@ func plain(err error) error {
 	return err
 }
 
-// explain warns about a secret mismatch or unresponsive seeds. It skips refusals, which are already logged.
+// explain logs why a join failed: a secret mismatch or unresponsive seeds. Refused members are skipped, as they are already logged.
 func (r *rejoiner) explain(err error) {
 	switch {
 	case err == nil:

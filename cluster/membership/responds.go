@@ -33,7 +33,7 @@ func (m *Membership) Responds(ctx context.Context, id string) bool {
 		defer ping.Stop()
 	}
 	answered := false
-	for range pingAttempts { // wait for all pings: a stopping member may still answer the first, and its leave notice needs time to arrive
+	for range pingAttempts { // keep waiting after an answer: the member may be stopping, and its leave notice needs time to arrive
 		select {
 		case ok := <-answers:
 			answered = answered || ok

@@ -62,7 +62,7 @@ func TestProcessWithAnOlderEpochLearnsThatItIsSuperseded(t *testing.T) {
 	})
 }
 
-func TestNodeIsNotReportedDeadWhenItsCloneStopsSilently(t *testing.T) {
+func TestStoppingACloneDoesNotMarkTheOriginalNodeAsDead(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, _, _ := trio(t, net)
 		time.Sleep(time.Second)

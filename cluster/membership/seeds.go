@@ -25,7 +25,7 @@ const (
 	resolveTimeout   = 3 * time.Second
 )
 
-// validateSeed reports permanent problems with a seed at startup.
+// validateSeed checks a seed's syntax. It does not check that the host or file exists.
 func validateSeed(seed string) error {
 	if path, ok := strings.CutPrefix(seed, seedFilePrefix); ok {
 		if path == "" {

@@ -129,7 +129,7 @@ func TestBusyPortIsReportedInOneLine(t *testing.T) {
 }
 
 // A peer that accepts a connection and stays silent must not delay shutdown.
-func TestAStopDoesNotWaitForASilentSeed(t *testing.T) {
+func TestUnresponsiveSeedNodeDoesNotDelayShutdown(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -73,7 +73,7 @@ func (t *table) check(m Member) *refusal {
 	return nil
 }
 
-// checkSelf checks a member that has this node's own ServerID.
+// checkSelf handles a member that has this node's own ServerID. It refuses any process other than the current one.
 func (t *table) checkSelf(m Member) *refusal {
 	switch {
 	case m.Epoch > t.self.Epoch:
@@ -182,7 +182,7 @@ func (t *table) evictOldest() {
 
 func (t *table) notify() { wait.Signal(t.changed) }
 
-// update changes this node's own record, and removes the members that now belong to a different cluster.
+// update changes this node's own record. If that sets the cluster ID, it removes the members of other clusters.
 func (t *table) update(change func(self *Member)) Member {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -173,8 +173,7 @@ func (m *Meta) SetUserLimits(ctx context.Context, user string, limits map[string
 		SetUserLimits: &pb.MetaUserLimits{User: user, Limits: limits}}})
 }
 
-// checkExpressions rejects invalid regular expressions before they are proposed. If an invalid one is stored anyway, it fails to compile
-// when it is used, and grants no access.
+// checkExpressions rejects invalid permission patterns before they are proposed. An invalid pattern that is stored anyway grants no access.
 func checkExpressions(expressions ...string) error {
 	for _, e := range expressions {
 		if err := auth.CheckExpression(e); err != nil {

@@ -8,7 +8,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// The notification makes watchers check MQTT subscriptions and Last Will messages against the new topic permission.
+// Watchers need the notification so that they can check MQTT subscriptions and Last Will messages against the new topic permission.
 func TestANewTopicPermissionIsReportedToWatchers(t *testing.T) {
 	s := newState()
 	s.users["eve"] = auth.User{Name: "eve"}

@@ -18,7 +18,7 @@ const (
 	enqueueTimeout = time.Second
 )
 
-// errNotLeader guarantees that nothing was appended.
+// errNotLeader means that this node does not lead the meta group. A call that returns it has appended nothing.
 var errNotLeader = errors.New("this node is not the meta group leader")
 
 // appender builds log entries on the leader. While one entry is being committed, it collects new batches for the next entry. See gather.go.

@@ -29,8 +29,8 @@ func (m *Meta) Propose(ctx context.Context, c topology.Command) (topology.Result
 	return out.result, out.index, out.err
 }
 
-// SetReplicas records a group's current replicas, and is called by the group's leader. term and index give the position in the group's log
-// at which replicas was the Raft configuration, so that an outdated report can be told from a newer one.
+// SetReplicas records a queue group's current replicas, as reported by its leader. term and index say how recent the report is, as a
+// position in that group's log, so that an outdated report does not overwrite a newer one.
 func (m *Meta) SetReplicas(ctx context.Context, group uint64, replicas []string, term, index uint64) error {
 	return m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetReplicas{
 		SetReplicas: &pb.MetaSetReplicas{Group: group, Replicas: replicas, Term: term, Index: index}}}).err
@@ -89,7 +89,7 @@ func (m *Meta) send(ctx context.Context, b *pb.MetaBatch) error {
 	return err
 }
 
-// cancelWhenDeposed calls cancel once this node learns of a different leader, to abort a call to the old one. It blocks until ctx ends.
+// cancelWhenDeposed aborts a call to the given leader, using cancel, once this node learns of another leader. It blocks until ctx ends.
 func (m *Meta) cancelWhenDeposed(ctx context.Context, cancel context.CancelFunc, leader string) {
 	tick := time.NewTicker(leaderPollInterval)
 	defer tick.Stop()

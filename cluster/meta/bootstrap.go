@@ -45,7 +45,7 @@ func (m *Meta) bind(ctx context.Context) error {
 			return err
 		}
 		if !done {
-			// The random pause keeps two candidates from colliding repeatedly.
+			// Pause for a random time, so that two nodes trying to form the cluster do not keep blocking each other.
 			wait.Sleep(ctx, pollInterval+mathrand.N(pollInterval))
 		}
 	}
@@ -58,8 +58,8 @@ func newClusterID() string {
 	return hex.EncodeToString(id[:])
 }
 
-// bindOnce makes one attempt to join or form a cluster. If a node in seen belongs to a cluster, this node joins that cluster. Otherwise
-// this node tries to form a cluster, but only if it is the bootstrap candidate.
+// bindOnce makes one attempt to join or form a cluster. If any discovered node (seen) belongs to a cluster, this node joins it. If none
+// does, and this node is the one chosen to form the cluster (see candidacy), it tries to form one.
 func (m *Meta) bindOnce(ctx context.Context, seen []*pb.MetaStatusResponse) (bool, error) {
 	if id, err := formedCluster(seen); id != "" || err != nil {
 		if err != nil {
@@ -159,7 +159,7 @@ func (m *Meta) candidacy(seen []*pb.MetaStatusResponse) ([]string, bool) {
 	})
 	var others []string
 	for _, s := range seen[:expect-1] {
-		if s.GetName() < m.cfg.Self.Name && !late { // the smallest name should form the cluster; stop waiting for it once late, since it may be join-only
+		if s.GetName() < m.cfg.Self.Name && !late { // defer to a node with a smaller name, but only for a while: it may be configured never to form a cluster
 			return nil, false
 		}
 		others = append(others, s.GetServerId())
@@ -167,7 +167,7 @@ func (m *Meta) candidacy(seen []*pb.MetaStatusResponse) ([]string, bool) {
 	return others, true
 }
 
-// promised asks each of the other nodes to promise that it will support no other bootstrap candidate. It reports whether all agreed.
+// promised asks the other nodes to promise that they will let only this node form the cluster. It reports whether all agreed.
 func (m *Meta) promised(ctx context.Context, others []string, attempt *pb.MetaAttempt) bool {
 	ctx, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
 	defer cancel()

@@ -94,7 +94,7 @@ func (l *bootstrapState) lockWrites() (unlock func()) {
 	return func() { <-l.writing }
 }
 
-// setRunning sets l.attempt and l.running. The caller must hold the write lock.
+// setRunning records the latest attempt to form a cluster, and whether it is still running. The caller must hold the write lock.
 func (l *bootstrapState) setRunning(attempt uint64, running bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -129,7 +129,7 @@ func (l *bootstrapState) status(s *pb.MetaStatusResponse) {
 	s.Candidate = l.running
 }
 
-// promise handles a candidate's request for a bootstrap promise. It persists the promise before granting it.
+// promise handles a candidate's request to be the only node that may form the cluster. A granted promise is stored before the reply.
 func (l *bootstrapState) promise(candidate string, attempt *pb.MetaAttempt) (*pb.MetaPromiseResponse, error) {
 	defer l.lockWrites()()
 	refused := &pb.MetaPromiseResponse{ClusterId: l.stored.GetClusterId(), PromisedTo: l.stored.GetPromisedTo()}
@@ -145,8 +145,8 @@ func (l *bootstrapState) promise(candidate string, attempt *pb.MetaAttempt) (*pb
 	return &pb.MetaPromiseResponse{Granted: true}, nil
 }
 
-// release frees this node from its promise to let a candidate form the cluster, if status s shows that the attempt can no longer succeed.
-// That is the case if the candidate reports the attempt as over, or has restarted with a new data directory.
+// release withdraws this node's promise to let a candidate form the cluster, once that attempt can no longer succeed. The candidate's
+// status s must show that the attempt is over, or that the candidate has restarted with a new data directory.
 func (l *bootstrapState) release(s *pb.MetaStatusResponse) error {
 	defer l.lockWrites()()
 	held := l.stored.GetAttempt()
@@ -164,7 +164,8 @@ func (l *bootstrapState) release(s *pb.MetaStatusResponse) error {
 	return l.store(&pb.MetaLedger{})
 }
 
-// try begins an attempt to form a cluster. It fails if the node has a cluster, a promise or a running attempt, or has lost its metadata.
+// try begins an attempt to form a cluster. It fails if the node already has a cluster, has promised to let another node form one, is
+// already trying, or has lost its metadata.
 func (l *bootstrapState) try() (*pb.MetaAttempt, bool) {
 	defer l.lockWrites()()
 	if l.running || l.stored.GetClusterId() != "" || l.stored.GetLost() || l.stored.GetPromisedTo() != "" {
@@ -174,7 +175,7 @@ func (l *bootstrapState) try() (*pb.MetaAttempt, bool) {
 	return &pb.MetaAttempt{Epoch: l.epoch, Number: l.attempt}, true
 }
 
-// stop permanently abandons the current attempt.
+// stop permanently abandons the current attempt to form a cluster.
 func (l *bootstrapState) stop() {
 	defer l.lockWrites()()
 	l.setRunning(l.attempt, false)
@@ -196,7 +197,7 @@ func (l *bootstrapState) join(clusterID string) error {
 		return fmt.Errorf("this node belongs to cluster %s and cannot join cluster %s", have, clusterID)
 	}
 	next := &pb.MetaLedger{ClusterId: clusterID, Forming: l.stored.GetForming(), Level: l.stored.GetLevel(), Lost: l.stored.GetLost()}
-	if next.Lost { // a node that lost its metadata may have found the wrong cluster, so do not persist the ID until clearLost
+	if next.Lost { // a node that lost its metadata may have found the wrong cluster; keep the ID in memory until it is accepted
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.stored = next
@@ -247,7 +248,7 @@ func (l *bootstrapState) lost() bool {
 	return l.stored.GetLost()
 }
 
-// clearLost clears the Lost flag after the node has been demoted to a non-voter.
+// clearLost records that a node that lost its hard state has been demoted to a non-voter, and so may take part in Raft again.
 func (l *bootstrapState) clearLost() error {
 	defer l.lockWrites()()
 	next := proto.CloneOf(l.stored)

@@ -164,7 +164,7 @@ func TestNodesOfAnotherClusterAreRefused(t *testing.T) {
 	})
 }
 
-func TestNodeSupportsOnlyOneBootstrapCandidateAtATime(t *testing.T) {
+func TestNodeVotesForOnlyOneBootstrapCandidateAtATime(t *testing.T) {
 	at := func(epoch, number uint64) *pb.MetaAttempt { return &pb.MetaAttempt{Epoch: epoch, Number: number} }
 	says := func(id string, a *pb.MetaAttempt, candidate bool) *pb.MetaStatusResponse {
 		return &pb.MetaStatusResponse{ServerId: id, Attempt: a, Candidate: candidate}

@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// calls tracks in-flight Raft requests, so that shutdown can wait for them before stopping Raft. A stopped hashicorp/raft never completes a
-// request that is committed but not yet applied, so its caller would hang. The wait always ends: a leader with a majority commits the
-// requests, and a leader without one fails them by stepping down when its lease ends.
+// calls tracks in-flight Raft requests, so that shutdown can wait for them before stopping Raft. If Raft stopped first, a request that is
+// committed but not yet applied would hang forever. The wait is bounded: a leader with a majority commits the requests, and a leader
+// without one steps down when its lease ends, which fails them.
 type calls struct {
 	mu    sync.Mutex
 	ended bool

@@ -38,7 +38,7 @@ func decode(b []byte, m proto.Message) error {
 	return nil
 }
 
-// snapshot encodes the state: equal states give equal bytes.
+// snapshot encodes the state deterministically.
 func (s *state) snapshot() ([]byte, error) {
 	p := &pb.MetaSnapshot{
 		Applied: s.applied, ClusterId: s.clusterID, Expect: uint32(s.expect),

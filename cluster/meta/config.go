@@ -86,7 +86,7 @@ type Config struct {
 	Replicas      int // replicas per queue group; default 3
 	MaxVoters     int // maximum voters in the meta group; default 5
 
-	ApplyTimeout    time.Duration // command timeout; default 4.5 s, because clients are promised a response within 5 s
+	ApplyTimeout    time.Duration // timeout of one command; default 4.5 s, so that clients get a response within 5 s
 	VisibleTimeout  time.Duration // maximum wait for other nodes to apply a change; default and minimum 1 s (leaseBound)
 	StallTimeout    time.Duration // time limit for a disk operation, after which Run fails; default 60 s
 	DropAfter       time.Duration // delay before a silent node's transient queues are dropped; default 10 s

@@ -33,7 +33,7 @@ func TestVoteTermAndCandidateAreStoredAtomically(t *testing.T) {
 	}
 }
 
-func TestOnlyAnUndecodableEntryIsCorrupt(t *testing.T) {
+func TestErrCorruptIsReturnedForAnUndecodableEntryButNotForAClosedStore(t *testing.T) {
 	path := filepath.Join(t.TempDir(), storeName)
 	file, err := bbolt.Open(path, 0o600, nil)
 	if err != nil {

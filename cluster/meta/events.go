@@ -9,17 +9,17 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// eventSource publishes the events of commands. Every replica applies every command, so to avoid duplicates, it handles only commands
-// proposed by this process. That also excludes commands replayed after a restart, which carry an earlier process epoch. Only Raft's FSM
-// goroutine uses an eventSource.
+// eventSource publishes the events caused by metadata commands. To publish each event once, it handles only the commands that this process
+// proposed. It thus skips other nodes' commands, and commands replayed after a restart, which carry an earlier process epoch. Only Raft's
+// FSM goroutine uses an eventSource.
 type eventSource struct {
 	to        events.Publisher // nil if events are disabled
 	proposals *proposals
 	recorder  events.Recorder
 }
 
-// begin is called before a command is applied to s, and does not modify s. The caller must call end after applying the command. end is nil
-// if the command causes no events on this node.
+// begin prepares a command's events before the command is applied, without modifying s. It returns nil if this node publishes no events for
+// the command. Otherwise the caller must call the returned function after applying the command.
 func (e *eventSource) begin(s *state, b *pb.MetaBatch, c *pb.MetaCommand) (end func(outcome)) {
 	if e == nil || e.to == nil || b.GetOrigin() != e.proposals.origin || b.GetEpoch() != e.proposals.epoch || !e.to.Wanted() {
 		return nil
@@ -34,14 +34,14 @@ func (e *eventSource) begin(s *state, b *pb.MetaBatch, c *pb.MetaCommand) (end f
 	}
 }
 
-// flush publishes an entry's events. It runs after the watchers have updated routing, so the events use any bindings added by the entry.
+// flush publishes a log entry's events. It runs after routing is updated, so that bindings added by the same entry receive them.
 func (e *eventSource) flush() {
 	if e != nil {
 		e.recorder.Flush(e.to)
 	}
 }
 
-// prepare reads the old state before a command replaces it. The returned function records the command's events.
+// prepare saves the old values that a command's events need. Call the returned function after applying it, to record the events.
 func (e *eventSource) prepare(s *state, c *pb.MetaCommand) (applied func()) {
 	r := &e.recorder
 	switch body := c.GetBody().(type) {

@@ -72,7 +72,7 @@ func TestCommandsTakeEffectOnceUnderFaults(t *testing.T) {
 			}
 		}
 		c.awaitReady(60 * time.Second)
-		for i := 0; ; i++ { // retry: if the node learns of the command from a snapshot, it has no result to return, so Apply fails
+		for i := 0; ; i++ { // retry, because Apply fails if the node receives the command in a snapshot and so never sees its result
 			_, err := watched.running().Apply(t.Context(), declare(fmt.Sprint("last", i)))
 			if err == nil {
 				break
@@ -244,7 +244,7 @@ func (r *recordingTransport) AppendEntries(_ raft.ServerID, _ raft.ServerAddress
 }
 
 // A commit notice names one entry. The commit index must advance to that entry and no further.
-func TestCommitNoticeDoesNotCommitLaterEntries(t *testing.T) {
+func TestCommitNotificationAdvancesTheCommitIndexOnlyToTheGivenEntry(t *testing.T) {
 	_, inmem := raft.NewInmemTransport("a@1")
 	trans := &recordingTransport{Transport: inmem}
 	n := newNotifier("a@1")

@@ -47,7 +47,7 @@ func (m *Meta) Forgotten() (ids []string) {
 	return ids
 }
 
-// maxForgotten limits the list of forgotten servers, which are refused if they rejoin. A server evicted from it is accepted as a new node.
+// maxForgotten limits how many removed servers are remembered and barred from rejoining. Older ones can join again as new nodes.
 const maxForgotten = 4096
 
 // forget permanently removes a server and its transient definitions. Queue groups continue to list the server until its
@@ -68,8 +68,8 @@ func (s *state) forget(id string) (topology.Result, error) {
 	return s.dropEnded(id, math.MaxUint64)
 }
 
-// dropEnded drops a node's transient queues if their process epoch is less than the given epoch. It also drops non-durable exchanges whose
-// lifetime has ended.
+// dropEnded drops the transient queues of a node's processes with an epoch below "before". It also drops the non-durable exchanges that no
+// process keeps alive.
 func (s *state) dropEnded(node string, before uint64) (topology.Result, error) {
 	r, err := s.topology.Apply(topology.DropTransient{Home: node, BeforeEpoch: before})
 	if err != nil {

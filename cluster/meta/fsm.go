@@ -26,7 +26,7 @@ type fsm struct {
 	restored  func(applied sessions)                    // called with the deduplication table of a restored snapshot
 	reached   func(level uint64) error                  // called with the current cluster level, even if it has not changed
 	refused   func(error)                               // called when the FSM stops applying entries; must not block
-	self      mqttstate.Process                         // this process; MQTT evictions on other processes are not reported to watchers
+	self      mqttstate.Process                         // this process; watchers are told only about MQTT evictions that concern it
 	events    *eventSource
 	progress  progress
 	changed   atomic.Uint64 // index of the last applied command entry
@@ -44,7 +44,7 @@ type fsm struct {
 
 	mu     sync.RWMutex
 	state  *state
-	shrunk time.Time // when a node was last forgotten; changes wait until any lease of that node has expired
+	shrunk time.Time // when a node was last removed; it may still hold a lease, so changes wait until that must have expired
 	halted error     // accessed only by Raft's FSM goroutine
 }
 
@@ -96,8 +96,8 @@ func lastForgotten(s *state) string {
 	return s.forgotten[len(s.forgotten)-1]
 }
 
-// halt permanently stops the FSM if err is not nil. It cannot just skip an entry that needs a newer Warren version, because later entries
-// may depend on it.
+// halt permanently stops the FSM if err is not nil, for example because an entry needs a newer Warren version. Skipping the entry is not
+// safe, because later entries may depend on it.
 func (f *fsm) halt(err error) bool {
 	if err == nil {
 		return false
@@ -109,7 +109,7 @@ func (f *fsm) halt(err error) bool {
 	return true
 }
 
-// reach reports the state's current level to f.reached.
+// reach passes the current cluster level to the f.reached callback, and halts the FSM if the callback fails.
 func (f *fsm) reach() {
 	f.mu.RLock()
 	at := f.state.level

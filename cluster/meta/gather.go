@@ -6,24 +6,24 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Even a log entry with a single command costs two fsyncs and several requests on every node. Concurrent clients that each wait for one
-// command at a time tend to drift apart, until every command gets its own entry. To keep them batched, the leader delays the next entry
-// briefly, like PostgreSQL's commit_delay. If n commands were in flight during the last commit, it assumes n active clients and waits for n
+// Every log entry costs two fsyncs and several requests on every node, so commands should share entries. But clients that each send one
+// command at a time drift apart, until every command gets its own entry. The leader therefore delays the next entry briefly, like
+// PostgreSQL's commit_delay. If n commands were in flight during the last commit, the leader assumes n active clients and waits for n
 // commands. It does not wait if n is less than gatherClients.
 const (
 	// gatherWindow is the maximum wait for more commands, measured from the last commit.
 	gatherWindow = 5 * time.Millisecond
-	// gatherClients is the threshold for waiting. With fewer concurrent commands, the wait is not worthwhile.
+	// gatherClients is the minimum number of concurrent commands for which the leader delays an entry to batch them.
 	gatherClients = 4
 )
 
-// forecast holds the number of commands expected for the next entry, and a deadline. The zero value means no wait.
+// forecast says how many commands to wait for before appending the next entry, and until when. The zero value means no wait.
 type forecast struct {
 	commands int
 	until    time.Time
 }
 
-// forecastAfter returns the forecast after a commit. queued is the number of batches that arrived during the commit.
+// forecastAfter estimates the next entry's commands from those just committed plus the batches that arrived meanwhile (queued).
 func forecastAfter(committed []appendRequest, queued int) forecast {
 	commands := queued
 	for _, req := range committed {

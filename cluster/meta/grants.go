@@ -13,8 +13,9 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// grants records the leases granted by the meta leader. A change must wait for each node to apply it or lose its lease. The record lets it
-// skip nodes known to hold no lease. This is only an optimization: without it, a node that is down would delay every change by leaseBound.
+// grants records the metadata leases granted by the meta leader. A change is acknowledged only once every node has applied it or lost its
+// lease, and this record shows which nodes hold no lease to begin with. It is only an optimization: without it, a node that is down would
+// delay every change by leaseBound.
 type grants struct {
 	mu     sync.Mutex
 	term   uint64
@@ -31,9 +32,9 @@ func (g *grants) begin(term uint64) {
 	}
 }
 
-// record notes a node's lease request. Call it before reading the commit index for the response. In the opposite order, a change could
-// commit between the two steps. It would be above the index that the node must apply, and would not wait for the node either, because
-// grants.remaining would show no lease yet.
+// record notes a node's lease request. Call it before reading the commit index for the response. In the opposite order, the node could miss
+// a change that commits in between: the returned index would not include the change, and the change would not wait for a lease that is not
+// recorded yet.
 func (g *grants) record(term uint64, id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -52,7 +53,7 @@ func (g *grants) lastRequest(term uint64, id string) time.Time {
 	return g.seen[id]
 }
 
-// remaining returns the maximum remaining time of each lease requested so far.
+// remaining returns how much longer each granted lease can be valid, including any leases granted by earlier leaders.
 func (g *grants) remaining(term uint64) *pb.MetaLeasesResponse {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -78,9 +79,9 @@ func (m *Meta) leaderTerm() (*raft.Raft, uint64, error) {
 	return r, term, nil
 }
 
-// watchElections starts tracking lease grants as soon as this node is elected. A new leader does not know the leases of earlier terms, so
-// for leaseBound after tracking starts, it assumes that every node holds one. If tracking started only with the first change, that change
-// could have to wait out the whole period.
+// watchElections starts tracking lease grants as soon as this node is elected. A new leader does not know which leases its predecessors
+// granted, so for the first leaseBound of tracking it assumes that every node holds one. Starting early lets that period pass before the
+// first change has to wait for it.
 func (m *Meta) watchElections(ctx context.Context, r *raft.Raft) {
 	events := make(chan raft.Observation, 1)
 	observer := raft.NewObserver(events, false, func(o *raft.Observation) bool { return o.Data == raft.Leader })
@@ -98,9 +99,9 @@ func (m *Meta) watchElections(ctx context.Context, r *raft.Raft) {
 	}
 }
 
-// grantedLeases runs on the leader. It returns the maximum remaining time of the leases granted before index was committed. The result is
-// correct even if this leader has been deposed. It then omits the newer leader's leases, but those were granted after index was committed,
-// so their holders must apply that entry before using them.
+// grantedLeases runs on the leader. It returns the maximum remaining time of the leases granted before index was committed. A deposed
+// leader may safely answer too. It does not know its successor's leases, but those were granted after index was committed, so their holders
+// must apply that entry before using them.
 func (m *Meta) grantedLeases(index uint64) (*pb.MetaLeasesResponse, error) {
 	r, term, err := m.leaderTerm()
 	if err != nil {

@@ -17,9 +17,9 @@ import (
 const (
 	heartbeatTimeout     = time.Second
 	leaseTimeout         = time.Second      // must exceed the 400 ms between heartbeat batches (see peer.link)
-	commitTimeout        = time.Second      // only a fallback, because the commit notice is faster
+	commitTimeout        = time.Second      // only a fallback: the leader normally tells followers of each commit at once (notice.go)
 	maxAppend            = 64               // maximum entries per request; an entry holds up to 256 KiB
-	snapshotPollInterval = time.Second      // short, because the database file grows until the next snapshot truncates the log, and never shrinks
+	snapshotPollInterval = time.Second      // poll often: the database file never shrinks, and it grows until a snapshot truncates the log
 	snapshotRetry        = 10 * time.Second // delay after a failed snapshot, because each failure logs an error
 )
 
@@ -85,8 +85,8 @@ func unreadable(s raft.SnapshotStore) error {
 	return err
 }
 
-// firstConfiguration writes the group's first entry if it is missing, and is safe to repeat after a crash. raft.BootstrapCluster is not:
-// after a crash between storing the term and the entry, it sees existing state and refuses to run again.
+// firstConfiguration writes the group's first entry if it is missing, and is safe to repeat after a crash. It replaces
+// raft.BootstrapCluster, which refuses to run again after a crash between storing the term and storing the entry.
 func (m *Meta) firstConfiguration(conf *raft.Config) error {
 	st := m.cfg.Stores
 	last, err := st.Log.LastIndex()

@@ -21,9 +21,9 @@ func (t *leaderState) groups(ctx context.Context, v view) error {
 		return nil
 	}
 	if v.replacing() {
-		// A node has rejoined with an empty disk and a new ServerID, but groups still list its old ServerID. Leave those groups unchanged
-		// until the old ID is forgotten, so that the rejoined node can then take its place as preferred leader. Skip balancing too: it
-		// would fill the empty node with other groups' intact replicas instead of the ones that it lost.
+		// A node has rejoined with an empty disk and a new ServerID, but some groups still list its old ServerID. Leave those groups
+		// unchanged until the old ID is forgotten, so that the new ID can take over as their preferred leader. Also skip balancing, which
+		// would fill the empty node with other groups' replicas instead of the ones that it lost.
 		v.groups = slices.DeleteFunc(slices.Clone(v.groups), func(g GroupInfo) bool {
 			return slices.ContainsFunc(g.Target, func(id string) bool { return superseded(v.nodes, id) })
 		})
@@ -40,8 +40,8 @@ const (
 	moveTime = 10 * time.Minute
 	// movePollInterval is the interval for polling the progress of new replicas.
 	movePollInterval = time.Minute
-	// maxMoveRestarts limits how often a move gets a fresh moveTime because its target node restarted and the transfer began again. Without
-	// the limit, a move to a node that keeps crashing would never count as stuck.
+	// maxMoveRestarts limits how often a restart of the receiving node resets a replica move's timeout (moveTime). Without the limit, a
+	// move to a node that keeps crashing would never count as stuck.
 	maxMoveRestarts = 5
 )
 
@@ -120,7 +120,7 @@ func (v *view) growing(g GroupInfo) bool {
 	})
 }
 
-// full reports whether movesAtOnce groups are already getting new replicas.
+// full reports whether the limit on concurrent replica moves (movesAtOnce) is reached.
 func (v *view) full() bool {
 	growing := 0
 	for _, g := range v.groups {
@@ -201,7 +201,7 @@ func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.N
 		if missing <= 0 {
 			continue
 		}
-		// The command skips as many sets as the node has groups, which makes it idempotent. Add an empty set for each existing group.
+		// To be idempotent, the command ignores the first n replica sets if the node already has n groups. Fill those with placeholders.
 		c := &pb.MetaEnsureGroups{Node: n.ID, Size: uint32(t.m.cfg.Replicas)}
 		for range have[n.ID] {
 			c.Sets = append(c.Sets, &pb.MetaReplicas{})
@@ -218,9 +218,9 @@ func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.N
 	return errs
 }
 
-// surplus picks a group whose preferred leadership should move to node "to". It takes the group from the node with the most groups, but
-// only if that node has more than its share and at least two more than "to". It skips moving and pinned groups, and prefers a group that
-// already has a replica on "to".
+// surplus picks a group that node "to" should take over as preferred leader. The donor is the node with the most groups, provided that it
+// has more than its share and at least two more than "to". Moving and pinned groups are skipped, and a group that already has a replica on
+// "to" is preferred.
 func (t *leaderState) surplus(v view, have map[string]int, to string) (best GroupInfo, ok bool) {
 	for _, g := range v.groups {
 		from := have[g.Preferred]
@@ -301,7 +301,7 @@ func (t *leaderState) target(v view, g GroupInfo, nodes []placement.Node) []stri
 		switch {
 		case !slices.ContainsFunc(v.nodes, func(n Node) bool { return n.ID == id }):
 		case t.m.cfg.RebuildAfter > 0 && t.deadFor(id, t.m.cfg.RebuildAfter),
-			!slices.Contains(g.Replicas, id) && t.deadFor(id, t.m.cfg.ReplaceAfter): // the dead node had not received its replica yet, so there is no data worth waiting RebuildAfter for
+			!slices.Contains(g.Replicas, id) && t.deadFor(id, t.m.cfg.ReplaceAfter): // replace a dead node sooner if it had not received its replica yet, since it has no data to wait for
 			lost = append(lost, id)
 		default:
 			kept = append(kept, id)
@@ -329,8 +329,8 @@ func (t *leaderState) warnUnderReplicated(group uint64, want, have int) {
 	}
 }
 
-// unevenTime is the delay before groups are swapped to balance queue leadership. It prevents swaps for a temporary imbalance, for example
-// while a client is still declaring its queues.
+// unevenTime is how long queue leadership must stay unbalanced before nodes swap groups to correct it. The delay avoids swaps for a
+// temporary imbalance, for example while a client is still declaring its queues.
 const unevenTime = 20 * time.Second
 
 // balance evens out leadership, zone spread and replica counts by moving one group or replica at a time. It does nothing while another
@@ -382,8 +382,8 @@ func (v *view) group(id uint64) GroupInfo {
 	return v.groups[slices.IndexFunc(v.groups, func(g GroupInfo) bool { return g.ID == id })]
 }
 
-// setTarget proposes a group's target replicas and records them in the view. It does nothing if adding a replica would exceed movesAtOnce.
-// A later housekeeping round then tries again.
+// setTarget proposes a group's target replicas and records them in v. If the change adds a replica while too many moves are running
+// (movesAtOnce), it does nothing, and a later housekeeping round tries again.
 func (t *leaderState) setTarget(ctx context.Context, v view, g GroupInfo, target []string, preferred string) error {
 	if slices.ContainsFunc(target, func(id string) bool { return !slices.Contains(g.Replicas, id) }) && !v.growing(g) && v.full() {
 		return nil

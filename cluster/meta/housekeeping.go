@@ -189,8 +189,8 @@ func (t *leaderState) form(ctx context.Context) error {
 }
 
 // transients deletes the transient queues of dead nodes. It normally waits DropAfter, in case the node is only unreachable. If the process
-// is known to have exited, it deletes them at once: their clients are about to reconnect and redeclare them, and a publish to an old queue
-// blocks until that queue is deleted.
+// is known to have exited, it does not wait, because clients are about to redeclare the queues, and a publish to an old queue blocks until
+// that queue is deleted.
 func (t *leaderState) transients(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {

@@ -12,7 +12,7 @@ func (m *Meta) Imported() (digest string) {
 	return digest
 }
 
-// SetImported records the digest, so that no other node imports the same definitions.
+// SetImported records the digest of the definitions imported at startup, so that no other node imports them again.
 func (m *Meta) SetImported(ctx context.Context, digest string) error {
 	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Imported{Imported: digest}})
 }

@@ -36,8 +36,8 @@ func (m *Meta) register(ctx context.Context) error {
 	return m.watchRemoval(ctx)
 }
 
-// watchRemoval checks whether the cluster has removed this node, and returns an error once it has. A node removed during a partition never
-// receives the log entry that says so, and would otherwise keep serving stale users and definitions.
+// watchRemoval polls for this node's removal from the cluster, and returns an error once it is removed. Polling is needed because a node
+// removed during a partition never receives that log entry, and would keep serving stale users and definitions.
 func (m *Meta) watchRemoval(ctx context.Context) error {
 	for ctx.Err() == nil {
 		wait.Sleep(ctx, waitReport)
@@ -158,8 +158,8 @@ func (m *Meta) joinThrough(ctx context.Context, req *pb.MetaJoinRequest, ids []s
 	return nil, err
 }
 
-// admit runs on the leader. It registers the joining node and adds it as a non-voter, to be promoted once it has caught up. Adding a voter
-// at once can raise the size of a majority, so a crash during the join could leave the group without one.
+// admit runs on the leader. It registers the joining node and adds it as a non-voter, to be promoted once it has caught up. If the node
+// became a voter at once and then crashed, the enlarged group could be left without a majority.
 func (m *Meta) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoinResponse, error) {
 	r, err := m.leads()
 	if err != nil {

@@ -17,7 +17,7 @@ const (
 	leaseTerm = 900 * time.Millisecond
 	// leaseBound is the lease duration assumed by other nodes. It exceeds leaseTerm to allow for clock drift.
 	leaseBound = time.Second
-	// leaseRenewal is the age at which a lease is renewed. It is low, so that the remaining lease time can cover a meta leader failover.
+	// leaseRenewal is the age at which a lease is renewed. Renewing early leaves enough lease time to outlast a meta leader failover.
 	leaseRenewal = 200 * time.Millisecond
 	// leaseIdle is the idle time after which a lease is no longer renewed.
 	leaseIdle = 10 * time.Second
@@ -63,7 +63,7 @@ func (l *Lease) Covers(t time.Time) bool {
 	return int64(t.Sub(l.origin)) < l.until.Load()
 }
 
-// Await waits until Covers(t). It fails with ErrUnavailable when ctx ends first.
+// Await waits until this node has applied every change acknowledged before t. It fails with ErrUnavailable if ctx ends first.
 func (l *Lease) Await(ctx context.Context, t time.Time) error { return l.await(ctx, t, false) }
 
 // AwaitUnlessOffline is like Await, but returns nil without a lease once the meta leader has been unreachable for offlineAfter. It is for
@@ -72,8 +72,8 @@ func (l *Lease) AwaitUnlessOffline(ctx context.Context, t time.Time) error {
 	return l.await(ctx, t, true)
 }
 
-// AwaitVisible waits until every lease holder has caught up with this node's current definitions. This node may have applied a change
-// before the others. If a read calls AwaitVisible before responding, a later read on another node cannot return older definitions.
+// AwaitVisible waits until every lease holder has applied the definitions that this node has now. A read calls it before responding,
+// because this node may be ahead of the others, and a later read on another node must not return older definitions.
 func (l *Lease) AwaitVisible(ctx context.Context) error { return l.visible(ctx) }
 
 func (l *Lease) await(ctx context.Context, t time.Time, unlessOffline bool) error {
@@ -113,8 +113,8 @@ func (l *Lease) leaderResponded() {
 	l.unreachable = 0
 }
 
-// leaderFailed adds the duration of a failed request to l.unreachable. One request counts for at most a third of offlineAfter, so a single
-// request that spans a process pause cannot make the node consider itself offline.
+// leaderFailed counts a failed request's duration as time in which the meta leader was unreachable. One request counts for at most a third
+// of offlineAfter, so that a single request spanning a process pause cannot make the node consider itself offline.
 func (l *Lease) leaderFailed(took time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

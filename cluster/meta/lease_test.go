@@ -48,7 +48,7 @@ func useLease(t *testing.T, n *simNode) (stop func()) {
 }
 
 // Every lease holder has all changes acknowledged by Apply, despite random partitions and incorrect gossip.
-func TestLeaseHoldersHaveAllAcknowledgedChanges(t *testing.T) {
+func TestNodeHoldsAMetadataLeaseOnlyIfItHasEveryAcknowledgedChange(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			simulate(t, func(t *testing.T, c *simCluster) {
@@ -141,7 +141,7 @@ func TestMetadataLeaseLastsLongEnoughForALeaderFailover(t *testing.T) {
 	})
 }
 
-func TestANodeThatIsDownDelaysChangesOnlyOnce(t *testing.T) {
+func TestStoppedNodeDelaysMetadataChangesOnlyUntilItsLeaseExpires(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		threeNodes(c)
 		down := c.follower()

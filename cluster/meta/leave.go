@@ -15,13 +15,13 @@ import (
 // ErrStays means that a node cannot leave because the remaining nodes could not continue without it.
 var ErrStays = errors.New("this node cannot leave the cluster")
 
-// ErrParting means that Leave could not confirm its last step, the node's removal. In any case, no group depends on the node anymore.
+// ErrParting means that Leave could not confirm the node's removal. Whether or not the node was removed, no group depends on it.
 var ErrParting = errors.New("this node may already have been removed from the cluster")
 
-// leaveRetryTime is how long Leave retries before returning ErrStays, so that one slow response does not make it fail.
+// leaveRetryTime is how long Leave retries before concluding that the node is still needed, so that one slow response does not stop it.
 const leaveRetryTime = 5 * time.Second
 
-// removalTimeout bounds the last step of Leave, which cannot be undone.
+// removalTimeout limits the last step of Leave, which permanently removes the node from the cluster.
 const removalTimeout = 8 * time.Second
 
 // Leave removes this node from its cluster. The node must be in maintenance mode. Leave first moves the local replicas to other nodes and
@@ -43,8 +43,8 @@ func (m *Meta) Leave(ctx context.Context) error {
 		well = time.Now()
 		// A leader cannot remove itself, so wait until another node leads the meta group. Maintenance mode transfers the leadership.
 		if leader := m.Leader(); held == 0 && leader != "" && leader != m.cfg.Self.ID {
-			// Become a non-voter before being forgotten. A forgotten node cannot rejoin, so if it crashed while it was still one of two
-			// voters, the other voter would never regain a majority.
+			// Become a non-voter before being removed from the cluster. A removed node cannot rejoin, so if it crashed while it was still
+			// one of two voters, the other voter would never regain a majority.
 			if _, err := m.demoteSelf(ctx); err != nil {
 				return fmt.Errorf("%w: %w", ErrUnavailable, err)
 			}
@@ -88,8 +88,8 @@ func (m *Meta) moveReplicasAway(ctx context.Context) (held int, err error) {
 		placement.Hold(nodes, slices.DeleteFunc(slices.Clone(targets[i]), func(id string) bool { return slices.Contains(kept, id) }))
 	}
 	for i, g := range groups {
-		// Skip a group that is still moving to this node, and retarget it once the move is done. The new replica can become a voter before
-		// g.Replicas lists it, so canceling the move could leave a voter here that Leave does not wait for.
+		// Move a replica away only after it has fully arrived here. A new replica can be a voter before g.Replicas lists it, so canceling
+		// an unfinished move could leave a voter on this node that Leave does not wait for.
 		if !slices.Contains(g.Target, self) || !slices.Contains(g.Replicas, self) {
 			continue
 		}
@@ -121,7 +121,7 @@ func (m *Meta) removeSelf(ctx context.Context) error {
 	defer cancel()
 	if _, known := m.Node(m.cfg.Self.ID); known {
 		if err := m.forget(ctx, m.cfg.Self.ID); err != nil {
-			// The removal may have committed without this node hearing of it. Ask the leader: its reply to a demotion says if it has.
+			// The removal may have committed unnoticed. To find out, request a demotion, whose reply says if this node was removed.
 			if resp, demoteErr := m.demoteSelf(ctx); demoteErr != nil || !resp.GetForgotten() {
 				return fmt.Errorf("remove this node from the cluster: %w", err)
 			}

@@ -112,7 +112,7 @@ func crashWhileLeaving(t *testing.T, c *simCluster, point int, both bool) {
 	}
 }
 
-// A leaving node must not be promoted, or it could be a voter again when it is forgotten.
+// A leaving node must not be promoted, or it could be a voter again when it is removed from the cluster.
 func TestADrainedNodeDoesNotBecomeTheSecondVoter(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		leaver, survivor, _ := twoNodes(t, c)

@@ -25,7 +25,7 @@ import (
 // errLevel means that a level cannot be enabled.
 var errLevel = errors.New("not supported by every node")
 
-// tooOld returns an error if the cluster level is higher than known, a node's highest supported level.
+// tooOld returns an error if the cluster level exceeds the highest level that a node supports (known).
 func tooOld(cluster, known uint64) error {
 	return level.Check("the cluster state", cluster, known)
 }
@@ -33,8 +33,8 @@ func tooOld(cluster, known uint64) error {
 // admits returns an error if n does not support the cluster level.
 func (s *state) admits(n Node) error { return tooOld(s.level, n.Level) }
 
-// raise raises the cluster level if every registered node supports the new level. It repeats the proposer's check, because an older node
-// may have registered since. This process may itself be too old, for example after a downgrade. Its replica then halts.
+// raise applies a command to raise the cluster level. It checks again that every registered node supports the level, because an older node
+// may have registered since the proposal. If this process itself is too old, as after a downgrade, its replica halts.
 func (s *state) raise(to uint64) (r topology.Result, err error) {
 	if len(s.nodes) == 0 {
 		return r, fmt.Errorf("cluster level %d: %w: no node is registered", to, errLevel)
@@ -52,8 +52,8 @@ func (s *state) raise(to uint64) (r topology.Result, err error) {
 	return r, s.unsupported
 }
 
-// raise enables the highest level supported by all registered nodes. In a new cluster, it first waits for all expected nodes to register.
-// Otherwise the newer nodes could raise the level before an older one arrives, which would then be refused.
+// raise enables the highest level supported by all registered nodes. In a new cluster, it first waits for all expected nodes to register,
+// so that a late node on an older release is not locked out.
 func (t *leaderState) raise(ctx context.Context, v view) error {
 	if t.awaitsNodes(v) {
 		return nil
@@ -86,7 +86,7 @@ func (t *leaderState) raise(ctx context.Context, v view) error {
 	return nil
 }
 
-// awaitsNodes reports whether expected nodes may still register.
+// awaitsNodes reports whether a new cluster is still waiting for some of its expected nodes to register.
 func (t *leaderState) awaitsNodes(v view) bool {
 	return len(v.nodes) == 0 || (len(v.nodes) < v.expect && time.Since(t.since) < firstWait)
 }

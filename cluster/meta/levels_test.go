@@ -12,7 +12,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// replica applies one command per entry.
+// replica drives a state machine directly, applying each command as its own log entry.
 type replica struct {
 	*state
 	index uint64

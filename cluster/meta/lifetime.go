@@ -14,7 +14,7 @@ import (
 // Node.Since to the latest serial number, so a new process covers only future exchanges. Processes found running at the same time then all
 // take the lowest Node.Since among them, which passes the older exchanges on to the new process.
 
-// overlap records that the processes were alive at the same time.
+// overlap records that the processes ran at the same time, so that each now keeps the others' non-durable exchanges alive.
 func (s *state) overlap(processes []*pb.MetaProcess) {
 	since := uint64(math.MaxUint64)
 	for _, p := range processes {
@@ -30,8 +30,8 @@ func (s *state) overlap(processes []*pb.MetaProcess) {
 	}
 }
 
-// end marks a long-unreachable process as ended, although it may still come back. It then drops the non-durable exchanges that no other
-// process keeps alive.
+// end treats a long-unreachable process as exited, although it may still come back, and drops the non-durable exchanges that only this
+// process kept alive.
 func (s *state) end(p *pb.MetaProcess) (topology.Result, error) {
 	n, ok := s.nodes[p.GetId()]
 	if !ok || n.Epoch != p.GetEpoch() {

@@ -15,7 +15,7 @@ import (
 // demotion to non-voter. It then catches up and is promoted like a new member. The node may still vote twice in one term, once before the
 // loss and once after. group.VotesLost explains why that is harmless.
 
-// Lose records that the node has lost its previous stores. st must be the new, empty stores.
+// Lose records that the node has lost its meta group stores and must not vote until it is demoted. st must be the new, empty stores.
 func Lose(st Stores) error {
 	if kept, err := Known(st); kept || err != nil {
 		return err
@@ -27,7 +27,7 @@ func Lose(st Stores) error {
 	return st.Stable.Set([]byte(bootstrapStateKey), b)
 }
 
-// Released reports whether the leader has demoted the node after Lose.
+// Released reports whether a node that lost its stores (see Lose) has since been demoted, and so may take part in Raft again.
 func Released(st Stores) (bool, error) {
 	kept, err := readBootstrapState(st.Stable)
 	return kept != nil && !kept.GetLost(), err
@@ -55,7 +55,7 @@ func (m *Meta) demoteNode(r *raft.Raft, id string) (*pb.MetaJoinResponse, error)
 	switch {
 	case forgotten && id == m.cfg.Self.ID:
 		return &pb.MetaJoinResponse{Forgotten: true}, nil
-	case !known && !forgotten: // a node that lost its metadata has found the wrong cluster, and must not join with another cluster's queue data
+	case !known && !forgotten: // the node lost its metadata and contacted the wrong cluster; its queue data belongs to another one
 		return nil, fmt.Errorf("node %s is not a member of this cluster", id)
 	}
 	// Demote the node even if it is already listed as a non-voter, because that earlier demotion may not be committed yet.

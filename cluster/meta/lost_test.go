@@ -16,7 +16,7 @@ func (n *simNode) lose(t *testing.T) {
 
 // A node must not vote after losing its hard state and log. It could help elect a leader that lacks acknowledged entries. Once the other
 // nodes have a majority, they demote the node, resynchronize it and promote it again.
-func TestNodeThatLostItsHardStateDoesNotVoteUntilResynchronized(t *testing.T) {
+func TestLosingHardStateStopsANodeFromVotingUntilItIsResynchronized(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.startThreeVoters(nil)
 		leader, late := c.leader(), c.follower()

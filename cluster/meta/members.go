@@ -109,7 +109,7 @@ func (t *leaderState) remove(id string) *memberChange {
 func (t *leaderState) spare(ctx context.Context, v view, voters, others []string) (string, bool) {
 	applied := t.m.fsm.progress.now()
 	for _, id := range v.nextVoters(voters, others) {
-		// Skip dead nodes. Also never make a drained node the second voter: if it then stopped, the other voter would have no majority.
+		// Skip dead nodes. Also never make a node in maintenance mode the second voter: if it stopped, the first would have no majority.
 		if !v.alive[id] || (len(voters) == 1 && v.node(id).Drained) {
 			continue
 		}
@@ -141,16 +141,16 @@ func drained(n Node) int {
 	return 0
 }
 
-// improvesZoneSpread reports whether promoting the spare node spreads the voters more evenly across zones. It
-// reports false while any voter is down.
+// improvesZoneSpread reports whether promoting the given non-voter would spread the voters more evenly across zones. It reports false while
+// any voter is down.
 func (v *view) improvesZoneSpread(voters []string, spare string) bool {
 	votes := v.votes(voters)
 	most := slices.Max(slices.Collect(maps.Values(votes)))
 	return most > votes[v.node(spare).Zone]+1 && !v.node(spare).Drained && !slices.ContainsFunc(voters, func(id string) bool { return !v.alive[id] })
 }
 
-// surplusVoter picks a voter to demote, never the leader. It prefers a dead voter. Otherwise it picks the newest member among the voters of
-// the zone with the most voters.
+// surplusVoter picks a voter to demote, never the leader. It prefers a dead voter. If all are alive, it finds the zone with the most voters
+// and picks the one there that joined last.
 func (v *view) surplusVoter(voters []string, leader string) string {
 	votes := v.votes(voters)
 	weight := func(id string) int {

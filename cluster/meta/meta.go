@@ -154,7 +154,7 @@ func (m *Meta) run(ctx context.Context) error {
 	return nil
 }
 
-// committed is called for each committed entry before it is applied.
+// committed runs before each committed entry is applied. If this node appended the entry, it tells the followers of the commit.
 func (m *Meta) committed(e *pb.MetaEntry, index, term uint64) {
 	if e.GetProposer() == m.cfg.Self.ID {
 		m.notifier.committed(index, term)
@@ -193,7 +193,7 @@ func (m *Meta) Group(id uint64) (g GroupInfo, ok bool) {
 	return g, ok
 }
 
-// existing is like Group, but returns ErrNotFound for an unknown group.
+// existing returns the record of a queue group, or ErrNotFound if there is no such group.
 func (m *Meta) existing(id uint64) (GroupInfo, error) {
 	g, ok := m.Group(id)
 	if !ok {

@@ -11,10 +11,10 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// expireRounds limits the Expire commands per housekeeping round, so that a mass expiry does not delay other work.
+// expireRounds limits the MQTT Expire commands per housekeeping round, so that a mass expiry does not delay other work.
 const expireRounds = 8
 
-// errOvertaken keeps a node's MQTT commands in order. It rejects a timed-out batch that reached the log after the node's next batch.
+// errOvertaken rejects a timed-out MQTT batch that reached the log after a later one from the same node, to keep commands in order.
 var errOvertaken = errors.New("a later MQTT batch of the same node was already applied")
 
 var errRestoreLevel = errors.New("restoring MQTT state requires cluster level 3; upgrade all nodes")
@@ -54,8 +54,8 @@ func (s *state) applyMQTT(origin *session, c *pb.MetaCommand, eff *effects) (r t
 	return r, outcomes, nil
 }
 
-// mqttSessions disconnects the MQTT sessions of dead processes and handles expired deadlines. It uses the same delays as
-// leaderState.transients. An idle round is cheap: it reads one record per process and a single deadline.
+// mqttSessions disconnects the MQTT sessions of dead processes and expires MQTT state that is due. A process counts as dead at once if it
+// is known to have exited, and otherwise after DropAfter. An idle round reads only one record per process and a single deadline.
 func (t *leaderState) mqttSessions(ctx context.Context, v view) error {
 	if ready := t.m.cfg.ClockReady; ready != nil {
 		select {

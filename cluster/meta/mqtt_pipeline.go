@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// maxQueuedMQTT and maxQueuedMQTTBytes limit the send queue. Close and Abort commands are exempt, because losing one would leave its
-	// session connected forever. The queue still stays bounded, because each connection has at most one such command.
+	// maxQueuedMQTT and maxQueuedMQTTBytes limit the MQTT commands waiting to be sent. Close and Abort commands are exempt, because losing
+	// one would leave its session connected forever. They are bounded anyway, at one per connection.
 	maxQueuedMQTT      = 1 << 17
 	maxQueuedMQTTBytes = 64 << 20
-	// maxMQTTCommandBytes leaves room for the header of the batch.
+	// maxMQTTCommandBytes is the size limit of a meta command, minus room for the MQTT batch header.
 	maxMQTTCommandBytes = maxCommandBytes - 4096
 	// maxAwaitingVisibility limits how many locally applied batches may wait for other nodes to apply them. At the limit, sending blocks.
 	maxAwaitingVisibility = 256
@@ -49,10 +49,10 @@ type mqttRequest struct {
 	queued     time.Time
 	retry      bool             // resend until applied; a lost Close or Abort would leave its session connected forever
 	everywhere bool             // complete the request only once it is visible on every node
-	abort      *mqttstate.Abort // for an Open: undoes it if its outcome is unknown, so the session is not left marked as connected
+	abort      *mqttstate.Abort // sent to undo an Open whose outcome is unknown, so that the session is not left marked as connected
 }
 
-// appliedMQTT holds requests and their outcomes from one applied batch. The requests wait until the batch is visible on every node.
+// appliedMQTT is a batch of MQTT requests that this node has applied. The requests complete once it is visible on every node.
 type appliedMQTT struct {
 	index    uint64
 	requests []mqttRequest
@@ -136,7 +136,7 @@ func (p *mqttPipeline) run(ctx context.Context) {
 	failAll(left, mqttUnavailable(errMQTTStopped))
 }
 
-// take removes the requests of the next batch from the queue.
+// take removes and returns as many waiting MQTT requests as fit in one batch.
 func (p *mqttPipeline) take() []mqttRequest {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -184,9 +184,9 @@ func (p *mqttPipeline) send(ctx context.Context, requests []mqttRequest) {
 	}
 }
 
-// requeue handles a batch with an unknown outcome. It puts the requests marked for retry back at the front of the queue. For each Open, it
-// queues an Abort, in case the Open was applied. It returns the requests that the caller must fail: those of the batch that are not
-// retried, and any that have timed out in the queue.
+// requeue handles a batch with an unknown outcome. It schedules the batch's retryable requests to be sent first, and adds an Abort for each
+// Open, in case the Open was applied. It returns the requests that the caller must fail: the rest of the batch, and any that timed out
+// while waiting to be sent.
 func (p *mqttPipeline) requeue(sent []mqttRequest) (failed []mqttRequest) {
 	var queue []mqttRequest
 	for _, r := range sent {

@@ -50,7 +50,7 @@ func (s *MQTTStore) Apply(ctx context.Context, c mqttstate.Command) (mqttstate.R
 	return mqttstate.Result{}, mqttUnavailable(ctx.Err())
 }
 
-// Sync implements mqttstate.Store with the metadata lease.
+// Sync implements mqttstate.Store. It waits until this node has applied every change acknowledged before the call.
 func (s *MQTTStore) Sync(ctx context.Context) error {
 	now := time.Now()
 	if s.m.lease.Covers(now) {

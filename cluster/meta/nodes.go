@@ -17,7 +17,7 @@ type Node struct {
 	Version  string
 	Epoch    uint64 // epoch of the most recently registered process
 	Joined   uint64 // log index of the first registration
-	Since    uint64 // serial number above which the process keeps non-durable exchanges alive (lifetime.go)
+	Since    uint64 // the process keeps alive the non-durable exchanges with a higher serial number than this (lifetime.go)
 	Ended    bool   // whether the process has been unreachable for a long time
 	Drained  bool   // whether the node is in maintenance mode, where it leads no group and accepts no clients
 	Level    uint64 // highest level that the process supports
@@ -48,8 +48,8 @@ func byID(a, b Node) int { return strings.Compare(a.ID, b.ID) }
 type GroupInfo struct {
 	ID uint64
 	// Initial lists the group's original replicas. Only these may bootstrap the group, using this list as the Raft configuration. The list
-	// is cleared once the group has had a leader. Otherwise a replica that later lost its log would bootstrap the group a second time,
-	// instead of resynchronizing from the leader.
+	// is cleared once the group has had a leader, so that a replica that later loses its log resynchronizes from the leader instead of
+	// bootstrapping the group again.
 	Initial []string
 	// Replicas lists the current replicas, as the group's leader last reported them.
 	Replicas []string

@@ -40,7 +40,7 @@ func newNotifier(self string) *notifier {
 	return &notifier{self: raft.ServerID(self), wake: make(chan struct{}, 1)}
 }
 
-// committed is called for a committed entry that this node proposed.
+// committed schedules a commit notice to all followers, for an entry that this node appended as leader.
 func (n *notifier) committed(index, term uint64) {
 	n.mu.Lock()
 	n.index, n.term = index, term
@@ -86,7 +86,7 @@ func (n *notifier) run(ctx context.Context, r *raft.Raft, trans raft.Transport) 
 	}
 }
 
-// send sends notices to one follower. Pending notices are coalesced.
+// send tells one follower of each new commit. If several commits are pending, it reports only the latest.
 func (n *notifier) send(ctx context.Context, wake <-chan struct{}, trans raft.Transport, to raft.Server) {
 	for {
 		select {
@@ -103,8 +103,8 @@ func (n *notifier) send(ctx context.Context, wake <-chan struct{}, trans raft.Tr
 	}
 }
 
-// notify sends one notice and returns false if a retry may help. If all attempts fail, the follower learns of the commit after
-// CommitTimeout.
+// notify tells a follower of the latest commit, and returns false if a retry may help. If all attempts fail, the follower learns of the
+// commit from Raft, after CommitTimeout.
 func (n *notifier) notify(trans raft.Transport, to raft.Server) bool {
 	index, term := n.last()
 	self := raft.ServerAddress(n.self)

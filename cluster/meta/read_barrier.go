@@ -17,8 +17,8 @@ import (
 // limit, clients that retry in a loop could overload the leader.
 const barrierEvery = 5 * time.Millisecond
 
-// barriers implements read barriers, which make reads linearizable. A caller cannot join a barrier already in flight, which may miss a
-// change made just before the call. All such callers share the next barrier instead.
+// barriers batches read barriers, which make reads linearizable. Callers that arrive while a barrier is in flight all share the next one.
+// They cannot use the one in flight, because it may miss a change made just before their call.
 type barriers struct {
 	wake  chan struct{}
 	index uint64 // commit index in the leader's latest response; owned by run
@@ -72,8 +72,8 @@ func (b *barriers) run(ctx context.Context, pass func(context.Context) error) {
 }
 
 // Current is a read barrier, which makes a following View linearizable. If any node applied a change before the call, this node has applied
-// it too when Current returns. Current writes nothing to the log. If the leader is unreachable, it returns ErrUnavailable no later than the
-// end of ctx.
+// it too when Current returns. Current writes nothing to the log. If the leader is unreachable, Current returns ErrUnavailable, at the
+// latest when ctx ends.
 func (m *Meta) Current(ctx context.Context) error {
 	b := m.barriers.join()
 	select {
@@ -116,9 +116,11 @@ func (m *Meta) catchUp(ctx context.Context) error {
 	return fmt.Errorf("%w: %w (%w)", ErrUnavailable, err, ctx.Err())
 }
 
-// leaseHolder returns this node's ID if the node may request a lease, and otherwise "". An unregistered node may not, because changes would
-// not wait for it, so its lease would guarantee nothing. Nor may a node that has not applied the previous barrier's index, for example
-// because of a stalled disk. It could not use the lease, yet every change would have to wait for the lease to expire.
+// leaseHolder returns this node's ID if it may request a lease. It returns "" in two cases:
+//
+// The node is not registered. Changes would not wait for it, so its lease would guarantee nothing.
+//
+// The node has not caught up to the last barrier, as in a disk stall. It could not use a lease, yet every change would wait for it.
 func (m *Meta) leaseHolder() string {
 	if !m.registered() || m.fsm.progress.now() < m.barriers.index {
 		return ""
@@ -183,8 +185,8 @@ func (m *Meta) committedIndex(ctx context.Context) (uint64, error) {
 	return m.lastChange(index, &e), nil
 }
 
-// verifyTerm returns an error unless a majority of the voters is still in the given term. An election also needs a majority, so it would
-// have moved at least one of those voters to a later term. Success therefore proves that no newer leader was elected before the call.
+// verifyTerm returns an error unless a majority of the voters is still in the given term. Success proves that no newer leader was elected
+// before the call, because an election would have moved at least one of those voters to a later term.
 func (m *Meta) verifyTerm(ctx context.Context, r *raft.Raft, term uint64) error {
 	conf := r.GetConfiguration()
 	if err := conf.Error(); err != nil {

@@ -12,7 +12,7 @@ import (
 )
 
 // After Current, a lagging node sees every change that another node has seen.
-func TestReadBarrierShowsChangesSeenByOtherNodes(t *testing.T) {
+func TestNodeSeesChangesFromOtherNodesAfterAReadBarrier(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.startThreeVoters(nil)
 		for round := range 50 {

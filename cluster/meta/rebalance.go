@@ -16,12 +16,11 @@ type GroupLoad struct {
 }
 
 // SpreadLeaders spreads the leadership of the selected queues over the eligible running nodes, as evenly as possible without splitting
-// groups. It returns the new leaders of the reassigned groups and of all groups with selected queues. A group is omitted if no eligible
-// node can lead it.
+// groups. It returns the planned leader of each group that was reassigned or has selected queues. A group is omitted if no eligible node
+// can lead it.
 //
-// Normally the new leader is stored as the group's preferred leader, which triggers a leadership transfer. If the current preferred leader
-// is ineligible, the preference is kept, so that leadership returns to that node later. The caller must then request the transfer to the
-// new leader itself.
+// Normally the planned leader becomes the group's preferred leader, which triggers a leadership transfer. But a preferred leader that is
+// currently ineligible is kept, so that leadership returns to it later. For such a group, the caller must request the transfer.
 func (m *Meta) SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad, eligible func(serverID string) bool) (map[uint64]string, error) {
 	v := view{alive: m.living(), queues: make(map[uint64]int)}
 	m.fsm.view(func(s *state) {
@@ -52,8 +51,8 @@ func (m *Meta) SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad, el
 	return leaders, nil
 }
 
-// changeTogether proposes commands in one batch, if they fit, and waits until they are visible on every node. A swap of two groups must be
-// atomic: if the meta leader saw only half of it, one node would appear to have too few groups and would be assigned another.
+// changeTogether proposes commands in one batch, if they fit, and waits until they are visible on every node. This makes it atomic for two
+// nodes to swap groups. If the meta leader saw only half of a swap, it would find one node a group short and assign it another.
 func (m *Meta) changeTogether(ctx context.Context, commands []*pb.MetaCommand) error {
 	if len(commands) == 0 {
 		return nil
@@ -79,7 +78,7 @@ type leaderPlan struct {
 	view
 	loads     map[uint64]GroupLoad
 	eligible  []string // ServerIDs of the nodes that can lead
-	usualSize int      // default replica count; each node leads the same number of groups with this count
+	usualSize int      // default replica count; groups with this many replicas are divided equally among the nodes
 }
 
 func (p *leaderPlan) spread() map[uint64]string {
@@ -135,9 +134,9 @@ func (p *leaderPlan) leadership(g GroupInfo) (placement.Leadership, bool) {
 	return l, true
 }
 
-// pin keeps automatic balancing (leaderState.even) from undoing the plan. It simulates that balancing, and marks as Chosen each group with
-// selected queues that would be swapped. The two can disagree because automatic balancing ignores queue name patterns, groups with a
-// non-default replica count, and the groups of unavailable nodes.
+// pin keeps automatic balancing (leaderState.even) from undoing the operator's rebalance. Automatic balancing may want other leaders,
+// because it ignores queue name patterns, groups with a non-default replica count, and the groups of unavailable nodes. pin simulates it,
+// and pins the leader of each group that it would move, if that group has selected queues.
 func (p *leaderPlan) pin() {
 	var (
 		infos  []*GroupInfo

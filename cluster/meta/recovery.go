@@ -18,8 +18,8 @@ import (
 )
 
 // Only a leader can change a queue group's replicas, so a group cannot repair itself after permanently losing its majority. An operator can
-// force recovery from the surviving replicas (Renew). Recovery is automatic only if no data can come back. That means that all replicas
-// were on removed nodes and no other node has any of the group's data.
+// force recovery from the surviving replicas (Renew). Recovery is automatic only when there is nothing left to lose: all replicas were on
+// removed nodes, and no other node has any of the group's data.
 
 // ErrNotLost means that a group does not need a forced recovery.
 var ErrNotLost = errors.New("the queue group still has a majority of its replicas")
@@ -180,7 +180,7 @@ func (m *Meta) replicaStatuses(ctx context.Context, g GroupInfo) iter.Seq2[strin
 	}
 }
 
-// forceRecovery applies the command that Renew proposes.
+// forceRecovery starts a new recovery epoch for a queue group, with the recovery source as its only current replica.
 func (s *state) forceRecovery(c *pb.MetaRenew) error {
 	g, known := s.groups[c.GetGroup()]
 	switch {
@@ -200,7 +200,7 @@ func (s *state) forceRecovery(c *pb.MetaRenew) error {
 	}
 	g.Life, g.Heir, g.Empty = c.GetLife(), c.GetHeir(), c.GetEmpty()
 	g.Initial, g.Replicas = nil, []string{c.GetHeir()}
-	g.Term, g.Index = peer.FirstTerm(g.Life), 0 // reports from earlier recovery epochs now count as stale
+	g.Term, g.Index = peer.FirstTerm(g.Life), 0 // makes replica reports from leaders of earlier recovery epochs count as stale
 	s.groups[g.ID] = g
 	return nil
 }

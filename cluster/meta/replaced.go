@@ -28,11 +28,11 @@ func (r replacing) Restore(from io.ReadCloser) error {
 	return nil
 }
 
-// dropReplaced deletes the entries up to the newest snapshot, unless the log matches that snapshot (Raft paper, figure 13). When it
-// installs a snapshot, hashicorp/raft keeps the trailing entries even if they were never committed. If this node later became leader, it
-// would send them to a lagging follower as committed entries.
+// dropReplaced deletes the entries up to the newest snapshot, unless the log matches that snapshot (Raft paper, figure 13). hashicorp/raft
+// keeps such entries when it installs a snapshot, even if they were never committed. If this node later became leader, it would send them
+// to a lagging follower as committed entries.
 //
-// If Raft has fallen back to an older snapshot, it still needs the log. dropReplaced detects this from the applied index and does nothing.
+// dropReplaced does nothing if the applied index shows that Raft restored an older snapshot instead, because Raft then needs the log.
 func dropReplaced(st Stores, applied uint64) error {
 	taken, err := st.Snapshots.List()
 	if err != nil || len(taken) == 0 || (len(taken) > 1 && applied <= taken[1].Index) {

@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// Replaced reports whether a server was forgotten or has lost its name to another server. A replaced server can never come back. A group
-// still lists it until the group's leader removes it.
+// Replaced reports whether a server can never come back, because it was removed or its node has rejoined with a new ServerID. A group still
+// lists such a server until the group's leader removes it.
 func (m *Meta) Replaced(id string) bool {
 	return slices.Contains(m.Forgotten(), id) || superseded(m.Nodes(), id)
 }
@@ -27,7 +27,7 @@ func (m *Meta) AwaitsVote() bool {
 	return s.Lost || (intact < m.cfg.MaxVoters && !slices.Contains(s.Voters, m.cfg.Self.ID))
 }
 
-// replacing reports whether any server has lost its name to a newer server but is not yet forgotten.
+// replacing reports whether any node has rejoined with a new ServerID while its old ServerID is still registered.
 func (v *view) replacing() bool {
 	return slices.ContainsFunc(v.nodes, func(n Node) bool { return superseded(v.nodes, n.ID) })
 }

@@ -78,7 +78,7 @@ func (m *Meta) RemoveReplica(ctx context.Context, group uint64, name string) err
 	}
 	preferred := g.Preferred
 	if preferred == id {
-		preferred = target[0] // the fallback if no node can swap a group; balancing evens out the leaders later
+		preferred = target[0] // used if no node has a group to give in return; automatic balancing then evens out the leaders later
 		for _, to := range target {
 			err := m.exchange(ctx, g, to)
 			if err == nil {
@@ -128,8 +128,8 @@ func (m *Meta) Rebalance(ctx context.Context) error {
 	return nil
 }
 
-// exchange compensates for moving g's leadership to a destination node. It gives one of the destination's groups to g's current preferred
-// leader. It picks an unpinned group if possible.
+// exchange keeps leadership balanced when node "to" takes over group g. In return, g's current preferred leader takes over one of that
+// node's groups, an unpinned one if possible.
 func (m *Meta) exchange(ctx context.Context, g GroupInfo, to string) error {
 	if _, known := m.Node(g.Preferred); !known {
 		return nil // the preferred leader was removed from the cluster

@@ -61,7 +61,7 @@ func TestManualReplicaPlacementIsNotUndoneAutomatically(t *testing.T) {
 	})
 }
 
-func TestReplicasThatCannotBePlaced(t *testing.T) {
+func TestImpossibleReplicaPlacementRequestsAreRejected(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
 		c.addAll(nil, "a", "b", "c")

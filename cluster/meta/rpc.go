@@ -44,7 +44,7 @@ func (b bootstrapService) Join(ctx context.Context, req *pb.MetaJoinRequest) (*p
 		return nil, status.Error(codes.InvalidArgument, "a join request must include a ServerID, a node name and an epoch")
 	}
 	own := b.m.ClusterID()
-	if own == "" { // this node gave a bootstrap promise, but has not learned of the new cluster yet
+	if own == "" { // this node agreed to the formation of the cluster, but has not learned its ID yet
 		return nil, status.Error(codes.Unavailable, "this node does not belong to a cluster yet")
 	}
 	if own != req.GetClusterId() {

@@ -7,9 +7,9 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// sessions is the deduplication table (Raft thesis, section 6.3). It records the applied commands of each origin (proposing node), so that
-// a retry is not applied twice. Each session has a floor. Commands numbered below the floor were applied or abandoned, so they are refused
-// and need no record. The limit on in-flight commands therefore also bounds a session's size.
+// sessions is the deduplication table (Raft thesis, section 6.3). For each proposing node, it records the numbers of the applied commands,
+// so that a retry is not applied twice. Commands below the node's "floor" number were already applied or abandoned, so they are refused
+// without a record. The limit on a node's in-flight commands therefore also bounds its records.
 type sessions map[string]*session
 
 type session struct {
@@ -20,8 +20,8 @@ type session struct {
 	lastMQTT uint64 // number of the last applied MQTT command; see applyMQTT
 }
 
-// enter updates the origin's session for a batch and reports whether the batch may be applied. It rejects batches from an
-// earlier process of the origin node.
+// enter updates the deduplication state of the node that proposed a batch, and reports whether the batch may be applied. It rejects batches
+// from an earlier process of that node.
 func (o sessions) enter(b *pb.MetaBatch) (*session, bool) {
 	rec := o[b.GetOrigin()]
 	switch {
@@ -42,7 +42,7 @@ func (o sessions) enter(b *pb.MetaBatch) (*session, bool) {
 	return rec, true
 }
 
-// first marks a command as applied. It reports false if the command was already applied or is below the floor.
+// first marks a command as applied. It returns false if the command must be skipped, because it was already applied or abandoned.
 func (o *session) first(number uint64) bool {
 	if _, done := o.done[number]; done || number < o.floor {
 		return false

@@ -55,7 +55,7 @@ func (g *stallDetector) do(write func() error) error {
 	return err
 }
 
-// fail makes g.run return err. Only the first error is kept.
+// fail reports a disk failure, which makes g.run return err. Only the first error is kept.
 func (g *stallDetector) fail(err error) {
 	select {
 	case g.failed <- fmt.Errorf("disk I/O for the meta group failed: %w", err):
@@ -105,7 +105,7 @@ func (l monitoredLog) StoreLogs(es []*raft.Log) error {
 }
 
 func (l monitoredLog) DeleteRange(first, last uint64) error {
-	if first == 0 { // Raft is trimming a log that dropReplaced has already emptied
+	if first == 0 { // nothing to delete: Raft is trimming a log that was already emptied after a snapshot (dropReplaced)
 		return nil
 	}
 	return l.stalls.do(func() error { return l.LogStore.DeleteRange(first, last) })

@@ -39,7 +39,7 @@ func (m *Meta) StandAlone(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	// Check membership in Raft's configuration, because a node restarted without a majority may not have applied any entry yet.
+	// Check membership in Raft's configuration, not in the applied state, which may be empty after a restart without a majority.
 	s := m.Status()
 	if !slices.Contains(slices.Concat(s.Voters, s.NonVoters), m.cfg.Self.ID) {
 		return fmt.Errorf("this node has not joined its cluster: %w", ErrNotFound)
@@ -64,7 +64,8 @@ func (m *Meta) onlyVoter(self raft.ServerID) error {
 }
 
 // lastToKeep deletes stale entries and returns the last index of the log or of the newest snapshot. An entry is stale if it follows the
-// snapshot but has an earlier term. Normally a leader overwrites stale entries, but a sole voter would commit them.
+// snapshot but has an earlier term. Normally a new leader overwrites such entries, but this node is about to become the only voter and
+// would commit them.
 func lastToKeep(st Stores) (uint64, error) {
 	last, err := st.Log.LastIndex()
 	if err != nil {

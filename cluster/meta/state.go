@@ -17,7 +17,7 @@ import (
 const (
 	// MaxReplicas is how many replicas a group can have.
 	MaxReplicas = 7
-	// maxReported is the maximum number of replicas in a leader's report. A moving group has both old and new replicas.
+	// maxReported limits the replicas that a group's leader may report. It is doubled because a moving group has old and new replicas.
 	maxReported = 2 * MaxReplicas
 )
 
@@ -83,7 +83,7 @@ type commandResult struct {
 	outcome
 }
 
-// effects is the result of applying an entry.
+// effects collects the results of an entry's commands, and the changes that watchers must be told about.
 type effects struct {
 	results    []commandResult // results of the applied commands, excluding duplicates
 	changes    []topology.Change
@@ -100,7 +100,7 @@ func (s *state) apply(index uint64, e *pb.MetaEntry, source *eventSource) effect
 	s.applied = index
 	for _, b := range e.GetBatches() {
 		if slices.Contains(s.forgotten, b.GetOrigin()) {
-			continue // skip the batch: a forgotten node has no deduplication session, so duplicates could not be detected
+			continue // ignore a removed node's commands; its deduplication state is gone, so they could be applied twice
 		}
 		rec, ok := s.sessions.enter(b)
 		if !ok {
@@ -184,8 +184,8 @@ func (s *state) command(index uint64, c *pb.MetaCommand, eff *effects) (topology
 	}
 }
 
-// define applies an encoded topology command. A decoding error is safe, because all replicas see the same bytes and fail in the same way.
-// Deleting a vhost also deletes its permissions and its MQTT state.
+// define applies an encoded topology command. Rejecting an undecodable command cannot make replicas diverge, because all of them see the
+// same bytes. Deleting a vhost also deletes its permissions and its MQTT state.
 func (s *state) define(encoded []byte, eff *effects) (topology.Result, error) {
 	c, err := topology.DecodeCommand(encoded)
 	if err != nil {
@@ -222,9 +222,9 @@ func (s *state) form(f *pb.MetaForm, eff *effects) (r topology.Result, err error
 	return r, nil
 }
 
-// register records a new node or a restarted process, and drops the transient queues of the node's earlier processes. It also records that
-// the process overlaps in time with the given live processes. A new server with an old server's name replaces the old server as preferred
-// leader.
+// register records a new node or a restarted process, and drops the transient queues of the node's earlier processes. The new process then
+// helps the given live processes keep their non-durable exchanges alive. If a node rejoins with a new ServerID, the new ID replaces the old
+// one as preferred leader.
 func (s *state) register(index uint64, n Node, alive []*pb.MetaProcess) (topology.Result, error) {
 	if slices.Contains(s.forgotten, n.ID) {
 		return topology.Result{}, fmt.Errorf("node %s: %w", n.ID, ErrForgotten)
@@ -287,7 +287,7 @@ func (s *state) setTarget(c *pb.MetaSetTarget) error {
 		return fmt.Errorf("queue group %d: %w", c.GetGroup(), ErrNotFound)
 	}
 	if !slices.Equal(g.Target, c.GetFrom()) {
-		return nil // the command is based on a stale target
+		return nil // ignore the command, because the target replicas have changed since it was proposed
 	}
 	if err := s.checkReplicas(c.GetTarget()); err != nil {
 		return err

@@ -87,8 +87,8 @@ func verifyVotes(db *database) (last uint64, err error) {
 }
 
 // Verify reads the meta group's stores in dir without changing them. It returns the number of entries and the number of intact snapshots.
-// Pass true for renewed if the stores were re-created after corruption. Verify then fails unless resynchronization has started. If another
-// process has the database open, Verify waits briefly and fails.
+// If the stores were re-created after corruption ("renewed"), Verify fails unless they have started to resynchronize. If another process
+// has the database open, Verify waits briefly and fails.
 func Verify(dir string, renewed bool) (entries, intact int, err error) {
 	path := filepath.Join(dir, storeName)
 	if _, err := os.Stat(path); err != nil {
@@ -116,8 +116,8 @@ func Verify(dir string, renewed bool) (entries, intact int, err error) {
 	return entries, intact, errors.Join(err, unread, corrupt, db.Close())
 }
 
-// verifyResyncStarted returns an error if the stores were re-created after corruption and the leader has not demoted this
-// node yet (see Released).
+// verifyResyncStarted returns an error if the stores were re-created after corruption and cannot resynchronize yet, because the leader has
+// not demoted this node to a non-voter.
 func verifyResyncStarted(stable raft.StableStore, renewed bool) error {
 	kept, err := readBootstrapState(stable)
 	if err == nil && (kept.GetLost() || (renewed && kept == nil)) {

@@ -53,7 +53,7 @@ func TestStoresPersistWrites(t *testing.T) {
 	}
 }
 
-// BoltDB would silently fall back to the state before the last transaction.
+// Given a corrupt meta page, BoltDB would silently fall back to the state before the last transaction.
 func TestACorruptDatabaseIsNotOpened(t *testing.T) {
 	dir := t.TempDir()
 	_, closer, err := OpenStores(dir)
@@ -115,7 +115,7 @@ func TestStoresDetectBitFlips(t *testing.T) {
 }
 
 // Stores re-created after corruption do not count as existing data until resynchronization has begun.
-func TestReplacementStoreIsTreatedAsEmptyUntilResyncBegins(t *testing.T) {
+func TestRecreatedStoreFailsVerificationUntilResyncBegins(t *testing.T) {
 	for _, tt := range []struct {
 		stored  *pb.MetaLedger
 		renewed bool
@@ -174,7 +174,7 @@ func TestCorruptSnapshotIsToleratedOnlyIfTheLogCanRebuildTheState(t *testing.T) 
 }
 
 // A snapshot from a leader can be ahead of the local log, which leaves a gap. The entries in the gap were never stored on this node.
-func TestLogWithAGapBelowASnapshotIsIntact(t *testing.T) {
+func TestGapInTheLogIsNotCorruptionIfASnapshotCoversIt(t *testing.T) {
 	dir := t.TempDir()
 	st, closer, err := OpenStores(dir)
 	if err != nil {

@@ -29,7 +29,7 @@ func (f *fsm) notifyUserLimits(users []string) {
 	}
 }
 
-// usersWithLimits lists the users who have limits in either state.
+// usersWithLimits lists the users who have limits in the old state, the new state or both.
 func usersWithLimits(before, after *state) []string {
 	return slices.AppendSeq(slices.Collect(maps.Keys(before.limits)), maps.Keys(after.limits))
 }

@@ -39,7 +39,7 @@ type remote struct {
 	applied  uint64
 	want     uint64
 	inFlight bool
-	silent   bool          // whether a query timed out with no response since; if so, callers wait only until the node's lease expires
+	silent   bool          // set from a query timeout until the node responds; meanwhile, callers wait only for its lease to expire
 	changed  chan struct{} // closed and replaced when a query completes
 }
 
@@ -47,9 +47,9 @@ func newVisibility(conns Conns, timeout time.Duration) *visibility {
 	return &visibility{timeout: timeout, conns: conns, queries: make(chan appliedQuery), nodes: make(map[process]*remote)}
 }
 
-// AwaitVisible waits until every other registered node has applied the given committed index. It also stops waiting for a node once that
-// node's leases from before the commit have expired. All such leases expire within VisibleTimeout, which bounds the wait (see Lease).
-// AwaitVisible returns ErrUnavailable if ctx ends first.
+// AwaitVisible waits until every other registered node has either applied the given committed index or lost any lease that it got before
+// the commit. Such leases expire within VisibleTimeout, which bounds the wait (see Lease). AwaitVisible returns ErrUnavailable if ctx ends
+// first.
 func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
 	v := m.visibility
 	if index <= v.everywhere.now() {
@@ -94,8 +94,8 @@ func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
 	return nil
 }
 
-// awaitForgottenLeases waits for the lease of a recently forgotten node to expire. The node may still be running, but it cannot get another
-// lease.
+// awaitForgottenLeases waits for the lease of a recently removed node to expire. The node may still be running and using that lease, but it
+// cannot renew it.
 func (m *Meta) awaitForgottenLeases(ctx context.Context) error {
 	var expiry time.Time
 	m.fsm.view(func(*state) { expiry = m.fsm.shrunk.Add(leaseBound) })
@@ -179,7 +179,7 @@ func (r *remote) missed(index uint64) {
 	r.silent = r.silent || r.applied < index
 }
 
-// request ensures that either the in-flight query or the next query covers index.
+// request asks a node to report when it has applied index. If a query to that node is in flight, it or the next one covers index.
 func (v *visibility) request(ctx context.Context, id string, r *remote, index uint64) {
 	r.mu.Lock()
 	r.want = max(r.want, index)
@@ -197,7 +197,7 @@ func (v *visibility) request(ctx context.Context, id string, r *remote, index ui
 	}
 }
 
-// run sends the queries until ctx ends. Many callers may wait for one query.
+// run sends the queries for other nodes' applied indexes, until ctx ends. Many callers may share one query.
 func (v *visibility) run(ctx context.Context) {
 	var asks sync.WaitGroup
 	defer asks.Wait()

@@ -27,9 +27,9 @@ const (
 // would then grant that candidate a vote without comparing logs. So keyVoteCandidate holds a record with both the term and the candidate,
 // and reads of either key use that record.
 //
-// keyVoteTerm is still written, because releases up to level 3 read both keys directly. After a downgrade, the old release reads the record
-// as the name of an unknown candidate, so it grants no vote in that term. Its next vote replaces the record with a plain name and stores
-// the term in keyVoteTerm. This is why the record has no key of its own: the old release would leave such a key stale.
+// The layout allows a downgrade to releases up to level 3, which read both keys directly. keyVoteTerm is still written for them. They read
+// the record as the name of an unknown candidate, and so grant no vote in that term. Their next vote overwrites both keys in the old
+// format. A record under a separate key would not be overwritten, and would be stale after the next upgrade.
 //
 // Raft reads and writes votes on one goroutine.
 type atomicVotes struct{ raft.StableStore }

@@ -18,8 +18,8 @@ import (
 const (
 	// workerFailover is the delay before a dead node's workers are moved. Gossip must report the node as down for that whole time.
 	workerFailover = 2 * time.Second
-	// workerFenceWait is how long a worker's new owner waits for an unreachable old owner. The old owner stops the worker on seeing the new
-	// assignment, or after FenceAfter without a lease. The extra 3 s give the worker time to stop.
+	// workerFenceWait is how long a worker's new owner waits before starting it if the old owner is unreachable. The old owner stops the
+	// worker on seeing the new assignment, or after FenceAfter without a lease. The extra 3 s give the worker time to stop.
 	workerFenceWait = leaseBound + workerstate.FenceAfter + 3*time.Second
 	// workerStopWait is how long a worker's new owner waits for a reachable old owner to stop the worker. The wait is long because stopping
 	// may include cleanup on a remote broker.
@@ -27,11 +27,11 @@ const (
 	// workerBalanceAfter is the delay between the last change of the eligible nodes and a rebalance of the workers. It avoids unnecessary
 	// moves during a rolling restart.
 	workerBalanceAfter = 30 * time.Second
-	// workerLeaseWait is the time without a lease request after which a node's runnable workers are moved. Such a node looks alive in
-	// gossip, but it has stopped its workers because its disk is stalled or it cannot reach the leader.
+	// workerLeaseWait is how long a node with runnable workers may go without requesting a lease before the workers are moved. Such a node
+	// may look alive in gossip, but it has stopped its workers because its disk is stalled or it cannot reach the leader.
 	workerLeaseWait = 2 * workerstate.FenceAfter
-	// workerExclusion is how long a node gets no workers after exceeding workerLeaseWait. A lease request shows that the node has recovered
-	// and ends the exclusion early. An idle node requests no lease, so without this limit it would stay excluded.
+	// workerExclusion is the longest that a node gets no workers after it stopped requesting leases. A new lease request ends the exclusion
+	// sooner. The time limit is for a node that has recovered but is idle, and so requests no lease.
 	workerExclusion = 5 * time.Minute
 	// workerBatch is the maximum number of assignment commands that the leader puts in one log entry.
 	workerBatch = 1024
@@ -108,7 +108,7 @@ func (w *WorkerStore) Apply(ctx context.Context, batch []workerstate.Command) ([
 type workerTimers struct {
 	eligible      []workerstate.Process
 	eligibleSince time.Time
-	stopping      map[workerstate.Assignment]time.Time // when each assignment was first seen on a Stopping list
+	stopping      map[workerstate.Assignment]time.Time // when the leader began waiting for each revoked assignment's owner to stop the worker
 	runnable      map[workerstate.Process]time.Time    // time since which each process has owned a runnable worker
 	excluded      map[workerstate.Process]time.Time    // when each process was excluded for not renewing its lease
 }

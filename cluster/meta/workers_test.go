@@ -50,7 +50,7 @@ func TestWorkersNeedLevel3AndAreInTheSnapshot(t *testing.T) {
 }
 
 // To simulate hung workers, this test never releases an assignment.
-func TestNewWorkerOwnerWaitsUntilIsolatedOwnerIsFenced(t *testing.T) {
+func TestWorkerMovesToAnotherNodeOnlyAfterItsPartitionedNodeIsFenced(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(knows(level.Third), "a", "b", "c")
 		c.awaitLevel(t, level.Third)

@@ -31,7 +31,7 @@ type admission struct {
 	conns     *Conns                                                 // this node's outgoing connections; nil if the server has no Raft transports
 
 	mu     sync.Mutex
-	byName map[string]*holder // owner of each node name; no size limit, because only nodes with the cluster secret are added
+	byName map[string]*holder // owner of each node name; needs no size limit, because only nodes with the cluster secret are added
 }
 
 // holder is the process that currently owns a node name. A second live node cannot take the name.
@@ -78,7 +78,7 @@ func (a *admission) admit(ctx context.Context, method string) (Caller, error) {
 	return caller, a.checkCallee(c)
 }
 
-// accepted returns the process that may call as serverID.
+// accepted returns the process that this node currently accepts as serverID, or the zero value if there is none.
 func (a *admission) accepted(serverID string) accepted {
 	a.mu.Lock()
 	defer a.mu.Unlock()

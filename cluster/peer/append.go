@@ -16,15 +16,14 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// absentCheck is the polling interval of a request that waits for an unreachable peer. Each poll checks if the request is still needed.
+// absentCheck is how often a request that is waiting for an unreachable peer checks whether it is still needed.
 const absentCheck = 200 * time.Millisecond
 
 // AppendEntries sends a request outside the pipeline. Raft uses it for heartbeats, for the first requests to a follower, and after a
 // failure.
 //
-// If the peer is down, AppendEntries waits for it. Returning an error would make Raft back off for up to ten seconds, so a restarted peer
-// would catch up late. The waiting request drops its entries and becomes an empty probe. When the probe succeeds, Raft sends the entries
-// again.
+// If the peer is down, AppendEntries keeps retrying, because an error would make Raft back off for up to ten seconds and delay a restarted
+// peer's catch-up. The retries carry no entries. Once one succeeds, Raft sends the entries again.
 func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, r *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if err := t.checkLeading(r.Term); err != nil {
 		return err
@@ -147,11 +146,11 @@ func (t *Transport) sendAppend(stream appendStream, r *raft.AppendEntriesRequest
 // errNotStored means that the follower could not write the entries to disk, although its log matches the leader's log.
 var errNotStored = errors.New("the entries could not be stored")
 
-// recordResponse converts a follower's response into Raft's type and counts it toward the Raft lease. The last index in the response does
-// not yet include the entries of r.
+// recordResponse converts a follower's response into Raft's type and counts it toward the Raft lease. The response gives the follower's
+// last index from before it stored r.
 //
 // If the follower failed to store r, recordResponse returns an error instead of a rejection. Raft would mistake a rejection for a log
-// mismatch. It would search backward for a matching entry and finally send an unnecessary snapshot.
+// mismatch, search backward for a matching entry, and finally send an unnecessary snapshot.
 func (t *Transport) recordResponse(id raft.ServerID, r *raft.AppendEntriesRequest,
 	sent time.Time, a *pb.RaftAppendAnswer, resp *raft.AppendEntriesResponse) error {
 	if a.Error != "" {

@@ -28,7 +28,7 @@ type appendChunk struct {
 // MarshalFrame is never called, because this type is only received.
 func (c *appendChunk) MarshalFrame() mem.BufferSlice { return nil }
 
-// UnmarshalFrame locates the data field and takes a reference to it.
+// UnmarshalFrame decodes the chunk, keeping a reference to its data instead of copying it.
 func (c *appendChunk) UnmarshalFrame(data mem.BufferSlice) error {
 	r := fieldReader{r: data.Reader()}
 	defer r.r.Close()
@@ -103,8 +103,8 @@ func (a *appendAssembler) reset() {
 	a.data, a.bytes = nil, 0
 }
 
-// decodeAppend decodes a RaftAppendRequest. It copies each payload once, into a separate allocation. With a shared allocation, one payload
-// retained by the log would keep all the payloads in memory.
+// decodeAppend decodes a RaftAppendRequest. It copies each entry's payload once, into its own allocation, so that a payload retained by the
+// log does not keep the others in memory.
 func decodeAppend(data mem.BufferSlice) (*raft.AppendEntriesRequest, error) {
 	r := fieldReader{r: data.Reader()}
 	defer r.r.Close()

@@ -49,7 +49,7 @@ type appendFrame struct {
 	more   bool
 }
 
-// MarshalFrame writes the chunk's fields around the pieces.
+// MarshalFrame returns the chunk's protobuf field headers followed by its data buffers, which are not copied.
 func (f *appendFrame) MarshalFrame() mem.BufferSlice {
 	head := make([]byte, 0, 16)
 	if f.more {
@@ -85,7 +85,7 @@ func encodeAppend(r *raft.AppendEntriesRequest) []*appendFrame {
 	return w.finish()
 }
 
-// frameWriter builds frames. It copies small fields into a presized arena and references payloads without copying.
+// frameWriter encodes an append request as gRPC messages. It copies small fields into one buffer (arena), and references large payloads.
 type frameWriter struct {
 	arena  []byte
 	from   int // offset of the first arena byte not yet added to a frame
@@ -148,7 +148,7 @@ func fieldSize(v uint64) int {
 	return 1 + protowire.SizeVarint(v)
 }
 
-// flush puts the arena's new bytes into the frames.
+// flush adds the small fields that were buffered since the last flush to the outgoing frames.
 func (w *frameWriter) flush() {
 	w.add(w.arena[w.from:])
 	w.from = len(w.arena)

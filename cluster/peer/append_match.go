@@ -8,9 +8,9 @@ import (
 
 // checkTerm returns an error if r has entries and this node is no longer in r's term.
 //
-// Raft's replication goroutines can outlive their term, and they read the log without a lock. If a new leader overwrites entries between
-// two reads, r mixes entries from two leaders. A follower in the old term would store that mix. Raft always raises its term before
-// overwriting entries, so an unchanged term proves that r is consistent.
+// Raft's replication goroutines can outlive their term, and they read the log without a lock. If a new leader overwrites the log while one
+// of them builds r, r mixes entries from two leaders. A follower still in the old term would store that mix. Raft always raises its term
+// before overwriting entries, so an unchanged term proves that r is consistent.
 func (t *Transport) checkTerm(r *raft.AppendEntriesRequest) error {
 	if local := t.raft.Load(); local != nil && len(r.Entries) > 0 && local.CurrentTerm() > r.Term {
 		return fmt.Errorf("group %d: not sending entries because term %d has ended: %w", t.group, r.Term, raft.ErrLeadershipLost)
@@ -18,9 +18,9 @@ func (t *Transport) checkTerm(r *raft.AppendEntriesRequest) error {
 	return nil
 }
 
-// commitCompared caps a request's commit index at the request's last entry (Raft paper, figure 2). hashicorp/raft caps the index only at
-// the end of the follower's log, and that log may end with stale entries from an earlier leader. Raft's own requests never commit such
-// entries. But this transport sends an empty probe to a reconnected peer, and without the cap the probe could commit them.
+// commitCompared caps a request's commit index at the request's last entry (Raft paper, figure 2), so that the follower commits only
+// entries that match the leader's log. hashicorp/raft caps it only at the end of the follower's log, which may hold stale entries from an
+// earlier leader. That is enough for Raft's own requests, but not for the empty request that this transport sends to a reconnected peer.
 func commitCompared(r *raft.AppendEntriesRequest) {
 	r.LeaderCommitIndex = min(r.LeaderCommitIndex, r.PrevLogEntry+uint64(len(r.Entries)))
 }
@@ -35,7 +35,7 @@ func (t *Transport) skipApplied(r *raft.AppendEntriesRequest) {
 	if follower == nil {
 		return
 	}
-	applied := min(follower.AppliedIndex(), follower.LastIndex()) // LastIndex is lower if Raft has reverted to an older snapshot (see hasSnapshot)
+	applied := min(follower.AppliedIndex(), follower.LastIndex()) // a local snapshot that finishes late can move LastIndex back, below AppliedIndex (see hasSnapshot)
 	if r.PrevLogEntry > applied {
 		return
 	}

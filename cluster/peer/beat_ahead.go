@@ -9,10 +9,10 @@ import (
 
 // beatAhead eliminates most timer wake-ups on an idle leader.
 //
-// After each heartbeat, hashicorp/raft sleeps for a random 100 to 200 ms, with one timer per follower per group. Each timer wakes the
-// process just to queue a heartbeat for the link's next batch. When a heartbeat response arrives, the process is awake anyway, so beatAhead
-// calls VerifyLeader to make Raft queue the next heartbeats right then. The batch is still sent at its usual time. If beatAhead skips a
-// call, Raft falls back on its timers.
+// After each heartbeat, hashicorp/raft sleeps for a random 100 to 200 ms, with one timer per follower per group. Each timer would wake the
+// process just to queue a heartbeat for the link's next batch. beatAhead makes Raft queue those heartbeats early, by calling VerifyLeader
+// when a heartbeat response has woken the process anyway. The batch is still sent at its usual time. If beatAhead skips a call, Raft falls
+// back on its timers.
 type beatAhead struct {
 	mu   sync.Mutex
 	last time.Time // send time of the heartbeat that triggered the latest VerifyLeader call
@@ -29,9 +29,8 @@ func (b *beatAhead) request(r *raft.Raft, consumer chan<- raft.RPC, sent time.Ti
 	}
 }
 
-// mainLoopIdle reports whether Raft's main loop is idle, in which case no VerifyLeader calls are queued. It probes the loop with a
-// non-blocking send. Raft ignores the probe, because its term is 0. Without this check, VerifyLeader calls would pile up during a disk
-// stall and eventually block the heartbeats.
+// mainLoopIdle reports whether Raft's main loop is idle, by trying a non-blocking send of a request that Raft ignores (term 0). beatAhead
+// calls VerifyLeader only if the loop is idle, because the calls would pile up during a disk stall and eventually block the heartbeats.
 func mainLoopIdle(consumer chan<- raft.RPC) bool {
 	select {
 	case consumer <- raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: header("")}, RespChan: make(chan raft.RPCResponse, 1)}:

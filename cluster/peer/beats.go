@@ -45,7 +45,7 @@ func (t *Transport) beat(id raft.ServerID, r *raft.AppendEntriesRequest, resp *r
 			return o.err
 		case !o.answer.Known:
 			return fmt.Errorf("%w: group %d, %s", errNotFollowing, t.group, id)
-		case o.answer.Term > r.Term: // this leader is stale, but Raft would count a rejection as contact and keep leading; return an error
+		case o.answer.Term > r.Term: // this leader is stale; return an error, because Raft would count a rejection as contact and keep leading
 			return fmt.Errorf("%w: group %d, %s", errStaleTerm, t.group, id)
 		}
 		resp.RPCHeader, resp.Term, resp.LastLog, resp.Success = header(string(id)), o.answer.Term, o.answer.LastLog, o.answer.Success
@@ -64,13 +64,13 @@ func (t *Transport) beat(id raft.ServerID, r *raft.AppendEntriesRequest, resp *r
 	}
 }
 
-// serveBeat responds to a heartbeat without waiting for Raft. This group's main loop may be blocked on the disk, and waiting would delay
-// the heartbeats of all other groups on the link. serveBeat acknowledges the heartbeat only if this node is already a follower in the
-// heartbeat's term, because no Raft state has to change in that case. The leader resends unacknowledged heartbeats.
+// serveBeat responds to a heartbeat without waiting for Raft's main loop, which may be blocked on the disk. Waiting would delay the
+// heartbeats of all other groups on the link. serveBeat can therefore acknowledge only a heartbeat that changes no Raft state, that is,
+// when this node is already a follower in the heartbeat's term. The leader resends unacknowledged heartbeats.
 //
-// serveBeat also forwards the heartbeat to the main loop, which makes any state change. hashicorp/raft's own heartbeat handler is unsafe:
-// it changes the term and the state concurrently with the main loop, which could then store a proposal under another leader's term.
-// Checking the term before calling that handler would not help, because the main loop can start an election right after the check.
+// serveBeat also forwards the heartbeat to the main loop, which makes any state change. It avoids hashicorp/raft's own heartbeat handler,
+// which changes the term and state concurrently with the main loop. The loop could then store a proposal under another leader's term.
+// Checking the term before calling that handler would not help, because the loop can start an election right after the check.
 func (t *Transport) serveBeat(leader string, b *pb.RaftBeat) *pb.RaftBeatAnswer {
 	r := t.raft.Load()
 	if r == nil || t.checkRecoveryEpoch(b.Term) != nil {

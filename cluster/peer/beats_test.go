@@ -110,7 +110,7 @@ func TestBlockedGroupDoesNotDelayHeartbeats(t *testing.T) {
 }
 
 // An acknowledged heartbeat extends the leader's lease even if the follower's Raft has not processed it yet.
-func TestFollowerThatAckedAHeartbeatDoesNotVoteUntilTheLeaseExpires(t *testing.T) {
+func TestAckingAHeartbeatStopsAFollowerFromVotingUntilTheLeaseExpires(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		leader := startNode(t, network, "a@1", 1).transports.Transport(1)

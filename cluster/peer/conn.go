@@ -33,14 +33,14 @@ type conn struct {
 	cancel context.CancelFunc // stops the goroutines that run conn.hold and conn.route; nil before Run
 
 	epoch   atomic.Uint64 // the peer's process epoch on the latest link
-	trusted atomic.Bool   // set when the link comes up, cleared when the peer is reported as a suspect
+	trusted atomic.Bool   // set when the link comes up, cleared when watchers are told that the peer refuses connections
 
 	reporting sync.Mutex         // serializes link-up and peer-dead notifications
 	wasUp     bool               // set when the link comes up, cleared when the peer is reported dead
 	unwatch   context.CancelFunc // stops the watchProcess goroutine of the latest link
 
 	mu         sync.Mutex
-	via        string             // the relay's ServerID, or the constant direct if there is no relay
+	via        string             // ServerID of the node that relays this connection, or "" if the connection is direct
 	cancelDial context.CancelFunc // cancels the latest dial
 	raw        net.Conn           // the most recently dialed connection
 }
@@ -121,8 +121,8 @@ func (c *conn) switchPath(relayID string) {
 	c.redial()
 }
 
-// redial cancels the backoff after a failed dial. In any other connection state it does nothing, because gRPC may then be writing to a map
-// that ResetConnectBackoff reads without a lock. That race would crash the process.
+// redial makes gRPC retry a failed dial now, skipping its backoff. It does nothing in any other connection state, to avoid a race in gRPC
+// that would crash the process: ResetConnectBackoff reads a map without a lock, and gRPC may then be writing to that map.
 func (c *conn) redial() {
 	if c.grpc.GetState() == connectivity.TransientFailure {
 		c.grpc.ResetConnectBackoff()
@@ -149,7 +149,7 @@ func (c *conn) unary(ctx context.Context, method string, req, reply any, cc *grp
 	return err
 }
 
-// stream is the interceptor for new gRPC streams. It does not log refusals, because the link to the peer gets the same refusal and logs it.
+// stream is the interceptor for new gRPC streams. If the peer refuses this node, logging that is left to the heartbeat link.
 func (c *conn) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string,
 	open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	return open(c.outgoing(ctx), desc, cc, method, opts...)
@@ -170,7 +170,7 @@ func (c *conn) hold(ctx context.Context) {
 		case Refused(err):
 			c.conns.noteRefusal(c.id, err)
 			wait.Sleep(ctx, refusedPause)
-		case stood < retryPause: // avoid a busy loop; a longer-lived link is redialed at once, to detect a peer's exit quickly
+		case stood < retryPause: // the link failed at once, so pause to avoid a busy loop; otherwise redial now, to detect a peer's exit sooner
 			wait.Sleep(ctx, retryPause)
 		}
 	}
@@ -198,7 +198,7 @@ func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error
 			c.reporting.Unlock()
 		}
 		if epoch, _ := strconv.ParseUint(strings.Join(stream.Trailer().Get(keyEpoch), ""), 10, 64); Refused(err) && epoch < c.conns.knownProcess(c.id).epoch {
-			c.breakConn() // a stale process responded; redial to reach the current process at its new address
+			c.breakConn() // an old process of the peer answered; redial to reach the current one at its new address
 		}
 		return 0, err
 	}
@@ -207,7 +207,7 @@ func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error
 		return 0, fmt.Errorf("epoch of node %s: %w", c.id, err)
 	}
 	if newest := c.conns.knownProcess(c.id).epoch; epoch < newest {
-		c.breakConn() // a stale process normally refuses the link itself, but one that runs an older release accepts it
+		c.breakConn() // disconnect from the peer's old process; on a current release, it would have refused the link itself
 		return 0, refusal("stale process of node %s at this address: it has epoch %d, but the current epoch is %d", c.id, epoch, newest)
 	}
 	began := time.Now()
@@ -227,7 +227,7 @@ func (c *conn) linkUp(ctx context.Context, epoch uint64) {
 		c.unwatch()
 	}
 	restarted := c.epoch.Swap(epoch) != epoch
-	c.link.up() // must precede c.died, whose watchers check Conns.Up to tell a restart from an exit
+	c.link.up() // mark the link up before reporting the old process dead, so that watchers can tell that the peer restarted
 	if restarted {
 		c.died()
 	}

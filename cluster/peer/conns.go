@@ -97,8 +97,8 @@ func NewConns(cfg ConnsConfig) (*Conns, error) {
 	return &Conns{cfg: cfg, notices: newNotices(cfg.Logger), fence: fence{done: make(chan struct{})}, peers: make(map[string]*conn)}, nil
 }
 
-// serve registers the relay service. It also connects cs with the server, so that both know the current process of each peer. Call it
-// before the server runs.
+// serve registers the relay service. It also links cs and the server, so that outgoing and incoming calls agree on which process of each
+// peer is current. Call it before the server runs.
 func (cs *Conns) serve(server *Server) {
 	pb.RegisterRelayServer(server, &relay{conns: cs, slots: make(chan struct{}, maxTunnels)})
 	server.admission.conns = cs

@@ -42,7 +42,7 @@ func transportCredentials(cfg *tls.Config) credentials.TransportCredentials {
 	return bufferedTLS{credentials.NewTLS(cfg)}
 }
 
-// bufferedTLS runs TLS over a recordConn.
+// bufferedTLS provides gRPC credentials that run TLS over a buffered socket (recordConn), to save system calls.
 type bufferedTLS struct {
 	credentials.TransportCredentials
 }

@@ -29,7 +29,7 @@ import (
 
 const (
 	deathWait      = 700 * time.Millisecond
-	sentinelSlack  = 500 * time.Millisecond // the sentinel indicates an exit only if it closes at most this long after the link fails
+	sentinelSlack  = 500 * time.Millisecond // the idle connection to a peer must close within this time of a link failure to count as a process exit
 	sentinelPause  = time.Second            // delay before reopening a sentinel
 	witnessTimeout = time.Second
 )
@@ -49,8 +49,8 @@ func (c *conn) died() {
 	}
 }
 
-// watchProcess keeps a sentinel connection open alongside a direct link, and reports the peer's death. ctx is canceled when
-// the next link comes up.
+// watchProcess detects and reports the exit of the peer's process. While the link is direct, it keeps an idle "sentinel" connection open,
+// which the peer's kernel closes on exit. ctx is canceled when the next link comes up.
 func (c *conn) watchProcess(ctx context.Context) {
 	for ctx.Err() == nil && c.link.isUp() {
 		if c.sentinelClosed(ctx) && c.confirmDeath(ctx) {
@@ -65,7 +65,7 @@ func (c *conn) watchProcess(ctx context.Context) {
 	}
 }
 
-// sentinelClosed opens a sentinel connection and waits until it closes. It reports whether the likely cause is the peer's exit.
+// sentinelClosed opens an idle connection to the peer and waits until it closes. It reports whether the peer has probably exited.
 func (c *conn) sentinelClosed(ctx context.Context) bool {
 	sentinel, err := c.connect(ctx, direct)
 	if err != nil {

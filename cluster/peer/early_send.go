@@ -18,10 +18,10 @@ import (
 // If the leader crashes or its write fails, a follower may hold an entry that the leader never stored. That is safe, because the leader
 // never leads in that term again. So no other entry gets the same index and term.
 
-// earlySendBytes limits an early send to one gRPC message, which an idle stream accepts without blocking Raft's main loop.
+// earlySendBytes limits SendEarly to one gRPC message. An idle stream accepts that much at once, so Raft's main loop does not block.
 const earlySendBytes = chunkBytes / 2
 
-// pipelines are a transport's open pipelines.
+// pipelines is the set of a transport's open replication streams to followers.
 type pipelines struct {
 	mu   sync.Mutex
 	open []*pipeline // replaced, never modified
@@ -68,8 +68,8 @@ func (t *Transport) SendEarly(entries []*raft.Log) {
 	}
 }
 
-// maySendEarly reports whether entries qualify for an early send. A membership change does not qualify, because it would take effect on a
-// follower before the leader has stored it.
+// maySendEarly reports whether entries may be sent to followers before the leader has stored them. A membership change may not, because it
+// takes effect as soon as a follower stores it.
 func maySendEarly(entries []*raft.Log) bool {
 	size := 0
 	for _, e := range entries {
@@ -81,8 +81,8 @@ func maySendEarly(entries []*raft.Log) bool {
 	return len(entries) > 0
 }
 
-// sendEarly tries to send entries to the follower and reports whether it succeeded. It skips a busy pipeline, because in that case the
-// follower's and the leader's disk syncs already overlap.
+// sendEarly tries to send entries that the leader has not stored yet, and reports whether it did. It sends nothing if other requests are in
+// flight, because the follower's and the leader's disk syncs then already overlap.
 func (p *pipeline) sendEarly(term, commitIndex uint64, entries []*raft.Log) bool {
 	if !p.sending.TryLock() {
 		return false
@@ -104,8 +104,8 @@ func (p *pipeline) sendEarly(term, commitIndex uint64, entries []*raft.Log) bool
 	return true
 }
 
-// claimEarly attaches a pending early send to Raft's request f, as the first part of f. It reports whether the early send had exactly the
-// same entries as f. If not, the caller sends f in full, and the follower ignores the duplicate entries.
+// claimEarly makes a request that SendEarly has already sent count as the first part of Raft's request f. It returns true if both have the
+// same entries, so that nothing more must be sent. Otherwise the caller sends all of f, and the follower ignores the duplicates.
 func (p *pipeline) claimEarly(f *appendFuture) (complete bool, err error) {
 	part, r := p.early, f.request
 	if part == nil {

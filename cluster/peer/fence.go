@@ -15,9 +15,9 @@ import (
 )
 
 // Two processes running on copies of one data directory share a ServerID, so that server could vote twice in one term. Each node therefore
-// accepts only the process with the higher epoch. If the epochs are equal, it keeps the connected process. The other process is fenced:
-// peers close its connections and refuse its calls. The fenced process also refuses incoming calls, because they are addressed to the
-// accepted process. Either kind of refusal tells the fenced process to stop.
+// accepts only the process with the higher epoch or, in a tie, the one that is already connected. The other process is fenced: peers close
+// its connections and refuse its calls. It stops when a peer refuses one of its calls, or when it receives, and refuses, a call addressed
+// to the accepted process.
 
 // ErrFenced is returned by AwaitFenced.
 var ErrFenced = errors.New("another process is running as this node")
@@ -28,14 +28,14 @@ const (
 	keyToProcess = "warren-to-process"
 )
 
-// fence records that this process must stop.
+// fence records that this process must stop, because another process is running as the same node.
 type fence struct {
 	once  sync.Once
 	done  chan struct{}
 	cause error // set before the done channel is closed
 }
 
-// Fence records that another process is running as this node. The reason describes the evidence.
+// Fence tells this process to stop, because another process is running as this node. The reason describes the evidence.
 func (cs *Conns) Fence(reason string) {
 	cs.fence.once.Do(func() {
 		cs.fence.cause = fmt.Errorf("%w: %s", ErrFenced, reason)
@@ -72,7 +72,7 @@ func isFencing(err error) bool {
 	return false
 }
 
-// accepted identifies the accepted process for a ServerID. It is the zero value until a process with that ServerID has made a call.
+// accepted identifies the one process that may call this node under a given ServerID. It is zero until such a process has called.
 type accepted struct {
 	epoch     uint64
 	process   string

@@ -77,7 +77,7 @@ func TestNewerProcessFencesTheConnectedOlderOne(t *testing.T) {
 }
 
 // A clone made from a stopped node starts with the same process epoch as the original.
-func TestCallsToClonedNodeWithSameEpochAreRefused(t *testing.T) {
+func TestClonedNodeIsFencedEvenIfItHasTheSameEpochAsTheOriginal(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		a := startNode(t, network, "a@1", 1, func(_ *Identity, _ *ServerConfig, c *ConnsConfig, _ *TransportsConfig) {

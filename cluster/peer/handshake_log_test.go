@@ -39,7 +39,7 @@ func TestConnectionLossIsNotReportedAsHandshakeFailure(t *testing.T) {
 	}
 }
 
-// The error of an expired certificate contains the current time, so it differs with every attempt.
+// The error for an expired certificate contains the current time, so its text differs with every attempt.
 func TestHandshakeFailureLogsAreRateLimitedRegardlessOfErrorText(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := startNode(t, memconn.New(), "a@1", 1)

@@ -9,8 +9,8 @@ import (
 )
 
 // lease tracks how long this node may act as leader without contacting its followers. After responding to a request, a follower does not
-// vote for another node for a fixed period. The leader measures that period from the request's send time. The monotonic clock keeps running
-// while a process is suspended, so the lease expires during a suspension too.
+// vote for another node for a fixed period. The leader measures that period from the request's send time. A suspended leader's lease still
+// expires on time, because the monotonic clock keeps running.
 type lease struct {
 	mu    sync.Mutex
 	term  uint64
@@ -24,8 +24,8 @@ type lease struct {
 // thousands of responses per second.
 const leaseStep = 5 * time.Millisecond
 
-// acknowledge records a follower's response in term. sent is the send time of the request. acknowledge reports whether the lease should be
-// extended.
+// acknowledge records that a follower responded to a request sent at the given time. It reports whether the response is new enough to
+// justify recomputing the lease.
 func (l *lease) acknowledge(term uint64, peer string, sent time.Time, length time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -43,7 +43,7 @@ func (l *lease) acknowledge(term uint64, peer string, sent time.Time, length tim
 	return sent.Add(length).Sub(l.until) >= leaseStep
 }
 
-// extend extends the lease for term as far as the acknowledgements allow.
+// extend makes the lease last for "length" from the send time of the latest request that a majority has acknowledged.
 func (l *lease) extend(term uint64, voters []string, self string, length time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -67,8 +67,8 @@ func TestLeasesDoNotOverlapWhenAForcedElectionIsFollowedByATransfer(t *testing.T
 	})
 }
 
-// A forced election makes a voter forget its leader, even if the candidate loses.
-func TestVoterThatSawAForcedElectionDelaysOrdinaryVotes(t *testing.T) {
+// A forced election makes a voter's Raft forget its leader, even if the candidate loses. The voter must still honor that leader's lease.
+func TestVoterStillHonorsTheLeaderLeaseAfterAFailedForcedElection(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFirewall()
 		leader, followers := stableCluster(t, f)

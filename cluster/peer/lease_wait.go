@@ -15,11 +15,11 @@ import "time"
 // leaseWait holds the state that delays a new lease after a forced election. It is guarded by lease.mu.
 type leaseWait struct {
 	forced   uint64    // the latest term in which this node ran a forced election
-	released uint64    // the latest term in which the previous leader gave up its lease, making the wait unnecessary
+	released uint64    // the latest term in which this node need not wait, because the previous leader reported its lease as ended
 	ends     time.Time // end of the wait: one lease length after the term's first acknowledged request
 }
 
-// waiting reports whether an older lease may still be valid. l.mu is held.
+// waiting reports whether this leader must not use its lease yet, because an earlier leader's may still be valid. The caller holds l.mu.
 func (l *lease) waiting() bool {
 	return l.wait.forced >= l.term && l.wait.released < l.term && time.Until(l.wait.ends) > 0
 }
@@ -38,16 +38,16 @@ func (l *lease) noteReleased(term uint64) {
 	l.wait.released = max(l.wait.released, term)
 }
 
-// releases reports whether this node can tell the candidate of term that all earlier leases have ended. That is true if this node led the
-// previous term and is not itself waiting for an older lease. The local Raft instance must already be in the given term.
+// releases reports whether this node can assure a candidate in the given term that all earlier leases have ended. It can if it led the
+// previous term and is not itself waiting for an older lease to expire. The local Raft instance must already be in the given term.
 func (l *lease) releases(term uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.acked != nil && l.term+1 == term && !l.waiting()
 }
 
-// delayVotes protects the leader's lease by delaying votes in ordinary elections for one lease length. Raft itself refuses votes while it
-// knows a leader, but that is not enough: a forced election makes Raft forget the leader, even if the candidate loses.
+// delayVotes protects the leader's lease by delaying votes in ordinary elections for one lease length. Raft refuses votes only while it
+// knows a leader, and a forced election makes it forget the leader, even if the candidate loses.
 func (t *Transport) delayVotes() {
 	t.voteDelay.extendIf(t.all.cfg.Lease, func() bool { return true })
 }

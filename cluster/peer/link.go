@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// beatInterval is the time between heartbeat batches. Wakeups dominate the CPU cost of an idle node, so the heartbeats of all groups go
-	// to all peers at the same instant. Raft queues the next heartbeat within 200 ms of a response (see beatAhead). That is early enough
-	// for the next batch, so leases do not lapse.
+	// beatInterval is the time between heartbeat batches. The heartbeats of all groups go to all peers at the same instant, because wakeups
+	// dominate the CPU cost of an idle node. Leases do not lapse, because every group has a heartbeat ready for every batch: Raft queues
+	// the next one within 200 ms of a response (see beatAhead).
 	beatInterval       = 400 * time.Millisecond
 	pingInterval       = time.Second     // keepalive interval of an idle link
 	linkTimeout        = 3 * time.Second // time without a response after which a link counts as broken
-	slowTimeout        = time.Second     // time without a response after which the router looks for another path
+	slowTimeout        = time.Second     // time without a response after which this node looks for another path to the peer, such as a relay
 	maxInFlightBatches = 512             // maximum number of heartbeat batches awaiting a response
 )
 
@@ -45,7 +45,7 @@ type link struct {
 	cause    error         // the error that took the link down
 	waiting  []*beat
 	alarms   uint32 // this node's resource alarms, sent with every message
-	urgent   bool   // whether the alarms have changed since the last message
+	urgent   bool   // whether the alarms have changed, so that the next message must be sent without delay
 	number   uint64
 	inFlight []beatBatch // batches awaiting a response, oldest first
 	slow     *time.Timer // fires when the oldest batch in flight is overdue
@@ -77,8 +77,8 @@ func newLink() *link {
 	return l
 }
 
-// checkHealth updates l.failing and signals the router if the link is down or slow. Otherwise it sets the l.slow timer for the oldest
-// in-flight batch. The caller holds l.mu.
+// checkHealth records whether the link is down or slow, and if so asks the router to find another path. On a healthy link, it schedules the
+// next check for when the oldest unanswered batch becomes overdue. The caller holds l.mu.
 func (l *link) checkHealth() {
 	l.slow.Stop()
 	left := slowTimeout
@@ -163,7 +163,7 @@ func (l *link) down(cause error) {
 	}
 }
 
-// add queues b for the next message.
+// add queues a heartbeat for the next batch to the peer.
 func (l *link) add(b *beat) error {
 	l.mu.Lock()
 	if !l.isOpen {
@@ -179,7 +179,7 @@ func (l *link) add(b *beat) error {
 	return nil
 }
 
-// withdraw drops b if it has not been sent yet.
+// withdraw removes a queued heartbeat, unless it has already been sent.
 func (l *link) withdraw(b *beat) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -261,7 +261,7 @@ func (l *link) send(ctx context.Context, stream linkStream, ended <-chan struct{
 	}
 }
 
-// untilDeparture returns the delay before the next message. There is no delay if the alarms have changed.
+// untilDeparture returns the time until the next heartbeat batch is due. It is due at once if this node's resource alarms have changed.
 func (l *link) untilDeparture() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -26,7 +26,8 @@ func (n *notices) warn(text, who, why string) {
 	n.warnOnce(text+"\x00"+who+"\x00"+why, text, who, why)
 }
 
-// handshakeFailed logs a failed handshake. The rate limit ignores the error text, where a time or a port would make every repeat look new.
+// handshakeFailed logs a failed handshake, rate-limited per peer. The error text is not part of the rate limit's key, because it may
+// contain a time or a port that makes every repeat look new.
 func (n *notices) handshakeFailed(who string, err error) {
 	const text = "TLS handshake failed; check that all nodes have the same cluster secret and valid cluster certificates"
 	n.warnOnce(text+"\x00"+who, text, who, err.Error())

@@ -25,8 +25,8 @@ func marshalPublish(r *pb.PublishRequest) (mem.BufferSlice, error) {
 	return mem.BufferSlice{mem.SliceBuffer(head), mem.SliceBuffer(r.Batch)}, nil
 }
 
-// unmarshalPayload is like proto.Unmarshal, but copies the payload field once instead of twice. It passes the field's bytes
-// to the setter function.
+// unmarshalPayload is like proto.Unmarshal, but copies one large field (payload) once instead of twice. It passes that field's bytes to
+// set.
 func unmarshalPayload(data mem.BufferSlice, m proto.Message, payload protowire.Number, set func([]byte)) error {
 	r := data.Reader()
 	defer r.Close()

@@ -24,7 +24,7 @@ type pipeline struct {
 
 	sending  sync.Mutex     // held while sending; guards the fields below
 	position streamPosition // zero before the first request
-	early    *appendPart    // request sent by SendEarly that Raft has not asked for yet
+	early    *appendPart    // request that was sent before the leader stored its entries, and that Raft has not issued itself yet
 }
 
 // streamPosition is the log position at the end of a pipeline's latest request.
@@ -33,7 +33,7 @@ type streamPosition struct {
 	index, term uint64 // last entry of the request, or PrevLogEntry and PrevLogTerm if the request was empty
 }
 
-// appendPart is one request on the wire. An appendFuture completes when its last part gets a response.
+// appendPart is one request on the wire. A request from Raft may be sent as several parts, and completes when the last one is answered.
 type appendPart struct {
 	future  *appendFuture
 	request *raft.AppendEntriesRequest
@@ -41,8 +41,8 @@ type appendPart struct {
 	last    bool
 }
 
-// pipelineLag is the maximum lag, in entries, at which a follower can start a pipeline. A follower with more lag must first catch up
-// without pipelining. The value equals every group's MaxAppendEntries, so one request closes the gap.
+// pipelineLag is how many entries a follower may lag and still start a pipeline. A follower that lags more must first catch up without
+// pipelining. The value equals every group's MaxAppendEntries, so the pipeline's first request closes the gap.
 const pipelineLag = 64
 
 // AppendEntriesPipeline opens a replication pipeline to a follower. The follower must have caught up (see pipelineLag).
@@ -57,8 +57,8 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress
 	}
 	p := &pipeline{
 		t: t, id: id, stream: stream, cancel: cancel, closed: stream.Context(),
-		// The capacity enforces the InFlight limit. It is 2 less, because two in-flight requests are outside the channel: the one that
-		// p.receive is waiting on, and the one that a blocked sender has already transmitted.
+		// This channel limits the requests in flight to InFlight. Two of them are outside the channel: the one whose response p.receive is
+		// waiting for, and the one that a blocked sender has already transmitted.
 		sent:  make(chan *appendPart, max(t.all.cfg.InFlight-2, 0)),
 		ready: make(chan raft.AppendFuture, t.all.cfg.InFlight),
 	}
@@ -70,8 +70,8 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress
 // AppendEntries sends r, and then sends extra requests for any entries that did not fit in r. It blocks while too many requests are in
 // flight.
 //
-// Raft sends only one request per notification of new entries, and notifications are coalesced while this call blocks. Without the extra
-// requests, the remaining entries would wait for the next proposal or for CommitTimeout. That would delay publisher confirms.
+// However many entries were appended while the previous call was blocked, Raft makes only one request for them. Without the extra requests,
+// the entries that do not fit would wait for the next proposal or for CommitTimeout, which would delay publisher confirms.
 func (p *pipeline) AppendEntries(r *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if err := p.t.checkLeading(r.Term); err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func (p *pipeline) AppendEntries(r *raft.AppendEntriesRequest, resp *raft.Append
 		if _, err := p.send(next, new(raft.AppendEntriesResponse)); err != nil {
 			return nil, err
 		}
-		r.Entries = next.Entries // Raft continues after the last entry in r.Entries, so this keeps it from resending the extra entries
+		r.Entries = next.Entries // tell Raft how far this call got: its next request starts after the last entry in r.Entries
 	}
 	return f, nil
 }
@@ -189,7 +189,7 @@ func (p *pipeline) receive() {
 		if err == nil && part.future.response.Success && !part.last {
 			continue
 		}
-		if err != nil { // Raft checks only Success, and an earlier part of the request may have set it
+		if err != nil { // an earlier part may have set Success; clear it, because Raft checks only that flag and not the error
 			part.future.response.Success = false
 		}
 		part.future.complete(err)

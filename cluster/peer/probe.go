@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	// headStart is the delay between probing the direct path and probing the relays (see conn.survey). After the first relay connects,
-	// conn.survey waits the same time again for a better path.
+	// headStart is how long a probe of the direct path runs before relays are probed too. Once a relay connects, the search waits this long
+	// again in case a better path connects (see conn.survey).
 	headStart = 250 * time.Millisecond
 	maxRelays = 3 // maximum number of relays probed in one survey
 )
 
-// direct is the relay ID of the path without a relay.
+// direct stands in for a relay's ServerID when a connection uses no relay.
 const direct = ""
 
 // connect opens a separate, idle connection to the peer. It completes the TLS and HTTP/2 handshakes, because a proxy may accept a TCP
@@ -61,7 +61,7 @@ func (c *conn) connect(ctx context.Context, relayID string) (*grpc.ClientConn, e
 	return cc, nil
 }
 
-// probe reports whether a path to the peer works.
+// probe checks that the peer is reachable directly or through the given relay.
 func (c *conn) probe(ctx context.Context, relayID string) error {
 	cc, err := c.connect(ctx, relayID)
 	if err != nil {
@@ -105,8 +105,8 @@ func (s survey) best(current string) (relayID string, ok bool) {
 	return "", false
 }
 
-// refused reports whether the peer refuses connections from both this node and a relay. It reports false if any path works. The agrees
-// callback decides whether a relay's error counts as a refusal.
+// refused reports whether no path works and the peer refuses connections from both this node and at least one relay. The agrees callback
+// decides whether a relay's error counts as a refusal.
 func (s survey) refused(agrees func(error) bool) bool {
 	if _, works := s.best(direct); works || !errors.Is(s[direct], syscall.ECONNREFUSED) {
 		return false
@@ -121,8 +121,7 @@ func (s survey) refused(agrees func(error) bool) bool {
 
 func refusedAtRelay(err error) bool { return errors.Is(err, errRefusedAtRelay) }
 
-// refusedOrUnknown reports whether the target refused the relay's connection. It also reports true if the relay's version is too old to
-// dial the target.
+// refusedOrUnknown reports whether a relay found that the peer refuses connections, or runs a release that is too old to check.
 func refusedOrUnknown(err error) bool {
 	return refusedAtRelay(err) || status.Code(err) == codes.Unimplemented
 }

@@ -52,7 +52,7 @@ func (s *raftTexts) repeats(text string) bool {
 	return false
 }
 
-// level maps Raft's log levels to lower slog levels.
+// level maps a hashicorp/raft log level to a slog level, lowering its severity.
 func level(l hclog.Level) slog.Level {
 	switch l {
 	case hclog.Error:

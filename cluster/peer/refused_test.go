@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 )
 
-// A failed second part must clear the Success flag of the first part. Raft checks only that flag and would count all entries as stored.
+// Raft checks only a response's Success flag. If the flag stayed set from the first part, Raft would count all entries as stored.
 func TestSplitRequestFailsIfItsSecondPartFails(t *testing.T) {
 	for name, failed := range map[string]raft.RPCResponse{
 		"error":    {Error: errors.New("no")},

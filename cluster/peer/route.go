@@ -10,7 +10,7 @@ import (
 const (
 	maxSurveyPause = time.Second // maximum delay between path searches while a link stays down
 	// While a connection is relayed, the router probes the direct path every directProbeInterval. It switches back after the probes have
-	// succeeded for minStableTime. If the path soon fails again, the required time doubles, up to maxStableTime.
+	// succeeded for minStableTime. That time doubles, up to maxStableTime, whenever the direct path fails again soon after a switch.
 	directProbeInterval = 2 * time.Second
 	minStableTime       = 10 * time.Second
 	maxStableTime       = 5 * time.Minute
@@ -32,8 +32,8 @@ func (c *conn) route(ctx context.Context) {
 		var next <-chan time.Time
 		switch {
 		case !c.link.healthy():
-			// Always search on the first attempt. Skip later searches if the link is down although gRPC is connected: the peer has refused
-			// this node, and would refuse it on any other path too.
+			// Search for a working path. On retries, skip the search if gRPC is connected but the link is down. That means that the peer
+			// has refused this node, which no other path would change.
 			if backoff == retryPause || c.link.isUp() || c.grpc.GetState() != connectivity.Ready {
 				r.findPath(ctx)
 			}
@@ -75,7 +75,7 @@ func (r *router) findPath(ctx context.Context) {
 	}
 }
 
-// probeDirect moves a relayed connection back when the direct path is stable.
+// probeDirect tests the direct path of a relayed connection, and switches back to it once it has worked for long enough.
 func (r *router) probeDirect(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, slowTimeout) // keep the probe short, so that the router can react if the link fails
 	defer cancel()

@@ -95,8 +95,8 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 		grpc.MaxSendMsgSize(maxMessageBytes),
 		grpc.MaxConcurrentStreams(maxStreams),
 		grpc.MaxHeaderListSize(maxHeaderBytes),
-		// Disable the HPACK header table to save memory. Every request would add a different timeout header to the table. These small,
-		// long-lived values would pin heap pages that are otherwise empty.
+		// Disable the HPACK header table to save memory. Each request has a different timeout header, so the table would fill with small,
+		// long-lived strings that keep otherwise empty heap pages in use.
 		grpc.HeaderTableSize(0),
 		grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.StaticStreamWindowSize(streamWindow),
@@ -156,7 +156,7 @@ func (s *Server) admit(ctx context.Context, method string) (Caller, error) {
 	return caller, err
 }
 
-// admittedStream carries the caller in its context.
+// admittedStream is a gRPC stream whose context holds the verified identity of the caller.
 type admittedStream struct {
 	grpc.ServerStream
 	ctx context.Context

@@ -19,8 +19,8 @@ import (
 // Bodies transfers a snapshot's payload: the log entries that hold the snapshot's unsettled messages. The payload bypasses
 // Raft, which sees only the state machine's snapshot.
 type Bodies interface {
-	// Send passes the body of each live entry in the index range (have, through] to the callback, in order. serverID is the recipient. Send
-	// may omit messages settled after the snapshot. All omitted messages are settled at or before the log index settledBy.
+	// Send passes the message bodies in the log index range (have, through] to the callback, in order, for sending to serverID. It may omit
+	// messages settled after the snapshot, and returns the log index by which all omitted messages are settled.
 	Send(serverID string, have, through uint64, to func(index, term uint64, payload []byte) error) (settledBy uint64, err error)
 	// Receive starts a transfer from the leader of the given term. It aborts any earlier transfer.
 	Receive(term uint64) BodySink
@@ -30,13 +30,13 @@ type Bodies interface {
 type BodySink interface {
 	// Have returns the index up to which all bodies are already present.
 	Have() uint64
-	// Adopt ingests a body. It may retain payload.
+	// Adopt stores the message bodies of one log entry. It may retain payload.
 	Adopt(index, term uint64, payload []byte) error
 	// Finish returns once all bodies are durable. Only then may Raft install the state.
 	Finish(settledBy uint64) error
 }
 
-// Carry sets the source of the group's snapshot payloads. Call it before Raft starts. By default, a snapshot carries only the state.
+// Carry sets the handler for the message bodies sent with snapshots. Call it before Raft starts. By default, only the state is sent.
 func (t *Transport) Carry(b Bodies) { t.bodies.Store(&b) }
 
 const (
@@ -89,8 +89,8 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress,
 	return nil
 }
 
-// reachable waits until the peer's replica of the group responds. If it had to wait at all, it returns an error, because the snapshot that
-// Raft is about to send may have become outdated. The error makes Raft start over with its newest snapshot.
+// reachable checks that the peer's replica responds before a snapshot is sent. If it does not, reachable waits until it does and then still
+// returns an error. The snapshot may be outdated by then, and the error makes Raft start over with its newest one.
 func (t *Transport) reachable(id raft.ServerID, term uint64) error {
 	for waited := false; ; waited = true {
 		client, _, err := t.client(id)
@@ -265,17 +265,17 @@ func (ts *Transports) InstallSnapshot(stream pb.Raft_InstallSnapshotServer) erro
 	return stream.Send(&pb.RaftSnapshotAnswer{Term: a.Term, Success: a.Success})
 }
 
-// hasSnapshot reports whether this replica already has everything covered by a snapshot. Installing such a snapshot is unsafe, because Raft
-// would roll back to the snapshot's state and configuration. Raft would then either drop the later, acknowledged entries or ignore their
-// configuration changes.
+// hasSnapshot reports whether this replica already has everything covered by an incoming snapshot, which must then not be installed.
+// Installing it would roll Raft back to the snapshot's state and configuration. Raft would then either drop the later, acknowledged entries
+// or ignore their configuration changes.
 func (t *Transport) hasSnapshot(r *raft.Raft, head *pb.RaftSnapshotHead) bool {
 	switch {
 	case r.LastIndex() < head.LastLogIndex:
-		return false // even if AppliedIndex is higher: a local snapshot that finishes late can move LastIndex back
+		return false // install even if AppliedIndex is higher, since a late local snapshot can move Raft's LastIndex back
 	case r.AppliedIndex() >= head.LastLogIndex:
 		return true
 	case t.bodies.Load() != nil:
-		return false // safe for a queue group even if its log covers the snapshot: it ingests the bodies and reopens Raft
+		return false // a queue group can install a snapshot that its log covers, because it reopens Raft afterward
 	}
 	var last raft.Log // the log covers the snapshot if it contains the snapshot's last entry (Raft paper, figure 13)
 	return t.entries.GetLog(head.LastLogIndex, &last) == nil && last.Term == head.LastLogTerm
@@ -296,7 +296,7 @@ func (s countedSnapshot) Recv() (*pb.RaftSnapshotChunk, error) {
 	return chunk, err
 }
 
-// receiveBodies tells the leader which bodies are already present, and ingests the rest.
+// receiveBodies tells the leader which of a snapshot's message bodies this replica already has, then receives and stores the rest.
 func (t *Transport) receiveBodies(stream pb.Raft_InstallSnapshotServer, head *pb.RaftSnapshotHead) error {
 	var sink BodySink
 	answer := &pb.RaftSnapshotAnswer{}

@@ -41,8 +41,8 @@ func TestDeposedLeaderSendsNoEntries(t *testing.T) {
 	})
 }
 
-// A follower must not install a snapshot that its log already covers. Its configuration would roll back for good, because Raft skips resent
-// membership changes as duplicates.
+// A follower must not install a snapshot that its log already covers. Its configuration would roll back and never recover, because the
+// later membership changes are still in its log, and Raft skips them as duplicates when they are resent.
 func TestOlderSnapshotDoesNotRollBackMembershipChanges(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := startLed(t)

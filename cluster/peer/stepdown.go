@@ -32,12 +32,12 @@ const (
 
 var errSteppedDown = errors.New("this node gave up leadership because its disk stalled")
 
-// stepDown is a transport's state for disk stalls.
+// stepDown holds the state with which a transport gives up leadership and tracks the new leader while a disk stall blocks Raft.
 type stepDown struct {
 	stalled  atomic.Bool
 	term     atomic.Uint64 // the latest term in which this node stepped down
 	listener atomic.Pointer[func(term uint64)]
-	latest   atomic.Pointer[termLeader] // the newest leader, by term, to have contacted this replica
+	latest   atomic.Pointer[termLeader] // the leader with the highest term that has contacted this replica
 }
 
 type termLeader struct {
@@ -80,8 +80,8 @@ func (t *Transport) noteLeader(id string, term uint64) {
 	}
 }
 
-// checkLeading returns an error if the transport has stepped down in the given term. It delays the error until Raft has stepped down too,
-// because a Raft instance that still leads would retry immediately and log every failure.
+// checkLeading returns an error if a disk stall made the transport give up leadership in the given term. It blocks until Raft has stepped
+// down too, because a Raft instance that still leads would retry immediately and log every failure.
 func (t *Transport) checkLeading(term uint64) error {
 	if term == 0 || t.stepDown.term.Load() != term {
 		return nil
@@ -118,7 +118,8 @@ func (ts *Transports) list() []*Transport {
 	return slices.Collect(maps.Values(ts.groups))
 }
 
-// successors returns the other healthy voters if this node leads the group. It returns nil if those voters are not a majority.
+// successors returns the healthy voters that could take over from this leader. It returns nil if they do not form a majority by themselves,
+// or if this node does not lead.
 func (t *Transport) successors(stalled func(serverID string) bool) (term uint64, healthy []string) {
 	r := t.raft.Load()
 	if r == nil {
@@ -149,8 +150,8 @@ func (t *Transport) giveUpLeadership(term uint64) {
 	}
 }
 
-// requestElection tells the successor with the longest log to start an election. Until a new leader appears, it compares the logs again and
-// retries a few times, because in-flight entries can still put another successor ahead.
+// requestElection tells the successor with the longest log to start an election. If no leader appears, it compares the logs again and
+// retries, a few times at most. Entries that were still in flight may have put another successor ahead.
 func (t *Transport) requestElection(term uint64, successors []string) {
 	for attempt := range electionRequests {
 		replicas := t.replicasByLog(successors)

@@ -84,8 +84,8 @@ type gatheringConn struct {
 	below *recordConn
 }
 
-// Write buffers the TLS records of p, and lets the last record flush them all from inside tls.Conn.Write. A separate flush afterward could
-// make tls.Conn.Close hang, because Close interrupts a blocked write only while tls.Conn.Write is running.
+// Write sends all TLS records of p in one socket write. It buffers all but the last record, and writing that one flushes them. The flush
+// must happen inside tls.Conn.Write, because only then can tls.Conn.Close interrupt a blocked write instead of hanging.
 func (c *gatheringConn) Write(p []byte) (int, error) {
 	if len(p) <= tlsRecordBytes {
 		return c.Conn.Write(p)

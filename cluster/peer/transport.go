@@ -63,7 +63,7 @@ func (t *Transport) Attach(r *raft.Raft, entries raft.LogStore) {
 	t.raft.Store(r)
 }
 
-// Yield sets whether this node refuses leadership transfers.
+// Yield sets whether this node refuses to accept leadership transfers.
 func (t *Transport) Yield(yes bool) { t.ineligible.Store(yes) }
 
 // Consumer returns the channel from which Raft reads incoming requests.
@@ -80,8 +80,8 @@ func (t *Transport) EncodePeer(id raft.ServerID, _ raft.ServerAddress) []byte { 
 // DecodePeer is the inverse of EncodePeer.
 func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-// SetHeartbeatHandler makes the transport start serving requests from peers. Raft calls it as the last step of startup. The handler itself
-// is unsafe and never called (see serveBeat).
+// SetHeartbeatHandler ignores the handler, which is unsafe (see serveBeat). Raft calls this method as the last step of startup, so the
+// transport takes the call as the signal to start serving requests from peers.
 func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) { t.open.Store(true) }
 
 // Close aborts all requests in flight and stops serving the group on this node.
@@ -214,7 +214,7 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 		a := resp.(*raft.RequestPreVoteResponse)
 		return &pb.RaftVoteAnswer{Term: a.Term, Granted: a.Granted}, nil
 	}
-	if r.LeadershipTransfer { // Raft will forget its leader, so delay ordinary votes; do so again after callRaft, which may outlast the delay
+	if r.LeadershipTransfer { // Raft will forget its leader, so protect that leader's lease; repeat afterward, as callRaft may be slow
 		t.delayVotes()
 		defer t.delayVotes()
 	}

@@ -253,8 +253,8 @@ func TestLargeEntriesArriveInChunks(t *testing.T) {
 	})
 }
 
-// Proposals made while a request is in flight cause only one more request from Raft. The transport must send the entries that do not fit in
-// that request, or they would wait for the next proposal.
+// Raft makes only one request for all proposals that arrive while an earlier request is in flight. The transport must send the entries that
+// do not fit in it, or they would wait for the next proposal.
 func TestLastEntriesOfABurstCommitWithoutDelay(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()

@@ -12,14 +12,14 @@ import (
 // only for requests that it has processed. voteDelay covers the other cases: heartbeats acknowledged while Raft's main loop was busy, and
 // requests acknowledged before the replica was reopened. A leadership transfer is not delayed.
 //
-// A heartbeat that races with a vote is safe, because Raft raises its term before voteDelay.wait runs. A heartbeat that arrives after the
-// term change is not acknowledged. One that arrives before the change extends the delay in time for voteDelay.wait to see it.
+// A heartbeat can safely race with a vote, because Raft raises its term before the vote checks the delay. A heartbeat that arrives after
+// the term change is not acknowledged. One that arrives earlier has already extended the delay when the vote checks it.
 type voteDelay struct {
 	mu    sync.Mutex
 	until time.Time
 }
 
-// extendIf delays votes for d from now if the callback returns true. It returns the callback's result.
+// extendIf delays votes for d from now if following returns true, and returns that result. The check and the update are atomic.
 func (v *voteDelay) extendIf(d time.Duration, following func() bool) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 
 // AddVoter promotes a member to voter and immediately appends a barrier. This node must lead the group.
 //
-// The member may acknowledge the promotion entry before hashicorp/raft counts it as a voter. Raft ignores such an acknowledgement. If
-// another voter is dead, the entry may then lack a quorum until the member acknowledges a later entry. The barrier is that later entry.
+// The barrier keeps the promotion from stalling. hashicorp/raft ignores the member's acknowledgement of the promotion if it does not count
+// the member as a voter yet. If another voter is dead, the promotion then cannot commit until the member acknowledges a later entry.
 func AddVoter(r *raft.Raft, id raft.ServerID, timeout time.Duration) raft.Future {
 	return added{r.AddVoter(id, raft.ServerAddress(id), 0, timeout), r.Barrier(timeout)}
 }

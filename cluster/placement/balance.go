@@ -20,15 +20,15 @@ type Move struct {
 	From, To string
 }
 
-// gain is the benefit of a move.
+// gain measures how much moving a replica would improve the placement.
 type gain struct {
 	zones int // improvement in the group's spread over zones
 	load  int // the source node's replica count minus the destination's replica count
 }
 
 // Balance returns the best single replica move, or false if no move helps. It ignores Closed nodes. It prefers a move that spreads a group
-// over more zones. Any other move must preserve the zone spread, and its destination must have at least two fewer replicas than its source.
-// Each move reduces the total imbalance, so balancing terminates.
+// over more zones. Failing that, it moves a replica to a node that has at least two fewer, without reducing the zone spread. Each move
+// reduces the total imbalance, so repeated calls eventually return false.
 func Balance(nodes []Node, groups []Group) (best Move, ok bool) {
 	byID := make(map[string]Node, len(nodes))
 	for _, n := range nodes {

@@ -4,14 +4,14 @@ import "slices"
 
 const (
 	unevenness = 0.1 // tolerated deviation from an even share of the queues, as a fraction
-	few        = 8   // minimum tolerance, in queues; a smaller imbalance is not worth moving queues away from their clients
+	few        = 8   // an imbalance of up to this many queues is always tolerated, to avoid moving queues away from their clients
 )
 
-// Exchange finds two groups that should swap preferred leaders. The goal is that all nodes lead a similar number of queues. Pinned groups
-// are excluded, and at least one of the two leaders must have too many or too few queues.
+// Exchange finds two groups that should swap preferred leaders, so that all nodes lead a similar number of queues. It skips pinned groups,
+// and pairs of leaders whose queue counts differ by no more than the tolerance.
 //
-// Each swap reduces the sum of the squared queue counts by more than the tolerance. Swapping therefore terminates, and adding or deleting a
-// few queues never reverses a swap.
+// A swap must reduce the sum of the nodes' squared queue counts by more than the tolerance. Repeated swapping therefore terminates, and
+// adding or deleting a few queues never reverses a swap.
 func Exchange(nodes []Node, groups []Group) (more, less uint64, ok bool) {
 	leads, total := make(map[string]int), 0
 	for _, n := range nodes {
@@ -39,7 +39,7 @@ func Exchange(nodes []Node, groups []Group) (more, less uint64, ok bool) {
 			if a.Chosen || b.Chosen || shift <= 0 || float64(between) <= slack || float64(gain) < slack*slack || gain < best {
 				continue
 			}
-			copies := 0 // prefer swaps that need fewer new replicas
+			copies := 0 // number of new replicas that this swap needs; fewer is better
 			if !slices.Contains(a.Replicas, b.Preferred) {
 				copies++
 			}

@@ -18,8 +18,8 @@ type Node struct {
 	Closed bool   // if set, the node keeps its replicas but gets no new replicas
 }
 
-// Choose extends the keep list to count nodes, if enough nodes are available. It never adds a Closed node. Each added node comes from the
-// zone with the fewest replicas so far. Ties are broken by lowest load and then by lowest ID.
+// Choose picks count nodes for a group's replicas, or as many as are available. It starts with the nodes in keep and never adds a Closed
+// node. Each added node comes from the zone with the fewest replicas so far. Ties go to the lowest load, then the lowest ID.
 func Choose(nodes []Node, keep []string, count int) []string {
 	chosen := slices.Clone(keep)
 	inZone := make(map[string]int)
@@ -69,7 +69,7 @@ func Groups(nodes []Node, preferred string, groups, replicas int) [][]string {
 	return sets
 }
 
-// Hold increments the load of each node in set.
+// Hold records that each node in set has gained a replica, by incrementing its Load.
 func Hold(nodes []Node, set []string) {
 	for i := range nodes {
 		if slices.Contains(set, nodes[i].ID) {

@@ -87,7 +87,7 @@ func (s *spread) cost(group, node int) int {
 
 // change describes the move of a group to a node. In a swap, a second group moves in the opposite direction.
 type change struct {
-	group, to, other int // the field "other" is the second group of a swap, or negative for a plain move
+	group, to, other int // move the group to node "to"; "other" is the group that it swaps with, or negative for a plain move
 	squares, cost    int // the resulting change in the sum of squared loads, and in the cost
 }
 
@@ -152,8 +152,8 @@ func (s *spread) search() {
 			b.fillers = append(b.fillers, i)
 		}
 	}
-	// Assign swappable groups last. Any node can lead such a group, so from then on, nodes with equal load and equal free slots are
-	// interchangeable, and the search needs to try only one of them.
+	// Assign swappable groups last, to prune the search. Any node can lead such a group, so at that stage, two nodes with the same load and
+	// room for the same number of groups are interchangeable, and only one must be tried.
 	slices.SortStableFunc(b.order, func(i, j int) int {
 		x, y := &s.groups[i], &s.groups[j]
 		return cmp.Or(cmp.Compare(y.Mobility, x.Mobility), cmp.Compare(y.Selected, x.Selected))
@@ -165,16 +165,16 @@ func (s *spread) search() {
 type branching struct {
 	*spread
 	order   []int // the groups to assign
-	fillers []int // swappable groups with no selected queues; these groups fill the remaining slots
+	fillers []int // swappable groups without selected queues; assigned last, so that each node keeps its number of groups
 	best    int   // sum of squared loads of the best assignment so far (spread.at)
 	steps   int   // remaining search steps
 
 	trial []int // assignment under construction, as a node index per group
 	load  []int // load of each node under the trial assignment
-	slots []int // number of free slots for swappable groups on each node
+	slots []int // number of swappable groups that each node can still be given
 }
 
-// assign tries every node as the leader of the group b.order[position]. The last argument is the number of unassigned queues.
+// assign tries each node as leader of the group b.order[position], then recurses. "remaining" counts the unassigned selected queues.
 func (b *branching) assign(position, remaining int) {
 	b.steps--
 	if b.steps < 0 || lowerBound(b.load, remaining) >= b.best {
@@ -208,7 +208,7 @@ func (b *branching) assign(position, remaining int) {
 	}
 }
 
-// accept makes the trial the best assignment.
+// accept completes the assignment under construction and records it as the best one so far.
 func (b *branching) accept() {
 	b.best = squares(b.load)
 	copy(b.at, b.trial)
@@ -221,7 +221,7 @@ func (b *branching) accept() {
 	}
 }
 
-// lowerBound returns a lower bound on the sum of squared loads. It pretends that each remaining queue can be assigned individually.
+// lowerBound returns the lowest sum of squared loads possible after adding "more" queues, if they could be placed one by one.
 func lowerBound(loads []int, more int) int {
 	sorted := slices.Clone(loads)
 	slices.Sort(sorted)

@@ -10,9 +10,9 @@ import (
 // container identifies an AMQP 1.0 client.
 type container struct{ vhost, id string }
 
-// ClaimContainer reserves a non-empty container ID for one connection. It returns false if the ID is in use on any reachable node. It
-// reserves the ID locally before querying other nodes, so two concurrent claims cannot both succeed. They can both fail. On success, call
-// release once when the connection closes.
+// ClaimContainer reserves a non-empty AMQP 1.0 container ID for one connection. It returns false if the ID is in use on any reachable node.
+// Of two concurrent calls, at most one succeeds, and both may fail, because each reserves the ID locally before querying other nodes. On
+// success, call release once when the connection closes.
 func (r *Roster) ClaimContainer(ctx context.Context, vhost, id string) (release func(), ok bool) {
 	key := container{vhost, id}
 	if _, claimed := r.containers.LoadOrStore(key, nil); claimed {

@@ -38,7 +38,7 @@ type Local interface {
 	Channels(user string) int
 	// Answer handles an administrative query from another node.
 	Answer(ctx context.Context, question []byte) []byte
-	// Maintain drains the node, or revives it.
+	// Maintain turns the node's maintenance mode on or off.
 	Maintain(ctx context.Context, drained bool) error
 }
 
@@ -55,8 +55,8 @@ type Config struct {
 	Limits Limits
 	Local  Local
 	Logger *slog.Logger // default slog.Default()
-	// Yield handles a TakeOver call from another node. It closes the local MQTT connection with the given client ID and waits for the close
-	// to finish. If the local connection has a higher rank, it stays open and Yield returns false. Yield may be nil on a node without MQTT.
+	// Yield closes the local MQTT connection with the given client ID, because that client has connected to another node, and waits for the
+	// close. If the local connection has the higher rank, it stays open and Yield returns false. Yield may be nil without MQTT.
 	Yield func(ctx context.Context, vhost, clientID string, rank uint64) bool
 }
 
@@ -86,9 +86,9 @@ func New(cfg Config) (*Roster, error) {
 // Register adds the service to a gRPC server.
 func (r *Roster) Register(s grpc.ServiceRegistrar) { pb.RegisterRosterServer(s, r) }
 
-// Admit checks a new connection against the limits. On refusal it returns an auth.ErrNotAllowed error with RabbitMQ's text. It counts the
-// connection before querying other nodes, so concurrent logins cannot exceed a limit but may all be refused. Call release once, when the
-// connection closes.
+// Admit checks a new connection against the vhost and user connection limits. On refusal it returns an auth.ErrNotAllowed error with
+// RabbitMQ's text. Concurrent logins never exceed a limit, but may all be refused, because each is counted locally before other nodes are
+// queried. Call release once, when the connection closes.
 func (r *Roster) Admit(ctx context.Context, vhost, user string) (release func(), err error) {
 	r.count(vhost, user, 1)
 	release = func() { r.count(vhost, user, -1) }
@@ -133,7 +133,7 @@ func (r *Roster) exceeds(ctx context.Context, limit int64, vhost, user string) b
 	return int64(connections) > limit
 }
 
-// own returns this node's counts for a vhost or a user.
+// own returns a user's connection and channel counts on this node or, if user is empty, the vhost's connection count.
 func (r *Roster) own(vhost, user string) (connections, channels int) {
 	r.mu.Lock()
 	connections = r.users[user]
@@ -175,8 +175,8 @@ func (r *Roster) CloseConnection(ctx context.Context, name, reason string) bool 
 	return found
 }
 
-// TakeOver closes the MQTT connections with the given client ID on all other reachable nodes. It returns false if a concurrent takeover has
-// a higher rank.
+// TakeOver closes the MQTT connections with the given client ID on all other reachable nodes. If the same ID connects to two nodes at once,
+// the higher rank wins, and TakeOver returns false for the loser.
 func (r *Roster) TakeOver(ctx context.Context, vhost, clientID string, rank uint64) bool {
 	request := &pb.RosterCloseRequest{Takeover: &pb.RosterTakeover{Vhost: vhost, ClientId: clientID, Rank: rank}}
 	replies := queryOthers(ctx, r, func(ctx context.Context, c pb.RosterClient) (*pb.RosterCloseReply, error) {
@@ -201,7 +201,7 @@ func (r *Roster) AskAll(ctx context.Context, question []byte) [][]byte {
 	return append([][]byte{own}, <-theirs...)
 }
 
-// MaintainNode drains or revives another node, and waits until that is done.
+// MaintainNode turns another node's maintenance mode on or off, and waits until that is done.
 func (r *Roster) MaintainNode(ctx context.Context, serverID string, drained bool) error {
 	conn, err := r.cfg.Conns.Conn(serverID)
 	if err == nil {
@@ -272,7 +272,7 @@ func (r *Roster) Ask(ctx context.Context, q *pb.RosterAskRequest) (*pb.RosterAsk
 	return &pb.RosterAskReply{Answer: r.cfg.Local.Answer(ctx, q.GetQuestion())}, nil
 }
 
-// Maintain drains or revives this node at another node's request.
+// Maintain turns this node's maintenance mode on or off at another node's request.
 func (r *Roster) Maintain(ctx context.Context, q *pb.RosterMaintainRequest) (*pb.RosterMaintainReply, error) {
 	return &pb.RosterMaintainReply{}, r.cfg.Local.Maintain(ctx, q.GetDrained())
 }

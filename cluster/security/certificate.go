@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// Generated certificates never expire. Expiry would add no security, because anyone with the secret can create a new certificate. It would
-// only break clusters with wrong clocks. RFC 5280 §4.1.2.5 specifies this notAfter value for certificates without an expiration date.
+// validity returns a period that never expires, using the notAfter value of RFC 5280 §4.1.2.5. Expiry would add no security, because anyone
+// with the secret can create a new certificate, and it would break clusters with wrong clocks.
 func validity() (notBefore, notAfter time.Time) {
 	return time.Unix(0, 0).UTC(), time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 }

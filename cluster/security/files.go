@@ -28,7 +28,7 @@ const reloadInterval = 10 * time.Second
 type ownFiles struct {
 	files     Files
 	current   atomic.Pointer[credentials]
-	nextCheck atomic.Int64 // time of the next check, in Unix nanoseconds; the goroutine that advances this value runs the check
+	nextCheck atomic.Int64 // when to next check the files, in Unix nanoseconds; only the goroutine that advances it runs the check
 }
 
 // credentials holds this node's certificate and the CAs for verifying peers.
@@ -88,7 +88,7 @@ func (o *ownFiles) latest() *credentials {
 	return renewed
 }
 
-// load reads the three files. It records the fileStamp before reading, so that a change during the read triggers another load.
+// load reads the certificate, key and CA files. It notes their version first, so that a change during the read triggers another load.
 func (f Files) load() (*credentials, error) {
 	stamp, err := f.stamp()
 	if err != nil {

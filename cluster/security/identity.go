@@ -28,7 +28,7 @@ func SplitServerID(id string) (name, incarnation string, ok bool) {
 	return id[:at], id[at+1:], true
 }
 
-// NodeName is the node's name in a ServerID.
+// NodeName returns the name part of a ServerID (name@incarnation).
 func NodeName(id string) string {
 	name, _, _ := SplitServerID(id)
 	return name
@@ -38,8 +38,8 @@ func identityURI(serverID string) *url.URL {
 	return &url.URL{Scheme: identityScheme, Host: identityHost, Path: "/" + serverID}
 }
 
-// PeerID returns the ServerID in the peer's certificate, or an error if there is no ServerID. Operator-provided certificates usually lack a
-// ServerID, because their issuer does not know the incarnation. Use CheckPeer for such certificates.
+// PeerID returns the ServerID in the peer's certificate, or an error if there is none. Operator-provided certificates usually have none,
+// because their issuer does not know the part of a ServerID that is created with the data directory. Use CheckPeer for those.
 func PeerID(state tls.ConnectionState) (string, error) {
 	leaf, err := peerLeaf(state)
 	if err != nil {

@@ -67,7 +67,7 @@ func New(secret string) (*Keys, error) {
 // GossipKey returns the AES-256 key that encrypts the gossip.
 func (k *Keys) GossipKey() []byte { return bytes.Clone(k.gossip) }
 
-// String keeps the keys out of logs.
+// String returns a fixed placeholder, so that the keys never appear in logs.
 func (k *Keys) String() string { return "security.Keys(redacted)" }
 
 // derive derives a separate key for each purpose. If the meaning of a key changes, increase the version in the HKDF label.

@@ -86,7 +86,7 @@ func TestNodesWithTheSameSecretAuthenticateEachOther(t *testing.T) {
 	}
 }
 
-func TestPeerOtherThanTheDialedNodeIsRefused(t *testing.T) {
+func TestTLSClientRejectsAServerWithAnUnexpectedNodeID(t *testing.T) {
 	k := newKeys(t, secret)
 	server, _ := nodeTLS(t, k, alpha)
 	_, client := nodeTLS(t, k, beta)

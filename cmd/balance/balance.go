@@ -185,7 +185,7 @@ func forward(to, from net.Conn) {
 	}
 }
 
-// ForEach returns host:port for each node.
+// ForEach joins each node's host name with port, and returns the addresses.
 func ForEach(nodes []string, port string) []string {
 	addresses := make([]string, len(nodes))
 	for i, host := range nodes {

@@ -25,7 +25,7 @@ const (
 	prefetchMax    = 65535
 )
 
-// QueueTypes are the values of Config.QueueType.
+// QueueTypes lists the valid values of Config.QueueType.
 var QueueTypes = []string{"quorum", "classic", "stream", "transient", "default"}
 
 // Config describes a benchmark run. Validation errors refer to fields by their `warren bench` flag names.

@@ -88,7 +88,7 @@ func (c *conn) readFrame() (wire.Frame, error) {
 	}
 }
 
-// parse decodes a method frame. It handles unsolicited methods from the broker itself, and returns a nil method for them.
+// parse decodes a method frame. If the broker sent the method unsolicited, parse handles it and returns a nil method.
 func (c *conn) parse(f wire.Frame) (wire.Method, error) {
 	if f.Type != wire.FrameMethod {
 		return nil, fmt.Errorf("protocol error: expected a method, got a frame of type %d", f.Type)
@@ -225,8 +225,8 @@ func (c *conn) sendHeartbeats(interval time.Duration) {
 	}
 }
 
-// serve runs the connection's read loop, closes the socket and returns the loop's error. If shutdown has been called, serve returns nil and
-// shutdown reports the error.
+// serve runs the connection's read loop until it fails, then closes the socket and returns the error. During c.shutdown, serve returns nil
+// instead, and leaves reporting the error to c.shutdown.
 func (c *conn) serve(handle func(wire.Frame) error) error {
 	defer close(c.ended)
 	for c.readErr == nil {

@@ -34,8 +34,8 @@ func newConsumer(c *conn, queues []string) (*consumer, error) {
 	return k, nil
 }
 
-// subscribe sends basic.consume for the next queue without waiting for consume-ok. The read loop handles that reply, because deliveries
-// from the queues already subscribed to can arrive first.
+// subscribe sends basic.consume for the next queue. It leaves the consume-ok to the read loop, because deliveries from earlier
+// subscriptions can arrive before that reply.
 func (k *consumer) subscribe() error {
 	return k.send(channelID, &wire.BasicConsume{Queue: k.queues[k.subscribed], ConsumerTag: strconv.Itoa(k.subscribed), NoAck: k.run.cfg.AutoAck})
 }
@@ -82,7 +82,7 @@ func (k *consumer) receive(deliver []byte) error {
 		skip = s.claimed.Add(1) > cfg.Count
 	}
 	if skip {
-		return nil // leave the message unacknowledged, so that the broker requeues it
+		return nil // the run is ending or has consumed Config.Count messages; skip the ack, so that the broker requeues this one
 	}
 	k.consumed++
 	if redelivered {

@@ -93,7 +93,7 @@ func TestLostMessagesFailTheRun(t *testing.T) {
 	})
 }
 
-func TestMissingMessagesInNamedQueueDoNotFailTheRun(t *testing.T) {
+func TestBenchmarkToleratesMissingMessagesWhenUsingAnExistingQueue(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.existingQueue("shared", 0)
 		f.cfg.Queues, f.cfg.QueueNames, f.cfg.Count, f.listener.Publisher = 0, []string{"shared"}, 10, lossy{f}

@@ -33,8 +33,8 @@ func bucketRange(bucket int) (lowest, highest time.Duration) {
 
 func (h *histogram) add(d time.Duration) { h.buckets[bucketOf(d)].Add(1) }
 
-// addSeries adds n samples: first, first+step, and so on. step is in nanoseconds. An unrealistic target rate can leave billions of messages
-// unsent, so n can be huge. addSeries therefore iterates over buckets instead of samples.
+// addSeries adds n samples: first, first+step, and so on. step is in nanoseconds. It iterates over buckets instead of samples, because n
+// can be in the billions when an unrealistic target rate leaves messages unsent.
 func (h *histogram) addSeries(first time.Duration, step float64, n int64) {
 	for i := int64(0); i < n; {
 		d := first + time.Duration(float64(i)*step)

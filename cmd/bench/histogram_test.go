@@ -38,7 +38,7 @@ func TestQuantilesOverestimateByAtMostOnePercent(t *testing.T) {
 	}
 }
 
-func TestAddingASeriesIsEquivalentToAddingEachSample(t *testing.T) {
+func TestHistogramIsTheSameWhetherSamplesAreAddedInBulkOrOneByOne(t *testing.T) {
 	for _, step := range []float64{0, 1, 250, 1e6} {
 		var series, samples histogram
 		series.addSeries(time.Millisecond, step, 5000)

@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// stampBytes is the size of the timestamp at the start of a body: the run's ID (4 bytes) and the message's scheduled send time (8 bytes).
-// The time is relative to its run, so consumers use the ID to ignore the timestamps of other runs.
+// stampBytes is the size of the timestamp at the start of a body: the benchmark run's ID (4 bytes) and the scheduled send time (8 bytes).
+// The time counts from that run's start, so consumers ignore timestamps with another run's ID.
 const stampBytes = 12
 
 func putStamp(body []byte, runID uint32, due time.Duration) {

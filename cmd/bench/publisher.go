@@ -35,11 +35,11 @@ type publisher struct {
 	limit      int64         // number of messages to send
 	cutoff     time.Duration // time at which sending stops
 	next       int64         // number of messages sent
-	lastDue    time.Duration // due time of the last message sent
+	lastDue    time.Duration // scheduled send time of the last message sent
 	stoppedAt  time.Duration
 
 	mu        sync.Mutex
-	pending   map[uint64]time.Duration // due times of unconfirmed messages, by delivery tag
+	pending   map[uint64]time.Duration // scheduled send times of unconfirmed messages, by delivery tag
 	lowestTag uint64                   // lower bound for the pending delivery tags
 	lastTag   uint64
 }
@@ -116,7 +116,7 @@ func (p *publisher) publish() error {
 	return nil
 }
 
-// due returns the time from which the latency of message i is measured.
+// due returns the time from which message i's latency is measured: its scheduled send time, or now if there is no fixed rate.
 func (p *publisher) due(i int64, now time.Duration) time.Duration {
 	if p.sleeper == nil {
 		return now

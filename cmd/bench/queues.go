@@ -56,7 +56,7 @@ func (r *run) declareThrough(ctx context.Context, endpoint int) error {
 		return err
 	}
 	defer c.close()
-	// Check for an interrupt only between declarations. An abandoned declaration could create its queue after the cleanup.
+	// Do not interrupt a declaration in progress. If abandoned, it could create its queue after the cleanup has run.
 	for i := endpoint; i < len(r.queues) && ctx.Err() == nil; i += len(r.endpoints) {
 		if err := r.declare(c, createdQueue{r.queues[i], endpoint}); err != nil {
 			return fmt.Errorf("cannot declare queue %q on %v: %w", r.queues[i], c.endpoint, err)
@@ -92,14 +92,14 @@ func (r *run) declare(c *conn, q createdQueue) error {
 	_, refused := errors.AsType[*closeError](err)
 	switch {
 	case err == nil && (reply.MessageCount > 0 || reply.ConsumerCount > 0): // another client created the queue first, so this run must not delete it
-	case err == nil, !refused && len(r.cfg.QueueNames) == 0: // an unanswered declare may have created the queue; clean it up only if its name is generated
+	case err == nil, !refused && len(r.cfg.QueueNames) == 0: // delete the queue later; an unanswered declare counts too, but only for a name that this run generated
 		r.created = append(r.created, q)
 	}
 	return err
 }
 
-// isNotFound reports whether err is the broker's NOT_FOUND error. RabbitMQ also returns NOT_FOUND if a queue exists but its node is down.
-// The run cannot mistake such a queue for its own and delete it, because the attempt to create the queue fails too.
+// isNotFound reports whether err is the broker's NOT_FOUND error. RabbitMQ also returns it if a queue exists but its node is down. That is
+// harmless: the attempt to create the queue then fails too, so the run never treats the queue as its own and deletes it.
 func isNotFound(err error) bool {
 	closed, ok := errors.AsType[*closeError](err)
 	return ok && closed.scope == "channel" && closed.code == wire.NotFound
@@ -112,8 +112,8 @@ func (r *run) deleteQueues(ctx context.Context) error {
 	for i := 0; i < len(r.endpoints) && len(r.created) > 0; i++ {
 		errs = append(errs, r.deleteThrough(ctx, i, func(q createdQueue) bool { return q.endpoint == i }))
 	}
-	// If a node is down, delete its queues through another node, but only if their names are generated. The URLs may point to different
-	// clusters, where a user-specified name could match an unrelated queue.
+	// If a node is down, delete its queues through another URL. Do so only for generated names, because that URL may point to a different
+	// cluster, where a user-specified name could match an unrelated queue.
 	if i := slices.Index(errs, nil); i >= 0 && len(r.created) > 0 && len(r.cfg.QueueNames) == 0 {
 		errs = append(errs, r.deleteThrough(ctx, i, func(createdQueue) bool { return true }))
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Scripts depend on these fields. New ones may be added.
+// jsonResult is the expected JSON output. Scripts depend on its fields, so fields may only be added.
 const jsonResult = `{
 	"status": "completed", "error": "", "warnings": [],
 	"settings": {

@@ -32,7 +32,7 @@ type Result struct {
 	RemainingQueues []string `json:"remaining_queues"` // queues created by the run and not deleted
 }
 
-// Settings repeats the configuration, without passwords.
+// Settings is the run's configuration as reported in the result, without passwords.
 type Settings struct {
 	URLs            []string `json:"urls"`
 	Publishers      int      `json:"publishers"`
@@ -123,8 +123,8 @@ func (r *run) messages() Messages {
 	return m
 }
 
-// recordWaiting records the latencies of unfinished messages and returns the number of unsent messages. Without these samples, a stall at
-// the end of a run would not count against the broker.
+// recordWaiting records how long each unfinished message has waited so far, and returns the number of unsent messages. Without these
+// samples, a broker stall at the end of a run would be missing from the latencies.
 func (r *run) recordWaiting() (unsent int64) {
 	var newest time.Duration
 	for _, p := range r.publishers {
@@ -132,7 +132,7 @@ func (r *run) recordWaiting() (unsent int64) {
 		newest = max(newest, p.lastDue)
 	}
 	if r.cfg.timestamped() {
-		// Undelivered messages are only counted, so their send times are unknown. Assume that they were the last messages sent, which never
+		// The run knows how many messages are undelivered, but not which ones. Assume that they were the last ones sent, which never
 		// overstates their latency.
 		var step float64
 		if r.cfg.Rate > 0 {
@@ -143,8 +143,8 @@ func (r *run) recordWaiting() (unsent int64) {
 	return unsent
 }
 
-// measuredTime returns the period over which the counters' rates are averaged. If the run reached Config.Count, the period ends with the
-// last update of these counters.
+// measuredTime returns the period over which the counters' rates are averaged. If the run completed all Config.Count messages, the period
+// ends when the counters last changed.
 func (r *run) measuredTime(counters ...*counter) time.Duration {
 	from, until := r.stats.period()
 	end := r.end

@@ -44,7 +44,7 @@ type run struct {
 	existing   bool  // whether any queue in Config.QueueNames existed before the run
 	publishers []*publisher
 	consumers  []*consumer
-	start, end time.Duration // bounds of the run; start has the value "never" until the clients are ready
+	start, end time.Duration // when the load started and ended; start has the value "never" until the clients are ready
 	cpu        time.Duration // CPU time used by this process between start and end
 
 	stats         stats
@@ -222,8 +222,8 @@ func (r *run) begin() {
 	}
 }
 
-// closeClients closes all connections. After a complete run, each connection must close cleanly. The broker does not reply to acks, or to
-// publishes with confirms off, so only its close-ok proves that it received them.
+// closeClients closes all connections. After a complete run, a missing close-ok is an error. Only that reply proves that the broker
+// received the last acks, and the last publishes if confirms are off.
 func (r *run) closeClients(complete bool) error {
 	var closing sync.WaitGroup
 	var firstErr atomic.Pointer[error]

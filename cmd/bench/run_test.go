@@ -91,7 +91,7 @@ func (f *fixture) stall(at, duration time.Duration) {
 
 // A synchronous publisher has only one message in flight during a stall. The latencies must also include the other 399
 // messages that were scheduled during the stall.
-func TestLatencyIncludesMessagesScheduledDuringAStall(t *testing.T) {
+func TestLatencyIncludesTheTimeSpentWaitingToSendDuringAStall(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.cfg.Rate, f.cfg.ConfirmWindow = 100, 1
 		f.stall(3005*time.Millisecond, 4*time.Second)

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// schedule defines the due times of a publisher's messages. The actual send times do not affect the schedule.
+// schedule defines when each of a publisher's messages should be sent. Sending one late does not shift the later ones.
 type schedule struct {
 	first    time.Duration
 	interval float64 // nanoseconds
 }
 
-// at returns the due time of message i. The first message has index 0.
+// at returns the scheduled send time of message i. The first message has index 0.
 func (s schedule) at(i int64) time.Duration {
 	return s.first + time.Duration(math.Ceil(float64(i)*s.interval))
 }

@@ -58,8 +58,8 @@ func (s *stats) count(c *counter, n int64, now time.Duration) {
 	c.total.Add(n)
 }
 
-// observe records the latency of a message. The message belongs to the measured period if its scheduled send time (due) does, so a slow
-// message counts even if it completes after the deadline.
+// observe records the latency of a message. It counts in the result if its scheduled send time (due) is in the measured period, even if it
+// completes after that period.
 func (s *stats) observe(l *latencies, due, now time.Duration) {
 	if int64(due) < s.from.Load() {
 		l.warmup.add(now - due)
@@ -68,8 +68,8 @@ func (s *stats) observe(l *latencies, due, now time.Duration) {
 	}
 }
 
-// observeWaiting records the current latency of n unfinished messages. Their due times are step nanoseconds apart, and newest is the last
-// due time.
+// observeWaiting records how long n unfinished messages have waited so far. Their scheduled send times are step nanoseconds apart and end
+// at newest.
 func (s *stats) observeWaiting(l *latencies, n int64, newest time.Duration, step float64, now time.Duration) {
 	from, _ := s.period()
 	if newest < from {

@@ -28,7 +28,7 @@ func (r *run) poll(ctx context.Context, check func(now time.Duration) (done bool
 	}
 }
 
-// watchdog detects that a number has stopped changing.
+// watchdog detects a stalled run by noticing that a progress counter has stopped changing.
 type watchdog struct {
 	value int64
 	since time.Duration
@@ -129,8 +129,8 @@ func (r *run) undelivered() int64 {
 	return max(r.accepted()-received, 0)
 }
 
-// awaitingDeliveries reports whether the consumers should keep waiting for this run's messages. They give up once they have consumed as
-// many messages as the initial backlog plus this run's total. Traffic from other applications could otherwise prolong the wait forever.
+// awaitingDeliveries reports whether the consumers should keep waiting for this run's messages. They stop once their total reaches the
+// initial backlog plus this run's messages, so that other applications' traffic cannot prolong the wait forever.
 func (r *run) awaitingDeliveries() bool {
 	return r.undelivered() > 0 && r.stats.consumed.total.Load() < r.backlog+r.accepted()
 }

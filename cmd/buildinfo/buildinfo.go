@@ -6,8 +6,8 @@ import "runtime/debug"
 // unknown is the fallback version, used if neither a linker flag nor version control supplies a version.
 const unknown = "dev"
 
-// Version returns the version set at link time, which the caller passes in. If no version was set, Version returns the module version
-// recorded by `go install` or by a build in a Git checkout.
+// Version returns linked, the version set at link time. If none was set, it returns the module version recorded by `go install` or by a
+// build in a Git checkout.
 func Version(linked string) string {
 	info, _ := debug.ReadBuildInfo()
 	return version(linked, info)

@@ -28,7 +28,7 @@ func Matches(pattern, key string) bool {
 	})
 }
 
-// Known reports whether RabbitMQ knows the key.
+// Known reports whether key is a RabbitMQ configuration key.
 func Known(key string) bool {
 	return slices.ContainsFunc(RabbitMQ(), func(p string) bool { return Matches(p, key) })
 }

@@ -55,8 +55,8 @@ const (
 	blank     = " \t\u00a0" // includes the no-break space, which is common in text copied from web pages
 )
 
-// ValueInFile decodes a file's contents as text, for use as the value of the given key. The cluster secret is returned without decoding,
-// because it may be binary and all releases must derive the same cryptographic keys from the same file.
+// ValueInFile decodes a file's contents as text, for use as the value of the given key. The cluster secret is returned byte for byte,
+// because it may be binary, and decoding it would give different cryptographic keys than earlier releases derive from the same file.
 func ValueInFile(key string, file []byte) string {
 	if key == "secret" {
 		return string(file)

@@ -73,7 +73,7 @@ func unverified(to *bool) *value[bool] {
 	return oneOf(to, choice[bool]{"verify_peer", false}, choice[bool]{"verify_none", true})
 }
 
-// backendNames holds RabbitMQ's short backend names. Its module names are also accepted.
+// backendNames maps RabbitMQ's short names of authentication backends to Warren's backends. RabbitMQ's module names are also accepted.
 var backendNames = map[string]node.Backend{"internal": node.Internal, "oauth2": node.OAuth2,
 	"oauth": node.OAuth2, "http": node.HTTP, "ldap": node.LDAP, "cache": node.Cached}
 
@@ -110,7 +110,8 @@ func steps(s string) (list []node.Step, err error) {
 	return list, nil
 }
 
-// either combines a pair of authn and authz keys. If only one key is set, its backend serves both roles, as in RabbitMQ.
+// either combines the keys that name an authentication (authn) and an authorization (authz) backend. If only one key is set, its backend
+// serves both roles, as in RabbitMQ.
 func either(found []conf.Setting) string {
 	authn, authz := "", ""
 	for _, s := range found {

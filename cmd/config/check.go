@@ -23,7 +23,8 @@ func (s *Settings) Check() error {
 	syslog := s.log.Syslog
 	s.warnOfTransientLimit()
 	errs := []error{s.Node.Check(), s.completeSyslog(&syslog), s.checkDefinitions()}
-	// Do not check the default data directory. It is relative, and the server may have a different working directory.
+	// Check the data directory only if it was set explicitly. The default is a relative path, and the server may have a different working
+	// directory.
 	if s.isSet("data") || s.dataParent != "" {
 		if err := writableDir(s.Node.DataDir); err != nil {
 			errs = append(errs, fmt.Errorf("data directory %s cannot be created or written: %w", s.Node.DataDir, err))
@@ -53,8 +54,8 @@ func (s *Settings) origins() map[string]node.Origin {
 	return origins
 }
 
-// warnOfInvalidPermissions warns about permission patterns that do not compile. Earlier releases accepted such patterns, so an error would
-// keep an upgraded node from starting.
+// warnOfInvalidPermissions warns about permission patterns that do not compile. It only warns, because earlier releases accepted such
+// patterns, and an error would keep an upgraded node from starting.
 func (s *Settings) warnOfInvalidPermissions() {
 	check := func(setting, expression string) {
 		if _, err := pattern.Compile(expression); err != nil {

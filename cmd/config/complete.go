@@ -117,7 +117,7 @@ func (s *Settings) completeSyslog(to *logs.Syslog) (err error) {
 	return nil
 }
 
-// passwordRule completes the validator for new passwords.
+// passwordRule compiles the pattern for new passwords. It warns if a length or pattern is set but no validator is selected.
 func (s *Settings) passwordRule() (err error) {
 	rule := &s.Node.Auth.Passwords
 	switch {

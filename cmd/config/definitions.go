@@ -19,7 +19,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// first returns the settings for the initial definitions of a cluster.
+// first returns the settings that define a new cluster's initial definitions.
 func (s *Settings) first() []Setting {
 	f, t := &s.Node.First, &s.definitionsTLS
 	return []Setting{
@@ -76,8 +76,8 @@ func readDefinitions(where string, over tlsfiles.Client, from conf.Sources) func
 }
 
 // localDefinitions reads a definitions file or directory. Unlike RabbitMQ, it silently skips files that are clearly not definitions. If the
-// directory has *.json files, it skips two more kinds of files and reports them in the second result. The first kind has another extension:
-// it may be a backup, and importing it could restore deleted users. The second has no extension and is unreadable or malformed.
+// directory has *.json files, it also skips the following files, and reports them in "ignored": files with another extension, which may be
+// backups that would restore deleted users, and files without an extension that are unreadable or malformed.
 func localDefinitions(where string, from conf.Sources) (files []node.Definitions, ignored []error, err error) {
 	names, err := find(where, from, "", "/*")
 	if err != nil {

@@ -57,8 +57,8 @@ func TestUnrelatedFilesInDefinitionsDirectoryDoNotPreventStartup(t *testing.T) {
 	}
 }
 
-// The first release accepted invalid Unicode. An upgraded node still starts, because it does not reimport an unchanged file.
-func TestInvalidUnicodeInDefinitionsPreventsStartupOnlyOnANewNode(t *testing.T) {
+// Warren's first release accepted invalid Unicode in definitions. An upgraded node still starts, as it does not reimport an unchanged file.
+func TestOnlyNewNodesRejectDefinitionsThatContainInvalidUnicode(t *testing.T) {
 	for text, importable := range map[string]bool{"{\"x\": \"caf\xe9\"}": true, "\ufeff" + `{"x": "\ud800"}`: true, "{": false, "[]": false} {
 		data := t.TempDir()
 		s, err := machine{files: map[string]string{"/d.json": text}}.load("--definitions", "/d.json", "--data", data)

@@ -51,8 +51,8 @@ func (s *Settings) checkDiscovery() error {
 	return fmt.Errorf("%s: %s = %s needs %s", s.discovery.Place(), s.discovery.Key, s.discovery.Value, lacks)
 }
 
-// joins makes a node join-only if it has seeds but no expected cluster size. If such a node were allowed to bootstrap, it would form a
-// separate cluster whenever its seeds were unreachable at startup.
+// joins keeps a node from forming a cluster if it has seeds but no expected cluster size. Such a node would otherwise form a separate
+// cluster whenever its seeds were unreachable at startup.
 func (s *Settings) joins() {
 	if len(s.Node.Seeds) > 0 && !s.isSet("expect") {
 		s.Node.Expect = 0

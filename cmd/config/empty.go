@@ -2,10 +2,11 @@ package config
 
 import "slices"
 
-// neverEmpty lists settings by flag name. For these settings, an empty value selects the default.
+// neverEmpty lists the flag names of the settings that fall back to their default when set to the empty string.
 var neverEmpty = []string{"default-user", "default-vhost", "product", "product-version", "cluster-name", "auth-ldap-user-dn"}
 
-// completeEmpty handles settings that have a non-empty default but were set to the empty string.
+// completeEmpty handles settings that were explicitly set to "". The default user keeps an empty password or permission. Settings in
+// neverEmpty fall back to their default, with a warning.
 func (s *Settings) completeEmpty() {
 	f := &s.Node.First
 	f.KeepEmpty = slices.Contains([]string{f.Password, f.Configure, f.Write, f.Read}, "")

@@ -26,7 +26,7 @@ func TestEmptyScopePrefixDoesNotFallBackToDefault(t *testing.T) {
 	}
 }
 
-func TestEmptyValuesAreKeptOrCauseAWarning(t *testing.T) {
+func TestEmptyConfigValuesAreNeverSilentlyIgnored(t *testing.T) {
 	for _, key := range []string{"default_pass", "default_permissions.configure", "default_permissions.write", "default_permissions.read"} {
 		if s, err := with(key + " = ''").load(); err != nil || !s.Node.First.KeepEmpty {
 			t.Errorf("%s: %+v, %v", key, s.Node.First, err)

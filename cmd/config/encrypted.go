@@ -52,8 +52,8 @@ func (s *Settings) rows() (decoder, rest table) {
 	return decoder, rest
 }
 
-// decrypt returns the lines with their values decrypted, omitting any line that cannot be decrypted. An encrypted value needs no passphrase
-// if Warren ignores its key.
+// decrypt returns the lines with their values decrypted. It omits and reports any line that cannot be decrypted. Values of keys that Warren
+// ignores stay encrypted, so they need no passphrase.
 func (s *Settings) decrypt(lines []conf.Setting) (readable []conf.Setting, err error) {
 	for _, line := range lines {
 		if strings.HasPrefix(line.Value, encrypted.Prefix) && s.conceal(line.Key) {
@@ -79,7 +79,7 @@ func (s *Settings) decryptLine(line conf.Setting) (encrypted.Term, error) {
 	return s.key.Decrypt(line.Value)
 }
 
-// conceal marks a setting as secret if it reads the given key. It reports whether any setting matched.
+// conceal marks the settings that use the given key as encrypted, so that their values are never shown. It reports whether there are any.
 func (s *Settings) conceal(key string) (some bool) {
 	for _, row := range s.table {
 		if row.reads(key) {

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// implied lists the RabbitMQ keys for which Warren's behavior is fixed. Each key maps to the values that match that behavior.
+// implied lists RabbitMQ keys that are not configurable in Warren, with the values that match Warren's behavior and so need no warning.
 var implied = map[string]string{
 	"definitions.import_backend":               "https http local local_filesystem",
 	"definitions.skip_if_unchanged":            "true",
@@ -30,7 +30,7 @@ var implied = map[string]string{
 	"log.console.use_colors":                   "false off",
 }
 
-// noEffectReasons gives the reason for ignoring a RabbitMQ key. It lists only the keys that operators may rely on.
+// noEffectReasons explains why Warren ignores certain RabbitMQ keys. It covers only keys whose effect operators may be relying on.
 var noEffectReasons = map[string]string{
 	"ranch_connection_max":         "use max_connections, which refuses connections above the limit instead of making them wait",
 	"tcp_listen_options.nodelay":   "TCP_NODELAY is always enabled",
@@ -44,7 +44,7 @@ var noEffectReasons = map[string]string{
 	"amqp1_0.protocol_strict_mode": "protocol violations are never ignored",
 }
 
-// securityKeys lists unsupported RabbitMQ keys that restrict access. Each key maps to the values that turn its restriction off.
+// securityKeys lists unsupported RabbitMQ keys that restrict access, with the values that disable the restriction and are safe to ignore.
 var securityKeys = map[string]string{
 	"ssl_options.crl_check":                  "false",
 	"management.listener.ssl_opts.crl_check": "false",
@@ -74,8 +74,8 @@ func isListenerTLSKey(key, name string) bool {
 	return slices.ContainsFunc(overTLS, func(prefix string) bool { return conf.Matches(prefix+"."+name, key) })
 }
 
-// skipUnsupported warns and returns true if a line's value is supported only by RabbitMQ. Skipping one item of a list does not affect the
-// other items.
+// skipUnsupported warns and returns true if RabbitMQ supports a line's value but Warren does not. If the line is one item of a list, the
+// other items still apply.
 func (s *Settings) skipUnsupported(line conf.Setting) bool {
 	var why error
 	switch {

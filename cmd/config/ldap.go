@@ -84,7 +84,7 @@ func login(key, flag, purpose string, to *ldap.Login) []Setting {
 	}
 }
 
-// bounded parses a timeout in milliseconds, and replaces "infinity" with a finite value.
+// bounded parses an LDAP timeout in milliseconds, and replaces "infinity" with ldapTimeoutMax.
 func bounded(to *time.Duration) *value[time.Duration] {
 	v := duration(to, time.Millisecond)
 	parse := v.parse

@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/cmdline"
 )
 
-// Load reads the files, the environment and the flags, and then derives the dependent values. It joins all errors. It sets the node name
-// and data directory even on error, because warrenctl needs them even if it cannot read the server's secret files.
+// Load reads the files, the environment and the flags, and then derives the dependent values. It joins all errors. The node name and data
+// directory are set even on error, because warrenctl needs them and may lack access to the server's secret files.
 func (s *Settings) Load(from conf.Sources) error {
 	used := make(map[string]bool)
 	defer s.warnOfUnusedVariables(from, used)
@@ -60,7 +60,7 @@ func (s *Settings) readFiles(from conf.Sources) (lines []conf.Setting, err error
 	return lines, errors.Join(err, errBrought)
 }
 
-// fromFiles sets rows from the lines of the configuration files.
+// fromFiles applies the lines of the configuration files to the settings in rows.
 func (s *Settings) fromFiles(rows table, lines []conf.Setting) error {
 	settings, err := s.fromLines(rows, s.fromPluginLines(rows, lines))
 	s.discovery = discovery(settings)
@@ -95,7 +95,7 @@ func (t table) apply(settings []conf.Setting) error {
 	return errors.Join(errs...)
 }
 
-// text combines the matching lines into the text of the setting's value.
+// text returns the setting's unparsed value, built from the configuration lines that match its keys.
 func (s *Setting) text(found []conf.Setting) string {
 	if s.Read != nil {
 		return s.Read(found)

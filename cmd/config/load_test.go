@@ -304,7 +304,7 @@ func TestRabbitMQConfigKeysKeepTheirMeaning(t *testing.T) {
 	}
 }
 
-func TestConfigErrorsNameTheirSource(t *testing.T) {
+func TestConfigErrorsIdentifyTheOffendingFileOrFlagOrVariable(t *testing.T) {
 	const file = "/etc/rabbitmq/rabbitmq.conf"
 	for _, c := range []struct {
 		m     machine
@@ -545,7 +545,7 @@ func TestNoTwoSettingsShareAName(t *testing.T) {
 
 // testdata/rabbitmq.conf has the supported settings, and testdata/idle.conf has the ignored settings. When Warren starts or stops
 // supporting a setting, move the setting to the other file.
-func TestRabbitMQsDocumentedSettingsAreAccepted(t *testing.T) {
+func TestDocumentedRabbitMQSettingsAreAccepted(t *testing.T) {
 	for file, counts := range map[string]bool{"testdata/rabbitmq.conf": true, "testdata/idle.conf": false} {
 		text, err := os.ReadFile(file)
 		if err != nil {

@@ -56,7 +56,7 @@ func (s *Settings) management() []Setting {
 	})
 }
 
-// header is the setting for one response header of the HTTP API.
+// header returns a setting value that sets the named response header of the HTTP API. An empty value removes the header.
 func header(m *node.Management, name string) *value[string] {
 	return parsed(new(string), "text", func(text string) (string, error) {
 		if text == "" {
@@ -86,7 +86,7 @@ func tags(to *map[string]string) *value[map[string]string] {
 // oldListener lists RabbitMQ's legacy keys for the HTTP API listener. The same keys serve for plain HTTP and for TLS.
 const oldListener = "management.listener.port management.listener.ip management.listener.ssl"
 
-// plainManagement returns the plain HTTP address. As in RabbitMQ, plain HTTP is disabled if only a TLS listener is configured.
+// plainManagement returns the management API's non-TLS address. As in RabbitMQ, there is none if only a TLS listener is configured.
 func plainManagement(found []conf.Setting) string {
 	read := portAndIP("15672")
 	if tcp := withPrefix("management.tcp", found); len(tcp) > 0 {
@@ -110,7 +110,7 @@ func secureManagement(found []conf.Setting) string {
 	return "none"
 }
 
-// secured reports whether the legacy listener uses TLS. An invalid value counts as true.
+// secured reports whether management.listener.ssl turns TLS on. Any value other than "false" or "off" does.
 func secured(old []conf.Setting) bool {
 	return slices.ContainsFunc(old, func(s conf.Setting) bool { return last(s.Key) == "ssl" && s.Value != "false" && s.Value != "off" })
 }

@@ -45,7 +45,7 @@ func metricsPath(s string) (string, error) {
 
 var plainPath = regexp.MustCompile(`^(/[\w.~-]*[\w~-])+$`)
 
-// plainMetrics returns the plain HTTP address. As in RabbitMQ, plain HTTP is disabled if only a TLS listener is configured.
+// plainMetrics returns the metrics endpoint's non-TLS address. As in RabbitMQ, there is none if only a TLS listener is configured.
 func plainMetrics(found []conf.Setting) string {
 	tcp := withPrefix("prometheus.tcp", found)
 	for _, s := range tcp {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestErrorsNameTheLineAndTheKey(t *testing.T) {
+func TestValidationErrorsIncludeTheLineNumberAndConfigKey(t *testing.T) {
 	for line, want := range map[string]string{
 		"default_queue_type = qourum":   `default_queue_type: invalid value "qourum"; use one of: classic, quorum, stream`,
 		"frame_max = 100":               "frame_max: 100 is out of range; use 8192 to 67108864 bytes",

@@ -34,8 +34,8 @@ func pluginOf(key string) string {
 	return ""
 }
 
-// fromPluginLines applies the lines that configure optional plugins, and returns the other lines. An invalid line keeps only its plugin
-// from starting. Earlier releases accepted any value for these keys, so failing the whole node would break upgrades.
+// fromPluginLines applies the lines that configure optional plugins, and returns the other lines. An invalid line keeps its plugin from
+// starting, but not the node. Earlier releases accepted any value for these keys, so a fatal error would break upgrades.
 func (s *Settings) fromPluginLines(rows table, lines []conf.Setting) (others []conf.Setting) {
 	byPlugin := make(map[string][]conf.Setting)
 	for _, line := range lines {
@@ -57,8 +57,8 @@ func (s *Settings) fromPluginLines(rows table, lines []conf.Setting) (others []c
 	return others
 }
 
-// keepInvalidListeners stores unparsable listener addresses verbatim, so that the plugin counts as enabled and reports the error. If the
-// address were dropped, the protocol would stay disabled without any message.
+// keepInvalidListeners stores listener addresses even if they cannot be parsed. The plugin then counts as enabled and reports the bad
+// address. Dropping the address would leave the protocol disabled without any message.
 func (t table) keepInvalidListeners(lines []conf.Setting) {
 	for _, row := range t {
 		v, isText := row.Value.(*value[string])
@@ -132,8 +132,8 @@ func (s *Settings) completePlugins() (errs error) {
 	return errs
 }
 
-// CheckPlugins returns an error if a configuration file enables a protocol with invalid settings. The server logs the error and starts
-// without that protocol. For a disabled protocol, invalid settings cause only warnings.
+// CheckPlugins returns an error if a configuration file enables a protocol with invalid settings. The error is not fatal: the server logs
+// it and starts without that protocol. For a disabled protocol, invalid settings cause only warnings.
 func (s *Settings) CheckPlugins() error {
 	enabled, disabled := s.Node.CheckPlugins()
 	if disabled != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/cmd/plugins"
 )
 
-func TestProtocolsDefaultToDisabledWithDefaultSettings(t *testing.T) {
+func TestEmptyConfigDisablesOptionalProtocolsAndKeepsTheirDefaults(t *testing.T) {
 	s, err := machine{}.load()
 	p := s.Node.Protocols
 	if err != nil || len(p.Configured()) > 0 || p.STOMPSettings != stomp.DefaultConfig() || p.MQTTSettings != mqtt.DefaultConfig() {
@@ -95,7 +95,7 @@ func TestEveryProtocolKeyIsReadOrReported(t *testing.T) {
 	}
 }
 
-func TestProtocolErrorsInFilesFailConfigCheckButNotStartup(t *testing.T) {
+func TestMisconfiguredProtocolFailsTheConfigCheckButDoesNotPreventStartup(t *testing.T) {
 	for lines, want := range map[string]string{
 		"mqtt.listeners.tcp.1 = 5672":                                 "rabbitmq.conf:1: mqtt.listeners.tcp.1: address :5672 is also used by",
 		"stomp.listeners.tcp.1 = 99999":                               `"99999" is not a valid address`,

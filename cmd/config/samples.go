@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// samplesMax limits the samples that are kept per object.
+// samplesMax limits how many statistics samples the retention settings may keep per object.
 const samplesMax = 1000
 
 // ages maps RabbitMQ's names of retention periods to seconds.

@@ -19,7 +19,7 @@ const (
 // globalPrefix converts a section's key prefix into the corresponding global prefix.
 func globalPrefix(prefix string) string { return prefix[:strings.IndexByte(prefix, '.')+1] }
 
-// keysIn converts the global keys of the given settings into section keys. It omits keys that RabbitMQ does not accept in a section.
+// keysIn returns the keys that the given settings have inside a named section, omitting those that RabbitMQ does not accept there.
 func keysIn(prefix string, rows []Setting) string {
 	var keys []string
 	for _, row := range rows {
@@ -32,7 +32,7 @@ func keysIn(prefix string, rows []Setting) string {
 	return strings.Join(keys, " ")
 }
 
-// listed parses text in configuration file syntax. It is the inverse of lines().
+// listed parses a setting's value that itself consists of configuration lines, as produced by lines().
 func listed(text string) ([]conf.Setting, error) { return conf.Parse("", []byte(text)) }
 
 // entry holds the settings of one named section.

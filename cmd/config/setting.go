@@ -96,7 +96,7 @@ func (s *Setting) found(settings []conf.Setting) (found []conf.Setting) {
 	return found
 }
 
-// inOrder compares numbers numerically, so .2 comes before .10.
+// inOrder compares two words of a key. Numbers are compared numerically, so .2 comes before .10.
 func inOrder(a, b string) int {
 	x, errX := strconv.Atoi(a)
 	y, errY := strconv.Atoi(b)

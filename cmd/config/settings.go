@@ -347,7 +347,7 @@ func clientCerts(to *tlsfiles.ClientCerts) *value[tlsfiles.ClientCerts] {
 		choice[tlsfiles.ClientCerts]{"peer", tlsfiles.VerifyClientCerts}, choice[tlsfiles.ClientCerts]{"require", tlsfiles.RequireClientCerts})
 }
 
-// verify combines RabbitMQ's two options for client certificates into one mode.
+// verify combines RabbitMQ's verify and fail_if_no_peer_cert options into one client certificate mode: none, peer or require.
 func verify(found []conf.Setting) string {
 	how := "none"
 	for _, s := range found {
@@ -390,8 +390,8 @@ func expect(found []conf.Setting) string {
 	return found[0].Value
 }
 
-// diskFree returns the free disk limit as text. It adds ".0" to an integer .relative value, because the parser needs a decimal point to
-// tell a multiple of the memory size from a byte count.
+// diskFree returns the free disk limit as text. It turns a .relative value such as "2" into "2.0", so that the parser reads it as a
+// multiple of the memory size instead of a byte count.
 func diskFree(found []conf.Setting) string {
 	s := found[0]
 	if strings.HasSuffix(s.Key, ".relative") && !strings.Contains(s.Value, ".") {

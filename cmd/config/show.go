@@ -46,7 +46,7 @@ func (s *Settings) Effective() (list []control.Setting) {
 	return list
 }
 
-// shownKey returns the key to display with the setting's value.
+// shownKey returns the key to display with the setting's value. A relative limit is shown under its .relative key.
 func (s *Setting) shownKey() string {
 	if v, ok := s.Value.(*value[alarm.Limit]); ok && v.to.Relative {
 		return strings.Replace(s.Key(), ".absolute", ".relative", 1)

@@ -51,7 +51,7 @@ func TestConfigListingIncludesTheSourceOfEachValue(t *testing.T) {
 	}
 }
 
-func TestLimitIsShownUnderItsAbsoluteOrRelativeKey(t *testing.T) {
+func TestEffectiveConfigShowsWhetherALimitIsAbsoluteOrRelative(t *testing.T) {
 	for _, line := range []string{"vm_memory_high_watermark.relative = 0.4", "vm_memory_high_watermark.absolute = 2GB", "disk_free_limit.relative = 1.5", "disk_free_limit.absolute = 1GB"} {
 		s, err := with(line).load()
 		if err != nil {

@@ -30,7 +30,7 @@ func (s *Settings) signIn() []Setting {
 	})
 }
 
-// logIn returns the settings that can be set both globally and per sign-in option.
+// logIn returns the management UI's OAuth 2 settings that can be set both globally and for each choice on the login page.
 func logIn(in *oauth2.SignInConfig) []Setting {
 	return []Setting{
 		{Keys: "management.oauth_client_id", Flag: "management-oauth-client-id", Value: text(&in.ClientID), Meaning: "OAuth 2 client ID of the management UI."},
@@ -55,7 +55,7 @@ type loginOption struct {
 	disabled bool
 }
 
-// onlyOfLogin returns the settings that can be set only per sign-in option, not globally.
+// onlyOfLogin returns the OAuth 2 settings that can be set only for one choice on the login page, not globally.
 func onlyOfLogin(p *loginOption) []Setting {
 	return []Setting{{Keys: "management.id", Value: text(&p.Server)}, {Keys: "management.label", Value: text(&p.Label)},
 		{Keys: "management.disabled", Value: boolean(&p.disabled)}}
@@ -68,7 +68,7 @@ func webAddress(s string) (string, error) {
 	return s, nil
 }
 
-// completeSignIn creates one sign-in option per resource server, as in RabbitMQ.
+// completeSignIn adds one choice to the management UI's login page for each OAuth 2 resource server, as in RabbitMQ.
 func (s *Settings) completeSignIn() error {
 	if !s.signsIn {
 		return nil

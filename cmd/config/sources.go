@@ -94,7 +94,7 @@ var unread = []struct{ name, instead string }{
 	{"rabbitmq-env.conf", "set its variables in the environment instead, with the prefix RABBITMQ_"},
 }
 
-// warnOfVolume warns if a volume is still mounted at the data directory of RabbitMQ's container image.
+// warnOfVolume warns if a volume is mounted at /var/lib/rabbitmq but Warren stores its data elsewhere, where it may not persist.
 func (s *Settings) warnOfVolume(from conf.Sources) {
 	const usual = "/var/lib/rabbitmq"
 	mounts, err := from.Read("/proc/self/mountinfo")
@@ -142,7 +142,7 @@ func pair(main, more string, from conf.Sources) ([]string, error) {
 	return slices.Compact(append(first, rest...)), errors.Join(err, errMore)
 }
 
-// named resolves a required file or directory to a list of files. As in RabbitMQ, the .conf suffix may be omitted.
+// named returns the configuration files at a user-specified path, and fails if there are none. As in RabbitMQ, ".conf" may be omitted.
 func named(name string, from conf.Sources) ([]string, error) {
 	if strings.HasSuffix(name, ".config") {
 		return nil, fmt.Errorf("%s: the Erlang term format is not supported; use the rabbitmq.conf format", name)

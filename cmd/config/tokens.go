@@ -107,7 +107,7 @@ func object(s string) (texts map[string]string, err error) {
 	return texts, nil
 }
 
-// namedTexts builds a JSON object from keys whose last word is a user-defined name.
+// namedTexts turns lines of the form <prefix>.<name> = <value> into a JSON object that maps each name to its value.
 func namedTexts(found []conf.Setting) string {
 	texts := make(map[string]string)
 	for _, s := range found {

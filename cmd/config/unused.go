@@ -18,7 +18,7 @@ func recordLookups(from conf.Sources, used map[string]bool) conf.Sources {
 	return from
 }
 
-// warnOfUnusedVariables warns about each unread RABBITMQ_* variable. It prints only names, because values may be secret.
+// warnOfUnusedVariables warns about each RABBITMQ_* variable that Warren ignores. It prints only names, because values may be secret.
 func (s *Settings) warnOfUnusedVariables(from conf.Sources, used map[string]bool) {
 	names := ignoredVariables()
 	if from.Variables != nil {
@@ -59,13 +59,12 @@ var (
 	serviceLinkURL  = regexp.MustCompile(`^(tcp|udp|sctp)://`)
 )
 
-// isServiceLink reports whether a variable is a Kubernetes service link rather than a setting. Kubernetes injects such variables for each
-// Service in the pod's namespace.
+// isServiceLink reports whether a variable only looks like a setting, because Kubernetes injected it for a Service in the pod's namespace.
 func isServiceLink(name, value string) bool {
 	return serviceLinkName.MatchString(name) || (strings.HasSuffix(name, "_PORT") && serviceLinkURL.MatchString(value))
 }
 
-// replacements holds advice for ignored variables, most of which come from Bitnami's image. Warren does not honor them, because that could
+// replacements says what to use instead of ignored variables, mostly from Bitnami's image. They stay ignored because honoring them could
 // change the name, secret or cluster of an existing node. The prefixes match a variable's name without the leading RABBITMQ_.
 var replacements = []struct{ prefixes, advice string }{
 	{"CLUSTER_NODE_NAME NODE_TYPE", "to join a cluster, set WARREN_SEEDS to the hosts of the other nodes and WARREN_SECRET to the same secret on all nodes"},

@@ -121,8 +121,8 @@ func binarySize[T integer](to *T) *value[T] {
 	return v
 }
 
-// forever stands for an unlimited duration. It also caps parsed values, because a millisecond count in a file can
-// overflow time.Duration.
+// forever stands for an unlimited duration. Parsed durations are capped at it, because a large millisecond count in a configuration file
+// would overflow time.Duration.
 const forever = 100 * 365 * 24 * time.Hour
 
 // duration parses a duration such as 30s or 7d. A bare number is a multiple of unit, as in RabbitMQ.
@@ -215,7 +215,7 @@ func split(s string) []string {
 	return items
 }
 
-// wordsOrNone parses a list. "none" is the empty list, and an empty string selects the default.
+// wordsOrNone parses a list of words. "none" gives an empty list, whereas an empty string selects the default list.
 func wordsOrNone(to *[]string) *value[[]string] {
 	v := words(to)
 	v.parse = func(s string) ([]string, error) {

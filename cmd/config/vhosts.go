@@ -31,7 +31,7 @@ func (s *Settings) vhosts() []Setting {
 	}
 }
 
-// lines returns a group of related settings in configuration file syntax.
+// lines formats several related keys and their values as one text in configuration file syntax.
 func lines(found []conf.Setting) string {
 	text := make([]string, len(found))
 	for i, s := range found {
@@ -76,7 +76,7 @@ func keyGroups[T any](to *[]T, read func(keyGroup) (T, error)) *value[[]T] {
 	}}
 }
 
-// pattern compiles t.values[word] as a pattern. It returns nil if that value is not set.
+// pattern compiles the value of the group's key that ends in word as a regular expression. It returns nil if that key is not set.
 func (t keyGroup) pattern(word string) (*pattern.Pattern, error) {
 	text, ok := t.values[word]
 	if !ok {

@@ -79,7 +79,7 @@ func (c *Client) Place() string { return c.location }
 // IsLocal reports whether the client uses the control socket of a node on this machine.
 func (c *Client) IsLocal() bool { return c.base == localBase }
 
-// Path escapes the segments of a path under /api.
+// Path builds a URL path under /api from the given segments, escaping each one.
 func Path(segments ...string) string {
 	var b strings.Builder
 	b.WriteString("/api")
@@ -127,7 +127,7 @@ func (c *Client) Post(ctx context.Context, path string, v, into any) error {
 	return c.Request(ctx, http.MethodPost, path, v, into)
 }
 
-// Request is Post with any method.
+// Request sends v as JSON with the given HTTP method. If "into" is not nil, the response is decoded into it.
 func (c *Client) Request(ctx context.Context, method, path string, v, into any) error {
 	body, err := json.Marshal(v)
 	if err != nil {
@@ -149,7 +149,7 @@ func (c *Client) Upload(ctx context.Context, path string, text []byte) ([]byte, 
 	return b, err
 }
 
-// Send sends a JSON value with any method.
+// Send sends v as JSON with the given HTTP method, and discards the response body.
 func (c *Client) Send(ctx context.Context, method, path string, v any) error {
 	body, err := json.Marshal(v)
 	if err != nil {
@@ -159,7 +159,7 @@ func (c *Client) Send(ctx context.Context, method, path string, v any) error {
 	return err
 }
 
-// Delete sends a DELETE request. If the request disconnects clients, they receive the optional reason.
+// Delete sends a DELETE request. The optional reason is passed on to any clients that the deletion disconnects.
 func (c *Client) Delete(ctx context.Context, path, reason string) error {
 	header := http.Header{}
 	if reason != "" {

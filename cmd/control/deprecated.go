@@ -2,8 +2,8 @@ package control
 
 import "encoding/json"
 
-// MarshalJSON writes each renamed field under both its current and its deprecated name (docs/reference/deprecated-names.md). Group's struct
-// tags keep the deprecated names, so that the status of an older node can still be decoded.
+// MarshalJSON writes each renamed field under both its current and its deprecated name (docs/reference/deprecated-names.md). Decoding uses
+// only the deprecated names in Group's struct tags, so it also works for the status of an older node.
 func (g Group) MarshalJSON() ([]byte, error) {
 	type plain Group
 	return json.Marshal(struct {

@@ -6,7 +6,7 @@ import (
 	"net/http"
 )
 
-// Self is a minimal node status. The cost of computing it does not depend on the number of queues.
+// Self is a minimal node status, which stays cheap to compute however many queues there are.
 type Self struct {
 	Name  string `json:"name"`
 	Ready bool   `json:"ready"` // whether the node serves clients
@@ -34,7 +34,7 @@ func (c *Client) Self(ctx context.Context) (*Self, error) {
 	return &s, err
 }
 
-// Credentials are the input of Authenticate.
+// Credentials holds the user name and password for Client.Authenticate to check.
 type Credentials struct {
 	Username string `json:"username"`
 	Password string `json:"password"`
@@ -52,8 +52,8 @@ type Setting struct {
 	From  string `json:"from"` // source of the value: a file and line, a variable, a flag, or "default"
 }
 
-// Renewal is the request body of /reset and /join. Normally the node sends an empty response and restarts. If there is nothing to do, the
-// response gives the reason instead.
+// Renewal is the request body of /reset and /join. The node normally sends an empty response and restarts. If the request needs no action,
+// the response says why, and the node keeps running.
 type Renewal struct {
 	Force bool   `json:"force,omitempty"` // applies only to a reset
 	Other string `json:"other,omitempty"` // a member of the cluster to join

@@ -29,7 +29,7 @@ func Listen(dir string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	ln.SetUnlinkOnClose(false) // address may be a temporary alias, so the socket is removed by its real path instead
+	ln.SetUnlinkOnClose(false) // the bound address may be a temporary alias, so Close removes the socket by its real path instead
 	l := &listener{Listener: ln, remove: sync.OnceValue(func() error { return os.Remove(path) })}
 	if err := os.Chmod(path, 0o600); err != nil { // allow only the owner, because the socket grants full access without a password
 		return nil, errors.Join(err, l.Close())
@@ -75,7 +75,7 @@ func socketAddress(dir string) (address string, release func(), err error) {
 	return linkedAddress(dir)
 }
 
-// linkedAddress reaches the socket through a symbolic link in a private temporary directory.
+// linkedAddress returns a short path to the control socket, using a symbolic link in a private temporary directory.
 func linkedAddress(dir string) (address string, release func(), err error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return "", nil, err

@@ -9,11 +9,11 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// storingVerbs lists command name prefixes. The matching commands send their arguments in a JSON body.
+// storingVerbs lists the name prefixes of the commands that send their arguments in a JSON body.
 var storingVerbs = []string{"add", "authenticate", "change", "declare", "move", "publish", "set", "update"}
 
-// checkUTF8 rejects invalid UTF-8 if the command sends its arguments as JSON. JSON encoding would silently alter such arguments. Other
-// commands accept any bytes, because invalid UTF-8 can occur in file names and in object names stored by Warren's first release.
+// checkUTF8 rejects invalid UTF-8 in arguments that are sent as JSON, because encoding would silently alter them. Commands that send no
+// such arguments accept any bytes, since file names and object names stored by Warren's first release can be invalid UTF-8.
 func (c *command) checkUTF8(flags *pflag.FlagSet, args []string) (err error) {
 	verb, _, _ := strings.Cut(c.name(), "_")
 	if !slices.Contains(storingVerbs, verb) {

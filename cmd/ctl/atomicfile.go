@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/atomicfile"
 )
 
-// syncEvery is the number of bytes between syncs. One large sync at the end could stall a node on the same disk.
+// syncEvery is the number of bytes written between syncs. One large sync at the end could stall a broker that uses the same disk.
 const syncEvery = 32 << 20
 
 var errFileExists = errors.New("it already exists; use --force to replace it")
@@ -70,8 +70,8 @@ func (f *atomicFile) commit() error {
 	if err := errors.Join(<-f.synced, f.temp.Sync(), f.temp.Close()); err != nil {
 		return err
 	}
-	// Unless overwriting is allowed, use a hard link, which fails if another process has created f.path in the meantime. Some file systems
-	// lack hard links, so after a failure, check the path again and fall back to a rename.
+	// If overwriting is not allowed, try a hard link first: unlike a rename, it fails if another process has created f.path in the
+	// meantime. It also fails on file systems without hard links, so check that the path is still free, and then rename.
 	if f.replace || os.Link(f.temp.Name(), f.path) != nil {
 		if err := checkReplaceable(f.path, f.replace); err != nil {
 			return err
@@ -84,7 +84,7 @@ func (f *atomicFile) commit() error {
 	return atomicfile.SyncDir(filepath.Dir(f.path))
 }
 
-// discard removes the temporary name. It does not affect a committed file.
+// discard deletes the temporary file. After commit, the file remains under its final name.
 func (f *atomicFile) discard() {
 	f.temp.Close() // ignore errors, because the file may already be closed or renamed
 	os.Remove(f.temp.Name())

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestAtomicFileNeverReplacesAFileThatAppearsMeanwhile(t *testing.T) {
+func TestAtomicWriteDoesNotOverwriteAConcurrentlyCreatedFile(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "file")
 	var files []*atomicFile

@@ -61,8 +61,8 @@ func awaitCommands() []*command {
 	}
 }
 
-// isReady reports whether a starting node is ready. Each call searches for the node's data directory again, because the search can find it
-// only once the node listens on its control socket.
+// isReady reports whether a starting node is ready. It searches for the node's data directory on every call, because the directory cannot
+// be found until the node listens on its control socket.
 func (c *call) isReady() (bool, error) {
 	node, err := c.find()
 	if err != nil {

@@ -116,7 +116,7 @@ func (c *call) downloadBackup(request string, w io.Writer) (*backup.Summary, err
 	defer body.Close()
 	s, err := c.scanBackup("backing up", io.TeeReader(body, w))
 	if write, ok := errors.AsType[*os.PathError](err); ok {
-		err = write // TeeReader reported a failed write as a read error, so return the write error
+		err = write // TeeReader reports a failed write as a failed read, so unwrap the error to show the real cause
 	}
 	switch {
 	case err != nil && c.ctx.Err() != nil:

@@ -43,7 +43,7 @@ func (c *call) nodeName() (string, error) {
 	return c.name, nil
 }
 
-// succeeded finishes a command that has no result to print.
+// succeeded finishes a command that has no result to print. It returns any error, and otherwise prints "ok" only for JSON output.
 func (c *call) succeeded(err error) error {
 	if err != nil || c.formatter != "json" {
 		return err

@@ -37,7 +37,7 @@ func cell(v any) string {
 	return fmt.Sprint(v)
 }
 
-// inner formats a value nested in a list or object. Unlike the cell function, it quotes strings.
+// inner formats a value nested in a list or object. Unlike in a top-level table cell, strings are quoted.
 func inner(v any) string {
 	if s, ok := v.(string); ok {
 		return strconv.Quote(s)

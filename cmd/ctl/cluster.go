@@ -51,8 +51,8 @@ func clusterCommand() *command {
 	}
 }
 
-// reconcileLiveness makes all sections of the status agree on which nodes are running. They can disagree because a stopped node shows up as
-// down in the node list slightly earlier than in gossip.
+// reconcileLiveness makes all sections of the status agree on which nodes are running. Without it, a node that has just stopped could be
+// down in the node list but still alive in the data from gossip.
 func (s *clusterStatus) reconcileLiveness() {
 	s.overview.Listeners = nil
 	runs := make(map[string]bool)
@@ -68,7 +68,7 @@ func (s *clusterStatus) reconcileLiveness() {
 	}
 }
 
-// text renders rabbitmqctl's sections, followed by Warren's own.
+// text renders the cluster status as the sections that rabbitmqctl prints, followed by Warren's own sections.
 func (s *clusterStatus) text() string {
 	var tags, all, running, versions, cores, maintained, listeners, flags []string
 	for _, tag := range slices.Sorted(maps.Keys(s.ClusterTags)) {
@@ -147,7 +147,7 @@ func writeReplication(b *strings.Builder, s *control.Status, health string) {
 	w.Flush() // writing to a strings.Builder cannot fail
 }
 
-// document returns rabbitmqctl's machine-readable fields, and Warren's own.
+// document returns the cluster status for machine-readable output, with rabbitmqctl's fields and Warren's own.
 func (s *clusterStatus) document() any {
 	all := struct {
 		*control.Status
@@ -165,7 +165,7 @@ func (s *clusterStatus) document() any {
 		Flags        []row                       `json:"feature_flags"`
 		Tolerance    *failureTolerance           `json:"failure_tolerance,omitempty"`
 		Clocks       nodeClocks                  `json:"clocks,omitempty"`
-		KnownLevel   uint64                      `json:"known_level,omitempty"` // same as Status.Known, whose JSON name is deprecated
+		KnownLevel   uint64                      `json:"known_level,omitempty"` // highest cluster level that the node supports; replaces the deprecated JSON field "known"
 	}{
 		Status: s.control, ClusterName: s.ClusterName, ClusterTags: s.ClusterTags, DiskNodes: []string{},
 		RAMNodes: []string{}, RunningNodes: []string{}, Alarms: alarms(s.nodes),

@@ -68,10 +68,10 @@ func sections() []section {
 	}
 }
 
-// hasStubs reports whether the section's commands only print an explanation.
+// hasStubs reports whether the section lists RabbitMQ commands that only explain why they do nothing in Warren.
 func (s section) hasStubs() bool { return s == noEffect || s == notSupported }
 
-// commands returns the commands for the tool's program name, such as rabbitmqctl. Each call creates new flag variables.
+// commands returns the commands offered under the name that the tool was run as, such as rabbitmqctl. Each call creates new flag variables.
 func (t *Tool) commands() []*command {
 	return slices.DeleteFunc(allCommands(), func(c *command) bool { return !t.has(c) })
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/cmdline"
 )
 
-// flagsThatMayBeEmpty returns the flags that accept "". For these flags, an empty value is either valid or cannot change the command's
-// target.
+// flagsThatMayBeEmpty returns the flags that accept "", because it is either a valid value or cannot make the command act on the wrong
+// object.
 func (c *command) flagsThatMayBeEmpty() []string {
 	names := append([]string{
 		"routing-key", "exchange", "description", "tags", "default-queue-type", "type", "formatter", "temp-dir",
@@ -19,7 +19,7 @@ func (c *command) flagsThatMayBeEmpty() []string {
 		"from-password-file", "from-cacert", "from-cert", "from-key",
 	}, ignored()...)
 	if c.name() == "backup" {
-		names = append(names, "queue") // let the node reject an empty --queue, so that the exit code stays 69 as in earlier releases
+		names = append(names, "queue") // an empty --queue is invalid, but let the node reject it, so that the exit code stays 69 as in earlier releases
 	}
 	return names
 }
@@ -77,9 +77,9 @@ func checkMissingValues(flags *pflag.FlagSet, typed []string) (err error) {
 	return err
 }
 
-// checkVHostApplies handles --vhost on commands that always apply to all virtual hosts. It normally tolerates the flag, because wrapper
-// scripts pass it to every command. It returns an error for a command that removes or grants something, because the user may expect the
-// flag to protect the other virtual hosts.
+// checkVHostApplies handles --vhost on commands that ignore it and apply to all virtual hosts. Most of them accept the flag, because
+// wrapper scripts pass it to every command. A few that remove or grant something reject it, because the user may wrongly expect it to
+// protect the other virtual hosts.
 func (c *call) checkVHostApplies() error {
 	if !c.changed("vhost") {
 		return nil

@@ -30,7 +30,7 @@ func (t *Tool) completions(root *cobra.Command) {
 // placeholder matches an argument in a usage line, such as <username>.
 var placeholder = regexp.MustCompile(`<([^>]+)>`)
 
-// completer completes a command's arguments according to their placeholder names.
+// completer returns a command's tab completion function, which picks suggestions by the placeholder in the usage line, such as <username>.
 func (t *Tool) completer(c *command) cobra.CompletionFunc {
 	return func(_ *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
 		kinds := c.arguments()
@@ -45,7 +45,7 @@ func (t *Tool) completer(c *command) cobra.CompletionFunc {
 	}
 }
 
-// completable drops names with control characters. The shell would print those characters or split the name at them.
+// completable drops names with control characters from the suggestions, because the shell would print them raw or split the name.
 func completable(names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return strings.ContainsFunc(name, isControl) })
 }
@@ -98,8 +98,8 @@ func (t *Tool) known(kind string, c *command, begun string) []string {
 	return names
 }
 
-// manyNames returns the names with the given prefix. From a long list, it returns only the first 100 and the last 100 in sort order. This
-// subset has the same longest common prefix as the full list, so the shell's completion is still correct.
+// manyNames returns the names with the given prefix, for tab completion. From a long list, it returns only the first 100 and the last 100
+// in sort order. The shell completes the longest common prefix, which is the same for this subset as for the full list.
 func manyNames(ctx context.Context, node *control.Client, path, begun string) (names []string) {
 	query := url.Values{
 		"columns": {"name"}, "disable_stats": {"true"}, "sort": {"name"}, "page": {"1"}, "page_size": {"100"},

@@ -8,7 +8,7 @@ import (
 )
 
 // With 100,000 queues, completion offers only the first and last names in sort order.
-func TestLongCompletionListKeepsFirstAndLastNames(t *testing.T) {
+func TestShellCompletionOffersOnlyTheStartAndEndOfALongList(t *testing.T) {
 	dir := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		q := r.URL.Query()
 		if q.Get("name") != `^orders\.` || q.Get("use_regex") != "true" || q.Get("page") != "1" || q.Get("sort") != "name" {

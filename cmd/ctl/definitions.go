@@ -21,7 +21,7 @@ func definitionCommands() []*command {
 	shared := func(f *pflag.FlagSet) {
 		f.StringVar(&format, "format", "json", "file format; only json is supported")
 		f.StringVar(&vhost, "only-vhost", "", "use the single-virtual-host format, which has only the exchanges, queues, "+
-			"bindings, policies and parameters of this virtual host") // not named --vhost, because scripts that pass --vhost expect it to be ignored, as rabbitmqctl does
+			"bindings, policies and parameters of this virtual host") // not named --vhost, which rabbitmqctl ignores here; scripts that pass it expect all virtual hosts
 	}
 	return []*command{
 		backupCommand(),
@@ -155,7 +155,7 @@ func (c *call) reportImport(response []byte, err error) error {
 	}
 }
 
-// noteLines formats one list of an import report. The node may have truncated the list.
+// noteLines formats one list of notes from an import report. If the node sent fewer than count notes, it adds a line for the rest.
 func noteLines(notes []defs.ImportNote, count int) (lines []string) {
 	for _, note := range notes {
 		lines = append(lines, note.String())

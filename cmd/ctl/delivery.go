@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// checkQueueTTL makes the test queue expire if check_delivery fails to delete the queue.
+// checkQueueTTL is the expiry time of check_delivery's test queue, in case the command fails to delete it.
 const checkQueueTTL = 10 * time.Minute
 
 // deliveryCommand returns the check_delivery command, which connects over AMQP like an application.

@@ -48,7 +48,7 @@ func expiringCertificates(body []byte) (lines string) {
 	return lines
 }
 
-// diagnosticCommands returns the remaining commands of rabbitmq-diagnostics.
+// diagnosticCommands returns miscellaneous commands of rabbitmq-diagnostics.
 func diagnosticCommands() []*command {
 	var within int
 	var unit string

@@ -80,7 +80,7 @@ func (c *call) previewVHostDeletion(name string) error {
 		row{"queues": len(found), "selected": total})
 }
 
-// previewOperation counts the messages that c.operate would affect, up to the given total.
+// previewOperation is the dry run of c.operate. It prints how many messages would be affected or skipped, examining at most total.
 func (c *call) previewOperation(what, queue string, s selection, total int) error {
 	var selected, held uint64
 	s.withoutPayloads = true

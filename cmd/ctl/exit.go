@@ -51,7 +51,7 @@ type misuse string
 
 func (m misuse) Error() string { return string(m) }
 
-// badArgument is the error for an invalid argument, in the cases where rabbitmqctl exits with exitData.
+// badArgument is an invalid argument for which rabbitmqctl exits with code 65 (exitData) instead of reporting a usage error.
 type badArgument string
 
 func (b badArgument) Error() string { return string(b) }

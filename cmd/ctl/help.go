@@ -28,7 +28,7 @@ func inSection(all []*command, s section) []*command {
 	return in
 }
 
-// list returns the commands by section. Stub commands are listed by name only, unless explainStubs is set.
+// list returns the commands by section. Those that do nothing in Warren are listed by name only, unless explainStubs is set.
 func (t *Tool) list(explainStubs bool) string {
 	all := append(t.commands(), &command{use: "help", section: help, short: helpSummary}, &command{use: "completion", section: help, short: completionSummary})
 	prefix := ""
@@ -173,7 +173,7 @@ func helpCommands() []*command {
 			use: "version", section: help, tools: inBoth | inPlugins, short: "Shows the version of this tool", offline: true,
 			run: func(c *call, _ []string) error {
 				version := c.Version
-				if IsProgram(c.Program) { // scripts expect a RabbitMQ version number
+				if IsProgram(c.Program) { // when run under a RabbitMQ tool's name, print the RabbitMQ version that scripts expect
 					version = management.RabbitMQVersion
 				}
 				return c.printResult(version, map[string]any{"version": version})

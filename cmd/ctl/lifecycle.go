@@ -153,7 +153,7 @@ func (c *call) stop(wait bool) error {
 	})
 }
 
-// stopped finishes a command that stopped the node. Unlike c.succeeded, it does not ask the node for its name.
+// stopped finishes a command that stopped the node. Unlike c.succeeded, it uses the cached node name, since the node cannot answer.
 func (c *call) stopped(err error) error {
 	if err != nil || c.formatter != "json" {
 		return err

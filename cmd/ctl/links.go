@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// linkCommands control shovels and federation upstreams.
+// linkCommands returns the commands that control shovels and federation upstreams.
 func linkCommands() []*command {
 	shovel := func(verb, action string) func(*call, []string) error {
 		return func(c *call, args []string) error {

@@ -10,7 +10,7 @@ import (
 // listing describes the source and the columns of a list command.
 type listing struct {
 	path     func(c *call, args []string) []string // path segments under /api
-	fetch    func(c *call) ([]row, error)          // replaces the path and query fields if the listing needs several requests
+	fetch    func(c *call) ([]row, error)          // if set, fetches the rows instead of path and query, for listings that need several requests
 	defaults []string                              // the default columns; if nil, all columns are always shown
 	query    func(asked []string) string           // if set, builds the query string for the requested columns
 	banner   func(c *call, args []string)
@@ -20,7 +20,7 @@ type listing struct {
 	headless bool                      // omit the table header
 }
 
-// lists makes c print the listing. If the listing has selectable columns, c takes the column names as arguments.
+// lists turns c into a command that prints this listing. If the columns are selectable, the command takes their names as arguments.
 func (l listing) lists(c command) *command {
 	if l.defaults != nil {
 		c.maxArgs = -1

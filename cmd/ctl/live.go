@@ -68,8 +68,8 @@ func liveCommands() []*command {
 	}
 }
 
-// columnsQuery returns a function that builds the ?columns= query. Without that query, listing 100,000 queues would take gigabytes of
-// memory. The first argument lists the fields to add to every query. madeOf maps each computed column to its source fields in the API.
+// columnsQuery returns a function that builds a ?columns= query for only the needed fields. Fetching all fields of 100,000 queues would
+// take gigabytes of memory. "always" lists fields for every query, and madeOf maps each computed column to its API fields.
 func columnsQuery(always string, madeOf map[string]string) func(asked []string) string {
 	return func(asked []string) string {
 		wanted := columns(always)
@@ -80,8 +80,8 @@ func columnsQuery(always string, madeOf map[string]string) func(asked []string) 
 	}
 }
 
-// inOtherVHost reports whether a listed queue is outside the requested virtual host. That happens for a virtual host named "detailed". Its
-// path, /api/queues/detailed, is also an endpoint that lists the queues of all virtual hosts.
+// inOtherVHost reports whether a listed queue is outside the requested virtual host. This happens only for a virtual host named "detailed",
+// because /api/queues/detailed is a separate endpoint that lists the queues of all virtual hosts.
 func inOtherVHost(listed any, requested string) bool {
 	return requested == "detailed" && listed != requested
 }
@@ -157,7 +157,7 @@ func listQueues() *command {
 	return cmd
 }
 
-// channelPID returns the pid of a consumer's channel.
+// channelPID returns an Erlang-style process ID for a consumer's channel.
 func channelPID(consumer row) any {
 	channel, _ := consumer["channel_details"].(map[string]any)
 	if channel["name"] == "" { // MQTT and AMQP 1.0 consumers have no channel, so use the connection
@@ -212,7 +212,7 @@ func pid(node, name any) any {
 	return fmt.Sprintf("<%v.%d.%d.0>", node, sum>>32, sum&0xffffffff)
 }
 
-// connectionName finds the connection that a pid stands for.
+// connectionName returns the name of the connection identified by an Erlang-style process ID from a listing.
 func (c *call) connectionName(named string) (string, error) {
 	if !strings.HasPrefix(named, "<") {
 		return named, nil

@@ -14,7 +14,7 @@ import (
 
 const (
 	logEvery  = 500 * time.Millisecond // interval between polls
-	logAtOnce = 10_000                 // number of lines requested per poll; exceeds the size of a node's in-memory log
+	logAtOnce = 10_000                 // lines requested per poll; more than a node keeps in memory, so one poll returns them all
 	year      = 365 * 24 * 60 * 60     // seconds
 )
 

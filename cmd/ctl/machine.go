@@ -73,7 +73,7 @@ func machineCommands() []*command {
 	}
 }
 
-// settingsFrom prints source=value for each setting whose source satisfies the predicate. Flags and variables are examples of sources.
+// settingsFrom prints source=value for each setting whose source, such as a flag or an environment variable, satisfies the predicate.
 func (c *call) settingsFrom(banner, what string, there func(from string) bool) error {
 	name, err := c.nodeName()
 	if err != nil {
@@ -123,7 +123,7 @@ func (c *call) interfaces() error {
 	return c.printResult(strings.Join(lines, "\n"), map[string]any{"result": "ok", "interfaces": found})
 }
 
-// allCertificatesYears is a period so long that the expiration check reports every certificate.
+// allCertificatesYears is used to list all certificates, by asking which ones expire within this many years.
 const allCertificatesYears = "250"
 
 func (c *call) certificates() error {

@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// stillRunningHint is appended to RabbitMQ's error text for removing a running node. In RabbitMQ, stop_app fixes that error. In Warren,
-// stop_app only enters maintenance mode, so the node keeps running.
+// stillRunningHint is appended to RabbitMQ's error text for removing a running node. RabbitMQ users would fix that error with stop_app, but
+// in Warren, stop_app only enters maintenance mode and the node keeps running.
 const stillRunningHint = "\nIn Warren, stop_app is not enough: the node's process must have exited. " +
 	"To remove a running node, run stop_app and then reset on its machine."
 

@@ -78,7 +78,7 @@ func (s *selection) resolve(c *call) error {
 	return nil
 }
 
-// kind returns the API collection that holds the messages.
+// kind returns the API path segment for the selected messages: "exchanges" for delayed messages, and otherwise "queues".
 func (s *selection) kind() string {
 	if s.delayed {
 		return "exchanges"
@@ -86,7 +86,7 @@ func (s *selection) kind() string {
 	return "queues"
 }
 
-// body returns the selection as a request body. The arguments control paging, and apply only to a selection by filter.
+// body returns the selection as a request body. The paging arguments are ignored if messages are selected by number.
 func (s *selection) body(after uint64, limit int) map[string]any {
 	if len(s.numbers) > 0 {
 		return map[string]any{"numbers": s.numbers, "state": s.state()}
@@ -226,7 +226,7 @@ func listMessages() *command {
 			c.banner("Listing messages in queue '%s' in vhost '%s' ...", args[0], c.vhost)
 			var rows []row
 			err := c.browse(args[0], s, limit, func(m row) bool {
-				m["requeue_count"] = m["returned"] // read the deprecated field, because nodes of all versions send it
+				m["requeue_count"] = m["returned"] // fill the column from the field's deprecated name, which all node versions send
 				rows = append(rows, m)
 				return len(rows) < limit
 			})
@@ -245,8 +245,8 @@ type operated struct {
 	Next               *uint64
 }
 
-// operate applies an operation to the selected messages in batches. It processes at most as many messages as the queue held at the start,
-// because messages that are routed back to the queue could keep the loop going forever.
+// operate applies an operation to the selected messages in batches. It stops after as many messages as the queue held at the start, so that
+// messages routed back to the queue cannot keep it running forever.
 func (c *call) operate(what, pastTense, queue string, s selection, to map[string]any) error {
 	if err := s.resolve(c); err != nil {
 		return err
@@ -316,7 +316,8 @@ func messageCount(n uint64) string {
 	return fmt.Sprintf("%d messages", n)
 }
 
-// messagesIn counts the messages of the selected kind.
+// messagesIn returns an upper bound on the selected messages: the number of listed, delayed, dead-lettered or queued ones, before
+// filtering.
 func (c *call) messagesIn(name string, s *selection) (int, error) {
 	var in struct {
 		Messages *int

@@ -99,7 +99,7 @@ func (o *migrateOptions) configure(c *call) (err error) {
 	if o.Source.API, err = o.from.remote(o.from.url); err == nil {
 		err = o.from.describe(&o.Source)
 	}
-	if err != nil { // rename the flags in the error text to the source broker's flags, such as --url to --from-url
+	if err != nil { // the error is about the source broker, so name its flags: --from-url instead of --url
 		return misuse(strings.ReplaceAll(err.Error(), "--", "--from-"))
 	}
 	o.Target.API = c.node

@@ -47,7 +47,7 @@ func observerCommand() *command {
 	}
 }
 
-// headLines is the number of fixed lines in the view.
+// headLines is the number of lines in the observer view that are not queue or connection rows.
 const headLines = 12
 
 // screen returns the terminal size. If out is not a terminal, it returns 0 columns and a fixed number of lines.

@@ -19,7 +19,7 @@ func (c *call) formatted() string {
 	return cmp.Or(c.format, "table")
 }
 
-// machineReadable reports whether standard output must contain only the result.
+// machineReadable reports whether the output format is JSON or CSV. In these formats, standard output must contain only the result.
 func (c *call) machineReadable() bool { return c.formatter == "json" || c.formatter == "csv" }
 
 // rows prints a listing.
@@ -41,7 +41,7 @@ func (c *call) rows(columns []string, rows []row) error {
 	if err != nil {
 		return err
 	}
-	if c.formatted() != "csv" || isTerminal(c.Out) { // CSV sent to a file or pipe is not escaped, because programs need exact values
+	if c.formatted() != "csv" || isTerminal(c.Out) { // skip escaping only for CSV that goes to a file or pipe, because programs need the exact values
 		text = printable(text)
 	}
 	_, err = fmt.Fprint(c.Out, text)

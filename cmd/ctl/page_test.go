@@ -62,7 +62,7 @@ func callsOf(function, source string) (calls [][]string) {
 	return calls
 }
 
-// listAt returns the elements of the list at the given offset in source.
+// listAt splits a comma-separated JavaScript list into its elements. The argument begin is the offset just after the opening bracket.
 func listAt(source string, begin int) (list []string) {
 	depth, quote := 0, byte(0)
 	for i := begin; depth >= 0; i++ {
@@ -93,8 +93,8 @@ var (
 	givesOptions = regexp.MustCompile(`^\.\.\.(inVHost|living)\(`)
 )
 
-// namesIn returns the possible string values of an expression. For a variable, it collects all values assigned to any property with the
-// variable's name.
+// namesIn returns the string literals in a JavaScript expression. If the expression is just a variable x, namesIn instead returns the
+// string from every `x: "..."` in source.
 func namesIn(expression, source string) (names []string) {
 	if regexp.MustCompile(`^\w+$`).MatchString(expression) {
 		expression = strings.Join(regexp.MustCompile(`\b`+expression+`: "\w+"`).FindAllString(source, -1), " ")

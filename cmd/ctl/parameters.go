@@ -58,7 +58,7 @@ func listParameters(shape func(row)) *command {
 	})
 }
 
-// valueWithoutSecrets formats a parameter for the report command. It hides secrets, because users attach reports to support requests.
+// valueWithoutSecrets formats a runtime parameter for `warrenctl report`. It hides secrets in URIs, because reports are sent to support.
 func valueWithoutSecrets(r row) {
 	asJSON("value")(r)
 	value, _ := r["value"].(string)

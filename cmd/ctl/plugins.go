@@ -156,7 +156,7 @@ func (c *call) enablePlugins(change plugins.Change) error {
 	return c.changePlugins(change, true)
 }
 
-// changePlugins applies a change and prints the same messages as RabbitMQ.
+// changePlugins enables and disables plugins, and reports the result in the same words as rabbitmq-plugins.
 func (c *call) changePlugins(change plugins.Change, listAll bool) error {
 	state, err := c.pluginState(slices.Concat(change.Enable, change.Disable))
 	if err != nil {
@@ -201,7 +201,7 @@ func (c *call) changePlugins(change plugins.Change, listAll bool) error {
 	return c.printResult(strings.Join(lines, "\n"), map[string]any{"result": "ok", "mode": mode, "enabled": enabled, "disabled": disabled, "set": is})
 }
 
-// listedPlugin is a line of the list command.
+// listedPlugin is one row of the output of `plugins list`.
 type listedPlugin struct {
 	plugins.Plugin
 	enabled string // "enabled", "implicit" or "not_enabled"

@@ -17,8 +17,8 @@ import (
 type pluginState struct {
 	*call
 	online, offline bool // --online and --offline
-	// strict is set if the command names an optional plugin, and makes a missing node or data directory an error. A command that names only
-	// built-in plugins needs neither, because those plugins are always active.
+	// strict makes the command fail if the node or its data directory is missing. It is set if the command names an optional plugin.
+	// Built-in plugins are always active, so a command that names only built-in plugins can succeed without a node.
 	strict bool
 
 	running bool // the node answered

@@ -23,8 +23,8 @@ func isTerminal(stream any) bool {
 	return ok
 }
 
-// showProgress draws a progress bar by polling count. The bar starts at the first polled value. It is full when the value has grown by the
-// total given in the last argument. Call done to remove the bar.
+// showProgress polls count and draws a progress bar. The bar is empty at count's first value, and full at that value plus the argument all.
+// Call done to remove the bar.
 func (c *call) showProgress(what string, count func() (int, error), all int) (done func()) {
 	if all <= 0 || c.terse() || c.machineReadable() || !isTerminal(c.Err) {
 		return func() {}

@@ -9,7 +9,7 @@ import (
 // Moving replicas and leaders takes time. On a terminal, a command shows a progress bar and waits for the move to finish. In a script, the
 // command returns immediately, like RabbitMQ's tools.
 
-// awaitGroups shows progress until all groups have reached their target state.
+// awaitGroups shows a progress bar until settled reports that all groups are done. Without a terminal, or in a dry run, it does not wait.
 func (c *call) awaitGroups(what string, settled func() (done, all int, err error)) error {
 	if !isTerminal(c.Err) || c.dryRun {
 		return nil
@@ -29,7 +29,7 @@ func (c *call) awaitGroups(what string, settled func() (done, all int, err error
 	})
 }
 
-// awaitReplicas waits until replicas have been added or removed.
+// awaitReplicas waits until every group has its replicas on the planned nodes. It waits only on a terminal.
 func (c *call) awaitReplicas() error {
 	return c.awaitGroups("moving replicas", func() (done, all int, err error) {
 		s, err := c.ownStatus()
@@ -46,8 +46,8 @@ func (c *call) awaitReplicas() error {
 	})
 }
 
-// showRebalanceProgress shows progress until the returned function is called. A group counts as done if its preferred leader either leads
-// the group or is ineligible for leadership.
+// showRebalanceProgress shows a progress bar until the returned function is called. A group counts as done once its preferred node is the
+// leader. It also counts as done if that node is ineligible for leadership.
 func (c *call) showRebalanceProgress() (ended func()) {
 	if !isTerminal(c.Err) || c.dryRun {
 		return func() {}
@@ -55,11 +55,11 @@ func (c *call) showRebalanceProgress() (ended func()) {
 	nodes, err := c.nodes()
 	var groups []struct{ Leader, Preferred string }
 	if err != nil || c.node.Get(c.ctx, control.Path("warren", "groups"), &groups) != nil {
-		return func() {} // the rebalance itself reports the error
+		return func() {} // skip the progress bar, and leave error reporting to the rebalance request
 	}
 	first := true
 	return c.showProgress("moving leaders", func() (done int, err error) {
-		if first { // showProgress uses the first count as its baseline, so report 0 first
+		if first { // report 0 first, because showProgress subtracts the first count from all later counts
 			first = false
 			return 0, nil
 		}

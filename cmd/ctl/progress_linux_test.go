@@ -95,7 +95,7 @@ func TestProgressIsShownOnATerminal(t *testing.T) {
 	}
 }
 
-// A redrawn view must neither wrap nor scroll, or the next view would appear below it.
+// A view that is redrawn in place must fit the terminal. If it wrapped or scrolled, the next redraw would appear below the old view.
 func TestRedrawnViewIsClippedToTerminalSize(t *testing.T) {
 	side, written := terminal(t)
 	must(t, unix.IoctlSetWinsize(int(side.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 30, Col: 60}))

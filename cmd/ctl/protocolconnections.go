@@ -91,7 +91,7 @@ func (p protocolListing) command() *command {
 	return cmd
 }
 
-// erlangValue is a value shown in Erlang syntax in RabbitMQ's tables.
+// erlangValue is a column value with two forms: Erlang syntax for tables, as in RabbitMQ, and a plain value for JSON output.
 type erlangValue struct {
 	text string
 	json any

@@ -85,8 +85,8 @@ func (c *call) rebalance(request map[string]string) (*rebalanced, error) {
 	return last, err
 }
 
-// rebalanceFirstRelease is the fallback for nodes running Warren's first release. Their API endpoint only undoes manual leadership
-// transfers.
+// rebalanceFirstRelease is the fallback for nodes running Warren's first release. That release cannot spread leaders evenly. Its rebalance
+// endpoint only undoes manual leadership transfers.
 func (c *call) rebalanceFirstRelease(m matching) (*rebalanced, error) {
 	c.warn("this node runs an older version that cannot spread leaders evenly; run the command on an upgraded node")
 	if err := c.node.Post(c.ctx, control.Path("rebalance", "queues"), nil, nil); err != nil {

@@ -18,7 +18,7 @@ type recoveryPlan struct {
 	Group   uint64
 	Queues  int
 	Missing []string
-	Source  string `json:"heir"` // the recovery source; uses the deprecated JSON name, because all versions send that name
+	Source  string `json:"heir"` // the surviving replica to recover from; "heir" is deprecated, but every server version sends it
 
 	Corrupt           []string
 	UnreadableEntries uint64   `json:"unreadable_entries"`

@@ -163,8 +163,8 @@ func growToCountCommand() *command {
 		})
 }
 
-// growing returns a command that adds replicas. The callback receives the command's first argument, fills in the request body and returns
-// the API path.
+// growing returns a command that adds replicas. The begin callback receives the command's two arguments, completes the request body and
+// returns the API path to post it to.
 func growing(use string, of programs, short string, begin func(c *call, to, strategy string, body map[string]any) (path string, err error)) *command {
 	var m matching
 	return &command{
@@ -206,7 +206,8 @@ func shrinkCommand() *command {
 	}
 }
 
-// moved prints the affected queues and their replica counts. On a terminal, it waits until the change is complete.
+// moved reports the outcome of a request to add or remove replicas. On success, it prints the replica count of each matching queue. On a
+// terminal, it first waits for the change to complete.
 func (c *call) moved(err error, node string, m matching) error {
 	if isMissing(err) {
 		return misuse("node " + node + " is not a member of the cluster")
@@ -231,7 +232,7 @@ func (c *call) moved(err error, node string, m matching) error {
 	return c.rows(columns("vhost name size result"), rows)
 }
 
-// placed is the placement of a replicated queue.
+// placed lists the nodes that host a replicated queue's leader and replicas.
 type placed struct {
 	VHost, Name, Leader string
 	Members             []string

@@ -61,7 +61,7 @@ func (c *call) restore(path, tempDir string, opts restore.Options) error {
 	}
 	progress := restoreProgress{call: c, size: info.Size(), terminal: isTerminal(c.Err)}
 	opts.User, _ = c.node.Login()
-	opts.DryRun, c.node.Dry = c.dryRun, nil // allow POST requests again, because even a dry run needs a POST to check the restore
+	opts.DryRun, c.node.Dry = c.dryRun, nil // let restore.Run handle the dry run: the client's dry-run mode would block the POST that checks the restore
 	opts.Progress = progress.show
 	opts.Warn = func(text string) { progress.clear(); c.warn(text) }
 	result, err := restore.Run(c.ctx, c.node, file, opts)
@@ -84,7 +84,7 @@ type restoreJSON struct {
 	*restore.Result
 }
 
-// openForRestore opens a backup for repeated reading. If the backup comes from a pipe, it is copied to a private temporary file.
+// openForRestore opens a backup so that it can be read more than once. Piped input is first copied to a private temporary file.
 func (c *call) openForRestore(path, tempDir string) (file *os.File, closeFile func(), err error) {
 	from := c.In
 	if path == "-" && isTerminal(from) {

@@ -154,8 +154,8 @@ func reschedule() *command {
 
 const dueTimeForms = "now, a duration from now such as +90m, a time such as 2030-01-31T09:00:00Z, or milliseconds since 1970"
 
-// minDueMillis is the lowest valid due time, in Unix milliseconds. It catches times given in seconds by mistake. Read as milliseconds, such
-// a time would lie in 1970 and release the messages immediately.
+// minDueMillis is the earliest due time that the tool accepts, in Unix milliseconds. The limit catches a time given in seconds by mistake,
+// which would be read as a date in 1970 and make the messages due immediately.
 const minDueMillis = 100_000_000_000
 
 // parseDueTime returns Unix milliseconds.

@@ -24,7 +24,7 @@ import (
 
 var update = flag.Bool("update", false, "write what the tool says now into testdata/script")
 
-// TestMain lets the scripts run the test binary under each of the tool's names.
+// TestMain lets the test scripts invoke the test binary as a command-line tool, such as rabbitmqctl.
 func TestMain(m *testing.M) {
 	programs := map[string]func(){"warrenctl": runTool}
 	for _, r := range rabbitMQTools {
@@ -132,7 +132,7 @@ func explains(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// fill declares a durable queue and publishes N messages to it, as in "queue NAME 3".
+// fill implements the script command "queue NAME N", which declares a durable queue and publishes N messages to it.
 func fill(conn *amqp.Connection, args []string) error {
 	ch, err := conn.Channel()
 	if err != nil {

@@ -22,7 +22,7 @@ func hideURISecrets(value string) string {
 		parts := jsonURI.FindStringSubmatch(uri)
 		scheme := parts[1]
 		address, query, hasQuery := strings.Cut(parts[2], "?")
-		if strings.Contains(query, "@") { // the "?" may be inside the password, so hide everything after the scheme
+		if strings.Contains(query, "@") { // an "@" after the "?" suggests a password that contains "?", so hide everything after the scheme
 			return scheme + hidden
 		}
 		if at := strings.LastIndex(address, "@"); at >= 0 {

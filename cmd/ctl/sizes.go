@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// watermark reads the arguments of set_vm_memory_high_watermark.
+// watermark parses the arguments of set_vm_memory_high_watermark and returns the threshold as a byte count or a fraction.
 func watermark(args []string) (string, error) {
 	if args[0] == "absolute" {
 		if len(args) < 2 {

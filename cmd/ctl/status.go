@@ -99,7 +99,7 @@ func (c *call) ownStatus() (*control.Status, error) {
 	return s, err
 }
 
-// own returns the node's own listeners.
+// own filters the cluster's listeners down to those of the node that s describes.
 func (s *nodeStatus) own() (list []listener) {
 	for _, l := range s.overview.Listeners {
 		if l.Node == s.node.Name {
@@ -170,7 +170,7 @@ func osName(goos string) string {
 	return cmp.Or(map[string]string{"linux": "Linux", "darwin": "macOS", "freebsd": "FreeBSD"}[goos], goos, "unknown")
 }
 
-// watermarkText formats the memory watermark. It adds an explanation if the watermark is relative.
+// watermarkText formats the memory watermark. If the watermark is a fraction, it appends "of available memory".
 func watermarkText(setting string) string {
 	if strings.Contains(setting, ".") {
 		return setting + " of available memory"
@@ -178,7 +178,7 @@ func watermarkText(setting string) string {
 	return setting
 }
 
-// items formats names as list items.
+// items formats each name as a line of a bulleted list.
 func items(names []string) (lines []string) {
 	for _, name := range names {
 		lines = append(lines, " * "+name)

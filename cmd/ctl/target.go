@@ -76,7 +76,7 @@ func (t *target) find() (*control.Client, error) {
 	_, host, _ := strings.Cut(wanted, "@")
 	switch name, _ := os.Hostname(); {
 	case t.node == "", t.node == defaultNodeName, host == "localhost", management.SameHost(host, name):
-		return control.NewClient(local), nil // the name is empty or refers to this machine
+		return control.NewClient(local), nil // no node was named, or the node name refers to this machine
 	case t.username == "":
 		return nil, &failure{code: exitUnavailable, text: fmt.Sprintf(
 			"Node %s was not found on this machine. To reach a remote node over HTTP, pass --url, or pass --username and a password.", wanted)}
@@ -84,8 +84,9 @@ func (t *target) find() (*control.Client, error) {
 	return t.remote("http://" + net.JoinHostPort(cmp.Or(host, wanted), "15672"))
 }
 
-// dataDir returns the local node's data directory. The candidates are, in order, the directories of `warren server`, of the OS packages and
-// container images, and of `warren dev`. It picks the first one with a running node, or else the first one that a node has used before.
+// dataDir returns the local node's data directory. It tries the default directories of `warren server`, of packaged installations (OS
+// packages and container images) and of `warren dev`, in that order. It picks the first directory with a running node. If no node is
+// running, it picks the first directory that a node has used before.
 func (t *target) dataDir() string {
 	if t.data != "" {
 		return t.data

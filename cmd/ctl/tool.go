@@ -100,7 +100,7 @@ func (t *Tool) cobra(c *command) *cobra.Command {
 		c.flags(cmd.Flags())
 		cmdline.Watch(cmd.Flags())
 	}
-	cmd.FParseErrWhitelist.UnknownFlags = c.section.hasStubs() // a stub accepts any flag of the RabbitMQ command
+	cmd.FParseErrWhitelist.UnknownFlags = c.section.hasStubs() // a stub only stands in for a RabbitMQ command, so it ignores flags that it does not know
 	cmd.ValidArgsFunction = t.completer(c)
 	return cmd
 }

@@ -40,14 +40,14 @@ func decimal(f float64, places int) string {
 	return text
 }
 
-// share is a part of a memory breakdown.
+// share is the memory usage of one category in a memory breakdown.
 type share struct {
 	name    string
 	bytes   uint64
 	percent float64
 }
 
-// shares sorts a breakdown by size.
+// shares computes each memory category's percentage of total, and returns the categories with the largest first.
 func shares(parts map[string]uint64, total uint64) []share {
 	var list []share
 	for name, bytes := range parts {

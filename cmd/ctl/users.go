@@ -112,7 +112,7 @@ func (c *call) secret(args []string) (string, error) {
 	return c.firstLine("Password")
 }
 
-// firstLine reads a secret from standard input. The argument describes the secret for error messages.
+// firstLine reads a secret from the first line of standard input. The argument is the secret's name for error messages.
 func (c *call) firstLine(what string) (string, error) {
 	var b strings.Builder
 	one := make([]byte, 1)

@@ -11,7 +11,7 @@ const (
 	indent    = "   "
 )
 
-// wrap breaks text into lines of at most helpWidth columns. The other arguments are the prefixes of the first line and of later lines.
+// wrap breaks text into lines of at most helpWidth columns. It prefixes the first line with first, and all other lines with rest.
 func wrap(text, first, rest string) string { return wrapWords(strings.Fields(text), first, rest) }
 
 func wrapWords(words []string, first, rest string) string {

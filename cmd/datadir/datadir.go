@@ -39,7 +39,7 @@ type identity struct {
 	Incarnation string `json:"incarnation"` // 16 hex digits; changes whenever the directory is emptied
 	Epoch       uint64 `json:"epoch"`       // incremented at every start
 
-	Bootstrap Plan `json:"begins,omitzero"` // set by a reset, and cleared once the node belongs to a cluster
+	Bootstrap Plan `json:"begins,omitzero"` // how to find a cluster after a reset; cleared once the node belongs to one
 }
 
 func newIdentity(name string) identity {
@@ -91,7 +91,7 @@ func (d *Dir) writeOwner() error {
 	return d.notWritable(err)
 }
 
-// start reads or creates the identity and increments the epoch.
+// start reads or creates the node's identity (node.json) and increments the process epoch.
 func (d *Dir) start(name string) error {
 	file := filepath.Join(d.path, "node.json")
 	b, err := os.ReadFile(file)
@@ -161,7 +161,7 @@ func replaceFile(path string, content []byte) error {
 	return atomicfile.Replace(w, path, content)
 }
 
-// notWritable explains a write error. It returns nil for nil.
+// notWritable adds an explanation to an error from writing to the data directory. It returns nil if err is nil.
 func (d *Dir) notWritable(err error) error {
 	if err == nil {
 		return nil

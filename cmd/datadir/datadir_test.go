@@ -16,7 +16,7 @@ func TestDataDirectoryWithoutIdentityFileIsRefused(t *testing.T) {
 	}
 }
 
-func TestANewDiskMayBeMountedForTheLog(t *testing.T) {
+func TestNewDataDirectoryMayContainAnEmptyLogVolume(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.MkdirAll(filepath.Join(dir, "log", "lost+found"), 0o700))
 	d, err := Open(dir, "n")

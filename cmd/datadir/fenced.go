@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// fencedFile is the marker file left by a fenced process. A process is fenced when another process runs as the same node. Without the
-// marker, an automatic restart would give the fenced process a higher epoch, and it would fence the other process. The two would keep
-// taking turns, and each would lack the other's votes and log entries.
+// fencedFile is a marker file that keeps a fenced process from restarting. If two processes run as the same node, the one with the higher
+// epoch fences the other. Each start increases the epoch, so without the marker the two would keep restarting and fencing each other. Each
+// would lack the votes and log entries that the other had stored.
 const fencedFile = "fenced"
 
 // MarkFenced makes Open refuse the directory until an operator deletes the marker.
@@ -18,7 +18,7 @@ func (d *Dir) MarkFenced(cause error) error {
 	return replaceFile(filepath.Join(d.path, fencedFile), []byte(cause.Error()+"\n"))
 }
 
-// checkFenced refuses a data directory that has the marker.
+// checkFenced returns an error if the data directory contains the marker file left by a fenced process.
 func checkFenced(dir string) error {
 	cause, err := os.ReadFile(filepath.Join(dir, fencedFile))
 	switch {
@@ -30,7 +30,7 @@ func checkFenced(dir string) error {
 	return FencedError(dir, fmt.Errorf("detected during an earlier run of this node: %s", strings.TrimSpace(string(cause))))
 }
 
-// FencedError explains to the operator why the directory cannot be used, and what to do.
+// FencedError tells the operator why the data directory of a fenced process cannot be used, and what to do.
 func FencedError(dir string, cause error) error {
 	return fmt.Errorf("data directory %s and a copy of it were used by two processes, but only one copy may be used (%w). "+
 		"Keep the other process, or stop it and start this node with an empty data directory so that it resynchronizes. "+

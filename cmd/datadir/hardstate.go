@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// keyNewestLost is the key that stores the ID of the newest group whose data this node may have lost. All older groups may be affected too.
-// The key is written if the node loses both its hard state and part of its log.
+// keyNewestLost is written when this node loses both its Raft hard state and part of its log. The value is a group ID: any group with that
+// ID or a lower one may have lost its data on this node.
 var keyNewestLost = []byte("Forgetful")
 
 // noGroup is a reserved group ID, under which keyNewestLost is stored.
@@ -29,7 +29,7 @@ func (s *Stores) openHardState() (err error) {
 	s.HardState, err = s.OpenHardState(path)
 	if errors.Is(err, log.ErrCorrupt) {
 		alone, e := group.Alone(s.ServerID, s.Meta.Log, s.Meta.Snapshots)
-		complete, e2 := meta.Released(s.Meta) // group.Alone is unreliable with an incomplete meta store, so treat that case as a single node too
+		complete, e2 := meta.Released(s.Meta) // an incomplete meta store makes group.Alone unreliable, so the check below then assumes a single-node cluster
 		if e = errors.Join(e, e2); e != nil || ((alone || !complete) && s.Log.Damaged() != nil) {
 			return errors.Join(err, e)
 		}
@@ -46,14 +46,14 @@ func (s *Stores) openHardState() (err error) {
 	return nil
 }
 
-// MayHaveLost reports whether this node may have lost the group's data. Call it only for a group with no local data.
+// MayHaveLost reports whether corruption may explain why this node has no data for a group. Call it only for a group with no local data.
 func (s *Stores) MayHaveLost(id uint64) bool {
 	newest, err := s.HardState.Group(noGroup).GetUint64(keyNewestLost)
 	return err == nil && id <= newest && s.Log.Damaged() != nil
 }
 
-// BoundLoss limits a recorded data loss to the groups that exist now, so that MayHaveLost returns false for groups created later. The
-// argument must list all existing groups.
+// BoundLoss narrows a recorded data loss, which at first covers every group ID, to the groups that exist now. MayHaveLost then returns
+// false for groups created later. The argument must list all existing groups.
 func (s *Stores) BoundLoss(groups []meta.GroupInfo) error {
 	votes := s.HardState.Group(noGroup)
 	if newest, err := votes.GetUint64(keyNewestLost); err != nil || newest < math.MaxUint64 {

@@ -12,7 +12,7 @@ import (
 )
 
 // If a node loses its votes and part of its log, any existing group may be affected. Groups created later are not affected.
-func TestGroupsCreatedAfterHardStateLossAreTreatedAsIntact(t *testing.T) {
+func TestLosingHardStateDoesNotAffectGroupsThatAreCreatedLater(t *testing.T) {
 	dir := t.TempDir()
 	entries := filepath.Join(dir, "log")
 	must(t, os.Mkdir(entries, 0o700))

@@ -25,7 +25,7 @@ func (s *Stores) openMeta() error {
 	err := s.openStores(path)
 	switch {
 	case err == nil:
-		return os.RemoveAll(renewed) // the original is readable, so drop any replacement store; this node has never voted with it
+		return os.RemoveAll(renewed) // the original store is readable, so drop any replacement; this is safe because the node never voted with the replacement
 	case !errors.Is(err, meta.ErrCorrupt) && !errors.Is(err, log.ErrCorrupt):
 		return err
 	}
@@ -45,8 +45,8 @@ func (s *Stores) openStores(path string) error {
 	return err
 }
 
-// replaceMeta replaces the corrupt meta store with the re-created store. It does nothing until the leader has demoted this node. After the
-// demotion, the old store must never be used again.
+// replaceMeta moves the re-created meta store into the place of the corrupt one, provided that the leader has demoted this node to a
+// non-voter. After that demotion, the old store must never be used again.
 func (s *Stores) replaceMeta(path, renewed string) error {
 	stores, closer, err := s.OpenMeta(renewed)
 	if err != nil {

@@ -92,7 +92,7 @@ func clearDir(path string) error {
 	return errors.Join(err, log.OSFS().SyncDir(path))
 }
 
-// Plan returns the plan of the last reset, or the zero value after ClearPlan.
+// Plan returns how the node should find its cluster after the last reset. After ClearPlan, it returns the zero value.
 func (d *Dir) Plan() Plan { return d.id.Bootstrap }
 
 // ClearPlan discards the plan once the node belongs to a cluster. From then on, the meta group's data identifies the cluster.

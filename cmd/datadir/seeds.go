@@ -46,8 +46,8 @@ func (d *Dir) SaveSeeds(seeds []Seed) error {
 	return replaceFile(filepath.Join(d.path, SeedsFile), b)
 }
 
-// UpdateSeeds refreshes the saved seeds. The map gives each other member's address by name, or "" if the address is unknown. A saved host
-// name is kept alongside the member's IP address, because the host name may stay valid longer.
+// UpdateSeeds merges the other members' current addresses into the saved seeds. The map others is keyed by node name, and holds "" for an
+// unknown address. A saved host name is kept alongside the member's IP address, because the host name may stay valid longer.
 func UpdateSeeds(saved []Seed, others map[string]string) (seeds []Seed) {
 	for _, s := range saved {
 		address, member := others[s.Node]

@@ -117,7 +117,7 @@ func decodeTerm(b []byte) (Term, bool) {
 	return Term{strconv.Itoa(int(n)), bare}, ok && len(rest) == 0
 }
 
-// sized strips a length prefix and returns the remaining bytes. It fails unless their length equals the prefix's value.
+// sized strips a big-endian length prefix of lengthBytes bytes. It returns the rest of b, and whether the rest has the stated length.
 func sized(b []byte, lengthBytes int) ([]byte, bool) {
 	if len(b) < lengthBytes {
 		return nil, false
@@ -164,7 +164,7 @@ func integer(b []byte) (n int32, rest []byte, ok bool) {
 	return 0, nil, false
 }
 
-// bigInteger decodes a length, a sign and little-endian digits.
+// bigInteger decodes an Erlang big integer, which consists of a length, a sign and little-endian digits.
 func bigInteger(b []byte) (string, bool) {
 	if len(b) < 2 || int(b[0]) != len(b)-2 || b[1] > 1 {
 		return "", false

@@ -27,7 +27,7 @@ type exchange struct {
 
 var errUnpublished = errors.New("log lines are written faster than they can be published to the log exchange")
 
-// Write receives one formatted log line. The calling handler (see leveled) has already stored the line's level.
+// Write queues one formatted log line for publishing. It uses the log level that leveled.Handle stored before the call.
 func (x *exchange) Write(line []byte) (int, error) {
 	level := "debug"
 	switch {

@@ -71,7 +71,7 @@ func (r *rotating) Write(line []byte) (int, error) {
 	return n, errors.Join(err, errWrite)
 }
 
-// next shifts the numbers of the current file and the rotated files, and deletes the oldest file.
+// next rotates the log: name becomes name.0, name.0 becomes name.1, and so on, up to Keep files. It then opens a new log file.
 func (r *rotating) next() error {
 	for i := r.Keep - 1; i >= 0; i-- {
 		from := r.Name

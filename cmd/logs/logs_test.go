@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-func TestSetLevelOverridesOutputLevels(t *testing.T) {
+func TestSettingTheLogLevelOverridesTheConsoleAndFileLevels(t *testing.T) {
 	var console bytes.Buffer
 	name := filepath.Join(t.TempDir(), "new", "n.log")
 	l, err := Open(Config{Console: &console, OnConsole: Output{Level: slog.LevelWarn}, InFile: Output{JSON: true}, File: File{Name: name}})

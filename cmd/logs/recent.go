@@ -30,8 +30,8 @@ func (r *recent) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// Recent returns the newest lines after the given cursor. The second argument limits the number of lines. The second result is the number
-// of lines ever logged, and serves as the cursor for the next call.
+// Recent returns the newest lines logged since the given cursor, limited to the given count. It also returns the number of lines ever
+// logged, which is the cursor for the next call.
 func (l *Logs) Recent(after uint64, most int) (lines []string, ever uint64) {
 	r := &l.recent
 	r.mu.Lock()

@@ -98,7 +98,7 @@ func (h leveled) WithGroup(name string) slog.Handler { return leveled{h.Handler.
 
 var errSyslogBehind = errors.New("the syslog server is too slow or unreachable")
 
-// Write receives one formatted log line. The calling handler (see leveled) has already stored the line's level.
+// Write queues one formatted log line for sending. It uses the log level that leveled.Handle stored before the call.
 func (s *syslog) Write(line []byte) (int, error) {
 	select {
 	case s.lines <- s.frame(line, time.Now()):

@@ -132,7 +132,7 @@ func TestUnreachableSyslogServer(t *testing.T) {
 	for range syslogLines + 10 {
 		l.Logger().Info("x")
 	}
-	if lost := l.outs[0].(output).lost.Load(); lost < 9 || lost > 10 { // the sending goroutine may hold one line
+	if lost := l.outs[0].(output).lost.Load(); lost < 9 || lost > 10 { // 10 lines overflow the buffer, or 9 if the sending goroutine has already taken one
 		t.Errorf("%d lines are lost, want 9 or 10", lost)
 	}
 	if err := l.Close(); err != nil {

@@ -16,8 +16,8 @@ import (
 	"github.com/warrenmq/warren/cmd/migrate/internal/fieldtypes"
 )
 
-// nameArguments lists the arguments whose value is a name. RabbitMQ exports AMQP's void value as "undefined", but in these arguments,
-// "undefined" is taken as a literal name.
+// nameArguments lists the arguments whose value is a name. In RabbitMQ's export, "undefined" can be either that string or AMQP's void
+// value. For these arguments, the migration assumes the string.
 var nameArguments = []string{"alternate-exchange", "hash-header", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-queue-type"}
 
 // recoverTypes restores the AMQP types of the arguments in RabbitMQ's definitions export. It reports every guessed type.
@@ -38,7 +38,7 @@ func (m *Migration) recoverTypes(ctx context.Context, f file) error {
 	if err != nil {
 		return err
 	}
-	keys := make(map[string][]string) // properties keys by binding text; a list, because bindings that differ only in types have the same text
+	keys := make(map[string][]string) // each binding's properties_key, by bindingText; bindings that differ only in argument types share an entry
 	for _, e := range listed {
 		keys[bindingText(e)] = append(keys[bindingText(e)], e.String("properties_key"))
 	}
@@ -87,7 +87,7 @@ func (m *Migration) guessArguments(e spec.Object, object string) wire.Table {
 		value, certain := fieldtypes.Guess(given[name])
 		_, isInteger := value.(int64)
 		switch {
-		case certain, isInteger && strings.HasPrefix(name, "x-"): // an integer x- argument is a limit or duration, not a timestamp
+		case certain, isInteger && strings.HasPrefix(name, "x-"): // no warning needed: an integer in an x- argument is a limit or a duration, and cannot be a timestamp
 		case value == nil && slices.Contains(nameArguments, name):
 			value = given[name]
 		default:

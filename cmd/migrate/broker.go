@@ -93,7 +93,7 @@ func inspect(ctx context.Context, e Endpoint, title, flag string) (*broker, erro
 		}
 		return b, err
 	}
-	var status control.Status // do not use internal_cluster_id, which an earlier import may have copied from the source
+	var status control.Status // get the cluster ID from the status, because an earlier import may have copied internal_cluster_id from the source
 	err = b.get(ctx, control.Path("warren", "status"), &status)
 	b.id, b.level = status.ClusterID, status.Level
 	return b, err
@@ -156,7 +156,7 @@ func (b *broker) findAMQP(selected string) (err error) {
 func hasPassword(address string) bool {
 	u, err := url.Parse(address)
 	if err != nil {
-		return true // only amqpclient can parse this address, so leave its password unchanged
+		return true // only amqpclient can parse this address; assume that it has a password, so that the caller does not overwrite it
 	}
 	_, set := u.User.Password()
 	return set
@@ -195,7 +195,7 @@ func (b *broker) listenerURI() (string, error) {
 	return "", fmt.Errorf("%s reports no listener for %s; set its AMQP address with %s", b.title, protocols[0], b.flag)
 }
 
-// dial connects to a virtual host. All errors are fatal, except for a refused login.
+// dial opens an AMQP connection to a virtual host. It marks every error as fatal to the migration, except for a refused login.
 func (b *broker) dial(ctx context.Context, vhost string) (*amqpclient.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()

@@ -51,8 +51,9 @@ func (r *Result) OK() bool {
 		!slices.ContainsFunc(r.Queues, func(q QueueResult) bool { return q.Status != Complete })
 }
 
-// compare counts the messages at the source and in Warren. It counts delayed messages first, then unacknowledged or pending ones, then
-// ready ones. A message that is released, requeued or dead-lettered meanwhile thus moves to a state not yet counted, and is not missed.
+// compare counts the messages at the source and in Warren. It counts delayed messages first, then unacknowledged messages and pending dead
+// letters, then ready messages. With this order, a message that becomes due, is requeued or is dead-lettered during the count moves to a
+// state that is counted later, so it is not missed.
 func (m *Migration) compare(ctx context.Context, result *Result) error {
 	if err := m.compareDelayed(ctx, result); err != nil {
 		return err

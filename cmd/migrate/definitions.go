@@ -58,7 +58,7 @@ func (f file) keep(section string, wanted func(spec.Object) bool) {
 	}
 }
 
-// entryID identifies an entry within a section. It is used for the sections in the overwritten variable.
+// entryID identifies an entry within a section of a definitions file. It is used only for sections whose import replaces existing objects.
 type entryID struct{ vhost, name, qualifier string }
 
 func idOf(e spec.Object) entryID {
@@ -118,7 +118,7 @@ func (m *Migration) protectTarget(selected file) file {
 	return f
 }
 
-// wouldLockOut reports whether importing a user would invalidate one of the migration's own logins.
+// wouldLockOut reports whether importing the user e would invalidate credentials that the migration itself logs in with.
 func (b *broker) wouldLockOut(e spec.Object) bool {
 	name := e.String("name")
 	if b.namedUser && name == b.uri.User() {

@@ -76,8 +76,8 @@ func (m *Migration) compareDelayed(ctx context.Context, result *Result) error {
 	return nil
 }
 
-// checkOtherNodes returns a note listing the other source nodes that may still hold delayed messages. A RabbitMQ node counts only the
-// delayed messages published through it, so a node stays listed until a migration run against that node finds the exchange empty.
+// checkOtherNodes returns a note naming the other source nodes that may still hold delayed messages for the exchange. Each RabbitMQ node
+// counts only its own delayed messages, so the note names a node until a run connected to that node has found the exchange empty.
 func (m *Migration) checkOtherNodes(ctx context.Context, d DelayedMessages) (note string, err error) {
 	var nodes []struct{ Name string }
 	if err := m.source.get(ctx, control.Path("nodes")+"?columns=name", &nodes); err != nil {

@@ -83,8 +83,8 @@ func objectName(kind string, e spec.Object) string {
 	return fmt.Sprintf("%s %q in vhost %q", kind, e.String("name"), e.String("vhost"))
 }
 
-// describeLink explains how to switch a shovel or federation upstream to Warren without losing messages. A link that reads from an exchange
-// gets only messages published after its first start, so it must start in Warren before it is stopped at the source.
+// describeLink tells the operator how to switch a shovel or federation upstream to Warren without losing messages. A link that reads from
+// an exchange misses everything published before its first start, so Warren's link must start before the source's link stops.
 func (m *Migration) describeLink(e spec.Object) {
 	const overlap = "wait until it runs in Warren and has caught up at the source, remove it at the source, and migrate again; " +
 		"messages from an exchange arrive twice while both run, but are lost if you stop the source's link first"
@@ -155,7 +155,7 @@ func (m *Migration) describePlugins(ctx context.Context) error {
 			seen[plugin.Name] = true
 		}
 	}
-	if len(seen) == 0 { // statistics are disabled at the source
+	if len(seen) == 0 { // the source lists no plugins if its statistics are disabled
 		m.Plan.add(Differs, "the source", "does not list its plugins; check for external logins, static shovels and retained MQTT messages, which are not migrated")
 	}
 	return nil

@@ -97,7 +97,7 @@ func TestDefaultAMQPPortIsFoundEvenWithoutManagementStatistics(t *testing.T) {
 	}
 }
 
-func TestADelayedExchangeMustBeEmptyOnEveryNode(t *testing.T) {
+func TestMigrationIsIncompleteUntilDelayedExchangesAreEmptyOnEveryNode(t *testing.T) {
 	state, err := open(filepath.Join(t.TempDir(), "state"), false)
 	check(t, err)
 	defer state.close()

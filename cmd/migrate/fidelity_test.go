@@ -20,7 +20,7 @@ func (s side) session10() *amqp10.Session {
 	return session
 }
 
-func TestMessagesOfBothProtocolsStayIntact(t *testing.T) {
+func TestMigrationPreservesAMQP091AndAMQP10Messages(t *testing.T) {
 	source, target := startPair(t)
 	s := newScene(t, source, target)
 	s.source.put(`{"durable":true}`, "queues", s.source.vhost, "mixed queue")

@@ -63,8 +63,8 @@ type leaderCheck struct {
 	source *broker
 	queue  queueName
 	stream bool
-	// lastIndex is the Raft index that the leader must apply to count as recovered. It is set only once, because a busy leader's applied
-	// index may never catch up with its growing log.
+	// lastIndex is the Raft index that the leader must apply to count as recovered. Later polls do not update it, because a busy leader may
+	// never catch up with the end of its growing log.
 	lastIndex float64
 }
 
@@ -79,7 +79,7 @@ func (c *leaderCheck) ready(ctx context.Context) (bool, error) {
 		return false, err
 	case q.Online != nil && len(q.Online) <= len(q.Members)/2: // RabbitMQ 3.10 does not report a lost majority in q.State
 		return false, nil
-	case c.stream, len(q.Online) < len(q.Members): // skip c.recovered, because its request fails on RabbitMQ 4.2 in these cases
+	case c.stream, len(q.Online) < len(q.Members): // skip the Raft status request, which fails on RabbitMQ 4.2 for a stream or if a member is offline
 		return true, nil
 	}
 	return c.recovered(ctx)

@@ -46,7 +46,7 @@ func raftState(state string, last, applied int) poll {
 	return poll{allOnline, fmt.Sprintf(`[{"Raft State":"noproc","Last Log Index":"","Last Applied":""},{"Raft State":%q,"Last Log Index":%d,"Last Applied":%d}]`, state, last, applied)}
 }
 
-func TestAQuorumQueueIsReadyWhenALeaderHasAppliedItsLog(t *testing.T) {
+func TestSourceQuorumQueueIsReadyOnceItsLeaderHasAppliedTheLog(t *testing.T) {
 	for name, polls := range map[string][]poll{ // in each case, only the last poll finds the queue ready
 		"idle":          {raftState("leader", 7, 7)},
 		"election":      {raftState("follower", 7, 7), raftState("pre_vote", 7, 7), raftState("leader", 8, 7), raftState("leader", 8, 8)},

@@ -40,8 +40,8 @@ func (b *broker) ledger(ctx context.Context, name queueName) (*ledger, error) {
 	return q.Ledger, nil
 }
 
-// setBaseline records Warren's message counts before a pass. It keeps the old baseline if messages from an earlier pass are still
-// unverified.
+// setBaseline records Warren's message counts before messages are moved, for the final comparison. If messages moved earlier have not been
+// verified yet, it keeps the old baseline, so that the comparison covers them too.
 func (v *mover) setBaseline(ctx context.Context, j *job) (err error) {
 	if j.Unchecked {
 		return nil
@@ -66,8 +66,8 @@ func (j *job) surplus() int64 {
 	return j.target.messages - j.Before - j.Moved - j.Duplicates
 }
 
-// dropped describes Warren's drops from the queue since the baseline, grouped by reason. A dropped message does not count as lost if a
-// consumer rejected it, or if it would also have expired at the source.
+// dropped describes, by reason, the messages that the Warren queue has dropped since setBaseline. It also returns how many of them are
+// lost. A message does not count as lost if a consumer rejected it, or if it would also have expired at the source.
 func (j *job) dropped() (reasons string, lost int64) {
 	if !j.hasLedgers() {
 		return "", 0

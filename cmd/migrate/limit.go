@@ -30,7 +30,8 @@ type policy struct {
 	route string // HTTP API path of a temporary policy
 }
 
-// effectivePolicy returns the policy that applies to a quorum queue, or the zero value. It ignores temporary policies.
+// effectivePolicy returns the policy that applies to a quorum queue, or the zero value. It ignores the migration's temporary policies.
+// certain is false if two policies tie for the highest priority, or if a pattern cannot be compiled.
 func effectivePolicy(policies []policy, q queueName) (best policy, certain bool) {
 	certain = true
 	for _, p := range policies {
@@ -108,8 +109,8 @@ func (m *Migration) raiseLimit(ctx context.Context, j *job) error {
 	return nil
 }
 
-// restoreLimit removes the temporary policy once the queue is empty. Remaining messages may already exceed the original delivery limit, so
-// an earlier removal could drop them.
+// restoreLimit removes the policy that raised the source queue's delivery limit, but only if the queue is empty. Remaining messages may
+// already have been requeued more often than the original limit allows, so restoring that limit could drop them.
 func (m *Migration) restoreLimit(ctx context.Context, j *job) error {
 	if !j.Raised || j.source.messages > 0 {
 		return nil

@@ -10,9 +10,9 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// findListeners discovers the listeners if RabbitMQ's overview omits them, which happens with statistics disabled. It reads the node's
-// protocols and ports from failed listener health checks. The checks do not pair protocols with ports, so only standard ports are
-// recognized.
+// findListeners discovers RabbitMQ's listeners when statistics are disabled and the overview omits them. It relies on listener health
+// checks, whose failure responses list the node's protocols and ports. The responses do not say which protocol uses which port, so only
+// standard ports are recognized.
 func (b *broker) findListeners(ctx context.Context) error {
 	var active struct {
 		Protocols []string

@@ -136,7 +136,7 @@ func (m *Migration) Run(ctx context.Context) (result *Result, err error) {
 		if j.record, err = m.state.load(j.queueName); err != nil {
 			return nil, err
 		}
-		if !m.isSampled(j) && j.Pass == nil { // a sampled count, or one after an interrupted pass, may include moved messages and is not used
+		if !m.isSampled(j) && j.Pass == nil { // skip a count that may include already moved messages: a periodic sample, or a count after an interrupted pass
 			j.expected = expectation{messages: j.Moved + j.listed.totals.all(), shared: j.listed.totals.Unacked.n > 0}
 		}
 	}

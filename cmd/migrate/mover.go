@@ -22,8 +22,8 @@ import (
 const (
 	// window is the maximum number of unacknowledged messages per queue. It also limits the duplicates caused by one interruption.
 	window = 1000
-	// stopTimeout limits the wait for confirms after an interruption. It also limits the wait for the source to drop a killed run's
-	// consumer.
+	// stopTimeout limits the wait for confirms after an interruption. It also limits the wait for the source to remove a consumer left
+	// behind by a killed migration process.
 	stopTimeout = 30 * time.Second
 	// refusalTimeout is the time after which a queue is skipped if Warren keeps nacking or returning its messages.
 	refusalTimeout = 30 * time.Second
@@ -103,7 +103,7 @@ func (v *mover) disconnect() {
 	v.from, v.to = nil, nil
 }
 
-// lost returns an error if a connection has failed, unless the failure is specific to one queue.
+// lost returns an error if a broker connection broke or was closed with CONNECTION_FORCED. Other AMQP errors affect only one queue.
 func (v *mover) lost() error {
 	for title, conn := range map[string]*amqpclient.Conn{v.source.title: v.from, v.target.title: v.to} {
 		if conn == nil || conn.Err() == nil {
@@ -128,7 +128,7 @@ func (v *mover) checkDistinct(ctx context.Context, _ *job) error {
 		return fatal{fmt.Errorf("%s and %s are the same cluster; set the AMQP addresses with --from-amqp and --to-amqp", v.source.uri, v.target.uri)}
 	}
 	if _, refused := errors.AsType[*amqpclient.Error](err); refused {
-		return nil // the source lacks the probe queue, or a limit or permission prevents the check
+		return nil // an AMQP error is acceptable: either the clusters differ (probe not found), or a limit or permission prevented the check
 	}
 	return err
 }
@@ -266,8 +266,8 @@ func (v *mover) move(ctx context.Context, j *job) (err error) {
 	}
 }
 
-// room returns the maximum number of messages for the next pass, or 0 for no limit. More messages would exceed the Warren queue's length
-// limit, and the queue would drop its oldest messages.
+// room returns how many messages the next pass may move, or 0 for no limit. The result keeps the Warren queue within its length limit,
+// beyond which the queue would drop its oldest messages. For a stream, the result is streamPass.
 func (v *mover) room(ctx context.Context, j *job) (messages int64, err error) {
 	s := &j.atTarget
 	if j.freeBytes == nil {
@@ -328,9 +328,9 @@ func (v *mover) admit(j *job, m *forward.Message) error {
 	return nil
 }
 
-// checkProperties rejects properties that cannot be decoded. Other checks can be left to Warren, which confirms all earlier messages before
-// it rejects one. An older Warren release may omit those confirms, so the earlier messages would be moved twice. For such a target,
-// checkProperties also performs the common checks itself.
+// checkProperties rejects message properties that cannot be decoded. Further validation is normally left to Warren. However, an older
+// Warren release may reject a message without confirming the preceding ones, which would then be moved twice. For such a release,
+// checkProperties also validates the due time and the delivery mode.
 func (v *mover) checkProperties(m *forward.Message) error {
 	view, err := message.Parse(m.Properties)
 	if err != nil || v.target.level >= level.Fourth {
@@ -355,8 +355,8 @@ func refusalIn(err error, source *gate) error {
 	return refusedMessage(e)
 }
 
-// runPass runs one pass, which forwards messages from the source to Warren. The state file marks the pass as open until its outcome is
-// certain.
+// runPass makes one attempt (a pass) to forward a queue's messages from the source to Warren. The state file marks the pass as in progress
+// until its outcome is certain.
 func (v *mover) runPass(ctx context.Context, j *job) error {
 	if err := v.checkDeduplication(ctx, j); err != nil {
 		return err
@@ -423,7 +423,7 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 				refusal = fmt.Errorf("Warren does not accept its messages: %s", s.Reason) //lint:ignore ST1005 Warren is a name
 				stop()
 			case j.isStream() && source.stream.progress.NextOffset > j.lastOffset, !j.isStream() && s.Forwarded >= j.source.messages:
-				stop() // all counted messages are moved; ending the pass with the Limit option instead could requeue messages
+				stop() // all counted messages are moved; stop here, because relying on the forwarder's Limit option could requeue messages
 			}
 		},
 	})
@@ -448,7 +448,7 @@ func (j *job) closePass(stats forward.Stats, source *gate) {
 		j.Moved += stats.Acked
 	}
 	j.Pass, j.target.messages = nil, j.target.messages+stats.Forwarded
-	j.Interrupted = j.Interrupted || stats.Retries > 0 || stats.Pending > 0 // Warren may have stored an unconfirmed message
+	j.Interrupted = j.Interrupted || stats.Retries > 0 || stats.Pending > 0 // Warren may have stored a message without confirming it, so allow for duplicates as after an interruption
 	switch {
 	case j.isStream():
 	case stats.Acked < source.received:

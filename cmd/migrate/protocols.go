@@ -19,7 +19,7 @@ func (m *Migration) sourceDeliveryLimit(j *job) int64 {
 	return j.atSource.DeliveryLimit.N
 }
 
-// conversion returns the reason why a queue's AMQP 1.0 messages must be converted, or "" if they stay intact.
+// conversion returns the reason why a queue's AMQP 1.0 messages must be converted to AMQP 0-9-1, or "" if they can be moved intact.
 func (m *Migration) conversion(j *job) string {
 	var reason string
 	switch {
@@ -46,10 +46,10 @@ func (m *Migration) readsTwice(j *job) bool {
 	return m.conversion(j) == "" && !m.source.olderThan(4, 0) && (!m.source.isWarren() || m.source.level >= level.Third)
 }
 
-// reader is the source of one pass.
+// reader reads messages from the source broker during one attempt to move a queue.
 type reader struct {
 	open  forward.OpenSource
-	queue *dualread.Queue // nil unless the reader previews messages
+	queue *dualread.Queue // nil unless a classic or quorum queue is read over both AMQP versions
 }
 
 // newReader wraps a plain AMQP 0-9-1 source so that AMQP 1.0 messages stay intact.

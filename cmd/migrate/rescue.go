@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// rescuer saves a message to a file if the source would drop the message on the next requeue. The file is kept until Warren confirms the
-// message.
+// rescuer saves a copy of each message that has reached the source's delivery limit, because one more requeue would drop the message. The
+// copy is a file, which is kept until Warren confirms the message.
 type rescuer struct {
 	forward.Source
 	dir   string

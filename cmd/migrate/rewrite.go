@@ -17,9 +17,9 @@ const (
 
 // rewriter readdresses each message so that it reaches exactly one queue in Warren.
 //
-// The original exchange would route the message to all bound queues again. The default exchange would honor the CC header and would need a
-// new routing key. Consumers and dead-letter exchanges depend on the original key. So the message goes through a fanout exchange bound only
-// to the target queue. The default exchange is used only if it leaves the message unchanged.
+// It normally uses a fanout exchange bound only to the target queue. That preserves the routing key, on which consumers and dead-letter
+// exchanges depend. The original exchange would route the message to all bound queues again. The default exchange needs the queue name as
+// the routing key and honors the CC header, so it is used only for messages that need no change.
 type rewriter struct {
 	queue, exchange string
 	stream          bool

@@ -23,9 +23,9 @@ const (
 	emptyStreamTimeout = time.Second
 )
 
-// ackBatch is the number of acknowledgements sent together. It is large enough that a full window takes fewer than 32 quorum queue
-// commands. Beyond 32 pending commands, a RabbitMQ channel buffers acknowledgements and loses them when it closes. That would duplicate
-// messages even after a clean stop.
+// ackBatch is the number of acknowledgements sent together. Once a RabbitMQ channel has more than 32 quorum queue commands pending, it
+// buffers further acknowledgements and loses them when it closes. That would duplicate messages even after a clean stop. With this batch
+// size, acknowledging all in-flight messages takes fewer than 32 commands.
 const ackBatch = window / 16
 
 // gate wraps a source and ends the pass cleanly at the first message that must not be forwarded. Closing the source requeues that message

@@ -26,7 +26,7 @@ func (v *mover) countStream(ctx context.Context, j *job) (err error) {
 		j.lastOffset, err = v.lastOffset10(ctx, j)
 	}
 	switch noReplica := amqpclient.HasCode(err, wire.PreconditionFailed); {
-	case noReplica && j.CopiedLength != nil && *j.CopiedLength == j.streamLength: // an earlier run copied the whole stream through another node
+	case noReplica && j.CopiedLength != nil && *j.CopiedLength == j.streamLength: // this source node has no replica of the stream, but an earlier run copied all of it through another node
 		j.lastOffset = j.NextOffset - 1
 	case noReplica:
 		return fmt.Errorf("this node of the source cannot read it; migrate again with --from set to a node that has a replica: %w", err)
@@ -83,5 +83,6 @@ func (r *record) advance(offset int64) {
 	r.Moved++
 }
 
-// gaps returns the number of undelivered offsets. j.Skipped omits gaps at the start and the end, so gaps also checks the stream's length.
+// gaps returns the number of stream offsets that the source did not deliver. j.Skipped counts only gaps between copied messages, so gaps
+// also uses the stream's length to detect offsets missing at the start or the end.
 func (j *job) gaps() int64 { return max(j.Skipped, j.streamLength-j.Moved-j.source.messages) }

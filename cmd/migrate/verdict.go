@@ -31,8 +31,8 @@ func (j *job) compare() (q QueueResult, matches bool) {
 		return q, false
 	case !j.counted:
 		q.Remaining, q.Uncounted = j.listed.Messages, !t.known()
-		// A skipped queue is harmless only if it is known to be empty and its client will redeclare it. Clients redeclare exclusive and
-		// server-named queues.
+		// Report a skipped queue as incomplete, unless it is known to be empty and is exclusive or server-named. Clients redeclare such
+		// queues themselves.
 		if q.Uncounted || q.Remaining > 0 || j.Unchecked || (!j.listed.Exclusive && !j.isServerNamed()) {
 			q.add(Incomplete, j.problem)
 		}
@@ -50,7 +50,7 @@ func (j *job) compare() (q QueueResult, matches bool) {
 	return q, matches
 }
 
-// add appends a note. The worst status wins.
+// add appends a note to the result, and sets the result's status if the given status is worse than the current one.
 func (q *QueueResult) add(status Status, note string) {
 	if q.Status == Complete || status == Mismatch {
 		q.Status = status

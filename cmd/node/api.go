@@ -36,7 +36,7 @@ func (n *Node) Answer(ctx context.Context, question []byte) []byte {
 	return n.management.Answer(ctx, question)
 }
 
-// API returns the HTTP API with full permissions and no authentication.
+// API returns a handler for the HTTP API that skips authentication and gives every request full permissions.
 func (n *Node) API() http.Handler { return n.management.Operator() }
 
 // Replicas returns this node's queue group replicas. test/sim compares them across nodes.

@@ -43,8 +43,8 @@ import (
 // metaGroup is the meta group's number among the Raft groups.
 const metaGroup = 0
 
-// lease is the length of the Raft lease. A leader may rely on its followers' responses for this long. The value is safe because followers
-// wait at least 1 s, Raft's heartbeat timeout, before electing another leader.
+// lease is the length of the Raft lease: after a majority responds, the leader may assume for this long that no other leader exists. The
+// value is safe because followers wait at least 1 s, Raft's heartbeat timeout, before electing another leader.
 const lease = 700 * time.Millisecond
 
 // builder creates and starts a Node. It holds the components that Node needs only during startup.
@@ -225,7 +225,7 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 	return nil
 }
 
-// assembleAlarms creates the memory and disk monitor. The heartbeats between nodes carry the monitor's alarms.
+// assembleAlarms creates the memory and disk monitor. Other nodes learn of this node's alarms through heartbeats.
 func (b *builder) assembleAlarms() (err error) {
 	if m, ok := b.cfg.resources().(*alarm.Machine); ok {
 		if err := m.CheckProc(); err != nil {
@@ -241,8 +241,8 @@ func (b *builder) assembleAlarms() (err error) {
 	return err
 }
 
-// announceAlarms sends this node's alarms to its peers. During a disk alarm, the node also transfers its leaderships where possible.
-// Publishing then continues as long as a majority of nodes has free disk space.
+// announceAlarms sends this node's alarms to its peers. During a disk alarm, it also has other nodes take over the queue groups that this
+// node leads, where possible. Clients can then keep publishing as long as a majority of nodes has free disk space.
 func (n *Node) announceAlarms(k alarm.Kind) {
 	flags := uint32(k)
 	if n.ineligible.Is(nodestate.ShuttingDown) {
@@ -264,7 +264,7 @@ func (b *builder) linkTo(e membership.Event) {
 	if e.Kind != membership.Joined {
 		return
 	}
-	for _, id := range b.cluster.Meta.Forgotten() { // drop links to removed servers, because the new member often replaces one of them
+	for _, id := range b.cluster.Meta.Forgotten() { // a new member often replaces a removed server, so now is the time to drop the connections to removed servers
 		b.conns.Forget(id)
 	}
 	if _, err := b.conns.Conn(e.Member.ID); err != nil {

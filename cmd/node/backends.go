@@ -91,7 +91,7 @@ func (a *Auth) Validate() error {
 	return a.Passwords.Validate()
 }
 
-// backends creates each backend only once, even if several steps use that backend.
+// backends holds the auth backends created so far, so that all entries in the backend chains share one instance of each backend.
 type backends struct {
 	auth   *Auth
 	logger *slog.Logger
@@ -128,8 +128,8 @@ func (b *backends) chain(of []Step) (steps []auth.Step, err error) {
 	return steps, nil
 }
 
-// get returns the backend of the given kind, or nil for the internal backend. For Cached, the second argument selects the underlying
-// backend. The internal backend is never cached, because a direct lookup is cheaper and changes to users must apply immediately.
+// get returns the backend of the given kind, or nil for the internal backend. For the kind Cached, it returns a cache in front of the
+// backend named by cached. The internal backend gets no cache, because a direct lookup is cheaper and user changes must apply at once.
 func (b *backends) get(which, cached Backend) (auth.Backend, error) {
 	if which == Cached && cached == Internal {
 		which = Internal

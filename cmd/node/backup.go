@@ -13,7 +13,8 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// assembleCapture makes this node's replicas available to backups. It returns the functions for taking a backup from this node.
+// assembleCapture makes this node's replicas available to backups. It returns two functions for taking a backup from this node. The first
+// may capture queues at different instants, and the second captures them all at the same instant.
 func (b *builder) assembleCapture() (management.CaptureFunc, management.CutFunc) {
 	service := capture.New(capture.Config{
 		Self: b.cluster.Self.Node, Group: b.cluster.Host.Group, Conn: b.conns.Conn, NodeName: security.NodeName,
@@ -42,7 +43,7 @@ func (b *builder) assembleCapture() (management.CaptureFunc, management.CutFunc)
 	return separately, together
 }
 
-// asCapture keeps a nil pointer from becoming a non-nil interface.
+// asCapture converts c to a management.Capture, making sure that a nil pointer does not become a non-nil interface value.
 func asCapture(c *capture.Capture, err error) (management.Capture, error) {
 	if err != nil {
 		return nil, err

@@ -73,7 +73,7 @@ func (c *Config) checkClientLimits() error {
 
 func (c *Config) checkFrameSizes() error {
 	const largest = 64 << 20
-	frame, initial := c.FrameMax, c.InitialFrameMax // 0 selects the default; ValidateLimits checks that case
+	frame, initial := c.FrameMax, c.InitialFrameMax // 0 means the default, which the checks below skip and ValidateLimits covers
 	switch {
 	case frame != 0 && (frame < wire.FrameMinSize || frame > largest):
 		return c.invalid("frame-max", "%d is out of range; use %d to %d bytes", frame, max(initial, wire.FrameMinSize), largest)
@@ -134,8 +134,8 @@ func (c *Config) checkListeners() error {
 	return err
 }
 
-// addListeners appends the listeners' addresses to the given slice. It checks that all addresses are local and that their ports do not
-// conflict.
+// addListeners appends the listeners' addresses to all. It fails if an address does not belong to this machine, or if two listeners would
+// use the same port.
 func (c *Config) addListeners(all []boundAddress, listeners ...listenerSetting) ([]boundAddress, error) {
 	var errs []error
 	for _, l := range listeners {
@@ -154,7 +154,7 @@ func (c *Config) addListeners(all []boundAddress, listeners ...listenerSetting) 
 					continue
 				}
 				blamed := this
-				if c.origin(this.flag).Default { // blame the explicitly configured setting, not the default
+				if c.origin(this.flag).Default { // if this listener has its default address, report the conflict as an error in the other listener's setting
 					blamed, other = other, this
 				}
 				errs = append(errs, c.invalid(blamed.flag, "address %s is also used by %s; give each listener its own port",

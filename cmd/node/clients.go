@@ -68,7 +68,7 @@ func (b *builder) serveClients(p *parts) error {
 	amqp.AMQP10 = version10.Serve
 	ports := b.endpoints.AMQP(listener.ProxyProtocol(b.cfg.Auth.Proxy))
 	p.start("AMQP", func(ctx context.Context) error { return sockets.Serve(ctx, amqp.Serve, ports...) })
-	// Local shovel and federation connections have separate handshake slots, so network clients cannot delay them.
+	// Give in-process shovel and federation connections their own limit on pending handshakes, so network clients cannot delay them.
 	pipes, err := listener.NewServer(b.cfg.listenerConfig(&b.stats))
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func (b *builder) serveClients(p *parts) error {
 			Meta: b.cluster.Meta, Definitions: b.definitions, Routes: b.routes, Edge: b.edge, Logger: b.cfg.Logger,
 		}.Run)
 	}
-	// Shovels and federation links connect to the front ends, so start them afterward. Shutdown runs in reverse order and stops them first.
+	// Start shovels and federation links after the front ends that they connect to. Shutdown runs in reverse, so the links stop first.
 	supervisor := b.links.Open(links.Config{
 		ClusterName: b.cfg.ClusterName, PredeclaredShovels: b.cfg.PredeclaredShovels, Dial: b.cfg.World.Dial, Local: local,
 		Meta: b.cluster.Meta, View: b.view, Edge: b.edge, Clock: b.clock, Events: b.outboxes.Events, Logger: b.cfg.Logger,

@@ -88,7 +88,7 @@ type Config struct {
 	Events Events
 	// RelaxedRedeclare lets clients redeclare an existing quorum queue as a classic queue.
 	RelaxedRedeclare bool
-	// ReviseQueues lets a declaration update an existing queue where possible.
+	// ReviseQueues lets clients update an existing queue by redeclaring it with different arguments, where the change is possible.
 	ReviseQueues bool
 	// PredeclaredShovels makes shovels wait for missing queues instead of declaring them. A shovel's definition can override this setting.
 	PredeclaredShovels bool
@@ -128,8 +128,8 @@ type Config struct {
 	DiskFreeLimit alarm.Limit
 	MemoryLimit   func(bytes uint64)
 
-	// StallTimeout is how long the disk may stall before the node exits. Default: 60 s.
-	// The node gives up its leaderships much sooner, after 1 s.
+	// StallTimeout is how long the disk may stall before the node exits. Default: 60 s. Independently of this setting, the node steps down
+	// as leader of its groups after a stall of 1 s.
 	StallTimeout time.Duration
 
 	// CacheBytes is the size of the log's memory cache. Default: 48 MiB.
@@ -142,7 +142,7 @@ type Config struct {
 	// UnfinishedBytes limits one connection's memory for partial messages and open transactions. A client is disconnected if it exceeds the
 	// limit. The default depends on the node's memory.
 	UnfinishedBytes uint64
-	// UnfinishedTotal is like UnfinishedBytes, but for all connections together. Default: a quarter of the node's memory.
+	// UnfinishedTotal limits all connections' memory for partial messages and open transactions. Default: a quarter of the node's memory.
 	UnfinishedTotal uint64
 
 	// DeliveryWindow limits the bytes assigned to a consumer but not yet written to its socket. Default: 1 MiB. DeliveryBudget limits the
@@ -182,8 +182,8 @@ type Config struct {
 	ConfigFiles []string
 	// Settings lists the settings and their sources, for operators. It contains no secrets.
 	Settings []control.Setting
-	// Origins records how the operator specified each setting, keyed by flag name. Check and Validate use that spelling in their errors.
-	// For a setting without an entry, they use the flag name.
+	// Origins records the name under which the operator specified each setting, so that errors from Check and Validate can use the same
+	// name. The key is the flag name, which is also the fallback for a setting without an entry.
 	Origins map[string]Origin
 
 	World World
@@ -206,7 +206,7 @@ type Auth struct {
 	Passwords     auth.PasswordRule // applies to new passwords
 	TrackSources  bool              // also count login attempts by source address
 
-	// Limits before login. Zero values are the defaults of broker/listener.
+	// Limits on connections that have not logged in yet. Zero values select the defaults of broker/listener.
 	MaxHandshakes           int
 	MaxHandshakesPerAddress int
 	Proxy                   connection.ProxyProtocol
@@ -333,8 +333,8 @@ type Log interface {
 	SetLevel(name string) error
 	// Reopen reopens the log file, if any, after external rotation.
 	Reopen() error
-	// Recent returns the newest lines after the given cursor. The second argument limits the number of lines. The second result is the
-	// number of lines ever logged, and serves as the cursor for the next call.
+	// Recent returns the newest lines logged since the given cursor, limited to the given count. It also returns the number of lines ever
+	// logged, which is the cursor for the next call.
 	Recent(after uint64, most int) (lines []string, ever uint64)
 	// Places lists the log's destinations: file names, "<stdout>", "<syslog>" and "<exchange>".
 	Places() []string

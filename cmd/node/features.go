@@ -22,8 +22,8 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/reset"
 )
 
-// assembleFeatures creates the features on top of the cluster components. Some features need the HTTP API, which in turn needs them. Those
-// features get closures that look up the API when they are called.
+// assembleFeatures creates the features that build on the cluster components. Some features and the HTTP API depend on each other. To break
+// the cycle, those features get closures that look up the API at call time.
 func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 	b.quotas = quotas.New(b.cluster.Meta, usage.Config{Conn: b.conns.Conn, Others: b.view.QuotaPeers, Engines: b.cluster.Engines.All, Logger: b.cfg.Logger})
 	b.quotas.Register(b.server)

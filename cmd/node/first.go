@@ -19,8 +19,8 @@ type First struct {
 	KeepEmpty bool
 }
 
-// first sets the initial users and definitions of a new cluster. As in RabbitMQ, there is no default user or virtual host if definitions
-// are imported.
+// first sets the initial users and definitions of a new cluster. As in RabbitMQ, the default user and virtual host are not created if the
+// node is configured to import definitions.
 func (n *Node) first(c *meta.Config) {
 	f := n.cfg.First
 	if n.cfg.Definitions != nil {

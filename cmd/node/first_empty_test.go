@@ -2,7 +2,7 @@ package node
 
 import "testing"
 
-func TestEmptyDefaultPermissionsAndPasswordGrantNothing(t *testing.T) {
+func TestEmptyPasswordAndPermissionsAreNotReplacedWithDefaults(t *testing.T) {
 	f := First{Read: "^a", KeepEmpty: true}.withDefaults()
 	if f.User != "guest" || f.VHost != "/" || f.Password != "" || f.Configure != "" || f.Write != "" || f.Read != "^a" {
 		t.Errorf("%+v", f)

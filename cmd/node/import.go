@@ -22,8 +22,8 @@ func CheckDefinitions(files []Definitions) error {
 	return err
 }
 
-// MayHaveImported reports whether an existing node may already have imported files that CheckDefinitions rejects. Warren's first release
-// accepted invalid Unicode. Such a node may start despite the error, because it does not import unchanged files again.
+// MayHaveImported reports whether files that CheckDefinitions rejects may have been imported into dataDir by Warren's first release, which
+// accepted invalid Unicode. If so, the node may start anyway, because it does not import unchanged files again.
 func MayHaveImported(dataDir string, files []Definitions) bool {
 	if _, err := os.Stat(filepath.Join(dataDir, "node.json")); err != nil {
 		return false

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// The first virtual host is created during cluster formation, so the cluster must already be at level 2 by then.
+// The first virtual host is created while the cluster forms. Its settings may need cluster level 2, so that level must already be active.
 func TestInitialDefinitionsCanUseLevel2Features(t *testing.T) {
 	counting := policy.Policy{Name: "p", Pattern: "(?x) ^ q", Definition: map[string]any{"delivery-count-semantics": "4.2"}}
 	n := live.Start(t, node.Config{

@@ -15,7 +15,7 @@ import (
 const spareFiles = 4096
 
 // withinFiles lowers the connection limits to fit the given open file limit, which is 0 if unknown. Without this cap, clients could use up
-// all file descriptors. The log would then fail to open its next segment, and the node would stop.
+// all file descriptors, and the node would stop when the shared log failed to open its next segment.
 func (c Config) withinFiles(most uint64) Config {
 	if most == 0 {
 		return c
@@ -43,7 +43,7 @@ func (c *Config) resources() alarm.Resources {
 // assumedMemory is the memory size used for sizing buffers if the real size cannot be measured.
 const assumedMemory = 4 << 30
 
-// usableMemory returns the amount of memory available to the node. If the measurement fails, the alarm monitor logs a warning.
+// usableMemory returns the amount of memory available to the node. It does not report a failed measurement, because the alarm monitor does.
 func (c *Config) usableMemory() uint64 {
 	if _, total, err := c.resources().Memory(); err == nil {
 		return total

@@ -29,8 +29,8 @@ type Management struct {
 	Passwords bool // allow password logins in addition to SignIn
 	management.Restrictions
 	URL string // UI address to which an identity provider redirects; default: taken from the request
-	// GlobalSamples is the sample retention for the node and its virtual hosts. BasicSamples is the retention for
-	// queues, clients and exchanges. Nil selects the defaults of broker/observe.
+	// GlobalSamples sets how long statistics samples are kept for the node and its virtual hosts. BasicSamples does the same for queues,
+	// clients and exchanges. Nil selects the defaults of broker/observe.
 	GlobalSamples, BasicSamples stats.Retention
 }
 

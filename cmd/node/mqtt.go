@@ -11,7 +11,8 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/janitor"
 )
 
-// startMQTT starts the MQTT front end. Call it before starting the MQTT listeners, so that the front end stops after them.
+// startMQTT starts the MQTT front end. Call it before starting the MQTT listeners: components stop in reverse order, and the front end must
+// outlive the listeners.
 func (b *builder) startMQTT(p *parts, broker *core.Broker) (listener.Handler, error) {
 	settings := validOr(b.cfg.Protocols.MQTTSettings, mqtt.DefaultConfig())
 	server, err := mqtt.New(broker, mqtt.Cluster{Store: b.cluster.Meta.MQTT(), TakeOver: b.roster.TakeOver, CertName: b.cfg.Auth.CertLogin}, settings)

@@ -109,7 +109,7 @@ func (n *Node) run(ctx context.Context, afterReset bool) error {
 		left = n.drainer.TransferLeadership(context.WithoutCancel(ctx)) // a transfer saves the peers from waiting for an election timeout
 	}
 	err = p.stopAll(n.cfg.StopTimeout - time.Since(stopping))
-	left.Report(n.cfg.Logger, n.drainer.TransferFailureLevel()) // log only now, because the level depends on whether the peers are stopping too
+	left.Report(n.cfg.Logger, n.drainer.TransferFailureLevel()) // log failed transfers only now, because their log level depends on whether the peers are stopping too
 	if err != nil {
 		return n.abandonStop(p, err)
 	}
@@ -118,14 +118,14 @@ func (n *Node) run(ctx context.Context, afterReset bool) error {
 	return err
 }
 
-// abandonStop stops waiting for a timed-out shutdown and returns the error. Raft may still be running, so a goroutine closes the stores
-// after all components have stopped. If the process exits first, the next start performs normal crash recovery.
+// abandonStop gives up on a shutdown that has timed out, and returns the error to report. Raft may still be using the stores, so a
+// goroutine closes them once all components have stopped. If the process exits first, the next start performs normal crash recovery.
 func (n *Node) abandonStop(p *parts, timeout error) error {
 	if n.disk.Stalled() {
 		timeout = fmt.Errorf("%w: %w", timeout, diskwatch.ErrStalled)
 	}
 	err := fmt.Errorf("stopped without closing the data directory: %w", timeout)
-	if n.resetter.Pending() { // do not empty the data directory while a component may still write to it
+	if n.resetter.Pending() { // the reset must not run now, because a component may still be writing to the data directory
 		err = fmt.Errorf("the reset or join was not completed; restart the node and repeat the command: %w", err)
 	}
 	go func() {

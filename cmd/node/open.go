@@ -76,7 +76,7 @@ func (b *builder) openPorts() (err error) {
 		return fmt.Errorf("cluster: %w", err)
 	}
 	b.closers = append(b.closers, b.endpoints.Peers)
-	if w.Gossip == nil { // gossip does not bind its port until later, so check for a conflict now
+	if w.Gossip == nil { // gossip binds its port later, so bind the port briefly now to detect a conflict early
 		probe, err := w.Listen(b.cfg.Gossip)
 		if err != nil {
 			return fmt.Errorf("gossip: %w", err)

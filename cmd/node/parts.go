@@ -56,14 +56,14 @@ func (p *parts) start(name string, run func(context.Context) error) {
 	}()
 }
 
-// startStore is like start, but for a store that Raft reads and writes.
+// startStore runs a store that Raft uses. Unlike other components, a store keeps running after a shutdown timeout, until Raft has stopped.
 func (p *parts) startStore(name string, run func(context.Context) error) {
 	p.start(name, run)
 	p.running[len(p.running)-1].store = true
 }
 
 // failure returns the error of the first failed component, or nil. After a failure, the process should exit. If a stalled disk blocks the
-// exit, the supervisor may have to kill the process.
+// exit, the service manager may have to kill the process.
 func (p *parts) failure() error {
 	if err := p.broken.Load(); err != nil {
 		return *err

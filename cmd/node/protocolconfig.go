@@ -20,8 +20,8 @@ import (
 
 // Protocols configures the optional protocols. The zero value leaves them all disabled until rabbitmq-plugins enables them.
 type Protocols struct {
-	// Plugins lists the plugins to enable on their default ports. Setting a listener address also enables
-	// the protocol, but only on that address.
+	// Plugins lists the plugins to enable on their default ports. A protocol that is not listed is still enabled if it has a listener
+	// address, but it then listens only on that address.
 	Plugins []string
 
 	STOMP, MQTT       Listeners
@@ -61,7 +61,7 @@ type WebListeners struct {
 	MaxFrameBytes int64         // if 0, only the protocol's own limits apply
 }
 
-// transport is a row of the table of optional listeners.
+// transport describes one way to reach an optional protocol, such as MQTT over WebSocket.
 type transport struct {
 	plugin      string
 	protocol    string // the plugin that provides the front end
@@ -112,8 +112,9 @@ func (p Protocols) withDefaults() Protocols {
 	return p
 }
 
-// requiredPlugins returns the plugins enabled by a flag or a WARREN_* variable. If one of them fails, the node does not start. Plugins
-// enabled in a file are not required. Earlier releases ignored those settings, so an error in them must not stop an upgraded node.
+// requiredPlugins returns the plugins whose failure keeps the node from starting: those enabled by a flag or a WARREN_* variable. Plugins
+// enabled in a file are not required. Earlier releases ignored plugin settings in files, so an old mistake there must not stop a node after
+// an upgrade.
 func (c *Config) requiredPlugins() (names []string) {
 	for name, flag := range c.Protocols.enablingFlags() {
 		if c.origin(flag).Place == "" {
@@ -242,8 +243,8 @@ func (c *Config) pluginErrors(names []string) error {
 	return errors.Join(errs...)
 }
 
-// CheckPlugins reports the non-fatal plugin errors, which Check omits. The first result covers plugins enabled in a
-// configuration file, and the second covers disabled plugins.
+// CheckPlugins reports the plugin errors that do not keep the node from starting, and that Check therefore omits. The first result covers
+// plugins enabled in a configuration file, and the second covers disabled plugins.
 func (c Config) CheckPlugins() (enabled, disabled error) {
 	c = c.withDefaults()
 	on := plugins.WithDependencies(c.Protocols.Configured())

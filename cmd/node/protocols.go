@@ -20,7 +20,7 @@ type frontEnds struct {
 	mqtt     atomic.Pointer[mqtt.Server] // atomic because other nodes can call yieldClientID during startup
 }
 
-// openPlugins binds the ports of the enabled protocols. It runs last, so the node's core ports win any conflict.
+// openPlugins binds the ports of the enabled protocols. It runs after the core ports are bound, so a port conflict fails only the plugin.
 func (b *builder) openPlugins() (err error) {
 	c, p := &b.cfg, &b.cfg.Protocols
 	cfg := runner.Config{
@@ -31,7 +31,7 @@ func (b *builder) openPlugins() (err error) {
 		cfg.Configured[name] = c.origin(flag).String()
 	}
 	ports := c.protocolPorts()
-	if c.World.Gossip == nil { // the addresses of a simulated network cannot be resolved
+	if c.World.Gossip == nil { // skip the port check in a simulation, whose addresses cannot be resolved
 		c.markClashes(ports)
 	}
 	for _, port := range ports {
@@ -44,7 +44,7 @@ func (b *builder) openPlugins() (err error) {
 		} {
 			cfg.Mounts = append(cfg.Mounts, runner.Mount{Plugin: m.plugin, Path: m.path, New: func() (*listener.WebSocket, error) {
 				ws, err := b.newWebSocket(m.plugin)
-				return ws, errors.Join(p.Invalid[m.options], err) // fail closed: the invalid setting may be meant to restrict access
+				return ws, errors.Join(p.Invalid[m.options], err) // fail if a WebSocket setting is invalid, because that setting may be meant to restrict access
 			}})
 		}
 	} else {
@@ -78,8 +78,8 @@ func (b *builder) startPlugins(p *parts, broker *core.Broker, sockets *listener.
 	return nil
 }
 
-// validOr returns settings if they are valid, and defaults otherwise. The defaults only let the node construct the protocol's server. No
-// client sees them, because a misconfigured plugin stays off.
+// validOr returns settings if they are valid, and defaults otherwise. The node needs valid settings to construct each protocol's server,
+// even for a misconfigured plugin. Such a plugin stays off, so no client sees the defaults.
 func validOr[T interface{ Validate() error }](settings, defaults T) T {
 	if settings.Validate() != nil {
 		return defaults

@@ -104,7 +104,7 @@ func startProtocolNode(t *testing.T) protocolNode {
 	files := tlsfiles.Files{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), CA: filepath.Join(dir, "ca.pem")}
 	ca.Write(t, files, "n1", time.Now())
 	secure := &tls.Config{RootCAs: ca.Roots(), ServerName: "localhost"}
-	a, err := ports.Addresses(8) // fixed ports, because another process could take an ephemeral port while the node is drained
+	a, err := ports.Addresses(8) // use fixed ports: draining the node closes its listeners, and another process could then take an ephemeral port
 	if err != nil {
 		t.Fatal(err)
 	}

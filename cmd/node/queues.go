@@ -135,10 +135,10 @@ func (b *builder) assembleEdge(hexIncarnation string) error {
 	return nil
 }
 
-// lead serves a group as its leader. It first verifies that the local replica is not stale after a forced recovery.
+// lead serves a group as its leader, unless a forced recovery of the group has made the local replica stale.
 func (b *builder) lead(ctx context.Context, g *group.Group, term uint64) {
 	select {
-	case <-b.clock.Ready(): // the clock is ready only after the meta group is ready
+	case <-b.clock.Ready(): // this also waits for the meta group, which becomes ready before the clock does
 	case <-ctx.Done():
 		return
 	}
@@ -158,8 +158,8 @@ func (b *builder) newLiveness() *cluster.Liveness {
 	return l
 }
 
-// current blocks until this node has applied every acknowledged metadata change. It sets no timeout, because dead-lettering waits on it. If
-// one dead letter timed out here, the next one could overtake it.
+// current blocks until this node has applied every acknowledged metadata change. It has no timeout, in order to keep dead letters in order:
+// if one dead letter timed out while waiting here, the next one could overtake it.
 func (b *builder) current(ctx context.Context) error {
 	return b.cluster.Meta.Lease().Await(ctx, time.Now())
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// A client loses its connection. While its auto-delete queue is being deleted, the client redeclares the queue through another node. The
-// new queue must survive. As in RabbitMQ, there is one exception: the leader may notice the loss of the old consumer between queue.declare
-// and basic.consume. The queue is then deleted, and the client gets an error and retries.
-func TestAutoDeleteQueueRedeclaredAfterReconnectSurvives(t *testing.T) {
+// A client loses its connection, and redeclares its auto-delete queue through another node while the queue is being deleted. The redeclared
+// queue must survive. One failure is allowed, as in RabbitMQ: if the leader notices the loss of the old consumer between queue.declare and
+// basic.consume, it deletes the queue, and the client gets an error and retries.
+func TestReconnectingClientCanRedeclareAndUseItsAutoDeleteQueue(t *testing.T) {
 	nodes := live.Start(t, node.Config{}, "a", "b", "c")
 	for _, durable := range []bool{true, false} {
 		name := "auto-" + strconv.FormatBool(durable)

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// A node accepts no admin commands while it is joining, so an operator cannot cancel a failing join. The join must time out.
+// A failing join must time out by itself. An operator cannot cancel it, because a node accepts no admin commands while it is joining.
 func TestNodeRestartsStandaloneIfJoiningTimesOut(t *testing.T) {
 	var at [4]string
 	for i := range at {

@@ -86,7 +86,7 @@ func (b *builder) startQueues(p *parts) {
 	p.start("queue groups", b.cluster.Host.Run)
 	p.start("edge", b.edge.Run)
 	p.start("definitions", b.definitions.Run)
-	// Start the outboxes before the core. They then stop after the core, and can send events for the connections closed during shutdown.
+	// Start the event outboxes before the core, so that they stop after it and can still report connections closed during shutdown.
 	b.eventExchange.Watch()
 	forEvents, forTraces := outboxes.Targets(b.routes, b.edge, b.cluster.Alarms)
 	p.start("events", func(ctx context.Context) error { return b.outboxes.Events.Run(ctx, forEvents) })

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/stable"
 )
 
-// gatedVotes blocks the elections of queue groups just before they write their term.
+// gatedVotes is a hard state store that blocks a queue group's election just before the new term is written.
 type gatedVotes struct {
 	Stable
 	reached func()
@@ -46,8 +46,8 @@ func (w watchedFolder) Close() error {
 	return w.Identity.Close()
 }
 
-// Raft panics if a store fails, so the stores must stay open for a replica that stops late.
-func TestAStopThatTimesOutKeepsTheStoresOpenForRaft(t *testing.T) {
+// Raft panics if a store fails, so the stores must stay open while a replica is still running after the shutdown timeout.
+func TestStoresStayOpenUntilRaftStopsEvenIfShutdownTimesOut(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	electing, open, released := make(chan struct{}), make(chan struct{}), make(chan struct{})

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// filesOver returns the TLS settings of an HTTP listener. A listener without a certificate inherits the AMQP listener's certificate and any
-// settings that it leaves unset. For client certificates, the stricter of the two requirements then applies.
+// filesOver returns the TLS settings of an HTTP listener. A listener with its own certificate inherits nothing. Any other listener takes
+// the certificate and all unset settings from the AMQP listener, and uses the stricter of their client certificate requirements.
 func filesOver(own, amqp tlsfiles.Files) tlsfiles.Files {
 	if own.Cert != "" {
 		return own

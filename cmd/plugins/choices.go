@@ -19,8 +19,8 @@ const (
 
 // Choices are the plugins that an operator has enabled or disabled with rabbitmq-plugins.
 type Choices struct {
-	// Enabled also records built-in plugins, although they are always active, because tools such as Ansible expect a plugin to be listed
-	// after they enable it.
+	// Enabled lists the plugins that the operator has enabled. It can include built-in plugins, which are always active anyway, because
+	// tools such as Ansible expect a plugin to be listed after they enable it.
 	Enabled []string
 	// Disabled holds optional plugins that stay off even if the configuration turns them on.
 	Disabled []string
@@ -55,13 +55,13 @@ func (c Choices) Apply(change Change) Choices {
 	}
 }
 
-// Explicit applies c to the configured plugins and returns the resulting list of explicitly enabled plugins.
+// Explicit returns the explicitly enabled plugins: those from the configuration, adjusted by the operator's choices in c.
 func (c Choices) Explicit(configured []string) []string {
 	return union(c.Enabled, Without(configured, c.Disabled))
 }
 
-// Pruned returns c without redundant Disabled entries. An entry is redundant if the configuration does not enable the plugin. Keeping the
-// entry would override a later attempt to enable the plugin in the configuration.
+// Pruned returns c without the Disabled entries for plugins that the configuration does not enable. Such an entry has no effect now, but
+// would keep the plugin off if the operator later enabled it in the configuration.
 func (c Choices) Pruned(configured []string) Choices {
 	c.Disabled = among(c.Disabled, configured)
 	return c

@@ -14,7 +14,7 @@ func OpenFiles() (open, most uint64) {
 		descriptors = "/dev/fd"
 	}
 	if dir, err := os.Open(descriptors); err == nil {
-		if names, err := dir.Readdirnames(0); err == nil { // os.ReadDir would stat every entry on macOS
+		if names, err := dir.Readdirnames(0); err == nil { // use Readdirnames, because os.ReadDir would stat every entry on macOS
 			open = uint64(len(names))
 		}
 		dir.Close()

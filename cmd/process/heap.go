@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	touchBytes = 256 << 20 // maximum amount of idle heap that releaseHeap reallocates
+	touchBytes = 256 << 20 // maximum amount of idle heap that releaseHeap allocates and frees again
 	touchPiece = 32 << 10  // allocation size: a multiple of the page size, and small enough for most gaps in the heap
 	// basePadding is the maximum padding that Go adds to randomize the heap's start address. The padding counts as idle heap, but cannot be
 	// allocated.
@@ -35,8 +35,8 @@ func releaseHeap() {
 	debug.FreeOSMemory()
 }
 
-// usableIdleHeap returns the number of bytes that can be allocated in touchPiece units without growing the heap. A unit needs four
-// contiguous pages. The result assumes the worst case: an unusable gap of three pages next to each used page.
+// usableIdleHeap returns how many bytes can be allocated in pieces of size touchPiece without growing the heap. A piece needs four
+// contiguous pages, so the estimate assumes the worst fragmentation: three unusable free pages next to each used page.
 func usableIdleHeap() uint64 {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)

@@ -12,7 +12,7 @@ import (
 // PIDFile is a file that holds this process's ID. Close removes it.
 type PIDFile string
 
-// WritePID creates the file and its directory.
+// WritePID writes this process's ID to file, creating the file's directory if needed.
 func WritePID(file string) (PIDFile, error) {
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return "", err

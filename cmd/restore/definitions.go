@@ -37,7 +37,7 @@ var lists = []struct {
 	{"bindings", "binding", []string{"source", "destination_type", "destination", "routing_key", "arguments", "vhost"}},
 }
 
-// parseLists reads the lists whose keys have a prefix.
+// parseLists parses the top-level arrays of a definitions file. It looks up each array under its usual name with prefix prepended.
 func parseLists(file map[string]json.RawMessage, prefix string) ([]definition, error) {
 	var all []definition
 	for _, list := range lists {
@@ -112,9 +112,9 @@ func (d definition) String() string {
 	return b.String()
 }
 
-// equal compares two definitions of one object, ignoring fields that can differ without a real conflict. These are the paused state of a
-// shovel or upstream, a virtual host's limits (which duplicate a parameter), and x-queue-type (which duplicates "type" and may be added by
-// an import). It also ignores the extra fields described at export.exact, which can change when a client redeclares a queue.
+// equal compares two definitions of one object. It ignores differences that are not real conflicts. A shovel or upstream may be paused on
+// one side only. A virtual host's limits only duplicate a parameter. An import may add x-queue-type, which duplicates "type". The fields
+// typed_arguments, legacy_arguments and declared_by can change when a client redeclares a queue.
 func (d definition) equal(other definition) bool {
 	a, b := maps.Clone(d.fields), maps.Clone(other.fields)
 	for _, fields := range []map[string]any{a, b} {
@@ -201,8 +201,8 @@ func withAutoDeleted(deleted map[restore.Name]bool, all []definition) map[restor
 
 // choose returns the definitions in the scope and, separately, their dependencies outside the scope.
 func (s scope) choose(all []definition) (inside, needed []definition) {
-	// If the queue was deleted, its auto-delete source exchanges may be gone too, such as a federation link's internal exchange. So restore
-	// the bindings that feed those exchanges as well as the queue's own bindings.
+	// Deleting the selected queue may also have deleted the auto-delete exchanges that route to it, such as a federation link's internal
+	// exchange. So restore the bindings that lead to those exchanges as well as the queue's own bindings.
 	bound := withAutoDeleted(map[restore.Name]bool{{VHost: s.vhost, Name: s.queue}: true}, all)
 	users, sources := make(map[string]bool), make(map[restore.Name]bool)
 	for _, d := range all {

@@ -36,7 +36,7 @@ func (p *planner) checkEffects() {
 	if len(c.survivors) == 0 {
 		return
 	}
-	for again := true; again; { // repeat, because removing one policy may let another one take effect
+	for again := true; again; { // repeat, because dropping one policy from the plan may let another policy take effect
 		again = c.checkPolicies()
 	}
 	c.checkParameters()
@@ -45,8 +45,8 @@ func (p *planner) checkEffects() {
 	c.checkQueueBindings()
 }
 
-// permits reports whether the plan may make a change to an existing queue. It records the change as a warning or a conflict. selected is
-// true if the change comes from the user's selection within the backup. --overwrite allows only selected changes.
+// permits reports whether a change to an existing queue stays in the plan, which it does unless --keep-definitions is set. A change that
+// stays is a conflict, unless --overwrite is set and the user selected the affected object. All other cases produce a warning.
 func (p *planner) permits(change string, selected bool) bool {
 	switch {
 	case p.opts.KeepDefinitions:
@@ -65,7 +65,7 @@ func (p *planner) changes(d definition) bool {
 	return !exists || !d.equal(old)
 }
 
-// checkPolicies checks the plan's policies, and reports whether it removed any of them from the plan.
+// checkPolicies finds restored policies that would change existing objects. It reports whether it dropped any policy from the plan.
 func (c effectCheck) checkPolicies() bool {
 	after := newModel(c.cluster.definitions, c.cluster.exclusive, c.definitions)
 	changed := make(map[string]bool)
@@ -142,8 +142,8 @@ func (c effectCheck) checkParameters() {
 	}
 }
 
-// parameterEffect returns a verb for a parameter's effect, and a predicate that matches the affected queues and exchanges. The predicate is
-// nil if the parameter affects nothing.
+// parameterEffect describes how restoring the parameter d would affect existing queues and exchanges. It returns a verb phrase for the
+// message to the user, and a predicate that matches the affected objects. The predicate is nil if there is no effect.
 func (c effectCheck) parameterEffect(d definition) (verb string, affects func(restore.Name) bool) {
 	switch {
 	case d.isParameter(spec.VHostLimitsComponent):

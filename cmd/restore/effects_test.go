@@ -44,7 +44,7 @@ func policyOf(name, definition string) string {
 	return fmt.Sprintf(`,"policies":[{"name":%q,"pattern":"","definition":{%s}}]`, name, definition)
 }
 
-func TestDefinitionsThatAffectExistingQueuesAreConflicts(t *testing.T) {
+func TestRestoreReportsAConflictIfDefinitionsWouldAffectExistingQueues(t *testing.T) {
 	const (
 		bound  = `,"bindings":[{"source":"x","destination":"other"}]`
 		random = `,"exchanges":[{"name":"x","type":"x-random"}]`
@@ -116,7 +116,7 @@ func TestPotentialMessageLossIsDetectedBeforeRestore(t *testing.T) {
 	}
 }
 
-func TestRestoringAnUntypedBackupPreservesExistingBindingArgumentTypes(t *testing.T) {
+func TestRestoreKeepsExistingBindingArgumentTypesIfTheBackupOmitsThem(t *testing.T) {
 	const binding = onlyQ + `,"bindings":[{"source":"x","destination":"q","arguments":{"v":2}`
 	if p := planFor(t, binding+`}]`, binding+`,"typed_arguments":{"v":"double:2"}}]`, Options{}); len(p.bindings) != 1 || !p.bindings[0].isTypedBinding() || len(p.warnings) > 0 {
 		t.Errorf("with the binding: %+v", p)

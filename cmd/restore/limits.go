@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// ErrLimit means that the restore was refused. It would have hit a cluster limit midway, possibly after deleting queues.
+// ErrLimit means that the restore was refused up front, because it would have hit a cluster limit midway, possibly after deleting queues.
 var ErrLimit = errors.New("the backup exceeds a limit of the cluster")
 
 // checkLimits returns an error if the cluster would refuse to import the definitions of a plan.
@@ -85,8 +85,8 @@ func (d definition) isSkippedExchange() bool {
 	return d.list == "exchanges" && (name == "" || strings.HasPrefix(name, "amq."))
 }
 
-// checkQueueLimits fails if the new queues would exceed max-queues, because the import would then create none of them. It skips a virtual
-// host that has no limit yet: there, the import creates the queues before it sets the backup's limit.
+// checkQueueLimits fails if the new queues would exceed max-queues, because the import would then create none of them. It checks only
+// virtual hosts that already have a limit. In any other virtual host, the import sets the backup's limit after creating the queues.
 func (p *plan) checkQueueLimits(c cluster) error {
 	limits, queues, existing := make(map[string]int64), make(map[string]int64), make(map[string]bool)
 	deleted := make(map[[2]string]bool)

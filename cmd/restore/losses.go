@@ -79,8 +79,8 @@ func (r deadLetterRoute) targets(m *model) []restore.Name {
 
 type deadLetterRoutes struct{ saved, now deadLetterRoute }
 
-// gap describes a dead-letter target queue that would become unreachable. It returns "" if all targets stay reachable, or if the route has
-// changed and still reaches at least one queue.
+// gap describes a dead-letter target queue that is reachable in the backup but would not be after the restore. It returns "" if there is no
+// such queue, or if the queue's dead-letter route has changed and the new route reaches at least one queue.
 func (r deadLetterRoutes) gap(before, after *model) string {
 	reached := make(map[restore.Name]bool)
 	for _, n := range r.now.targets(after) {
@@ -111,7 +111,7 @@ func dropLimits(s queue.Settings) [limitKinds]queue.Limit {
 	return limits
 }
 
-// measure reads the messages of the queues at risk from a backup.
+// measure reads a backup and records the count, size and age of the messages in each queue that may lose messages.
 func measure(risks []*risk, file io.Reader, now time.Time) error {
 	reader, err := backup.NewReader(file)
 	if err != nil {

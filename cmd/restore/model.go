@@ -17,7 +17,7 @@ import (
 // model computes effective settings and routes from a set of definitions.
 type model struct {
 	objects  map[restore.Name]definition   // queues and exchanges
-	from     map[restore.Name][]definition // ordered bindings by source; merging lists can create duplicates
+	from     map[restore.Name][]definition // each source exchange's bindings, in order; a binding that is in several input lists can appear twice
 	policies map[policyScope]policy.Set
 	origins  map[*policy.Policy]definition
 }
@@ -85,7 +85,7 @@ func withNumbers(v any) spec.Object {
 	return object
 }
 
-// inputs returns the values that determine the settings of a queue or an exchange.
+// inputs returns the arguments, the policy and the operator policy that determine the settings of a queue or an exchange.
 func (m *model) inputs(n restore.Name) (arguments map[string]any, user, operator *policy.Policy) {
 	arguments = withNumbers(m.objects[n].fields["arguments"])
 	kind := policy.KindOf(arguments)

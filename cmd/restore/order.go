@@ -2,26 +2,27 @@ package restore
 
 import "github.com/warrenmq/warren/broker/restore"
 
-// maxPasses limits the passes over the backup file. A common delay topology chains 28 queues, and each queue needs its own pass.
+// maxPasses limits the passes over the backup file. Each queue in a dead-letter chain needs its own pass, and a common setup for delaying
+// messages chains 28 queues.
 const maxPasses = 32
 
-// loadOrder decides which pass over the file loads each queue. A restored queue may immediately forward dead letters or delayed messages.
-// Its targets are loaded in an earlier pass, so that forwarded messages cannot overtake restored messages.
+// loadOrder decides which pass over the backup file loads each queue. A restored queue may immediately forward dead letters or delayed
+// messages. Its target queues are loaded in an earlier pass, so that forwarded messages arrive after the targets' own restored messages.
 type loadOrder struct {
 	model  *model
 	filled map[restore.Name]bool   // the queues that have records to load
 	pass   map[restore.Name]int    // pass number by queue; set to 0 while a queue is being visited, so that recursion stops at a cycle
-	after  map[deadLetterRoute]int // cache: earliest pass that starts with all of a route's targets loaded
+	after  map[deadLetterRoute]int // caches, for each dead-letter route, the first pass after all of the route's target queues are loaded
 }
 
-// loadPasses returns the queues of each pass.
+// loadPasses groups the queues by the pass over the backup file that loads them.
 func loadPasses(m *model, queues []restore.Queue) (passes [][]restore.Queue) {
 	o := loadOrder{m, make(map[restore.Name]bool), make(map[restore.Name]int), make(map[deadLetterRoute]int)}
 	for _, q := range queues {
 		o.filled[q.Name] = q.Records() > 0
 	}
-	// In a dead-letter cycle, only the first queue visited is sure to be loaded after its targets. Visit the queues with a TTL or delay
-	// first, because they forward messages without any consumer.
+	// Queues should be loaded after their dead-letter targets, but in a cycle that is guaranteed only for the first queue visited. So start
+	// with the queues that have a TTL or a delay, because they forward messages even without a consumer.
 	for _, q := range queues {
 		if q.Exchange || m.settings(q.Name).MessageTTL.Set {
 			o.passOf(q.Name)

@@ -15,14 +15,14 @@ type plan struct {
 
 	deletions   []restore.Queue // queues and exchanges
 	definitions []definition
-	bindings    []definition // imported after the "begin" step, so that no routed message takes a restored stream's offset
-	login       []definition // the restoring user; imported last, because the import may change the password
+	bindings    []definition // imported after the "begin" step, or a newly routed message could take the stream offset of a restored message
+	login       []definition // the user that this restore logs in as; imported last, because the import may change its password
 	queues      []restore.Queue
 	passes      [][]restore.Queue // the queues, grouped by load pass
 	complete    int               // number of queues restored by an earlier attempt
 }
 
-// cluster is the state of the target.
+// cluster is the current state of the cluster that the backup is restored into.
 type cluster struct {
 	export
 	queues                    map[restore.Name]restore.Status // status of the queues being restored
@@ -100,8 +100,8 @@ func (p *planner) delete(n restore.Name) {
 	}
 }
 
-// addInside adds an in-scope definition to the plan. Unchanged definitions are added too, because the plan's deletions may remove them from
-// the cluster.
+// addInside adds a definition that the user selected for the restore. It does so even if the cluster has an identical definition, because
+// that definition may disappear when the plan deletes other objects.
 func (p *planner) addInside(d definition) {
 	old, exists := p.existing[d.String()]
 	differs := exists && !d.equal(old)
@@ -130,7 +130,7 @@ func (p *planner) addInside(d definition) {
 	}
 }
 
-// isUnusedDefault reports whether d is a default object of a new cluster and is still unused.
+// isUnusedDefault reports whether d is the cluster's default virtual host, user or permission, and is still unused.
 func (p *planner) isUnusedDefault(d definition) bool {
 	switch d.list {
 	case "vhosts":
@@ -143,8 +143,8 @@ func (p *planner) isUnusedDefault(d definition) bool {
 	return false
 }
 
-// addNeeded adds an out-of-scope dependency if the cluster lacks it. An existing dependency stays unchanged, because other objects may rely
-// on it.
+// addNeeded adds a definition that was not selected but that a selected object depends on. If the cluster already has the object, it stays
+// unchanged, because other objects may rely on it.
 func (p *planner) addNeeded(d definition) {
 	old, exists := p.existing[d.String()]
 	switch {
@@ -155,8 +155,8 @@ func (p *planner) addNeeded(d definition) {
 	}
 }
 
-// keepBindings makes the plan re-create the existing bindings of each deleted object. The plan also re-creates any auto-delete exchanges
-// that disappear with those bindings.
+// keepBindings preserves the cluster's bindings of each queue or exchange that the plan replaces. It adds those bindings to the plan, along
+// with any auto-delete exchanges that would disappear with them.
 func (p *planner) keepBindings() {
 	if len(p.deletions) == 0 {
 		return

@@ -175,7 +175,7 @@ func (r *run) plan(ctx context.Context) (plan, error) {
 	return p, p.checkLimits(c)
 }
 
-// chooseScope narrows the selection to the backup's own scope, and checks that the backup contains the selection.
+// chooseScope sets the virtual host and queue to restore, by default those that were backed up. It fails if the backup lacks them.
 func (r *run) chooseScope(all []definition) error {
 	made := scope{r.summary.Header.VHost, r.summary.Header.Queue}
 	r.scope = scope{cmp.Or(r.VHost, made.vhost), cmp.Or(r.Queue, made.queue)}
@@ -222,12 +222,12 @@ func (r *run) apply(ctx context.Context, p *plan) error {
 	if _, err := r.step(ctx, "begin", p.queues); err != nil {
 		return err
 	}
-	// Restored messages may expire at once, so their dead-letter routes must exist first.
+	// Import the bindings before the messages. A restored message may expire at once, and its dead-letter route must exist by then.
 	if err := r.importDefinitions(ctx, p.bindings); err != nil {
 		return err
 	}
-	// Load the shovel and federation checkpoints before the slow queue upload, which is the likeliest step to be interrupted. A restore
-	// that is resumed without --overwrite cannot replace existing checkpoints, so they must be in place by then.
+	// Load the shovel and federation checkpoints before the queue upload, which is slow and most likely to be interrupted. If the user then
+	// resumes the restore without --overwrite, it could no longer replace the cluster's existing checkpoints.
 	if err := r.loadCheckpoints(ctx); err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ type ring struct {
 	savedExclusive, liveExclusive int
 }
 
-// planRings adjusts the planned bindings of each ring to preserve the mapping from routing keys to queues.
+// planRings adjusts the planned bindings of each partitioning exchange, so that routing keys keep mapping to the same queues.
 func (p *planner) planRings() {
 	saved, live, planned := newModel(p.backup.definitions), newModel(p.cluster.definitions), newModel(p.bindings)
 	savedExclusive, liveExclusive := newModel(p.backup.exclusive), newModel(p.cluster.exclusive)
@@ -69,8 +69,8 @@ func (p *planner) planRing(r ring) []definition {
 	return order
 }
 
-// arrange inserts the planned bindings into `fixed` and keeps the order of the existing elements. Each inserted binding follows its
-// predecessor from the backup.
+// arrange merges the planned bindings into the list fixed, without reordering that list. Each planned binding is placed after the binding
+// that precedes it in the backup.
 func (r ring) arrange(fixed []definition) []definition {
 	isFixed, isPlanned := identities(fixed), identities(r.planned)
 	behind, predecessor := make(map[string][]definition), ""

@@ -46,8 +46,8 @@ func (r *run) restoresCheckpoint(c *backup.Checkpoint) bool {
 	return r.scope.queue == "" && r.scope.has(restore.Name{VHost: c.VHost})
 }
 
-// pauseShovels pauses each shovel whose checkpoint will be overwritten. A running shovel would treat the restored stream queue as new, and
-// would forward all messages again.
+// pauseShovels pauses each shovel whose checkpoint will be overwritten. If such a shovel kept running, it would mistake its restored source
+// stream for a new stream and forward all messages again.
 func (r *run) pauseShovels(ctx context.Context) error {
 	for _, c := range r.summary.Checkpoints {
 		if !r.Overwrite || c.Kind != workerstate.Shovel || !r.restoresCheckpoint(&c) {

@@ -93,7 +93,7 @@ func (r *run) reportMQTT(what string, c restore.Counts) {
 	}
 }
 
-// filter reports whether to send a record and whether this is the last record needed.
+// filter decides whether to upload a backup record. It sets last if no later record in the file is needed.
 type filter func(backup.Record) (send, last bool)
 
 // upload rereads the file and filters its records. It encodes the chosen records as a new backup and sends that to the node.

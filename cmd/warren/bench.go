@@ -147,8 +147,8 @@ func (o *benchOptions) loadTLS() (*tls.Config, error) {
 }
 
 func runBench(cmd *cobra.Command, o *benchOptions) error {
-	// The benchmark must live long enough to delete its queues, so ignore SIGPIPE. A second Ctrl-C forces an exit, unless it follows the
-	// first very quickly: timeout(1) and some other wrappers deliver each signal twice.
+	// Ignore SIGPIPE, so that the benchmark can still delete its queues if its output is closed. A second Ctrl-C forces an exit, but not if
+	// it comes right after the first, because timeout(1) and some other wrappers deliver each signal twice.
 	signal.Ignore(syscall.SIGPIPE)
 	defer context.AfterFunc(cmd.Context(), func() {
 		time.AfterFunc(time.Second, func() { signal.Reset(os.Interrupt, syscall.SIGTERM) })

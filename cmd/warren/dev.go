@@ -30,7 +30,7 @@ const (
 	devManagement = 15672
 	// devMetrics is the first node's Prometheus port.
 	devMetrics = 15692
-	// devMaxOffset is the largest offset that keeps the ports of nine nodes in the valid range.
+	// devMaxOffset is the largest port offset at which a nine-node cluster still has valid port numbers.
 	devMaxOffset = 1<<16 - devMetrics - 9
 	// devStopTimeout is the time allowed for a graceful shutdown. After it, the node is killed.
 	devStopTimeout = 25 * time.Second
@@ -115,7 +115,7 @@ func (d *dev) run(ctx context.Context) error {
 	return d.follow(ctx)
 }
 
-// follow restarts any node that exits. For example, the user may kill a node to try out failover.
+// follow restarts any node that exits, such as a node that the user has killed to try out failover.
 func (d *dev) follow(ctx context.Context) error {
 	d.following.Store(true)
 	ended := make(map[*devNode]time.Time) // exit time of each node, kept until the node is ready again
@@ -150,8 +150,8 @@ func (d *dev) follow(ctx context.Context) error {
 	}
 }
 
-// lockDataDir locks the data directory. The page argument is the address of the management UI. If the directory is
-// already locked, the error names the process that holds the lock.
+// lockDataDir locks the data directory, and records this process's ID and management UI address (page) in the lock file. If the directory
+// is already locked, the error names the process that holds the lock.
 func lockDataDir(data, page string) (*os.File, error) {
 	if err := os.MkdirAll(data, 0o750); err != nil {
 		return nil, err
@@ -214,7 +214,7 @@ func (d *dev) address(port int) string { return "127.0.0.1:" + strconv.Itoa(port
 
 func (d *dev) start(i int) error {
 	self, err := os.Executable()
-	if err != nil { // on Linux, finding the executable requires /proc
+	if err != nil { // on Linux, os.Executable fails without /proc, so fall back to the program name
 		self, err = exec.LookPath(os.Args[0])
 	}
 	if err != nil {
@@ -238,7 +238,7 @@ func (d *dev) start(i int) error {
 		"--seeds", strings.Join(seeds, ","), "--expect", strconv.Itoa(d.nodes))
 	n.cmd.Args = append(n.cmd.Args, d.protocolFlags(n)...)
 	n.cmd.Stdout, n.cmd.Stderr = n.output, n.output
-	n.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C reaches only this process, which stops the nodes
+	n.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a separate process group keeps Ctrl-C from reaching the node, so that this process controls the shutdown
 	if err := n.cmd.Start(); err != nil {
 		return errors.Join(err, logs.Close())
 	}
@@ -286,7 +286,7 @@ func (d *dev) waitReady(ctx context.Context) error {
 // serves reports whether the node is ready for clients and knows the leader of every group.
 func (n *devNode) serves(ctx context.Context) bool {
 	c := control.NewClient(n.dir)
-	if self, err := c.Self(ctx); err != nil || self.PID != n.cmd.Process.Pid { // another process may own the control socket
+	if self, err := c.Self(ctx); err != nil || self.PID != n.cmd.Process.Pid { // check the PID, because the response may come from another process that uses the same data directory
 		return false
 	}
 	s, err := c.Status(ctx)
@@ -298,7 +298,7 @@ func (d *dev) failure(n *devNode) error {
 	if why, ok := strings.CutPrefix(n.output.last, "warren: "); ok {
 		return fmt.Errorf("%s exited: %s (log: %s)", n.name, why, n.log)
 	}
-	if n.err == nil { // the node was stopped by a command
+	if n.err == nil { // a clean exit means that the node received a stop command
 		return fmt.Errorf("%s exited (log: %s)", n.name, n.log)
 	}
 	return fmt.Errorf("%s exited: %w (log: %s)", n.name, n.err, n.log)

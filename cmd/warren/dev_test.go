@@ -56,12 +56,12 @@ func TestDevReportsWhyANodeExited(t *testing.T) {
 	}
 }
 
-func TestDevSkipsProtocolPortsThatItCannotUse(t *testing.T) {
+func TestDevCommandSkipsBusyOrInvalidProtocolPorts(t *testing.T) {
 	busy, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer busy.Close()
 	var out strings.Builder
-	d := dev{out: &out, offset: busy.Addr().(*net.TCPAddr).Port - 1884} // node2 gets a busy MQTT port and an invalid STOMP port
+	d := dev{out: &out, offset: busy.Addr().(*net.TCPAddr).Port - 1884} // with this offset, node2's MQTT port is the busy port, and its STOMP port is out of range
 	flags := strings.Join(d.protocolFlags(&devNode{index: 1, name: "node2"}), " ")
 	if want := "--enabled-plugins rabbitmq_stomp,rabbitmq_mqtt,rabbitmq_web_amqp --stomp-listen none --mqtt-listen none"; flags != want {
 		t.Errorf("flags %s, want %s", flags, want)

@@ -26,6 +26,6 @@ func checkCommandLines(cmd *cobra.Command) {
 	}
 }
 
-// takesSettings reports whether cmd's flags are node settings. Such flags may be repeated, with only a warning (see package config).
-// Existing start scripts override settings by appending flags, and must keep working after an upgrade.
+// takesSettings reports whether cmd's flags are node settings. Repeating such a flag causes only a warning (see package config), because
+// existing start scripts override settings by appending flags and must keep working after an upgrade.
 func takesSettings(cmd *cobra.Command) bool { return cmd.Flags().Lookup("config") != nil }

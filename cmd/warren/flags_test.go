@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/cmdline"
 )
 
-func TestNoSubcommandSilentlyDropsAValue(t *testing.T) {
+func TestEverySubcommandDetectsEmptyArgumentsAndRepeatedFlags(t *testing.T) {
 	var visit func(*cobra.Command)
 	visit = func(parent *cobra.Command) {
 		for _, cmd := range parent.Commands() {

@@ -35,7 +35,7 @@ func addHelpTopics(root *cobra.Command) {
 		}
 		return names, directive
 	}
-	// Subcommands inherit this template. The condition keeps the topic list out of their help.
+	// Subcommands inherit this template, so it checks .HasParent to show the topic list only in the root command's help.
 	root.SetUsageTemplate(root.UsageTemplate() + "{{if not .HasParent}}\n" + topicList() + "{{end}}")
 }
 

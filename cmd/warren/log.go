@@ -76,7 +76,7 @@ func verifyRest(out io.Writer, folder string) error {
 	} else {
 		err = fmt.Errorf("groups.db: %w", err)
 	}
-	// Check the resynchronized meta store first, because it replaces the corrupt store at the next start.
+	// Try meta.renewed first. If it is valid, it replaces the corrupt store in meta at the next start.
 	entries, whole, damaged := meta.Verify(filepath.Join(folder, "meta.renewed"), true)
 	if damaged != nil {
 		entries, whole, damaged = meta.Verify(filepath.Join(folder, "meta"), false)

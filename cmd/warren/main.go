@@ -38,8 +38,8 @@ func main() {
 	}
 }
 
-// asTool reports whether the binary should act as warrenctl. This applies to three invocations: under the name of a RabbitMQ tool, as
-// `warren ctl`, and with a warrenctl command such as `warren drain`.
+// asTool reports whether the binary should act as warrenctl. It should if it was invoked under the name of a RabbitMQ tool, as `warren
+// ctl`, or directly with a warrenctl command, as in `warren drain`.
 func asTool(args []string) (program string, rest []string, ok bool) {
 	name := filepath.Base(args[0])
 	switch {

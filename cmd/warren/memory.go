@@ -21,8 +21,8 @@ func setGCLimit(watermark uint64) {
 // the process would then spend all its time collecting garbage.
 const garbageFloor = 64 << 20
 
-// minHeadroom leaves room for the executable's resident pages. These pages count toward the watermark but not toward Go's memory limit.
-// With less headroom, uncollected garbage could raise the memory alarm on a small node.
+// minHeadroom is the minimum gap between Go's memory limit and the memory watermark. It covers the executable's resident pages, which count
+// only toward the watermark. With a smaller gap, uncollected garbage could raise the memory alarm on a small node.
 const minHeadroom = 48 << 20
 
 // garbageLimit returns the Go memory limit: the watermark minus headroom for memory outside the Go runtime. The headroom is 10% of the
@@ -34,9 +34,9 @@ func garbageLimit(watermark uint64) int64 {
 
 const (
 	spareEvery = 10 * time.Second // interval between heap checks
-	spareLeast = 16 << 20         // minimum spare bytes that justify a collection
-	spareShare = 8                // spare memory must also be at least 1/8 of the live heap
-	calmShare  = 4                // allocations since the last check must not exceed 1/4 of the spare memory
+	spareLeast = 16 << 20         // release memory only if at least this many bytes are garbage or free
+	spareShare = 8                // release memory only if garbage and free memory amount to at least 1/8 of the live heap
+	calmShare  = 4                // release memory only if allocations since the last check are at most 1/4 of the garbage and free memory
 )
 
 // heap holds the Go runtime's memory statistics, in bytes.
@@ -46,8 +46,8 @@ type heap struct {
 	allocated uint64 // total bytes allocated since the process started
 }
 
-// releaseIdleMemory returns spare memory to the operating system after busy periods, until ctx ends. On its own, Go would keep as much
-// spare memory as the live heap takes.
+// releaseIdleMemory returns unused memory to the operating system after busy periods, until ctx ends. Without it, Go would retain about
+// twice the size of the live heap.
 func releaseIdleMemory(ctx context.Context) {
 	tick := time.NewTicker(spareEvery)
 	defer tick.Stop()
@@ -65,7 +65,7 @@ func releaseIdleMemory(ctx context.Context) {
 	}
 }
 
-// worth reports whether spare memory should be released, given the bytes allocated since the last check.
+// worth reports whether there is enough unused memory to release, and whether the process has allocated little since the last check.
 func (h heap) worth(allocated uint64) bool {
 	return h.spare >= max(spareLeast, h.live/spareShare) && allocated <= h.spare/calmShare
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/warrenmq/warren/cluster/tick"
 )
 
-// A message passes through about ten goroutines on each node. If other CPUs are idle, Go wakes a thread at almost
-// every handoff, and under moderate load these wakeups cost more than the work itself. A node therefore runs with
-// GOMAXPROCS=1 until it needs more CPU. Blocking system calls still get their own threads.
+// A node runs with GOMAXPROCS=1 until it needs more CPU. A message passes through about ten goroutines on each node, and with idle CPUs
+// available, Go wakes a thread at almost every handoff. Under moderate load, these wakeups cost more than the work itself. Even with
+// GOMAXPROCS=1, blocking system calls get their own threads.
 const (
 	loadInterval  = 200 * time.Millisecond // matches the disk stall monitor's interval, so one wakeup serves both
 	busyLoad      = 0.6                    // share of one CPU above which the node uses all CPUs

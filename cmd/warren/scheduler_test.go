@@ -2,7 +2,7 @@ package main
 
 import "testing"
 
-func TestParallelismFollowsTheLoad(t *testing.T) {
+func TestSchedulerUsesOneCPUAtLowLoadAndAllCPUsAtHighLoad(t *testing.T) {
 	var p parallelism
 	for i, step := range []struct {
 		load      float64

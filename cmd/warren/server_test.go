@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-func TestGarbageIsCollectedBeforeTheWatermark(t *testing.T) {
+func TestGoMemoryLimitIsSetBelowTheWatermarkButHasAMinimum(t *testing.T) {
 	for watermark, want := range map[uint64]int64{
 		1000 << 20: 900 << 20,
 		150 << 20:  102 << 20, // 10% headroom would not cover the executable's pages
@@ -262,7 +262,7 @@ func TestDefinitionsAreImportedOnce(t *testing.T) {
 		must(t, err)
 		ch, err := c.Channel()
 		must(t, err)
-		if _, err := ch.QueueDelete("q", false, false, false); err != nil { // a restart must not import the queue again
+		if _, err := ch.QueueDelete("q", false, false, false); err != nil { // delete the imported queue, to check that a restart does not import it again
 			t.Error(err)
 		}
 		c.Close()

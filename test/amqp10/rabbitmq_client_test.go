@@ -102,8 +102,8 @@ func rabbitMQClientScenarios() []scenario {
 		}},
 		{"RabbitMQ client: requests and replies", func(s *script) {
 			s.declare("$q", "quorum")
-			// The responder waits on this channel until the requester's Publish has returned. The client would lose an earlier direct
-			// reply.
+			// The responder waits on this channel until the requester's Publish has returned, because the client library loses a direct
+			// reply that arrives before then.
 			registered := make(chan struct{}, 2)
 			defer close(registered)
 			responder, err := s.rabbitMQClient().NewResponder(s.ctx, rmq.ResponderOptions{

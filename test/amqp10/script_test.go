@@ -115,7 +115,7 @@ func (s *script) next(r *amqp.Receiver) *amqp.Message {
 	return m
 }
 
-// take accepts and records a number of messages.
+// take receives count messages, records them in the transcript and accepts them.
 func (s *script) take(r *amqp.Receiver, count int) {
 	for range count {
 		m := s.next(r)
@@ -136,7 +136,8 @@ func (s *script) bodies(r *amqp.Receiver) (all []string) {
 	}
 }
 
-// result returns an error's scope and condition. It omits the description field, because clients do not act on that text.
+// result formats an AMQP 1.0 error as its scope (link, session or connection) and condition. It omits the description, which clients
+// ignore.
 func (s *script) result(err error) string {
 	if err == nil {
 		return "ok"

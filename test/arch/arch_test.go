@@ -14,8 +14,8 @@ import (
 
 const module = "github.com/warrenmq/warren/"
 
-// mayImport maps a package prefix to its allowed imports from this module. The longest matching prefix applies, so X/internal/... follows
-// the rule of X. Allowing a package also allows its subpackages.
+// mayImport maps a package path prefix to the packages of this module that it may import, including their subpackages. The longest matching
+// prefix applies, so X/internal/... follows the rule of X.
 var mayImport = map[string][]string{
 	"proto":           {},
 	"broker/wire":     {},

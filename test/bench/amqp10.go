@@ -45,7 +45,7 @@ func (c *amqp10Client) Consume(ctx context.Context, t Topology, queue int, deliv
 	return nil
 }
 
-// Publisher attaches to the topology's first queue, because an AMQP 1.0 link has only one target.
+// Publisher publishes only to the topology's first queue and ignores routing keys, because an AMQP 1.0 link has only one target.
 func (c *amqp10Client) Publisher(t Topology, window int, confirmed func(error)) (PublishFunc, error) {
 	ctx := context.Background() // no cancellation needed: closing the connection ends every call
 	sender, err := c.session.NewSender(ctx, t.address(0), nil)

@@ -41,8 +41,8 @@ type Cluster interface {
 
 // Client is one connection to a node. Its methods are not called concurrently.
 type Client interface {
-	// Declare creates a queue and its bindings, with the connected node as the leader. Queue 0 is declared first. That call also creates
-	// the objects shared by all queues.
+	// Declare creates a queue and its bindings, with the connected node as the leader. Declare queue 0 first, because that call also
+	// creates the objects shared by all queues.
 	Declare(ctx context.Context, t Topology, queue int) error
 	// Delete reverses Declare.
 	Delete(ctx context.Context, t Topology, queue int) error

@@ -36,7 +36,7 @@ const (
 	backlogStep = 500_000
 	backlogSize = 12 // bytes per message; larger messages would take much longer and need gigabytes of disk space
 
-	sustainedShare = 0.8 // fraction of the offered load that must be confirmed
+	sustainedShare = 0.8 // a curve stops once the broker confirms less than this fraction of the offered load
 )
 
 // curve is a series of measurements on one cluster.
@@ -90,7 +90,7 @@ func mostConnections() (int, error) {
 	return int(min(files.Cur, maxConnections+spareFiles)) - spareFiles, nil
 }
 
-// curvePlan divides the curves into groups. Each group runs on one cluster. A curve that reports memory use needs a fresh cluster.
+// curvePlan groups the curves that can share a cluster. A curve that reports memory use gets a fresh cluster of its own.
 func curvePlan() ([][]curve, error) {
 	most, err := mostConnections()
 	if err != nil {
@@ -163,7 +163,7 @@ func (c *curveRun) probe(name string, queues int) Workload {
 	return Workload{Name: name, Queues: queues, Size: kib, Window: openWindow, Rate: probeRate}.withDefaults(c.duration)
 }
 
-// grown sets r.Stopped if the cluster did not reach x queues, connections or messages in time.
+// grown checks that the cluster has reached x queues, connections or messages. If it has not, grown marks r as the end of the curve.
 func (c *curveRun) grown(r *Result, x int) {
 	if c.reached < x {
 		r.X, r.Stopped = c.reached, fmt.Sprintf("did not reach %s within %.0f s", integer(x), c.stepLimit.Seconds())

@@ -96,7 +96,7 @@ func (r *Report) CurveTable(curve string) string {
 	return markdownTable(lines, 2)
 }
 
-// kilobytesPerUnit returns the cluster's memory growth from the first sample to the last, per unit of Result.X.
+// kilobytesPerUnit returns the cluster's memory growth per added queue, connection or message, between the first and last samples.
 func kilobytesPerUnit(samples []Result) float64 {
 	first, last := samples[0], samples[len(samples)-1]
 	return 1000 * (last.megabytes() - first.megabytes()) / float64(last.X-first.X)
@@ -117,5 +117,5 @@ func (r *Report) curveSection(curve string) string {
 	return fmt.Sprintf("![%s](%s)\n\n%s", curveTitles[curve].plot, imagePath(curve), r.CurveTable(curve))
 }
 
-// imagePath is relative to the docs directory.
+// imagePath returns the path of a curve's plot, relative to the docs directory.
 func imagePath(curve string) string { return "images/bench-" + curve + ".svg" }

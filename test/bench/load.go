@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/test/internal/wait"
 )
 
-// maxConsumerConnections is a multiple of Nodes, so that all queues on one connection have the same leader.
+// maxConsumerConnections limits the consumers' connections. It is a multiple of Nodes, so all queues on one connection share a leader.
 const maxConsumerConnections = 4 * Nodes
 
 // load holds the connected publishers and consumers of a workload.
@@ -114,7 +114,7 @@ func (l *load) onDelivery(err error) {
 		l.fail(err)
 		return
 	}
-	if l.topology.Transient { // without confirms, each delivery frees a slot in the single publisher's window
+	if l.topology.Transient { // transient workloads have one publisher and no confirms, so treat each delivery as a confirm
 		<-l.publishers[0].window
 		l.confirmed.Add(1)
 	}
@@ -172,7 +172,7 @@ func (l *load) drain(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// reset clears the statistics of a drained load.
+// reset clears the statistics. No messages may be in flight.
 func (l *load) reset() {
 	l.published.Store(0)
 	l.confirmed.Store(0)
@@ -182,7 +182,7 @@ func (l *load) reset() {
 	}
 }
 
-// latency returns the confirm latencies of a drained load.
+// latency returns the confirm latencies of all publishers. No messages may be in flight.
 func (l *load) latency() *histogram {
 	var all histogram
 	for _, p := range l.publishers {

@@ -16,9 +16,9 @@ import (
 const (
 	// overheadLimit is the time allowed for a measurement beyond its configured duration.
 	overheadLimit = time.Minute
-	// featureLimit replaces overheadLimit for the feature workloads, which have several phases or a fixed number of messages.
+	// featureLimit is the extra time allowed for a feature workload, which can have several phases or a fixed number of messages.
 	featureLimit = 3 * time.Minute
-	// tailLimit caps the wait for background work after the last delivery. Replicating acknowledgements is one example of such work.
+	// tailLimit caps the wait after the last delivery for the broker's background work, such as replicating acknowledgements.
 	tailLimit = 300 * time.Millisecond
 	// warmUpDeliveries caps the number of warm-up deliveries. Without the cap, a slow broker would take seconds to drain them.
 	warmUpDeliveries = 500

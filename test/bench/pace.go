@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// minTick limits the pacer's wakeups. At higher rates, several messages become due per tick.
+// minTick is the minimum interval between the pacer's wakeups. If the publish rate is too high for that, each wakeup sends several
+// messages.
 const minTick = 100 * time.Microsecond
 
 // pacer schedules messages at even intervals. It uses a timerfd, because time.Sleep can return a millisecond late. That delay would count

@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// Run implements the proof named "bench". It measures two workloads once each, at full load, on Warren (without a cluster secret) and on
-// Debian's RabbitMQ. If RabbitMQ is not installed, Run prints a notice and returns only Warren's results.
+// Run implements the "bench" proof (see test/proof). It measures two workloads once each, at full load, on Warren (without a cluster
+// secret) and on Debian's RabbitMQ. If RabbitMQ is not installed, Run prints a notice and returns only Warren's results.
 func Run(ctx context.Context, out io.Writer) (warren, rabbit []Result, err error) {
 	workloads := slices.DeleteFunc(Workloads(15*time.Second), func(w Workload) bool { return w.Name != "1k" && w.Name != "12b" })
 	warren, err = runTurn(ctx, out, Warren(IDWarren, "Warren", "", cluster.Options{}), 1, workloads)

@@ -15,8 +15,8 @@ import (
 const (
 	// connectLimit is the time limit for opening all idle MQTT connections.
 	connectLimit = 30 * time.Second
-	// settleDelay lets a broker free the memory used by the logins. RabbitMQ hibernates a connection's process after 1
-	// s, and Warren returns spare memory within 20 s.
+	// settleDelay is the wait between connecting the idle clients and measuring memory. It lets the broker free memory used by the logins:
+	// RabbitMQ hibernates a connection's process after 1 s, and Warren returns spare memory within 20 s.
 	settleDelay = 22 * time.Second
 )
 

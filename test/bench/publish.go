@@ -39,7 +39,7 @@ func PublishProtocols(docs string, r *Report) error {
 	return write(docs, map[string]string{"protocols": r.setup() + r.sampling() + "\n" + r.Table()}, map[string]string{})
 }
 
-// withoutBefore returns a copy of r without the results for the -before build. The manual shows only the current build.
+// withoutBefore returns a copy of r without the baseline build given by the -before flag. The documentation shows only the current build.
 func (r *Report) withoutBefore() *Report {
 	current := *r
 	current.Brokers = slices.DeleteFunc(slices.Clone(r.Brokers), func(b Broker) bool { return b.ID == IDBefore })
@@ -64,7 +64,7 @@ func write(docs string, sections, files map[string]string) error {
 	return nil
 }
 
-// checkComplete keeps the results of a partial or interrupted run out of the documentation.
+// checkComplete fails if a report comes from a partial or interrupted run, so that such results stay out of the documentation.
 func checkComplete(table, curves *Report) error {
 	if err := table.checkSamples(Workloads(0)); err != nil {
 		return err

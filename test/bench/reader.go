@@ -57,7 +57,7 @@ func (s *sequence) stamp(body []byte) []byte {
 	return s.body
 }
 
-// check verifies that body is the next message.
+// check verifies that body has the next expected sequence number and a valid checksum.
 func (s *sequence) check(body []byte) error {
 	s.count++
 	if len(body) < sequenceHeader || binary.BigEndian.Uint32(body[8:]) != crc32.ChecksumIEEE(body[sequenceHeader:]) {

@@ -23,7 +23,7 @@ type Result struct {
 	Seconds         float64       `json:"seconds"`              // elapsed time up to the last confirm and the last delivery
 	PerSec          float64       `json:"per_second"`           // confirms per second while publishing, or queues declared per second
 	DeliveredPerSec float64       `json:"delivered_per_second"` // measured only while the publishers run
-	Backlog         int64         `json:"backlog"`              // pending deliveries of confirmed messages at the end of publishing
+	Backlog         int64         `json:"backlog"`              // number of deliveries still owed for confirmed messages when publishing ends
 	P50             time.Duration `json:"p50_ns"`               // median latency from the intended send time to the confirm
 	P99             time.Duration `json:"p99_ns"`
 	CPU             float64       `json:"cpu_us"`        // CPU microseconds of all nodes, divided by Count
@@ -35,7 +35,7 @@ type Result struct {
 	KBPerNewConnection float64 `json:"kb_per_new_connection,omitempty"`
 	KBPerConnection    float64 `json:"kb_per_connection,omitempty"`
 
-	Baseline        *Result       `json:"baseline,omitempty"`           // result of the same load without the feature or the flooding tenant
+	Baseline        *Result       `json:"baseline,omitempty"`           // result of the same load with the measured feature off, or without the competing tenant
 	RSSGrowth       int64         `json:"rss_growth,omitempty"`         // largest RSS growth of any node, in bytes
 	RSSGrowthAtRest int64         `json:"rss_growth_at_rest,omitempty"` // like RSSGrowth, but after the nodes have been idle
 	MaxLateness     time.Duration `json:"max_lateness_ns,omitempty"`    // longest delay from a scheduled message's due time to its delivery

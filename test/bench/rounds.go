@@ -46,7 +46,7 @@ func runRounds(ctx context.Context, progress io.Writer, report *Report, workload
 	return errors.Join(failures...)
 }
 
-// order rotates the brokers, so that each one runs early in some rounds and late in others.
+// order returns the order in which to measure the brokers in a round. It rotates them, so that no broker always runs first or last.
 func order(brokers []Broker, round, rounds int) []Broker {
 	step := (len(brokers) + rounds - 1) / rounds
 	first := round * step % len(brokers)

@@ -16,7 +16,7 @@ import (
 
 const (
 	scheduledMessages = 1_000_000
-	// With a -duration below fullScheduleDuration, the workload schedules proportionally fewer messages.
+	// fullScheduleDuration is the lowest -duration that uses all scheduledMessages. A shorter run schedules proportionally fewer.
 	fullScheduleDuration = 2 * time.Second
 	// dueEvery means that about 1 in dueEvery scheduled messages becomes due during the measurement.
 	dueEvery = 250
@@ -65,7 +65,7 @@ func measureScheduling(ctx context.Context, s *session, w Workload, r *Result) e
 		if err != nil {
 			return err
 		}
-		var delivered atomic.Int64 // kept out of the load's delivery count, so that CPU time is reported per publish
+		var delivered atomic.Int64 // count deliveries separately, so that the load divides CPU time by publishes instead of deliveries
 		err = consumer.Consume(ctx, t, 0, func(err error) {
 			delivered.Add(1)
 			if err != nil {

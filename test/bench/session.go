@@ -39,7 +39,7 @@ func startSession(ctx context.Context, b Broker) (*session, error) {
 		return nil, fmt.Errorf("start %s: %w", b.Title, err)
 	}
 	s := &session{Cluster: c}
-	// Short-lived startup processes must exit before the meter lists the processes.
+	// Wait for short-lived startup processes to exit, so that the CPU and memory meter does not include them.
 	if err := wait.Sleep(ctx, 200*time.Millisecond); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
@@ -63,8 +63,8 @@ func (s *session) within(ctx context.Context, limit time.Duration, do func(conte
 	}
 }
 
-// awaitQuiet waits up to limit for the cluster to finish its background work. It returns the cluster's total CPU time as of the start of
-// the quiet interval.
+// awaitQuiet waits up to limit for the cluster to finish its background work, as shown by one interval with little CPU use. It returns the
+// CPU time that the cluster had used before that interval.
 func (s *session) awaitQuiet(ctx context.Context, limit time.Duration) (time.Duration, error) {
 	before, err := s.meter.CPU()
 	for deadline := time.Now().Add(limit); err == nil && time.Now().Before(deadline); {
@@ -80,7 +80,7 @@ func (s *session) awaitQuiet(ctx context.Context, limit time.Duration) (time.Dur
 	return before, err
 }
 
-// isolate prevents leftover background work from affecting the next measurement.
+// isolate waits for the cluster to become idle and syncs its file system, so that leftover work does not affect the next measurement.
 func (s *session) isolate(ctx context.Context) error {
 	if _, err := s.awaitQuiet(ctx, 3*time.Second); err != nil {
 		return err

@@ -93,7 +93,7 @@ func (f figure) advantage(a, b float64) float64 {
 	return b / a
 }
 
-// ratio returns the advantage of a's median over b's median. It returns false if either median is missing.
+// ratio returns the factor by which a's median is better than b's. It returns false if either median is missing.
 func (f figure) ratio(a, b summary) (float64, bool) {
 	if a.median <= 0 || b.median <= 0 {
 		return 0, false
@@ -152,7 +152,7 @@ func (r *Report) cells(row row, compared []string) []string {
 	for _, id := range compared {
 		cell := ""
 		if ratio, ok := row.figure.ratio(of(id), of(IDRabbitMQ)); ok {
-			cell = fmt.Sprintf("%.1fx", math.Floor(ratio*10+1e-9)/10) // rounding up would overstate Warren's advantage
+			cell = fmt.Sprintf("%.1fx", math.Floor(ratio*10+1e-9)/10) // round down, so that the table never overstates Warren's advantage
 		}
 		cells = append(cells, cell)
 	}

@@ -20,14 +20,14 @@ import (
 
 const (
 	tenantRate   = 500 // publish rate of the measured tenant, in messages per second
-	tenantPhases = 4   // number of flood phases, and also of baseline phases
+	tenantPhases = 4   // the measured tenant runs this many times with a flooding tenant, and as often without one
 
 	floodRate        = 200       // messages per second
-	floodBytes       = 128 * kib // storage quota; small enough for a throttled flood to reach quickly
+	floodBytes       = 128 * kib // the flooding tenant's storage quota; small enough to be reached quickly even when throttled
 	floodConnections = 2
-	// floodQueues is twice the number of groups led by one node. Some flooded queues therefore share a group with the measured queue.
+	// floodQueues is the flooding tenant's queue count: twice the groups led by one node, so some share the measured queue's group.
 	floodQueues = 8
-	// The measurement begins once a flood has stayed within its quota for holdInterval. This must happen within holdLimit.
+	// The measurement begins once the quota has throttled the flooding tenant for holdInterval. holdLimit is the timeout for that wait.
 	holdInterval = 500 * time.Millisecond
 	holdLimit    = 30 * time.Second
 )
@@ -45,7 +45,7 @@ var (
 	storageQuota = quota{name: "max-stored-bytes", value: floodBytes, minimum: floodBytes / kib}
 )
 
-// measure alternates between baseline phases and flood phases. In a baseline phase, the measured tenant runs alone.
+// measure measures one tenant in alternating phases: alone, and while another tenant floods the broker and is limited by q.
 func (q quota) measure(ctx context.Context, s *session, w Workload, r *Result) error {
 	t := w.topology()
 	if err := s.declare(ctx, t); err != nil {
@@ -179,7 +179,7 @@ func (f *flood) stop() {
 	f.publishers.Wait()
 }
 
-// checkHeld calls do(), and verifies that the flood kept running during the call and was throttled by the quota.
+// checkHeld calls do, and verifies that the flooding tenant kept publishing during the call and was throttled by its quota.
 func (f *flood) checkHeld(q quota, do func() error) error {
 	before, start := f.confirmed.Load(), time.Now()
 	if err := do(); err != nil {

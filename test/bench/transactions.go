@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// txQueues is large enough that each node leads more queues than groups, so at least two queues share a group.
+	// txQueues is large enough that at least two queues share a Raft group, because each node then leads more queues than groups.
 	txQueues   = 5 * Nodes
 	txWorkers  = 16
 	txPrefetch = 4
@@ -25,8 +25,8 @@ const (
 func withinGroup(a, b control.Queue) bool  { return a.Group == b.Group }
 func acrossGroups(a, b control.Queue) bool { return a.Leader != b.Leader }
 
-// transactions measures clients that move messages back and forth between two queues. The placed predicate selects the pair of queues. Each
-// message body begins with the message's move count.
+// transactions measures clients that use transactions to move messages back and forth between two queues. The callback placed selects the
+// two queues by their placement. Each message body begins with the number of times that the message has been moved.
 func transactions(placed func(a, b control.Queue) bool) measureFunc {
 	return func(ctx context.Context, s *session, w Workload, r *Result) error {
 		t := w.topology()
@@ -136,7 +136,7 @@ func moveMessages(ctx context.Context, ch *amqp.Channel, from, to string, commit
 // checkMoves drains the queues. Each message must appear once, and the move counts must sum to the number of commits.
 func checkMoves(ctx context.Context, ch *amqp.Channel, queues [2]string, commits int64) error {
 	seen, moves := map[string]bool{}, int64(0)
-	for len(seen) < txMessages { // the broker may still be requeuing prefetched messages
+	for len(seen) < txMessages { // repeat until all messages are found, because the broker may still be requeuing prefetched messages
 		if err := wait.Sleep(ctx, quietInterval); err != nil {
 			return fmt.Errorf("found %d of %d messages: %w", len(seen), txMessages, err)
 		}

@@ -46,7 +46,7 @@ func (c warrenCluster) Leaders(ctx context.Context, t Topology) ([]int, error) {
 	return c.nodeIndexes(t, leaders), nil
 }
 
-// nodeIndexes converts leaders, a map from queue name to node name, to the result format of Cluster.Leaders.
+// nodeIndexes returns the node index of each queue's leader, or -1 if there is none. leaders maps queue names to node names.
 func (c amqpCluster) nodeIndexes(t Topology, leaders map[string]string) []int {
 	nodes := make([]int, t.Queues)
 	for i := range nodes {

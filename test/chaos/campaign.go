@@ -30,7 +30,7 @@ const (
 	pollPeriod  = 200 * time.Millisecond
 )
 
-// errOverdue stops fault injection early. The missed checkpoint is already recorded in the history.
+// errOverdue means that client operations missed a deadline. It only stops fault injection, because the history already records the miss.
 var errOverdue = errors.New("a checkpoint was missed")
 
 // campaign injects faults one at a time and lets the cluster recover after each.
@@ -156,7 +156,7 @@ func (c *campaign) recover(ctx context.Context) error {
 	if err := c.checkpoint(ctx, recoveryLimit, history.Event{}); err != nil {
 		return err
 	}
-	// Check again. A node with a replica to rebuild can look healthy until its peers notice the problem.
+	// Check health again, because a node that needs a replica rebuilt can look healthy until its peers notice the problem.
 	if err := c.awaitHealthy(ctx); err != nil {
 		return err
 	}
@@ -207,13 +207,13 @@ func (c *campaign) checkpoint(ctx context.Context, limit time.Duration, e histor
 	return err
 }
 
-// drain stops the load. It then records the remaining queue contents and the final digests.
+// drain stops the load. It then records the remaining queue contents and each replica's final state checksum.
 func (c *campaign) drain(ctx context.Context) error {
 	c.clients.Drain()
 	c.abortOn(c.checkpoint(ctx, drainLimit, history.Event{Final: true}))
 
-	// A timeout of the polls below is not an error here. The last sample is recorded anyway, and the history checks report a violation if
-	// that sample shows an unsettled cluster.
+	// The polls below wait for the cluster to settle, but a timeout is not an error here. The last sample goes into the history either way,
+	// and the history checks decide whether it is a violation.
 	errUnsettled := errors.New("not settled")
 	var depths map[string]int
 	err := poll(ctx, recoveryLimit, func() (err error) {

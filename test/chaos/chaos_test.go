@@ -72,7 +72,7 @@ func TestCatchesKnownBugs(t *testing.T) {
 	}
 }
 
-// firstDeck returns the faults for a seed, up to the first reshuffle of the fault list.
+// firstDeck returns a seed's first cycle of faults, in which each kind of fault occurs as often as its weight says.
 func firstDeck(seed uint64) (faults []plannedFault) {
 	size := 0
 	for _, k := range faultKinds() {

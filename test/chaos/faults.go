@@ -11,7 +11,7 @@ import (
 // destroys synced data on more than one node at a time.
 type faultKind struct {
 	name              string
-	weight            int           // relative frequency: number of copies in the shuffled fault list
+	weight            int           // how often this kind occurs in each shuffled cycle of faults
 	shortest, longest time.Duration // bounds of plannedFault.hold
 	// victims is the number of nodes that may lose their transient queues. These nodes come first in plannedFault.order.
 	victims int
@@ -182,7 +182,7 @@ func diskFull(f *injection) {
 	f.disks((*testbed.Disk).Free, f.a)
 }
 
-// bitFlip corrupts a file on a stopped node. The corruption may stay undetected for a while: see corruptNode.
+// bitFlip stops a node, corrupts a file that matches pattern, and restarts the node. Detection may come much later: see corruptNode.
 func bitFlip(pattern string) func(*injection) {
 	return func(f *injection) {
 		f.outage(f.a)
@@ -194,7 +194,7 @@ func bitFlip(pattern string) func(*injection) {
 	}
 }
 
-// bitFlipOld corrupts a running node's oldest segment. It pauses the node, so that compaction cannot delete the file.
+// bitFlipOld corrupts a running node's oldest log segment. It pauses the node meanwhile, so that compaction cannot delete the file.
 func bitFlipOld(f *injection) {
 	var segment string
 	f.outage(f.a)
@@ -223,9 +223,9 @@ func clockStep(f *injection) {
 	f.wait(5 * time.Second)
 }
 
-// metadataLag makes node f.a miss definition changes, and then lets it reach only f.b. In a five-node cluster, these two nodes form a
-// majority in some queue groups but not in the meta group. Node f.a can therefore become a queue leader while its metadata is stale. In a
-// three-node cluster, f.a catches up quickly.
+// metadataLag tries to make node f.a a queue leader while its metadata is stale. The node first misses definition changes, and can then
+// reach only f.b. In a five-node cluster, these two nodes form a majority in some queue groups but not in the meta group, so f.a stays
+// stale. In a three-node cluster, f.a catches up quickly.
 func metadataLag(f *injection) {
 	f.firewall(cut(true, f.a, f.others()...)...)
 	f.wait(f.hold)
@@ -292,7 +292,7 @@ func pauseAndPowerLoss(f *injection) {
 	f.resume(f.c)
 }
 
-// freezeAndKill kills node b while node a cannot write.
+// freezeAndKill kills node f.b while node f.a cannot write to its disk.
 func freezeAndKill(f *injection) {
 	f.allowExit(f.a)
 	f.disks((*testbed.Disk).Freeze, f.a)

@@ -58,7 +58,7 @@ func (f *injection) record(e history.Event) {
 	f.step(func(context.Context) error { f.rec.Record(e); return nil })
 }
 
-// outage records an outage of the given nodes. From this event on, history.Gaps are measured for the clients of all other nodes.
+// outage records that the given nodes are about to become unavailable. Traffic gaps are then measured only for clients of other nodes.
 func (f *injection) outage(nodes ...int) { f.record(history.Event{Type: history.Outage, Nodes: nodes}) }
 
 func (f *injection) heal() { f.record(history.Event{Type: history.Heal}) }
@@ -91,7 +91,7 @@ func (f *injection) firewall(blocks ...testbed.Block) {
 	f.step(func(context.Context) error { return f.bed.SetFirewall(blocks...) })
 }
 
-// cut blocks both directions between one node and others.
+// cut returns the firewall rules that block traffic in both directions between node and each of the others.
 func cut(reject bool, node int, others ...int) (blocks []testbed.Block) {
 	for _, other := range others {
 		blocks = append(blocks, testbed.Block{From: node, To: other, Reject: reject}, testbed.Block{From: other, To: node, Reject: reject})
@@ -99,8 +99,8 @@ func cut(reject bool, node int, others ...int) (blocks []testbed.Block) {
 	return blocks
 }
 
-// powerOff stops the given nodes and discards their unsynced writes. Peers are not notified. The nodes' traffic stays blocked until the
-// next call to firewall.
+// powerOff simulates a power loss: it stops the given nodes and discards their unsynced writes. It also blocks their traffic until the next
+// call to firewall, so that peers do not see the connections close.
 func (f *injection) powerOff(nodes ...int) {
 	var blocks []testbed.Block
 	for _, id := range nodes {

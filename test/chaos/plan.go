@@ -56,12 +56,12 @@ func plan(seed uint64, nodes int, kinds []faultKind) iter.Seq[plannedFault] {
 	}
 }
 
-// corruptNode is the ID of the node whose log may hold undetected corruption, or 0. Startup does not read the records of sealed segments,
-// so only a later read or scrub finds a flipped bit there. Until then, destructive faults must hit this node only. Destroying a second
-// replica would leave a group without an intact majority, and it would need a forced recovery.
+// corruptNode is the ID of the node whose log may hold undetected corruption, or 0. A flipped bit in a sealed segment is found only by a
+// later read or scrub, not at startup. Until then, faults that destroy data must hit only this node. Damaging a second replica would leave
+// a group without an intact majority, and the group would need a forced recovery.
 type corruptNode int
 
-// aim redirects a destructive fault to the already corrupt node, if there is one. It moves that node to order[0]. A wipe resets n to 0.
+// aim redirects a fault that destroys data to the already corrupt node, if any, by moving that node to order[0]. It then updates n.
 func (n *corruptNode) aim(k faultKind, order []int) {
 	wipes := strings.HasPrefix(k.name, "wipe")
 	if !wipes && !strings.HasPrefix(k.name, "bit-flip") {

@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	// roundLength is the length of one round of the seam workload. A fault in progress may extend the round.
+	// roundLength is the length of one round of the feature interaction ("seam") workload. A fault in progress may extend the round.
 	roundLength = time.Minute
 	// roundWarmUp delays the first fault of a round, so that the new queues can fill.
 	roundWarmUp = 3 * time.Second
 )
 
-// seamRounds runs one round of the seam workload after another.
+// seamRounds runs consecutive rounds of the feature interaction ("seam") workload.
 type seamRounds struct {
 	clients *workload.Clients
 	enabled bool
@@ -42,7 +42,7 @@ func (s *seamRounds) advance(ctx context.Context) (err error) {
 	return wait.Sleep(ctx, roundWarmUp)
 }
 
-// finish audits the current round, if there is one.
+// finish ends the current round, if any, by draining its queues and recording their message counters.
 func (s *seamRounds) finish(ctx context.Context) error {
 	round := s.current
 	if round == nil {

@@ -257,7 +257,7 @@ func TestNetworkPolicyAllowsOnlyConfiguredPeers(t *testing.T) {
 			if !ok {
 				continue
 			}
-			for _, rule := range policy.Spec.Ingress[1:] { // the first rule covers traffic between nodes
+			for _, rule := range policy.Spec.Ingress[1:] { // skip the first rule, which covers traffic between nodes
 				for _, p := range rule.Ports {
 					got = append(got, p.Port.String()+":"+strings.Join(named(rule.From), ","))
 				}
@@ -269,7 +269,7 @@ func TestNetworkPolicyAllowsOnlyConfiguredPeers(t *testing.T) {
 	}
 }
 
-// named returns the "uses" label of each allowed peer. The `helm test` pod has no such label.
+// named returns a name for each allowed peer: the value of its "uses" label, or "test" for the `helm test` pod, which has no such label.
 func named(peers []networking.NetworkPolicyPeer) []string {
 	var names []string
 	for _, p := range peers {

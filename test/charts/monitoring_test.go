@@ -11,8 +11,8 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// copies maps each source file to its copy in the chart. Copies are needed because Helm reads only the chart directory, and some forms of
-// source distribution break symlinks.
+// copies maps each source file to its copy in the chart. Helm reads only the chart directory, so the files must be there. They are copies
+// instead of symlinks because some forms of source distribution break symlinks.
 var copies = map[string]string{
 	"../../deploy/prometheus/warren-rules.yml": chartFolder + "/files/rules.yml",
 	"../../deploy/grafana/warren.json":         chartFolder + "/files/warren.json",
@@ -34,8 +34,8 @@ func TestChartCopiesAreCurrent(t *testing.T) {
 
 const monitored = "metrics: {serviceMonitor: {enabled: true}, rules: {enabled: true}, dashboards: {enabled: true}}"
 
-// The test inspects the alert rules and the dashboard themselves. API server validation is not enough: it accepts an empty PrometheusRule
-// and any text in a ConfigMap.
+// The test checks the content of the rendered alert rules and dashboard. API server validation would not catch missing content, because it
+// accepts an empty PrometheusRule and any text in a ConfigMap.
 func TestChartIncludesAlertsAndDashboard(t *testing.T) {
 	var rule struct {
 		Spec struct {

@@ -26,7 +26,7 @@ func (i installed) Get(context.Context, string, meta.GetOptions, ...string) (*un
 	return &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{"replicas": i.replicas}}}, nil
 }
 
-// Removing two nodes at once could remove a majority of a queue's replicas.
+// The chart must refuse to remove two nodes at once, because they could hold a majority of a queue's replicas.
 func TestScaleDownIsLimitedToOneNode(t *testing.T) {
 	for there, right := range map[int64]bool{1: true, 3: true, 4: true, 5: false} { // key: current node count; value: whether scaling to 3 nodes is allowed
 		chart, values, err := load("")

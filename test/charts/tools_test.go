@@ -17,12 +17,12 @@ import (
 const onPurpose = "container-security-context-user-group-id," + // the low UID 999 matches RabbitMQ's image, so Warren can reuse its volumes
 	"container-image-pull-policy" // tags are immutable
 
-// kube-score checks for common mistakes. `make charts` installs it.
+// kube-score checks Kubernetes manifests for common mistakes. `make charts` installs the tool.
 func TestManifestsPassCriticalKubeScoreChecks(t *testing.T) {
 	forEachVariant(t, func(t *testing.T, objects []string) {
 		objects = slices.DeleteFunc(objects, func(o string) bool {
-			return kind(o) == "Pod" || // the `helm test` pod is short-lived
-				strings.Contains(o, apps.StatefulSetPodNameLabel) // kube-score does not know that Kubernetes adds this label
+			return kind(o) == "Pod" || // skip the `helm test` pod, which is short-lived
+				strings.Contains(o, apps.StatefulSetPodNameLabel) // skip objects that use this label, because kube-score does not know that Kubernetes adds it to pods
 		})
 		tool(t, "kube-score", "score", "--ignore-container-cpu-limit", "--ignore-test", onPurpose, "--output-format", "ci", write(t, objects))
 	})
@@ -62,7 +62,7 @@ func TestCustomResourcesMatchTheirDefinitions(t *testing.T) {
 func downloaded(t *testing.T, module string) string {
 	t.Helper()
 	download := exec.Command("go", "mod", "download", "-json", module)
-	download.Dir = t.TempDir() // running in this module would change go.sum
+	download.Dir = t.TempDir() // run outside this module, so that the download does not change its go.sum
 	out, err := download.Output()
 	var of struct{ Dir, Error string }
 	if err := errors.Join(err, json.Unmarshal(out, &of)); err != nil {

@@ -22,12 +22,12 @@ const (
 	blockedLimit  = 90 * time.Second
 	recoveryLimit = 2 * time.Minute
 
-	// sideBySide is the number of scripts that run the features phase concurrently. They are mostly idle.
+	// sideBySide is the number of client scripts that run their feature tests concurrently. Each script is idle most of the time.
 	sideBySide = 4
 )
 
 func TestClients(t *testing.T) {
-	scratch, err := os.MkdirTemp("", "clients-") // kept short, because a socket path is limited to 107 bytes
+	scratch, err := os.MkdirTemp("", "clients-") // use a short directory name, because a Unix socket path is limited to 107 bytes
 	check(t, err)
 	t.Cleanup(func() { os.RemoveAll(scratch) })
 	b, err := newToolbox(scratch)
@@ -115,7 +115,7 @@ type running struct {
 	*script.Program
 }
 
-// start starts every script that supports the phase. It then waits for the scripts to report progress.
+// start starts every client script that supports the phase. It then waits until each script has printed its expected progress marks.
 func start(ctx context.Context, t *testing.T, b *toolbox, all []program, phase string, marks func(program) []string, s *cluster.Set, first func(int) int) []running {
 	var started []running
 	for i, p := range all {
@@ -167,8 +167,8 @@ func blocked(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 	}
 }
 
-// recovery connects all scripts to one node and kills the node while they publish and consume. It then restarts the node, because some
-// clients support only one address.
+// recovery connects all client scripts to one node, and kills that node while they publish and consume. It then restarts the node, because
+// some client libraries accept only one address and cannot fail over.
 func recovery(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 	ctx, cancel := context.WithTimeout(t.Context(), recoveryLimit)
 	defer cancel()

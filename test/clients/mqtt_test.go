@@ -73,11 +73,11 @@ func survivesNodeFailure(ctx context.Context, t *testing.T, w protocolCluster) {
 	}
 	check(t, err)
 	defer func() { _, _ = victim.Process.Kill(), victim.Wait() }()
-	if _, err := out.Read(make([]byte, 1)); err != nil { // the retained message shows that the subscriber is connected
+	if _, err := out.Read(make([]byte, 1)); err != nil { // wait for the subscriber to print the retained message, which shows that it is connected
 		t.Fatal(err)
 	}
 	check(t, w.Nodes[0].Kill())
-	// Resume the session. mosquitto_sub must subscribe to something, and the original filter would resend the retained message.
+	// Resume the session. mosquitto_sub requires a topic, so pass an unused one: the original filter would resend the retained message.
 	expect("retained\nqueued\nwill\n", command("mosquitto_sub", 1, "-c", "-i", "survivor", "-t", "unused", "-C", "3", "-W", "90"))
 	expect("retained\n", command("mosquitto_sub", 2, "-t", "failure/#", "--retained-only", "-C", "1", "-W", "90"))
 }

@@ -10,7 +10,7 @@ import (
 // NextBinary builds a Warren binary with support for the next cluster level, one above the maximum of the binary under test.
 var NextBinary = sync.OnceValues(func() (string, error) { return build("warren-nextlevel", "-tags", "nextlevel") })
 
-// Become sets the binary for subsequent starts.
+// Become makes the node run the given executable from its next start on.
 func (n *Node) Become(binary string) {
 	n.argv = slices.Clone(n.argv)
 	n.argv[0] = binary

@@ -10,10 +10,10 @@ import (
 // ClockFaultBinary builds Warren with an adjustable wall clock. See ClockOffsets.
 var ClockFaultBinary = sync.OnceValues(func() (string, error) { return build("warren-clockfault", "-tags", "clockfault") })
 
-// ClockOffsets is the path of an existing directory with each node's clock offset. The nodes must run ClockFaultBinary.
+// ClockOffsets is the path of an existing directory that holds one clock offset file per node. The nodes must run ClockFaultBinary.
 type ClockOffsets string
 
-// Env returns the environment entry that the nodes need.
+// Env returns the environment variable that tells a node to read its clock offset from dir.
 func (dir ClockOffsets) Env() string { return "CLOCK_OFFSET_DIR=" + string(dir) }
 
 // Set changes a node's wall clock to the real time plus offset. The node need not be running.

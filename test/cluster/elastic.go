@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// lagging is the tolerated replication lag under load, in log entries. A replica within this lag counts as caught up.
+// lagging is the number of log entries that a replica may be behind its leader and still count as caught up under load.
 const lagging = 1000
 
 // Add starts a new node that joins the cluster, and waits until the node is serving clients.
@@ -69,8 +69,8 @@ func (n *Node) Forget(ctx context.Context, name string) error {
 	return n.call(ctx, http.MethodDelete, "/api/warren/nodes/"+url.PathEscape(name), "", nil)
 }
 
-// AwaitSettled waits for a membership change to complete. On every running node, the member list must equal the set of running nodes. Every
-// group must have its preferred leader and its desired replicas, and all replicas must be caught up.
+// AwaitSettled waits for a membership change to complete. Every running node must list exactly the running nodes as cluster members. Every
+// group must be led by its preferred leader and have its planned replicas, and all replicas must be caught up.
 func (w *Warren) AwaitSettled(ctx context.Context) error {
 	return w.await(ctx, (*Node).outline, func(all []Status) string {
 		for _, s := range all {

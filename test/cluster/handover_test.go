@@ -9,8 +9,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// On a graceful shutdown, the leader passes its delivery position to the next leader. A message is then marked as redelivered only if a
-// client may have received it.
+// On a graceful shutdown, a queue's leader tells the next leader how far it has delivered. The next leader then marks a message as
+// redelivered only if a client may have received it.
 func TestGracefulStopMarksOnlyDeliveredMessagesRedelivered(t *testing.T) {
 	const messages, seen = 500, 100
 	ctx := within(t, time.Minute)

@@ -34,7 +34,7 @@ func newLines(path string) (*Lines, error) {
 	return &Lines{file: f, more: make(chan struct{})}, nil
 }
 
-// follow reads r to its end.
+// follow appends each line from r to l, until EOF or a read error.
 func (l *Lines) follow(r io.Reader) {
 	in := bufio.NewReaderSize(r, maxLine)
 	for {
@@ -75,7 +75,7 @@ func (l *Lines) Since(mark int) []string {
 	return slices.Clone(l.since(mark))
 }
 
-// since is like Since, but the caller must hold the lock for as long as it uses the result.
+// since returns the lines after mark without copying them. The caller must hold the lock for as long as it uses the result.
 func (l *Lines) since(mark int) []string {
 	return l.lines[min(max(mark-l.first, 0), len(l.lines)):]
 }

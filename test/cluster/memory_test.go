@@ -16,7 +16,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// The transient backlog is twice the cgroup memory limit. The node must spill it to disk and must not be OOM-killed.
+// A transient queue gets a backlog of twice the cgroup memory limit. The node must spill messages to disk and not be OOM-killed.
 func TestATransientBacklogLargerThanTheCgroupLimitIsSpilled(t *testing.T) {
 	n, events := confined(t)
 	ch := openChannel(t, n)
@@ -84,7 +84,7 @@ func TestGoMemoryLimitFollowsTheCgroup(t *testing.T) {
 	const want = confinedWatermark - 48<<20
 	ctx, again := within(t, time.Minute), time.NewTicker(pollEvery)
 	defer again.Stop()
-	for got := goMemoryLimit(t, n); got != want; got = goMemoryLimit(t, n) { // the node may be ready before it first measures memory
+	for got := goMemoryLimit(t, n); got != want; got = goMemoryLimit(t, n) { // poll, because the node may become ready before it has measured memory and set the limit
 		select {
 		case <-again.C:
 		case <-ctx.Done():
@@ -132,8 +132,8 @@ func nobodyKilled(t *testing.T, events string) {
 	}
 }
 
-// raiseAlarm sets the memory watermark below an idle node's usage, and then far above that usage. A publisher must be blocked and then
-// unblocked.
+// raiseAlarm checks that a memory alarm blocks a publisher, and that clearing the alarm unblocks it. It controls the alarm by setting the
+// watermark first below an idle node's memory use and then far above it.
 func raiseAlarm(t *testing.T, n *Node, queue string) {
 	t.Helper()
 	ch, conn, socket := publisher(t, n)
@@ -177,8 +177,8 @@ func publisher(t *testing.T, n *Node) (*amqp.Channel, *amqp.Connection, net.Conn
 	return ch, c, socket
 }
 
-// blockedNotices subscribes to connection.blocked and connection.unblocked. The Go channel has a large buffer, so that it does not fill
-// even if the alarm flaps. amqp091-go panics if the connection closes while the library is waiting to send on a full channel.
+// blockedNotices subscribes to connection.blocked and connection.unblocked. amqp091-go panics if the connection closes while the library is
+// blocked on a full Go channel, so the channel's buffer is large enough even for a flapping alarm.
 func blockedNotices(c *amqp.Connection) <-chan amqp.Blocking {
 	return c.NotifyBlocked(make(chan amqp.Blocking, 4096))
 }

@@ -25,7 +25,7 @@ func (s *Set) startMosquitto(ctx context.Context) error {
 		return err
 	}
 	config := fmt.Sprintf(mosquittoConfig, port(addr))
-	if os.Getuid() == 0 { // stay root: switching users would clear Pdeathsig, and Mosquitto could outlive the test
+	if os.Getuid() == 0 { // keep Mosquitto running as root: switching users would clear Pdeathsig, so it could outlive the test
 		config += "user root\n"
 	}
 	base := filepath.Join(s.Dir, "mosquitto")

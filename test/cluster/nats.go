@@ -23,7 +23,7 @@ func RunNATS(ctx context.Context, o NATSOptions) (*Set, error) {
 	return runSet("nats", func(s *Set) error { return s.startNATS(ctx, o) })
 }
 
-// natsConfig raises max_pending to fit a prefetch window of large messages. The default would disconnect the consumer.
+// natsConfig raises max_pending to hold a full prefetch of large messages. With the default, NATS would disconnect the consumer.
 const natsConfig = `server_name: %s
 listen: %q
 max_pending: 512MB

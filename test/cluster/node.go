@@ -29,11 +29,11 @@ type Node struct {
 	readyLine string
 
 	proc   *process // most recent process; nil before the first start
-	mark   int      // log position at which proc started
+	mark   int      // number of lines in the node's output when proc started
 	paused bool
 }
 
-// Start starts the process and does not wait.
+// Start starts the node's process. It does not wait for the node to become ready.
 func (n *Node) Start() error {
 	if n.Running() {
 		return fmt.Errorf("%s is running", n.Name)
@@ -51,7 +51,7 @@ func (n *Node) Start() error {
 // Environment returns the node's environment variables.
 func (n *Node) Environment() []string { return slices.Clone(n.env) }
 
-// Use appends arguments for subsequent starts. If a flag is repeated, the last value wins.
+// Use adds command-line arguments that apply from the node's next start on. If a flag is repeated, the last value wins.
 func (n *Node) Use(args ...string) { n.argv = append(slices.Clip(n.argv), args...) }
 
 // AwaitReady waits until the current process is ready for clients.

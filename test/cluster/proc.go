@@ -17,7 +17,7 @@ type Usage struct {
 	RSS int64 // bytes
 }
 
-// usage sums the resource usage of all processes in pid's session.
+// usage sums the resource usage of all processes in the Unix session of pid.
 func usage(pid int) (Usage, error) {
 	u, err := usageOf(pid)
 	if err != nil {
@@ -68,7 +68,7 @@ func (n *Node) memory(field string) (bytes int64, err error) {
 	return bytes << 10, nil
 }
 
-// stat returns the fields of /proc/<pid>/stat, starting with field 3. Field 2, the program name, may contain spaces.
+// stat returns the fields of /proc/<pid>/stat from field 3 on. It skips past field 2, the program name, which may contain spaces.
 func stat(pid int) ([]string, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -82,7 +82,7 @@ func stat(pid int) ([]string, error) {
 	return f, nil
 }
 
-// session returns the other processes in leader's session.
+// session returns the PIDs of the other processes in the Unix session whose leader has the given PID.
 func session(leader int) []int {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {

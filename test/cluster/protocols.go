@@ -17,8 +17,8 @@ type Protocols struct {
 // WebSocket returns a protocol's WebSocket URL on a Warren node's management port. protocol is "stomp", "mqtt" or "amqp".
 func (n *Node) WebSocket(protocol string) string { return "ws://" + n.HTTP + "/ws/" + protocol }
 
-// warrenProtocols chooses free ports for all protocols and returns the ports as environment variables. Flags would not work, because
-// Node.Become can switch to an older release. Older releases reject unknown flags but ignore unknown variables.
+// warrenProtocols chooses free ports for all protocols. It configures them with environment variables instead of flags, because a test may
+// switch a node to an older release, which would reject unknown flags but ignores unknown variables.
 func warrenProtocols() (Protocols, []string, error) {
 	a, err := ports.Addresses(4)
 	if err != nil {

@@ -68,9 +68,9 @@ func TestForcedRecoveryAfterMajorityLoss(t *testing.T) {
 	take(ctx, t, openChannel(t, w.Nodes[1]), "usual", messages+1)
 }
 
-// The definitions are corrupt on a majority of nodes, and restarting does not help. Copying them from the intact node
-// recovers the cluster without loss.
-func TestCopyingIntactDefinitionsRepairsACorruptMajority(t *testing.T) {
+// If the definitions are corrupt on a majority of nodes, restarting does not help. Copying the definitions from the intact node must
+// recover the cluster without data loss.
+func TestCorruptMetadataCanBeRepairedByCopyingItFromTheOnlyIntactNode(t *testing.T) {
 	const messages = 20
 	ctx := within(t, 4*time.Minute)
 	w := NewForTest(t, Options{})

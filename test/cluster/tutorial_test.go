@@ -40,7 +40,7 @@ func TestTheClusteringTutorial(t *testing.T) {
 	fill(n3, "after", 3)
 	fill(n1, "single", 1)
 
-	// Two nodes joined through the third node. They must find each other even while that node is down.
+	// Stop the node through which the other two joined. After a restart, those two must find each other without it.
 	must(t, w.Stop(ctx))
 	w.Nodes = all[1:]
 	must(t, w.Start(ctx))
@@ -65,7 +65,8 @@ func TestTheClusteringTutorial(t *testing.T) {
 	}
 }
 
-// apart creates three nodes with a shared secret and no seeds. All nodes use the same gossip port, as they would on separate machines.
+// apart creates three standalone nodes with a shared secret and no seeds. As on separate machines, they have different IP addresses and the
+// same gossip port.
 func apart(t *testing.T) *Warren {
 	t.Helper()
 	w := NewForTest(t, Options{Secret: "the same on all three of the nodes"})

@@ -44,7 +44,7 @@ func TestRollingUpgradeRaisesClusterLevelIrreversibly(t *testing.T) {
 	u.stays(ctx, level.Trial, level.Known, level.Known)
 	u.restart(ctx, b, u.new)
 	u.stays(ctx, level.Trial, level.Trial, level.Known)
-	u.restart(ctx, a, u.old) // the old version can still read all data
+	u.restart(ctx, a, u.old) // a downgrade must work, because the cluster level has not risen yet
 	u.stays(ctx, level.Known, level.Trial, level.Known)
 	u.restart(ctx, c, u.new)
 	u.stays(ctx, level.Known, level.Trial, level.Trial)
@@ -115,15 +115,15 @@ func (u *upgrade) load(ctx context.Context) (stop func()) {
 		p := traffic.NewPublisher(traffic.Publisher{Ledger: l, Addrs: ring, Queue: q, Rate: u.rate, Window: u.rate, Size: 200})
 		slices.Reverse(ring[1:])
 		c := traffic.NewConsumer(traffic.Consumer{Ledger: l, Addrs: ring[1:], Queue: q, Prefetch: 50})
-		publishers.Go(func() { _ = p.Run(publishing) }) // failures show up in the ledger
+		publishers.Go(func() { _ = p.Run(publishing) }) // ignore the error, because failures show up in the traffic.Ledger
 		consumers.Go(func() { _ = c.Run(consuming) })
 	}
 	u.t.Cleanup(func() { leave(); consumers.Wait() })
 	return sync.OnceFunc(func() { end(); publishers.Wait() })
 }
 
-// confirms waits for 3 seconds' worth of confirms on one queue, and for at least one confirm on every queue. That is long enough for the
-// cluster to raise its level if it can.
+// confirms lets the load run long enough for the cluster to raise its level, if it can. It waits for 3 seconds' worth of confirms on one
+// queue, and then for at least one confirm on every queue.
 func (u *upgrade) confirms(ctx context.Context) {
 	u.t.Helper()
 	u.await(u.lanes[0].MoreConfirmed(ctx, 3*u.rate))
@@ -133,7 +133,7 @@ func (u *upgrade) confirms(ctx context.Context) {
 	}
 }
 
-// stays checks that the cluster level has not risen. Every node must also report knows[i] as the highest level supported by node i.
+// stays checks that the cluster level has not risen. It also waits until all nodes report that node i supports levels up to knows[i].
 func (u *upgrade) stays(ctx context.Context, knows ...uint64) {
 	u.t.Helper()
 	u.confirms(ctx)
@@ -223,8 +223,8 @@ func (u *upgrade) digests(ctx context.Context) (all [][]Digest) {
 	return all
 }
 
-// equal compares each replica's digest with the first node's digest. It polls until both have reported the same applied index. Every digest
-// must also satisfy the given predicate.
+// equal checks that all replicas of each group have the same state. Digests are comparable only at the same log index, so it polls until
+// each replica has reported an index that the first node has also reported. Every digest must also satisfy the predicate right.
 func (u *upgrade) equal(ctx context.Context, right func(Digest) bool) {
 	u.t.Helper()
 	type at struct{ group, last uint64 }

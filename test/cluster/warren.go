@@ -94,7 +94,7 @@ func (w *Warren) Serve(ctx context.Context) error {
 // node creates a node that uses the cluster's options and newly allocated ports.
 func (w *Warren) node(name, gossip string, seeds []string) (*Node, error) {
 	dir := filepath.Join(w.Dir, name)
-	for i := 2; exists(dir); i++ { // another node with the same name already uses this directory
+	for i := 2; exists(dir); i++ { // add a numeric suffix if another node with the same name already uses this directory
 		dir = filepath.Join(w.Dir, name+"-"+strconv.Itoa(i))
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -195,8 +195,8 @@ func whole(s Status, ids []string) string {
 	return ""
 }
 
-// AwaitHome is like AwaitWhole, but also waits until every group has its preferred leader. After that, no leadership transfer can disturb
-// the test.
+// AwaitHome waits until the cluster is healthy (see AwaitWhole) and every group is led by its preferred leader. After that, no automatic
+// leadership transfer can disturb the test.
 func (w *Warren) AwaitHome(ctx context.Context) error {
 	return w.Await(ctx, func(all []Status) string {
 		for _, s := range all {
@@ -210,7 +210,7 @@ func (w *Warren) AwaitHome(ctx context.Context) error {
 	})
 }
 
-// Await polls the status of all running nodes until the callback returns "".
+// Await polls the status of all running nodes. The callback describes what is still missing, and returns "" to end the wait.
 func (w *Warren) Await(ctx context.Context, missing func([]Status) string) error {
 	return w.await(ctx, (*Node).Status, missing)
 }

@@ -84,7 +84,7 @@ func killedFailures(c *client, s *cluster.Set) {
 	c.must(s.Start(c.Context()))
 }
 
-// killedDeaths tests dead-lettering without a consumer. It kills the leader as soon as the first dead letter reaches the target.
+// killedDeaths tests dead-lettering that no consumer triggers. It kills the leader once the first dead letter reaches the target.
 func killedDeaths(c *client, s *cluster.Set, reason string, args amqp.Table, deaths int) {
 	dying, dead := c.declareWithDLQ(reason, args)
 	watching := c.there()

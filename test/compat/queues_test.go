@@ -27,7 +27,7 @@ var record = flag.Bool("record", false, "write to testdata what RabbitMQ answers
 // recordedQueues holds RabbitMQ's API responses for queuesInUse, by queue name.
 const recordedQueues = "testdata/queues-3.10.json"
 
-// Each queue in queuesInUse gets one unacknowledged message, two ready messages, a policy and an operator policy.
+// queuesInUse lists the test's queues. Each gets one unacknowledged message, two ready messages, a policy and an operator policy.
 var queuesInUse = map[string]struct {
 	durable   bool
 	arguments amqp.Table
@@ -70,7 +70,7 @@ func TestQueueDetailsMatchRabbitMQ(t *testing.T) {
 	}
 }
 
-// otherMembers lists the expected differences. It maps a JSON field to the reason for the difference.
+// otherMembers lists the JSON fields in which Warren is expected to differ from RabbitMQ, with the reason for each.
 var otherMembers = map[string]string{
 	"backing_queue_status":        "it is how Erlang's queues are made",
 	"garbage_collection":          "no queue is a process",
@@ -89,8 +89,8 @@ var otherMembers = map[string]string{
 // volatileFields matches fields whose values depend on the node or the time.
 var volatileFields = regexp.MustCompile(`(^|\.)(node|leader|members\[\]|online\[\]|open_files|memory|consumer_capacity|consumer_utilisation|rate|channel_details\..*)$`)
 
-// compareMembers calls differ() for each mismatch: a missing field, a different type or a different value. For volatileFields, it does not
-// compare values.
+// compareMembers compares RabbitMQ's JSON response (theirs) with Warren's (ours). It calls differ for each missing field, different type or
+// different value. It does not compare the values of fields that match volatileFields.
 func compareMembers(path string, theirs, ours any, differ func(member, theirs, ours string)) {
 	if volatileFields.MatchString(path) {
 		if reflect.TypeOf(theirs) != reflect.TypeOf(ours) {
@@ -127,7 +127,7 @@ func compareMembers(path string, theirs, ours any, differ func(member, theirs, o
 	}
 }
 
-// described sets up queuesInUse and returns their API responses.
+// described creates the test's queues on a broker, and returns the HTTP API's description of each queue.
 func described(t *testing.T, addr, api string) map[string]object {
 	t.Helper()
 	conn, err := amqp.Dial("amqp://guest:guest@" + addr)

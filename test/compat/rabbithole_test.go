@@ -110,7 +110,7 @@ func rabbitHoleInside(t *testing.T) {
 	judge(t, report, out)
 }
 
-// judge compares the actual failures with the expected ones.
+// judge checks that the failed tests in rabbit-hole's report are the ones that are expected to fail on Warren.
 func judge(t *testing.T, report string, out []byte) {
 	t.Helper()
 	var suites []struct {

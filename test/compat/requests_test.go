@@ -10,7 +10,7 @@ type request struct {
 	before string // setup request, sent before each attempt
 }
 
-// requests holds the custom requests, by route. A route needs an entry if a plain request to its default path is not enough.
+// requests holds the test requests for each HTTP API route that needs more than a plain request to its default path.
 var requests = map[string][]request{
 	"PUT /api/cluster-name":                {{body: `{"name":"n"}`}},
 	"POST /api/all-configuration":          {{body: `{}`}},

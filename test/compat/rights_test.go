@@ -22,8 +22,8 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// The authorization matrix has a row for each HTTP API route, and a column for each combination of user tag and permissions. recordedRights
-// was recorded from RabbitMQ 3.10. ownRights covers the routes that are new or deliberately different in Warren.
+// These files hold the authorization matrix, with a row for each HTTP API route and a column for each combination of user tag and
+// permissions. recordedRights was recorded from RabbitMQ 3.10. ownRights covers Warren's new or deliberately different routes.
 const (
 	recordedRights = "testdata/rights-3.10.txt"
 	ownRights      = "testdata/rights.txt"
@@ -45,7 +45,7 @@ const rightsHead = `# Whom RabbitMQ 3.10 lets in: go test ./test/compat -run Aut
 
 `
 
-// refusals maps the status and reason of a denied request to its matrix cell.
+// refusals maps the HTTP status and reason of a denied request to the character that represents it in the authorization matrix.
 var refusals = map[string]byte{
 	"401 ": '?', "401 Login failed": 'l', "401 Not management user": 't', "401 User not authorised to access virtual host": 'v',
 	"401 User not authorised to access object": 'o', "401 Not monitor user": 'm', "401 Not administrator user": 'a', "401 Access refused.": 'r',
@@ -71,7 +71,7 @@ var open = []string{
 	"GET /api/health/checks/ready-to-serve-clients",
 }
 
-// asked is a broker under test. Its responses form an authorization matrix.
+// asked is a broker whose HTTP API is called as various users, to find out which users may use each route.
 type asked struct {
 	*testing.T
 	http, amqp string
@@ -211,7 +211,7 @@ func (b *asked) connect() {
 // clients matches the paths that expose client connections and their resources.
 var clients = regexp.MustCompile(`/(connections|channels|consumers|users/{user}/queues)`)
 
-// row calls a route anonymously and as each user.
+// row calls a route anonymously and as each user, and returns the outcomes as one row of the authorization matrix.
 func (b *asked) row(line string, x request) string {
 	b.Helper()
 	method, pattern, _ := strings.Cut(line, " ")
@@ -238,7 +238,7 @@ func (b *asked) row(line string, x request) string {
 	return row.String() + "  " + strings.Join(codes, ",")
 }
 
-// try sends a request as user. It returns the matrix cell and, if access was granted, the status.
+// try sends a request as user. It returns the character for the authorization matrix and, if access was granted, the HTTP status.
 func (b *asked) try(user, method, path, body string) (cell byte, let string) {
 	b.Helper()
 	code, answer := b.send(user, method, path, body)

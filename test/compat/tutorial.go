@@ -32,7 +32,8 @@ func Tutorial(ctx context.Context, s *cluster.Set, end func() error, tell func(w
 	return durable(ctx, s, end, tell)
 }
 
-// durable declares a queue and publishes to it through each node. After restarting all nodes, it consumes each queue through the next node.
+// durable checks that durable queues survive a restart of all nodes. It fills one queue through each node, restarts the cluster, and
+// consumes each queue through a different node.
 func durable(ctx context.Context, s *cluster.Set, end func() error, tell func(string, []Case)) error {
 	each := func(shape string) error {
 		for _, style := range Styles {

@@ -71,7 +71,7 @@ func startEngine(t *testing.T) error {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_ = cmd.Wait() // the cause is in the engine's log
+		_ = cmd.Wait() // ignore the error; the engine's log explains why it exited
 	}()
 	t.Cleanup(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM) // it may have exited already

@@ -45,12 +45,12 @@ func TestOnlyOneServiceBuildsTheSharedImage(t *testing.T) {
 			t.Errorf("%s does not depend on %s: started by itself it would have no image", name, builder)
 		}
 	}
-	if users < len(nodes) { // the other nodes, and the balancer
+	if users < len(nodes) { // the image must be used by all other nodes and by the load balancer
 		t.Errorf("%d services use the image of %s", users, builder)
 	}
 }
 
-// Only named volumes survive when a container is re-created.
+// Each node needs its own named volume, because only named volumes survive when a container is re-created.
 func TestEachNodeHasItsOwnVolume(t *testing.T) {
 	const folder = "/var/lib/warren" // matches the Dockerfile
 	all, users := services(t), make(map[string]string)

@@ -13,8 +13,8 @@ import (
 // metricsPort is each node's Prometheus port.
 const metricsPort = ":15692"
 
-// monitors checks that the monitoring profile adds Prometheus and Grafana. There is no need to check that the profile is off by default.
-// Its images are unavailable in tests, so the earlier `docker compose up` would have failed if it were on.
+// monitors checks that the monitoring profile adds Prometheus and Grafana. The earlier `docker compose up` has already shown that the
+// profile is off by default: its images are unavailable in tests, so that command would otherwise have failed.
 func (p *project) monitors(ctx context.Context, t *testing.T) {
 	t.Helper()
 	services := strings.Fields(p.must(ctx, t, p.compose("--profile", "monitoring", "config", "--services")...))
@@ -25,7 +25,7 @@ func (p *project) monitors(ctx context.Context, t *testing.T) {
 	}
 }
 
-// The monitoring profile uses third-party images, so this test checks only mount paths and service names.
+// The monitoring profile's third-party images are unavailable in tests, so this test checks only mount paths and service names.
 func TestMonitoringProfileHasValidMountsAndServiceNames(t *testing.T) {
 	root, err := cluster.Root()
 	if err != nil {

@@ -65,7 +65,7 @@ func up(ctx context.Context, t *testing.T) *project {
 	return p
 }
 
-// clone copies the sources for the image build. The Go builder image is pulled or built locally.
+// clone copies the source tree for the image build. If the Dockerfile's Go builder image is missing, clone pulls or builds it.
 func (p *project) clone(ctx context.Context, t *testing.T) {
 	t.Helper()
 	p.sources = t.TempDir()
@@ -129,7 +129,7 @@ func (p *project) manages(ctx context.Context, t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	freshClient := http.Client{Timeout: pageLimit, Transport: &http.Transport{DisableKeepAlives: true}} // each new connection may reach another node
+	freshClient := http.Client{Timeout: pageLimit, Transport: &http.Transport{DisableKeepAlives: true}} // disable keep-alives, so that the load balancer can send each attempt to another node
 	again := time.NewTicker(100 * time.Millisecond)
 	defer again.Stop()
 	for {

@@ -32,7 +32,7 @@ func TestANodeRunsFromTheImage(t *testing.T) {
 	})
 	run := func() {
 		p.must(ctx, t, "docker", "run", "-d", "--name", p.name, "--hostname", "n1", "-v", p.name+":/var/lib/warren",
-			"--health-interval", "1s", p.name) // the image's default is ten seconds
+			"--health-interval", "1s", p.name) // check health more often than the image's default of every 10 s
 	}
 	run()
 	tool := func(args ...string) string {
@@ -40,7 +40,7 @@ func TestANodeRunsFromTheImage(t *testing.T) {
 	}
 	tool("await_startup", "-t", "60")
 	if process := strings.Fields(p.must(ctx, t, "docker", "top", p.name, "-eo", "pid,uid,gid")); len(process) != 6 || process[4] != "999" || process[5] != "999" {
-		t.Errorf("processes: %v, want one owned by user 999", process) // the first line is the column header
+		t.Errorf("processes: %v, want one owned by user 999", process) // the 6 expected fields are 3 column headers and one process's PID, UID and GID
 	}
 	p.healthy(ctx, t)
 	tool("declare_queue", "kept")

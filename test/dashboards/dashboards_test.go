@@ -53,7 +53,7 @@ func TestEveryDashboardAndAlertQueryUsesExistingMetrics(t *testing.T) {
 		}
 		for _, q := range queries {
 			n, err := real.count(ctx, q.Expr)
-			if quiet := strings.HasSuffix(file, ".yml"); err != nil || (n == 0 && !quiet) { // alert queries return nothing on a healthy cluster
+			if quiet := strings.HasSuffix(file, ".yml"); err != nil || (n == 0 && !quiet) { // allow an empty result for alert rules, which return nothing on a healthy cluster
 				t.Errorf("%s: %s: Prometheus finds %d series, %v: %s", file, q.Where, n, err, q.Expr)
 			}
 			selectors, err := q.Selectors()

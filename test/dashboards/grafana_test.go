@@ -31,7 +31,7 @@ func TestDashboardsUseOnlyValidGrafanaFields(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := new(dashboard.Dashboard).UnmarshalJSONStrict(text); err != nil && err.Error() != "" { // the error is a list of problems, and can be non-nil but empty
+		if err := new(dashboard.Dashboard).UnmarshalJSONStrict(text); err != nil && err.Error() != "" { // the library can return a non-nil error with an empty list of problems, so check the text too
 			t.Errorf("%s:\n%v", file, err)
 		}
 		var d dashboard.Dashboard // decode again, because strict decoding omits the panels

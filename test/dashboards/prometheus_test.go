@@ -77,7 +77,7 @@ func watch(t *testing.T, ctx context.Context, w *cluster.Warren) prometheus {
 	return p
 }
 
-// lacks describes the scrapes or rule evaluations that are still pending.
+// lacks describes a scrape or rule evaluation that Prometheus has not completed yet, or returns "" if there is none.
 func (p prometheus) lacks(ctx context.Context, nodes int) string {
 	var targets struct {
 		Active []struct{ Health, LastError string } `json:"activeTargets"`

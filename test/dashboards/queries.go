@@ -14,7 +14,7 @@ import (
 // Query is a PromQL expression and its location.
 type Query struct{ Where, Expr string }
 
-// Listed reads a file with one expression per line.
+// Listed reads a file with one PromQL expression per line.
 func Listed(file string) (list []Query, err error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -58,7 +58,7 @@ type Alert struct {
 	Annotations map[string]string
 }
 
-// Alerts reads a file of rules.
+// Alerts reads the alerting rules from a Prometheus rules file.
 func Alerts(file string) (list []Alert, err error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -76,7 +76,7 @@ func Alerts(file string) (list []Alert, err error) {
 	return list, nil
 }
 
-// Rules reads the expressions of alerts.
+// Rules returns the PromQL expression of each alert in a Prometheus rules file.
 func Rules(file string) (list []Query, err error) {
 	alerts, err := Alerts(file)
 	for _, a := range alerts {

@@ -29,7 +29,7 @@ var (
 	made = regexp.MustCompile("`(?:make ([^`]+)|(P=\\w+))`")
 )
 
-// Every code block must be tested. If this package does not run a block, a "shown by" comment must name the block's test.
+// Every code block in the docs must be tested, either by this package or by the test named in a <!-- shown by: ... --> comment above it.
 func TestEveryCodeBlockIsTested(t *testing.T) {
 	tests := testsOf(t)
 	for _, file := range append(pages(t), root+"/README.md") {
@@ -46,7 +46,7 @@ func TestEveryCodeBlockIsTested(t *testing.T) {
 					t.Errorf("%s: there is no %q that shows\n%s", name, b.ShownBy, b.Text)
 				}
 			case b.Language == "sh", b.Language == "python" && name == "README.md":
-			case b.Language != "" || command.MatchString(b.Text): // a block without a language is program output
+			case b.Language != "" || command.MatchString(b.Text): // only program output needs no test: a block with no language and no command
 				t.Errorf("%s: no test runs this, in %q:\n%s", name, b.Language, b.Text)
 			}
 		}
@@ -70,7 +70,7 @@ func TestDocumentedMakeTargetsAndVariablesExist(t *testing.T) {
 	}
 }
 
-// exists reports whether a "shown by" comment refers to existing tests, an existing proof or an existing directory.
+// exists reports whether the tests, proof or directory named in a page's <!-- shown by: ... --> comment exist.
 func exists(shownBy, tests string) bool {
 	named := test.FindAllString(shownBy, -1)
 	for _, name := range named {

@@ -12,7 +12,7 @@ import "strings"
 type Block struct {
 	Language string
 	Text     string
-	ShownBy  string // empty if this package runs the block
+	ShownBy  string // the test elsewhere that covers the block; empty if this package runs the block
 }
 
 // Blocks returns the code blocks of a Markdown document.

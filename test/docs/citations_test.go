@@ -35,7 +35,7 @@ func repositoryPaths(t *testing.T) []string {
 	return paths
 }
 
-// Citations may be abbreviated. A path may omit its leading directories, and a test name after -run may be a prefix.
+// The documentation may abbreviate what it cites: a path may omit leading directories, and a test name after -run may be a prefix.
 func TestCitedTestsAndPathsExist(t *testing.T) {
 	paths := repositoryPaths(t)
 	pages := []string{"README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"}

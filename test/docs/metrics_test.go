@@ -36,7 +36,7 @@ var (
 
 // The metric reference is generated from a live cluster. The test scrapes until it has seen every metric named in the source code.
 func TestMetricReferenceIsCurrent(t *testing.T) {
-	_, err := cluster.Binary() // the build does not count against the time limit
+	_, err := cluster.Binary() // build first, so that the build does not count against the time limit
 	check(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
@@ -139,7 +139,7 @@ func scrape(ctx context.Context, t *testing.T, node *cluster.Node, path string) 
 	return body
 }
 
-// metricRows lists the scrape paths and families that report each metric. The key is the text of the metric's table row.
+// metricRows maps each metric's row in the reference table to the scrape paths and metric families that report the metric.
 type metricRows map[string][]string
 
 func (rows metricRows) add(scraped, source string) {

@@ -101,7 +101,7 @@ func TestMoveFromRabbitMQ(t *testing.T) {
 	check(t, consumer.Move(ctx, here))
 	delivered := orders.Count().Delivered
 	check(t, orders.Await(ctx, "federated deliveries", func(c traffic.Count) bool { return c.Delivered >= delivered+enough }))
-	stopPublishing() // stop first: moving messages over two paths at once would fail the order check
+	stopPublishing() // stop before the next migration step, or messages would move over two paths at once and arrive out of order
 	check(t, orders.AllDelivered(ctx))
 	do(blocks[3]) // the remaining messages
 	check(t, rabbit.Kill())

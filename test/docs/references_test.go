@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	link        = regexp.MustCompile(`\]\(([^\s():]+)\)`) // a target with a colon is an external URL
+	link        = regexp.MustCompile(`\]\(([^\s():]+)\)`) // excludes targets with a colon, which are external URLs
 	codeSpan    = regexp.MustCompile("`[^`\n]*`")
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)`)
 	punctuation = regexp.MustCompile(`[^\pL\pN_ -]`)

@@ -91,7 +91,7 @@ func TestDeploymentGuideCommands(t *testing.T) {
 	t.Run("network policies", func(t *testing.T) { policies(ctx, t) })
 }
 
-// shown returns a document's code blocks whose "shown by" comment names this package.
+// shown returns the code blocks of a document that this package must run, as marked by a <!-- shown by: ... --> comment.
 func shown(t *testing.T, document string) []string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, "docs", document))
@@ -195,7 +195,7 @@ func certified(ctx context.Context, t *testing.T, commands string) string {
 	return filepath.Join(folder, "tls.crt")
 }
 
-// handedOver checks that the preStop hook succeeded on every stopped node. A failed hook would leave a Kubernetes event.
+// handedOver checks that the preStop hook succeeded on every stopped node, by looking for the Kubernetes events of failed hooks.
 func handedOver(ctx context.Context, t *testing.T) {
 	t.Helper()
 	run(ctx, t, root, `

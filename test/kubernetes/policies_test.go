@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// policies applies a NetworkPolicy that admits only labeled client pods. It then checks the reachable ports from labeled pods, from other
-// pods and from `helm test`. It retries, because a policy change does not take effect immediately.
+// policies applies a NetworkPolicy that admits only labeled client pods. It then checks which ports are reachable from labeled pods, from
+// other pods and from `helm test`. It retries the checks, because a policy change does not take effect immediately.
 func policies(ctx context.Context, t *testing.T) {
 	run(ctx, t, root, `
 		flock "$CLUSTER/building" true

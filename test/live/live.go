@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// stopTimeout is much longer than the default. Shutdown can be slow on a loaded machine, and a timeout would fail the test.
+// stopTimeout is the nodes' shutdown timeout. It is far above the default, so that a slow stop on a busy machine does not fail a test.
 const stopTimeout = 3 * time.Minute
 
 // Node is a node that runs until its test ends.
@@ -44,7 +44,7 @@ func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 				t.Error(err)
 			}
 		}
-		for _, n := range nodes { // this must run after the nodes have stopped
+		for _, n := range nodes { // remove the data directories only after the nodes have stopped
 			os.RemoveAll(n.Dir)
 		}
 	})
@@ -68,7 +68,7 @@ func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 				cfg.Logger = log.Logger()
 			}
 		}
-		first := sync.OnceFunc(func() { ready <- struct{}{} }) // a node reports ready again after a reset
+		first := sync.OnceFunc(func() { ready <- struct{}{} }) // signal only once, because a node calls Ready again after a reset
 		cfg.World.Ready = func(*node.Node) { first() }
 		nodes = append(nodes, n)
 		go func() { ended <- node.Run(ctx, cfg) }()

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/test/roundtrip"
 )
 
-// announcements matches observed differences against the warnings in the migration report. A warning excuses a difference only if it names
-// both the object and the kind of change. The report mentions nearly every queue, so matching by object alone would excuse almost anything.
+// announcements checks that the migration report warned about each difference that the test observes. A warning counts only if it names
+// both the object and the kind of change. The object alone is not enough, because the report mentions nearly every queue.
 type announcements struct {
 	report    migrationReport
 	vhost     string
@@ -28,8 +28,8 @@ func (a announcements) says(object, words string) bool {
 	})
 }
 
-// normalize prepares messages for comparison. If the migration report says that a field was moved, normalize moves the field back. It also
-// masks dead-letter timestamps, because the reference state was built at a different time.
+// normalize prepares messages for comparison. It undoes the changes that the migration report warns about, such as moving the exchange name
+// to x-migrated-exchange. It also masks dead-letter timestamps, because the expected state was built at a different time.
 func (a announcements) normalize() {
 	moved := map[string]string{"Headers.x-migrated-exchange": "Exchange", "Annotations.x-migrated-exchange": "Annotations.x-exchange"}
 	for subject := range a.want {
@@ -62,8 +62,8 @@ func convertDeaths(r roundtrip.Record) {
 	}
 }
 
-// withoutTimestamps drops the probe messages whose routing may differ because the report warned about a binding's timestamp argument. Each
-// such binding has two: one with the timestamp, and one with the same value as an integer.
+// withoutTimestamps excludes from the routing comparison any binding whose timestamp argument the report warned about. It drops that
+// binding's two test messages: one with the timestamp, and one with the same value as an integer.
 func (a announcements) withoutTimestamps(exchange string, arrivals []roundtrip.Record) []roundtrip.Record {
 	return slices.DeleteFunc(append([]roundtrip.Record{}, arrivals...), func(r roundtrip.Record) bool {
 		queue, value, _ := strings.Cut(r.ID, ":")
@@ -112,7 +112,7 @@ func (a announcements) coverMessages(d roundtrip.Difference, got, want []roundtr
 	return false
 }
 
-// keepsOrderPerPriority reports whether got is a prefix of want. It compares the order only among messages of the same priority.
+// keepsOrderPerPriority reports whether got is a prefix of want, ignoring the relative order of messages with different priorities.
 func keepsOrderPerPriority(got, want []roundtrip.Record) bool {
 	byPriority := func(records []roundtrip.Record) map[string][]string {
 		ids := map[string][]string{}

@@ -74,7 +74,7 @@ func startRabbitMQ(t testing.TB, o cluster.RabbitMQOptions, installer string) *B
 // Warren starts a Warren cluster. o.Size defaults to 3. The nodes run $WARREN_BIN if it is set, and a fresh build otherwise.
 func Warren(t testing.TB, o cluster.Options) *Broker {
 	t.Helper()
-	_, err := cluster.Binary() // the build does not count toward the time limit
+	_, err := cluster.Binary() // build first, so that the build does not count toward the time limit
 	check(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -95,7 +95,7 @@ func check(t testing.TB, err error) {
 	}
 }
 
-// For returns the same broker for use in a subtest.
+// For returns a copy of b that reports failures to t, for use in a subtest.
 func (b *Broker) For(t testing.TB) *Broker { return &Broker{Set: b.Set, Warren: b.Warren, t: t} }
 
 // URI returns the AMQP URI of a virtual host on the first node. The URI includes the guest credentials.
@@ -183,7 +183,7 @@ func (b *Broker) dial(vhost string) (conn *amqp.Connection, ch *amqp.Channel, er
 }
 
 func disconnect(conn *amqp.Connection) {
-	_ = conn.CloseDeadline(time.Now().Add(5 * time.Second)) // Close fails if the test killed the broker
+	_ = conn.CloseDeadline(time.Now().Add(5 * time.Second)) // ignore the error, which is expected if the test has killed the broker
 }
 
 // Declare creates a durable queue.

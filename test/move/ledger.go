@@ -56,7 +56,7 @@ func (l *Ledger) Counts() Counts {
 	return l.counts
 }
 
-// Publish returns when n more messages are confirmed.
+// Publish publishes messages until n more of them are confirmed.
 func (l *Ledger) Publish(b *Broker, r Route, n int) {
 	l.t.Helper()
 	goal := l.Counts().Confirmed + n
@@ -119,7 +119,7 @@ func (l *Ledger) start(b *Broker, vhost string, session func(context.Context, *a
 	return stop
 }
 
-// publish sends batches until next() returns 0. After each batch, it waits for the confirms.
+// publish sends batches of messages and waits for each batch's confirms. next returns the size of the next batch, or 0 to stop.
 func (l *Ledger) publish(ctx context.Context, ch *amqp.Channel, r Route, next func() int, interval time.Duration) error {
 	if err := ch.Confirm(false); err != nil {
 		return err

@@ -48,7 +48,7 @@ func TestMigratePreservesMessagesAndBindingsFromRabbitMQ3(t *testing.T) {
 	m.wantMixed("orders", messages)
 }
 
-// mixedMessages returns values of the types amqp.Publishing and *amqp10.Message.
+// mixedMessages returns test messages for both AMQP 0-9-1 (amqp.Publishing) and AMQP 1.0 (*amqp10.Message).
 func mixedMessages() []any {
 	data := [][]byte{[]byte("same")}
 	return []any{
@@ -89,8 +89,8 @@ func (m *migration) publishMixed(queue string, arguments amqp.Table, messages []
 	}
 }
 
-// wantMixed reads each message from Warren, using the protocol of the original publisher. For a stream queue, it checks only the AMQP 1.0
-// messages, because RabbitMQ's streams already altered the others by storing them in AMQP 1.0 format.
+// wantMixed checks each migrated message by reading it from Warren over the protocol that it was published with. For a stream queue, it
+// skips the AMQP 0-9-1 messages, because RabbitMQ altered them when it stored them in AMQP 1.0 format.
 func (m *migration) wantMixed(queue string, messages []any) {
 	ctx, cancel := context.WithTimeout(m.t.Context(), time.Minute)
 	defer cancel()
@@ -132,7 +132,7 @@ func (m *migration) wantMixed(queue string, messages []any) {
 }
 
 func migrateMixedQueues(m *migration) {
-	// RabbitMQ ends the AMQP 1.0 session when it tries to convert either of these two messages.
+	// RabbitMQ fails to convert these two messages: the decimal header to AMQP 1.0, and the UUID property to AMQP 0-9-1.
 	decimal := amqp.Publishing{Body: []byte("d"), Headers: amqp.Table{"price": amqp.Decimal{Scale: 2, Value: 150}}}
 	uuid := &amqp10.Message{Data: [][]byte{{1}}, ApplicationProperties: map[string]any{"id": amqp10.UUID{1}}}
 	queues := make(map[string][]any)
@@ -155,7 +155,7 @@ func migrateMixedQueues(m *migration) {
 	}
 }
 
-// The migration previews messages and requeues them. Requeuing must not reorder a long queue or push a message over its delivery limit.
+// The migration inspects messages by reading and requeuing them. That must not reorder a long queue or exceed a message's delivery limit.
 func migrateRequeued(m *migration) {
 	var long []any
 	for i := range 1100 {
@@ -163,8 +163,8 @@ func migrateRequeued(m *migration) {
 	}
 	m.publishMixed("long", amqp.Table{"x-queue-type": "quorum"}, long)
 	poison := []any{amqp.Publishing{Body: []byte("d"), Headers: amqp.Table{"price": amqp.Decimal{Scale: 2, Value: 150}}}, mixedMessages()[1], long[0]}
-	// The first three messages will be requeued. Put the one with the decimal header last among them, because any requeued message behind
-	// it would overtake it during the migration. That reordering is a known limit, and the migration plan warns about it.
+	// The test will requeue the first three messages. The message with the decimal header must be the third, because the migration lets any
+	// requeued message behind that one overtake it. This is a known limitation, and the migration plan warns about it.
 	mixed := append([]any{poison[1], mixedMessages()[0], poison[0]}, mixedMessages()...)
 	m.publishMixed("poison", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 2}, poison)
 	requeue := func(queue string, n, total int) {
@@ -204,8 +204,8 @@ func migrateRequeued(m *migration) {
 	m.wantMixed("long", long)
 	m.wantMixed("poison", poison)
 
-	// Warren rejects the first message, so the migration requeues both. That pushes them over the delivery limit, and RabbitMQ drops them.
-	// The migration must have saved them to files.
+	// Warren rejects the first of these two messages, so the migration requeues both. RabbitMQ then drops them for exceeding the delivery
+	// limit. The test checks that the migration saved them to files beforehand.
 	refused := []any{amqp.Publishing{Body: make([]byte, 100)}, long[0]}
 	m.publishMixed("refused", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 1}, refused)
 	m.warren.Do("PUT", "policies/"+m.vhost+"/small", `{"pattern":"^refused$","definition":{"max-length-bytes":10}}`)

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// RabbitMQ reports zero messages for a leaderless quorum queue or stream.
+// RabbitMQ reports zero messages for a leaderless quorum queue or stream. The migration must report such a queue as incomplete.
 func TestMigrateDoesNotTreatLeaderlessQueueAsEmpty(t *testing.T) {
 	rabbit := RabbitMQWith(t, cluster.RabbitMQOptions{Size: 3, Discover: true})
 	m := &migration{t, rabbit, Warren(t, cluster.Options{Size: 1}), "/", filepath.Join(t.TempDir(), "state")}
@@ -37,7 +37,7 @@ func TestMigrateDoesNotTreatLeaderlessQueueAsEmpty(t *testing.T) {
 		t.Errorf("got %+v, want q0 and the stream to have no leader, and q1 to be moved", queues)
 	}
 	rabbit.Restart()
-	Eventually(t, func() error { // retry until the node's stream replica has started; RabbitMQ reads only local replicas
+	Eventually(t, func() error { // RabbitMQ serves a stream consumer only from a local replica, so retry until this node's replica has started
 		conn, err := amqp.Dial(rabbit.URIs(m.vhost)[2])
 		check(t, err)
 		defer disconnect(conn)

@@ -68,8 +68,8 @@ func declareWithTen(t *testing.T, ch *amqp.Channel, name string, arguments amqp.
 	}
 }
 
-// migrateHiddenMessages starts a migration while some messages are hidden. These messages are missing from the AMQP message counts, and are
-// not yet in RabbitMQ's statistics.
+// migrateHiddenMessages starts a migration while RabbitMQ holds messages that it does not report. The AMQP message counts exclude these
+// messages, and the statistics do not include them yet.
 func migrateHiddenMessages(t *testing.T, m *migration) {
 	conn, ch := m.connectTo(len(m.rabbit.Nodes) - 1)
 	manyHeaders := amqp.Table{}

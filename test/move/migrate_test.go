@@ -221,7 +221,7 @@ func migrateInterruptedTwice(t *testing.T, m *migration) {
 	result := m.finish(0).Comparison
 	took := time.Since(began)
 
-	const mostDuplicates = 4 * 1000 // number of queues migrated in parallel, times the window size
+	const mostDuplicates = 4 * 1000 // 4 queues are migrated in parallel, each with up to 1000 unacknowledged messages
 	duplicates := m.verify(ledgers)
 	if result.Moved != int64(total) || result.Duplicates != duplicates || duplicates > mostDuplicates {
 		t.Errorf("reported %d moved and %d duplicates, want %d and %d", result.Moved, result.Duplicates, total, duplicates)
@@ -237,7 +237,7 @@ func migrateWithBrokerCrashes(t *testing.T, m *migration) {
 		b.Restart()
 	}
 	result := m.finish(0).Comparison
-	// If RabbitMQ loses an acknowledgement after a migration pass has ended, the report counts that message twice.
+	// Moved may exceed total: if RabbitMQ loses an acknowledgement after a pass has ended, the report counts that message as moved twice.
 	if duplicates := m.verify(ledgers); result.Moved < total || result.Moved+result.Duplicates != total+duplicates {
 		t.Errorf("reported %d moved and %d duplicates, want %d and %d", result.Moved, result.Duplicates, total, duplicates)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// RabbitMQ cannot pause shovels or federation links. It must accept the export anyway, and will start the paused shovel.
+// RabbitMQ must accept a Warren export with paused shovels and federation links. It has no paused state, so it starts the shovel.
 func TestRabbitMQImportsAnExportWithPausedLinks(t *testing.T) {
 	r := RabbitMQ(t, "rabbitmq_federation", "rabbitmq_shovel", "rabbitmq_shovel_management")
 	w := Warren(t, cluster.Options{})

@@ -85,8 +85,8 @@ func pauseShovels10(t *testing.T, r, w *Broker) {
 	}
 }
 
-// shovelToExchange10 checks that a shovel can be configured to keep unroutable messages. If the exchange has been deleted, the shovel must
-// keep the messages regardless of that setting.
+// shovelToExchange10 checks that an AMQP 1.0 shovel with on-unroutable=keep does not drop unroutable messages. If the destination exchange
+// has been deleted, a shovel must keep its messages even without that setting.
 func shovelToExchange10(t *testing.T, r, w *Broker) {
 	create := func() { r.Do("PUT", "exchanges/%2F/target", `{"type":"fanout"}`) }
 	bind := func() { r.Do("POST", "bindings/%2F/e/target/q/routed", "{}") }
@@ -108,7 +108,7 @@ func shovelToExchange10(t *testing.T, r, w *Broker) {
 	r.Do("DELETE", "exchanges/%2F/target", "")
 	l.Publish(w, Route{VHost: "/", Key: "unrouted"}, 10)
 	awaitShovel(t, w, "drop", "terminated")
-	w.Ctl("pause_shovel", "drop") // the shovel must not publish until the new exchange has its binding
+	w.Ctl("pause_shovel", "drop") // pause the shovel, or it would drop messages as unroutable between create and bind
 	create()
 	bind()
 	w.Ctl("resume_shovel", "drop")

@@ -97,8 +97,8 @@ func compareShovels(t *testing.T, r, w *Broker) {
 			b.Do("DELETE", "shovels/vhost/%2F/"+protocol, "")
 		}
 		if protocol == "local" {
-			// RabbitMQ reports no URI for a local shovel. Such a shovel writes directly to the queue, so messages keep their original
-			// exchange and routing key.
+			// Adjust RabbitMQ's results for two known differences. Its local shovel reports no URI. That shovel also writes directly to the
+			// queue, so messages keep their original exchange and routing key.
 			messages[0].Exchange, messages[0].RoutingKey, statuses[0]["dest_uri"] = "", protocol, "amqp://"
 		}
 		if !reflect.DeepEqual(messages[0], messages[1]) {

@@ -21,7 +21,7 @@ var releasedBinary = flag.String("released", "bin/releases/820c1b98065a99f3cd4d7
 	"the first release's program, relative to the repository; test/promises builds it")
 
 // Warren's first release stores shovels and upstreams but does not run them. They must not run in a partly upgraded cluster either.
-func TestLinksStoredByTheFirstReleaseStartPaused(t *testing.T) {
+func TestUpgradeFromTheFirstReleaseLeavesShovelsAndFederationLinksPaused(t *testing.T) {
 	root, err := cluster.Root()
 	check(t, err)
 	released := filepath.Join(root, *releasedBinary)

@@ -24,7 +24,7 @@ func New(conn net.Conn, v packet.Version) *Client {
 	return &Client{Conn: conn, Version: v, in: bufio.NewReader(conn)}
 }
 
-// Encodable is any packet but CONNECT.
+// Encodable is a packet that Client.Send can send: any packet other than CONNECT.
 type Encodable interface {
 	Append(dst []byte, v packet.Version) []byte
 }
@@ -123,7 +123,7 @@ func (p Packet) String() string {
 	return strings.Join(words, " ")
 }
 
-// Publish returns a PUBLISH packet. Pass the ID 0 with QoS 0.
+// Publish returns a PUBLISH packet. For QoS 0, id must be 0.
 func Publish(id uint16, topic, payload string, qos uint8) *packet.Publish {
 	return &packet.Publish{ID: id, Topic: []byte(topic), Payload: []byte(payload), QoS: qos}
 }

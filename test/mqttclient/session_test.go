@@ -48,5 +48,5 @@ func TestSessionRemembersAPacketIDOnlyUntilPubrel(t *testing.T) {
 		t.Error("another message with the same packet ID was accepted")
 	}
 	mustHandle(t, &s, ackFromServer(packet.PUBREL, 7, packet.Success), Released, Ack(packet.PUBCOMP, 7))
-	mustHandle(t, &s, p, Received, Ack(packet.PUBREC, 7)) // after PUBREL, a resent message counts as new, so tests can detect duplicates
+	mustHandle(t, &s, p, Received, Ack(packet.PUBREC, 7)) // PUBREL frees the packet ID, so the same PUBLISH now counts as a new message; this lets tests detect duplicates
 }

@@ -37,7 +37,7 @@ func TestWebSocketClientsInABrowser(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	w := cluster.NewForTest(t, cluster.Options{Protocols: true})
-	for _, n := range w.Nodes[1:] { // the first node has no allow-list
+	for _, n := range w.Nodes[1:] { // skip the first node, so that it keeps the default rules for WebSocket origins
 		n.Use("--websocket-origins", origin)
 	}
 	if err := w.Start(ctx); err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/test/script"
 )
 
-// The login uses a token from the second provider, which has its own key and audience.
+// The user logs in through the second of two identity providers. Each provider has its own signing key and audience.
 func TestLoginWithMultipleIdentityProviders(t *testing.T) {
 	root, err := cluster.Root()
 	if err != nil {

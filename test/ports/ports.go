@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 )
 
-// The ports are below the kernel's ephemeral range. Otherwise an outgoing connection could take a killed node's port.
+// Test ports are below the kernel's ephemeral range, so that an outgoing connection cannot take a node's port while the node is down.
 const (
 	firstPort = 20000
 	lastPort  = 31999

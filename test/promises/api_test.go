@@ -25,7 +25,7 @@ func TestReleasedRoutesFieldsAndMetricsExist(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				want, got := collect(t, old), make(names)
 				want.require(t, samples...)
-				eventually(t, func() error { // some fields appear only after statistics were sampled
+				eventually(t, func() error { // retry, because some fields appear only after the node has sampled its statistics
 					maps.Copy(got, collect(t, now))
 					return want.missing(got)
 				})
@@ -102,7 +102,7 @@ func (s sample) responses(t *testing.T, doc openAPI) names {
 			found.addFields("GET "+path+": ", value)
 		}
 	}
-	// Ignore a queue's idle field, whose presence depends on timing. The OpenAPI comparison covers this field.
+	// Ignore a queue's idle_since field, whose presence depends on timing. The comparison of the OpenAPI documents covers that field.
 	maps.DeleteFunc(found, func(name string, _ bool) bool { return strings.HasSuffix(name, ".idle_since") })
 	for _, path := range []string{"/healthz/live", "/healthz/ready", "/healthz/startup"} {
 		code, _ := request(t, s.node.Metrics, "GET", path, "")

@@ -16,8 +16,8 @@ var (
 	hiddenFlags    = map[string][]string{"warrenctl help": {"--markdown"}, "warrenctl status": {"-l", "--longnames", "--print-stacktrace", "--erlang-cookie", "--rabbitmq-home", "--script-name", "--file", "--printer", "--data-dir", "--mnesia-dir"}}
 )
 
-// The test gets command and flag names from the release's shell completion. A name may be missing from the current build's completion, as
-// long as the parser still accepts it. Hidden and deprecated names therefore count as present.
+// The test gets command and flag names from the released binary's shell completion, and checks that the current binary accepts them. The
+// current binary need not offer them for completion, so a name may have become hidden or deprecated.
 func TestReleasedCommandsAndFlagsExist(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		want, got := make(names), make(names)
@@ -91,8 +91,8 @@ func (b build) subcommands(t *testing.T, command string) []string {
 	return words
 }
 
-// isCommand reports whether a command line names a command or an alias. resolved is the name returned by b.complete. An alias resolves to
-// its command's real name. An unknown word resolves to the parent command or to "".
+// isCommand reports whether a command line names a command or an alias. resolved is the command that shell completion chose for that line
+// (see b.complete). For an alias, it is the command's real name. For an unknown word, it is the parent command or "".
 func (b build) isCommand(t *testing.T, command, resolved string) bool {
 	last := strings.LastIndexByte(command, ' ')
 	if last < 0 || resolved == command[last+1:] {

@@ -21,8 +21,9 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// The released build writes two fixtures. The first ends up in snapshots, and the second in later log entries. Each build then opens a copy
-// of the data directory. Both builds must find the fixtures' data, and the current build must find everything that the release finds.
+// The released build writes two sets of test data: one that ends up in Raft snapshots, and one in later log entries. The released and
+// current builds then each open a copy of the directory. Both must find the test data, and the current build must find everything that the
+// release finds.
 func TestReleasedDataDirectoryOpens(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		for _, ending := range []string{"clean stop", "kill -9"} {

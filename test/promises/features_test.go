@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// features is a virtual host that uses the state added in cluster levels 2 and 3. The node must have an MQTT listener.
+// features is a virtual host with test data for the features added in cluster levels 2 and 3. The node must have an MQTT listener.
 type features struct {
 	t     *testing.T
 	node  *cluster.Node
@@ -123,7 +123,7 @@ func (f features) write(b build) {
 
 const ownedBytes = 4321
 
-// writeRestored creates the virtual host from a backup. Some log commands and some state are written only by a restore.
+// writeRestored creates the virtual host from a backup, to cover the log commands and state that only a restore writes.
 func (f features) writeRestored(b build) {
 	f.api(`PUT /vhosts/@ {}`)
 	f.api(`PUT /queues/@/restored {"durable":true}`)

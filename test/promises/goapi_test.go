@@ -12,15 +12,15 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// levelChange matches changes to level.Known and level.Trial. These constants are meant to change with every new cluster level.
+// levelChange matches apidiff's reports that level.Known or level.Trial changed. Such changes are expected with every new cluster level.
 var levelChange = regexp.MustCompile(`(?m)^- \./broker/level\.(Known|Trial): value changed from \d+ to \d+\n?`)
 
 func TestReleasedGoAPIIsCompatible(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		apidiff := runIn(t, filepath.Join(current.source, "tools"), "go", "tool", "-n", "apidiff")
 		for _, dir := range released.goAPI {
-			// The `go test` cache does not track files read by a child process. List the directories here, so that any file change
-			// invalidates the cached result.
+			// Walk the source directories so that `go test` reruns this test when a file changes. Its result cache does not track the files
+			// that the apidiff child process reads.
 			check(t, filepath.WalkDir(filepath.Join(current.source, dir), func(_ string, _ fs.DirEntry, err error) error { return err }))
 			// With -m, apidiff loads all packages below a directory at once, and ignores the internal ones.
 			export := filepath.Join(t.TempDir(), "export")

@@ -16,7 +16,7 @@ var (
 	labelName   = regexp.MustCompile(`[{,](\w+)="`)
 )
 
-// metricFamilies returns the valid values for the "family" parameter of /metrics/detailed. No endpoint lists these values.
+// metricFamilies returns the valid "family" values of /metrics/detailed. It reads them from b's source, because no endpoint lists them.
 func metricFamilies(t *testing.T, b build) (families []string) {
 	source, err := os.ReadFile(filepath.Join(b.source, "broker", "metrics", "objects.go"))
 	check(t, err)
@@ -47,7 +47,7 @@ var metricLiteral = regexp.MustCompile(`(?:\.(?:Gauge|Counter|Histogram)\(|"warr
 
 // A healthy single node does not export every metric, because some metrics need followers, snapshots or faults. This test therefore
 // searches the current binary for every metric name in the release's source code.
-func TestReleasedConditionalMetricsExist(t *testing.T) {
+func TestCurrentBinaryContainsEveryMetricNameFromEarlierReleases(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		binary, err := os.ReadFile(current.binary)
 		check(t, err)

@@ -89,7 +89,7 @@ func buildRelease(root, commit string) (build, error) {
 		return build{}, fmt.Errorf("build release %s: %w\n%s", commit[:7], err, out)
 	}
 	if err := os.Rename(work, dir); err != nil {
-		if _, missing := os.Stat(b.binary); missing != nil { // not an error if a concurrent test has already cached the binary
+		if _, missing := os.Stat(b.binary); missing != nil { // a failed rename is fine if a concurrent test has already cached the binary
 			return build{}, fmt.Errorf("cache release %s (remove %s and retry): %w", commit[:7], dir, err)
 		}
 	}

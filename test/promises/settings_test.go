@@ -15,9 +15,9 @@ var (
 	variableName = regexp.MustCompile(`\b(?:WARREN|RABBITMQ)_[A-Z0-9_]+\b`)
 )
 
-// The test takes the names of all settings and variables from the release's reference documentation, and sets them for each build. A name
-// counts as supported if `config show` reports it as the source of a value. The value need not be valid.
-func TestReleasedSettingsAndVariablesAreRead(t *testing.T) {
+// The test configures both builds with every setting and variable in the release's reference documentation. A build supports a name if
+// `config show` reports that name as the source of a value, even an invalid one.
+func TestConfigKeysAndEnvVarsFromEarlierReleasesAreStillRecognized(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released, current build) {
 		reference := released.run(t, "warren", nil, "config", "reference").stdout
 		var keys []string
@@ -31,8 +31,8 @@ func TestReleasedSettingsAndVariablesAreRead(t *testing.T) {
 		for _, v := range slices.Clone(variables) {
 			variables = append(variables, v+"_FILE")
 		}
-		// Skip the variables that select configuration files. The probe value is not a valid path, so the command would fail before it
-		// reported the other names.
+		// Skip the variables that select configuration files. The test's dummy value is not a valid path, so `config show` would fail
+		// before it reported any other setting.
 		variables = slices.DeleteFunc(variables, func(v string) bool { return strings.Contains(v, "_CONFIG") && !strings.Contains(v, "DECODER") })
 		// Skip this variable. The documentation mentions it only as an example of an ignored variable.
 		variables = slices.DeleteFunc(variables, func(v string) bool { return v == "RABBITMQ_SERVICE_HOST" })
@@ -42,7 +42,7 @@ func TestReleasedSettingsAndVariablesAreRead(t *testing.T) {
 		want, got := released.readSettings(t, keys, variables), current.readSettings(t, keys, variables)
 		want.require(t, "heartbeat", "listeners.tcp", "listeners.tcp.1", "WARREN_SEEDS", "WARREN_SECRET_FILE", "RABBITMQ_DEFAULT_USER")
 		for _, name := range slices.Concat(keys, variables) {
-			if !want[name] && !strings.HasSuffix(name, "_FILE") { // only secrets have a _FILE variable
+			if !want[name] && !strings.HasSuffix(name, "_FILE") { // a _FILE name may have no effect, because only secret settings have such a variable
 				t.Errorf("the release shows no effect of %s; add a value that it accepts to probeValues", name)
 			}
 		}
@@ -89,16 +89,16 @@ func (b build) readSettings(t *testing.T, keys, variables []string) names {
 	return read
 }
 
-// probeValue is the default value for probing a setting. It is long enough for a cluster secret. Most settings reject it, but the resulting
-// error also shows that the setting is read.
+// probeValue is the dummy value used to test whether a build reads a setting. It is long enough for a cluster secret. Most settings reject
+// it, but the resulting error also shows that the setting is read.
 const probeValue = "probe-probe-probe-probe-probe-probe"
 
-// probeValues are tried in turn until a setting accepts one. The settings of a disabled plugin need a valid value, because `config show`
-// omits them otherwise.
+// probeValues lists the dummy values that the test tries until a setting accepts one. A valid value matters for the settings of a disabled
+// plugin, because `config show` omits such a setting if its value is invalid.
 var probeValues = []string{probeValue, "true", "5", "20000", "amqp_1_0", "quorum", "distinguished_name", "dns", "verify_peer", "binary"}
 
-// valueFor returns the probe value for a setting. A few settings ignore an invalid value and would look unsupported, so they get a valid
-// one.
+// valueFor returns the dummy value to try for a setting. A few settings silently ignore invalid values, which would make them look
+// unsupported, so valueFor substitutes a valid value for them.
 func valueFor(name, value string) string {
 	switch {
 	case strings.HasSuffix(name, ".versions.1"):
@@ -113,9 +113,9 @@ func valueFor(name, value string) string {
 
 var sourceName = regexp.MustCompile(`probe\.conf:\d+|` + variableName.String())
 
-// probe adds the candidate names supported by a build to the set `read`. show() runs the build with the given names configured. It returns
-// each name's expected label and the actual output. One name can hide another: an alias may override it, or an error may come first. probe
-// therefore retries the unseen names, and bisects the list if necessary.
+// probe finds out which of the candidate settings a build reads, and adds them to the set read. The show callback runs the build with the
+// given settings, and returns the text to look for per setting, along with the output. One setting can hide another, by overriding it as an
+// alias or by failing first. So probe retries the settings missing from the output, and bisects them if necessary.
 func probe(read names, candidates []string, show func([]string) (sources []string, out output)) {
 	if len(candidates) == 0 {
 		return

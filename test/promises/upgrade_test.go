@@ -35,7 +35,7 @@ func TestRollingUpgradeFromRelease(t *testing.T) {
 			n := u.Nodes[step.node]
 			t.Logf("restarting %s as %s", n.Name, step.to.binary)
 			check(t, n.Stop(ctx))
-			u.awaitConfirms(ctx) // the other two nodes must form a majority, even with different builds
+			u.awaitConfirms(ctx) // while this node is down, the other two must keep confirming messages, even if they run different builds
 			n.Become(step.to.binary)
 			check(t, n.Start())
 			check(t, n.AwaitReady(ctx))
@@ -115,8 +115,8 @@ func (u *upgrade) awaitConfirms(ctx context.Context) {
 	}
 }
 
-// changeDefinitions creates and deletes definitions through every node. Each change must be visible on all nodes immediately. The queues
-// keep their messages until the upgrade is complete.
+// changeDefinitions creates and deletes definitions through every node. Each change must be visible on all nodes immediately. The messages
+// that it publishes stay in their queues until the upgrade is complete.
 func (u *upgrade) changeDefinitions() {
 	t := u.t
 	var clients []client

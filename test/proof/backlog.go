@@ -18,7 +18,7 @@ const (
 	backlogRSS      = 300 << 20 // allowed RSS growth of each node over its idle RSS, in bytes
 	backlogDisk     = 1.2       // allowed disk use per node, as a multiple of the payload
 	backlogSlack    = 256 << 20 // extra disk space for preallocated segments, which dominate a -short run's small backlog
-	backlogDrain    = 0.8       // minimum fraction of the baseline drain rate
+	backlogDrain    = 0.8       // the backlog must drain at least this fast, as a fraction of a short queue's rate
 	backlogStart    = 10 * time.Second
 	backlogRounds   = 8 // number of drain rounds in a -short run
 )
@@ -64,8 +64,8 @@ type backlogRun struct {
 	w *cluster.Warren
 }
 
-// drains compares the backlog's drain rate with a baseline. The baseline is measured right before and right after, because the machine's
-// speed can vary. In a -short run, one round takes only seconds, so drains averages several rounds.
+// drains compares the backlog's drain rate with that of a short queue. It measures the short queue right before and right after, because
+// the machine's speed can vary. With -short, a drain takes only seconds, so the result is averaged over several rounds.
 func (b *backlogRun) drains(ctx context.Context, r *run, count int, before []float64) error {
 	rounds := 1
 	if r.short {

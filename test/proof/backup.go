@@ -78,8 +78,8 @@ func (b *backupProof) source(ctx context.Context, w *cluster.Warren) error {
 }
 
 func (b *backupProof) target(ctx context.Context, w *cluster.Warren) error {
-	// The restore needs --overwrite, because the default user's password salt differs between the two clusters. That counts as a conflict
-	// once the target cluster has been used, and the test's load has already used it.
+	// The restore needs --overwrite. The default user has a different password salt in each cluster, and a restore replaces that user
+	// without the flag only on an unused cluster. This cluster is already under load.
 	if err := b.measure(ctx, w, "restore", len(w.Nodes), "--overwrite"); err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func startBackupLoad(ctx context.Context, w *cluster.Warren, queue string) (stop
 	if err := declare(ctx, w.Nodes[1], queue); err != nil {
 		return nil, err
 	}
-	// The consumer does not acknowledge the prefetched messages left at the end of a round. They are redelivered in the next round.
+	// Allow redeliveries. Each round ends with prefetched messages unacknowledged, and the next round receives them again.
 	p := &pump{queue: queue, size: 1024, window: round}
 	p.changes = func() int { return int(p.next) }
 	if err := p.fill(ctx, w.Nodes[1], backlog); err != nil {
@@ -259,8 +259,8 @@ type queueDigest struct {
 	hash     uint64
 }
 
-// digest hashes all fields of each queue's messages. The messages must be intact and consecutively numbered. This shows that the backup
-// captured a busy queue at a single point in time.
+// digest reads a backup and hashes all fields of each queue's messages. It also checks that the messages are intact and consecutively
+// numbered, which shows that a busy queue was captured at a single point in time.
 func (b *backupProof) digest(file io.Reader) (map[string]queueDigest, error) {
 	r, err := backup.NewReader(file)
 	if err != nil {
@@ -288,7 +288,7 @@ func (b *backupProof) digest(file io.Reader) (map[string]queueDigest, error) {
 			}
 			fields := *m
 			if fields.Body = nil; section.Kind != backup.KindStream {
-				fields.Seq = 0 // a restore preserves sequence numbers only for streams
+				fields.Seq = 0 // leave Seq out of the hash, because a restore preserves sequence numbers only for streams
 			}
 			fmt.Fprintf(&hash, "%v", fields)
 			hash.Write(m.Body)

@@ -11,8 +11,8 @@ import (
 const (
 	throughputRatio = 3.0 // Warren's throughput divided by RabbitMQ's
 	cpuRatio        = 5.0 // RabbitMQ's CPU time per message divided by Warren's
-	// cpuAlone is the CPU limit to use if RabbitMQ is not installed, in CPU seconds per million messages. It is 20% of RabbitMQ's result
-	// for 1 KiB messages on the reference machine.
+	// cpuAlone is Warren's CPU limit if RabbitMQ is not installed for comparison, in CPU seconds per million messages. It is 20% of
+	// RabbitMQ's result for 1 KiB messages on the reference machine.
 	cpuAlone = 54.0
 )
 

@@ -36,8 +36,8 @@ const (
 	stormLimit      = 30 * time.Second
 	stormFailures   = 100  // 1 in 100 attempts may fail
 	unauthenticated = 1000 // clients that never log in
-	// maxWaves is the maximum number of rounds of unauthenticated connections. One round cannot prove a leak, because the first round
-	// causes one-time growth of goroutine descriptors, maps and the buffer of recent log lines. A real leak shows in every round.
+	// maxWaves is the maximum number of rounds of unauthenticated connections. Memory growth counts as a leak only if it occurs in every
+	// round, because the first round causes one-time growth of goroutine descriptors, maps and the buffer of recent log lines.
 	maxWaves      = 3
 	loginLimit    = 10 * time.Second // time limit for a normal login while unauthenticated clients are connected
 	evictionLimit = 40 * time.Second // time limit for the broker to close all unauthenticated sockets
@@ -260,7 +260,7 @@ func (c idleConns) leave() {
 // inUse returns a node's live heap and stack memory after a garbage collection.
 func inUse(ctx context.Context, n *cluster.Node) (int64, error) {
 	var sum int64
-	for range 2 { // objects with finalizers take two collections
+	for range 2 { // collect twice, because freeing an object with a finalizer takes two collections
 		profile, err := n.Ask(ctx, "/debug/pprof/heap?gc=1&debug=1")
 		if err != nil {
 			return 0, err

@@ -33,11 +33,11 @@ const (
 type flipCase struct {
 	segment  segmentAge
 	follower bool // the node is a follower until after the bit has flipped
-	restart  bool // if true, a restart after kill -9 must detect the corruption; if false, a delivery must
+	restart  bool // what must detect the corruption: a restart after kill -9 (true) or a read for a delivery (false)
 }
 
-// A -short run tests only the first case. No case combines a restart with a sealed segment. A restart reads only the footer of a sealed
-// segment, so it would not detect the flipped bit.
+// flipCases lists the bit flips to test. A -short run tests only the first. No case expects a restart to detect a flip in a sealed segment,
+// because a restart reads only the footer of such a segment.
 var flipCases = []flipCase{
 	{segment: oldestSegment},
 	{segment: middleSegment},
@@ -79,7 +79,7 @@ func corruption(ctx context.Context, r *run) error {
 func checkBitFlip(ctx context.Context, r *run, d flipCase) error {
 	var o cluster.Options
 	if d.segment == openSegment {
-		o.Args = []string{"--log-cache", "4MiB"} // the default cache would hold the whole segment, so no read would reach the disk
+		o.Args = []string{"--log-cache", "4MiB"} // shrink the cache: the default would hold the whole segment, so the node would never read the flipped bit from disk
 	}
 	return withCluster(ctx, r, o, func(w *cluster.Warren) error {
 		p := &pump{queue: "rotten", size: flipBody, window: 4000, deaths: 1}
@@ -117,9 +117,9 @@ func checkBitFlip(ctx context.Context, r *run, d flipCase) error {
 	})
 }
 
-// stored fills the queue and returns the node to corrupt, once that node has caught up. If follower is set, stored returns the preferred
-// leader, which it has made a follower by putting it in maintenance mode. Once revived, that node leads again and reads its corrupt
-// replica.
+// stored fills the queue, waits for all replicas to catch up, and returns the node to corrupt. That is normally the leader. If follower is
+// set, stored first puts the preferred leader in maintenance mode to make it a follower, and returns that node. Reviving the node later
+// makes it the leader again, so that it reads its corrupt replica.
 func stored(ctx context.Context, w *cluster.Warren, p *pump, follower bool) (*cluster.Node, error) {
 	n := w.Nodes[0]
 	if err := declare(ctx, n, p.queue); err != nil { // n becomes the leader
@@ -185,7 +185,7 @@ func triggerDetection(ctx context.Context, w *cluster.Warren, n *cluster.Node, p
 	return nil
 }
 
-// reported waits for a log line and checks that the corresponding metric is nonzero.
+// reported checks that a node has reported corruption: it waits for a log line with the given words, and requires a nonzero metric.
 func reported(ctx context.Context, n *cluster.Node, mark int, words, family string) (line string, err error) {
 	if err := limited(ctx, rebuiltLimit, func(ctx context.Context) (err error) {
 		line, err = n.Log.Await(ctx, mark, words)

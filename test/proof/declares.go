@@ -20,7 +20,7 @@ const (
 	warmBody        = 16 << 10
 	warmMessages    = 4000             // messages per group; more than the group's log retains
 	stablePeriod    = 15 * time.Second // long enough for a group to become idle
-	stableChange    = 0.01             // largest relative drop in memory or disk use between samples that counts as stable
+	stableChange    = 0.01             // memory and disk use count as stable once they drop by at most this fraction between samples
 	growth          = 1.05
 
 	// Extra growth allowed in a -short run, which skips most of the warm-up.
@@ -31,9 +31,9 @@ const (
 
 // churnDefinitions declares and deletes many replicated queues and checks for leaks. -n is in units of 100,000 queues.
 //
-// The baseline is measured after a warm-up, because some bounded structures grow once: recent log lines, the index of open segments, and
-// the Go runtime's tables. Memory is measured as the RSS after warrenctl force_gc. The measurements taken before the warm-up are only
-// informational.
+// The baseline is measured after a warm-up, because some structures grow once up to a limit and would look like a leak: recent log lines,
+// the index of open segments, and the Go runtime's tables. Earlier measurements are only informational. Memory is measured as the RSS after
+// warrenctl force_gc.
 func churnDefinitions(ctx context.Context, r *run) error {
 	count, warm := redeclared, warmUp
 	switch {
@@ -48,7 +48,7 @@ func churnDefinitions(ctx context.Context, r *run) error {
 			return err
 		}
 		printFootprints(r, w, "unused", fresh)
-		if !r.short { // a -short run has too few queues to fill the bounded structures
+		if !r.short { // skip this warm-up step with -short, which declares too few queues to complete the warm-up anyway
 			if err := use(ctx, w); err != nil {
 				return err
 			}
@@ -98,13 +98,13 @@ func redeclare(ctx context.Context, w *cluster.Warren, prefix string, count int)
 	})
 }
 
-// use sends messages through every group. It leaves the empty queues in place.
+// use warms up the cluster by sending messages through one queue in every queue group. It does not delete the queues afterward.
 func use(ctx context.Context, w *cluster.Warren) error {
 	s, err := w.Nodes[0].Status(ctx)
 	if err != nil {
 		return err
 	}
-	each := (len(s.Groups) + len(w.Nodes) - 1) / len(w.Nodes) // enough queues per node to cover all groups: a new queue joins the node's emptiest group
+	each := (len(s.Groups) + len(w.Nodes) - 1) / len(w.Nodes) // one queue per group that a node leads; a new queue joins the node's emptiest group, so every group gets one
 	for i, n := range w.Nodes {
 		for k := range each {
 			p := &pump{queue: fmt.Sprintf("used.%d.%d", i, k), size: warmBody, window: 2 * ackEvery}
@@ -197,7 +197,7 @@ func footprints(w *cluster.Warren) ([]footprint, error) {
 	return all, nil
 }
 
-// unchanged waits until every node is close to its baseline. Compaction and the release of memory take time.
+// unchanged waits until every node's resource use is back near its baseline. It polls, because compaction and freeing memory take time.
 func unchanged(ctx context.Context, r *run, w *cluster.Warren, before []footprint) error {
 	ctx, cancel := context.WithTimeout(ctx, stableLimit)
 	defer cancel()
@@ -226,15 +226,15 @@ func unchanged(ctx context.Context, r *run, w *cluster.Warren, before []footprin
 	return err
 }
 
-// holds reports whether the growth from f to `now` is within the limits. It checks anonymous memory separately from the RSS. In the RSS,
-// evicted pages of the executable could mask a growing heap.
+// holds reports whether the growth from f to now is within the limits. It checks anonymous memory as well as the RSS, because the RSS alone
+// can hide heap growth if the kernel has evicted pages of the executable.
 func (f footprint) holds(now footprint) bool {
 	return float64(max(now.rss, f.rss+now.anonymous-f.anonymous)) <= growth*float64(f.rss) &&
 		float64(now.disk) <= growth*float64(f.disk) &&
 		float64(now.files) <= growth*float64(f.files)
 }
 
-// holdsUnfilled applies the looser bounds of the short form.
+// holdsUnfilled reports whether the growth from f to now is within the looser limits of a -short run, which skips most of the warm-up.
 func (f footprint) holdsUnfilled(now footprint) bool {
 	return float64(now.anonymous) <= growth*float64(f.anonymous)+shortSlackHeap &&
 		float64(now.disk) <= growth*float64(f.disk)+shortSlackDisk &&

@@ -29,9 +29,9 @@ type dedupRun struct {
 	confirmed, sent atomic.Int64
 }
 
-// dedup publishes numbered messages to a deduplicating queue and kills the queue's leader meanwhile. It then counts the stored copies of
-// each message. The deduplication window covers all IDs, so any message may be resent. The proof does not use the test/chaos workload,
-// because a history of a million messages would take gigabytes.
+// dedup publishes numbered messages to a deduplicating queue while killing the queue's leader, and then counts the stored copies of each
+// message. The deduplication window is large enough for all IDs, so even the oldest message may be resent. The proof has its own clients,
+// because those of test/chaos would record gigabytes of history for a million messages.
 func dedup(ctx context.Context, r *run) error {
 	total := r.size(1_000_000, 50_000, 1_000_000)
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
@@ -73,8 +73,8 @@ func dedup(ctx context.Context, r *run) error {
 	})
 }
 
-// publish sends one publisher's messages in batches. If a confirm is missing, it resends the batch through the next node. It also resends 1
-// in 10 batches as if the confirms were lost. Each batch includes some old messages too.
+// publish sends one publisher's messages in batches. If a confirm is missing, it resends the batch through the next node. To create more
+// duplicates, it also resends 1 in 10 confirmed batches and adds some old messages to every batch.
 func (d *dedupRun) publish(ctx context.Context, publisher int) error {
 	began, first, done := time.Now(), publisher*d.share, 0
 	return roam(ctx, d.addrs, publisher, func(ch *amqp.Channel) error {

@@ -38,10 +38,10 @@ func (d *disk) unmount() error {
 	return errors.Join(system(context.Background(), "umount", "-l", d.dir), os.Remove(d.image))
 }
 
-// other returns the path of the filler file.
+// other returns the path of the file that fill uses to take up disk space.
 func (d *disk) other() string { return filepath.Join(d.dir, "other") }
 
-// fill grows the filler file until only `leave` bytes are free. With 0, it also uses up the blocks reserved for root.
+// fill allocates disk space until only the given number of bytes is free. With 0, it also uses up the blocks reserved for root.
 func (d *disk) fill(leave int64) (err error) {
 	f, err := os.OpenFile(d.other(), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {

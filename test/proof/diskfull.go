@@ -21,7 +21,7 @@ const (
 	fullReturn     = 60 * time.Second // time limit for regaining leadership after space is freed
 	fullAnswer     = 10 * time.Second // time limit for blocking or unblocking publishers
 	bulkBody       = 16 << 10
-	bulkMessages   = 10_000 // spans several segments, so a segment write must fail on the full disk
+	bulkMessages   = 10_000 // enough messages to fill several log segments, so that a write to the full disk is sure to fail
 	pileMessages   = 50_000 // more messages than fit on the disks
 	pileAnswer     = 2 * time.Minute
 	stockMessages  = 2000

@@ -65,7 +65,7 @@ func (f *fullRun) listen(ctx context.Context, queue string) (*blockable, error) 
 func (b *blockable) await(ctx context.Context, active bool, limit time.Duration) error {
 	late := time.After(limit)
 	for {
-		if active { // the broker blocks only connections that publish
+		if active { // publish while waiting, because the broker blocks only connections that publish
 			if err := b.channel.PublishWithContext(ctx, "", b.queue, false, false, amqp.Publishing{}); err != nil {
 				return fmt.Errorf("publish: %w", err)
 			}

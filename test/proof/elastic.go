@@ -26,7 +26,7 @@ const (
 	elasticStop     = 20 * time.Second
 	elasticFounding = 3
 	elasticQueues   = 240 // idle queues, spread over all groups
-	elasticUneven   = 25  // allowed imbalance in queue leaders between nodes; one group has just over 20 queues
+	elasticUneven   = 25  // allowed difference in the number of queues led per node; leadership moves in groups of just over 20 queues
 )
 
 // elasticRun is a cluster in which nodes are added and removed under load.
@@ -203,6 +203,6 @@ func (e *elasticRun) removeNode(ctx context.Context, n *cluster.Node) error {
 		return err
 	}
 	e.w.Remove(n)
-	// Retry, because the other nodes may still consider the stopped node alive.
+	// Retry, because a node cannot be removed while the other nodes still consider it alive.
 	return wait.Poll(ctx, 100*time.Millisecond, func() error { return e.w.Nodes[0].Forget(ctx, n.Name) })
 }

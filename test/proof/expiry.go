@@ -22,8 +22,8 @@ const (
 	expiryLateBusy = 3 * time.Second // allowed lateness with -short, when the machine may be busy
 )
 
-// expiry tests messages that expire behind a backlog, in reverse publish order. It uses both a replicated and a transient queue. Timing
-// starts before the publish, and ends when a consumer on another node receives the dead letter.
+// expiry checks that messages expire on time even behind a backlog and in reverse publish order, in both a replicated and a transient
+// queue. The time is measured from just before the publish until a consumer on another node receives the dead letter.
 func expiry(ctx context.Context, r *run) error {
 	limit := expiryLate
 	if r.short {

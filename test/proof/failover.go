@@ -16,14 +16,14 @@ const (
 	failoverWindow = 5000
 	failoverSize   = 256
 
-	killGapLimit = 1500 * time.Millisecond // peers detect a killed process immediately
-	stopGapLimit = 6 * time.Second         // peers detect a suspended process only after a heartbeat timeout
+	killGapLimit = 1500 * time.Millisecond // longest allowed gap between confirms after SIGKILL, which peers detect immediately
+	stopGapLimit = 6 * time.Second         // longest allowed gap between confirms after SIGSTOP, which peers detect only by a heartbeat timeout
 	returnLimit  = 15 * time.Second        // time limit for a restarted node to serve clients
 	healthyLimit = 30 * time.Second        // time limit for the cluster to recover fully
 	drainLimit   = 60 * time.Second
 )
 
-// role selects the node that a fault hits.
+// role selects the node that a fault hits: the publisher's node, the queue's leader or the consumer's node.
 type role int
 
 const (

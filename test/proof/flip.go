@@ -44,7 +44,7 @@ func flip(n *cluster.Node, age segmentAge) (where string, err error) {
 	return fmt.Sprintf("%s at %d", filepath.Base(path), at), nil
 }
 
-// aim finds the byte to corrupt, and checks that its segment has the requested age.
+// aim finds the segment file and offset of the byte to corrupt. It checks that the segment is of the kind that age selects.
 func aim(n *cluster.Node, age segmentAge) (path string, at int64, err error) {
 	segments, err := filepath.Glob(filepath.Join(n.Dir, "log", "*.seg")) // the oldest first
 	if err != nil || len(segments) < 3 {

@@ -38,7 +38,7 @@ const (
 	stableLimit    = 5 * time.Minute // long, because an idle Go process runs a GC only every two minutes
 )
 
-// floodCase describes the clients and the memory budget of one flood.
+// floodCase describes one kind of misbehaving client load, and how much memory a node may use under that load.
 type floodCase struct {
 	what    string
 	budget  int64 // allowed live bytes above the idle baseline
@@ -48,7 +48,7 @@ type floodCase struct {
 }
 
 func floods() []floodCase {
-	const under = 2 * 3 * sessionBytes // 3 edges with 2 copies each: one on the edge, and one in transit or on the leader
+	const under = 2 * 3 * sessionBytes // unconfirmed bytes from 3 nodes, each held twice: on the publisher's node, and in transit or on the leader
 	return []floodCase{
 		{
 			what:   "publishers that read nothing, to a replicated queue",
@@ -114,7 +114,7 @@ func floods() []floodCase {
 	}
 }
 
-// waits checks that backpressure stopped the publishers. In total, they may have sent `most` bytes plus the size of their socket buffers.
+// waits checks that backpressure stopped the publishers. Their total sent bytes must not exceed the given limit plus their socket buffers.
 func waits(cs []*floodClient, most int64) error {
 	var sent int64
 	for _, c := range cs {
@@ -127,7 +127,7 @@ func waits(cs []*floodClient, most int64) error {
 	return nil
 }
 
-// spills checks that the flood went to disk and not into memory.
+// spills checks that at least one node has spilled transient messages to disk.
 func (f *floodRun) spills([]*floodClient) error {
 	for _, n := range f.w.Nodes {
 		if files, err := os.ReadDir(filepath.Join(n.Dir, "transient")); err != nil || len(files) > 0 {
@@ -142,7 +142,7 @@ type floodRun struct {
 	r      *run
 	w      *cluster.Warren
 	idle   []int64 // baseline RSS of each node
-	bounds []int64 // RSS limit of each node; never lowered, because the runtime releases memory slowly
+	bounds []int64 // each node's allowed RSS; a later test case never lowers it, because Go releases memory slowly
 
 	backlog int // messages in the replicated queue
 }
@@ -313,8 +313,8 @@ func (f *floodRun) await(ctx context.Context, queue string, right func(int) bool
 	})
 }
 
-// awaitStable waits until the nodes have released the memory used during the floods. That takes too long for a -short run, which skips the
-// step: an idle Go process collects garbage only every two minutes.
+// awaitStable waits until the nodes have released the memory that the floods used. A -short run skips the wait, because an idle Go process
+// collects garbage only every two minutes.
 func (f *floodRun) awaitStable(ctx context.Context) error {
 	if f.r.short {
 		return nil

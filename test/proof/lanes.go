@@ -19,7 +19,7 @@ type lane struct {
 	publishing, consuming *background
 }
 
-// startLane declares p's queue through the intended leader. It then starts p with a new ledger.
+// startLane declares p's queue through the node that should lead it. It then starts the publisher p, with a new traffic.Ledger.
 func startLane(ctx context.Context, leader *cluster.Node, p traffic.Publisher) (*lane, error) {
 	if err := declare(ctx, leader, p.Queue); err != nil {
 		return nil, err

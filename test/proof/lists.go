@@ -24,7 +24,7 @@ const (
 	pageLimit   = 200 * time.Millisecond
 	scrapeLimit = 100 * time.Millisecond
 	busyFactor  = 5  // multiplier for the limits with -short, when the machine may be busy
-	listAsks    = 20 // repetitions per request; the two slowest are ignored, because the sort cache can expire
+	listAsks    = 20 // repetitions per request; the two slowest are ignored, because they may have had to rebuild an expired sort cache
 )
 
 // lists measures the latency of management UI and Prometheus requests on a cluster with many queues. In the first round, 1 in 10 queues has
@@ -53,7 +53,7 @@ func lists(ctx context.Context, r *run) error {
 		r.printf("%d queues are imported in %.1f s", count, time.Since(begin).Seconds())
 		var slow error
 		for round, part := range []*fleet{&some, &others} {
-			oldest := len(part.names) / 2 // gets the oldest timestamp so far; timestamps rise from here, wrapping around
+			oldest := len(part.names) / 2 // index of the queue that gets the oldest timestamp; each following queue, wrapping around, gets a newer one
 			if err := part.publish(ctx, w.Addrs(), func(i int) amqp.Publishing {
 				age := (round+1)*count - (len(part.names)+i-oldest)%len(part.names)
 				return amqp.Publishing{Timestamp: begin.Add(-time.Duration(age) * time.Second), Body: []byte("m")}
@@ -76,7 +76,7 @@ type listing struct {
 	first time.Duration // time limit for the first request
 	limit time.Duration // time limit for later requests
 	has   string        // regular expression that the response must match
-	pause time.Duration // delay between requests for sampled statistics; if set, only the last response must match
+	pause time.Duration // delay between requests, for statistics that are sampled; if set, only the last response must match has
 }
 
 // listings returns the requests to measure. count is the number of queues, and oldest is the queue with the oldest timestamp.
@@ -91,8 +91,8 @@ func listings(w *cluster.Warren, count int, oldest string) []listing {
 	page := func(what string, number int, query string) listing {
 		return api(what, fmt.Sprintf("queues?page=%d&page_size=100%s", number, query), `"item_count":100,`)
 	}
-	// The earlier a queue got its message, the higher it ranks by average length. The sort cache expires during the measurement, so
-	// repeated requests get the same time limit as the first request.
+	// The queues that got a message first have the highest average length, so they must be listed first. The sort cache expires during this
+	// measurement, so repeated requests get the same generous time limit as the first one.
 	moving := api("the longest queues of the last minute", "queues?page=1&page_size=100&sort=messages_details.avg&sort_reverse=true&lengths_age=60&lengths_incr=1",
 		`"items":\[{"name":"queue-\d+0"`)
 	moving.pause, moving.limit = time.Second, firstLimit

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	silence       = 8 * time.Second // period in which no confirm may arrive
+	silence       = 8 * time.Second // how long to check that no confirm arrives without a majority
 	refusalLimit  = 5 * time.Second // without a majority, a metadata write must fail within this time
 	recoveryLimit = 15 * time.Second
 )

@@ -58,14 +58,14 @@ func (a *attacker) once(ctx context.Context, stream []byte) {
 	a.done++
 	select {
 	case <-read:
-	case <-time.After(attackLinger): // the broker may be waiting for the rest of a frame
+	case <-time.After(attackLinger): // give up, because the broker may be waiting for the rest of a frame and never respond
 	case <-ctx.Done():
 	}
 	c.Close()
 	<-read
 }
 
-// stream returns the bytes for one connection.
+// stream generates the malformed input to send on one connection.
 func (a *attacker) stream() []byte {
 	switch a.rng.IntN(8) {
 	case 0:

@@ -32,7 +32,7 @@ type pump struct {
 	next     uint64
 	expected uint64
 	deaths   int        // number of leaders that were killed
-	changes  func() int // counts leader changes caused by machine overload; if nil, no changes are tolerated
+	changes  func() int // counts leader changes due to overload, each of which excuses some redelivered flags; nil means none
 	flagged  int
 	// ahead is an optional semaphore. It limits the number of published but unacknowledged messages.
 	ahead chan struct{}

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// rawLimit bounds every step of a raw client.
+// rawLimit is the timeout for each step of a client that sends raw AMQP bytes.
 const rawLimit = 8 * time.Second
 
 // raw is a client that can send arbitrary bytes.

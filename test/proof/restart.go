@@ -51,8 +51,8 @@ func restart(ctx context.Context, r *run) error {
 	})
 }
 
-// startedClean fails if a node reported corruption after kill -9, which must leave a recoverable log. The message checks would not notice
-// such a report, because the node would restore its data from its peers.
+// startedClean fails if a node reported log corruption after kill -9, because a kill must never corrupt the log. Checking the messages
+// would not reveal such a bug, because the node would repair its data from its peers.
 func startedClean(ctx context.Context, w *cluster.Warren) error {
 	for _, n := range w.Nodes {
 		for _, words := range []string{"damaged", "corrupt", rebuiltLine} {
@@ -126,7 +126,7 @@ func restartOnce(ctx context.Context, w *cluster.Warren, ledger *traffic.Ledger,
 	return serving, limited(ctx, healthyLimit, w.AwaitWhole)
 }
 
-// confirmEach publishes through every node to every queue until each has confirmed.
+// confirmEach publishes to every queue through every node, and waits for one confirm for each combination.
 func confirmEach(ctx context.Context, w *cluster.Warren, ledger *traffic.Ledger, queues []string) error {
 	for _, n := range w.Nodes {
 		for _, q := range queues {

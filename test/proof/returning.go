@@ -15,7 +15,7 @@ const (
 	returningBacklog = 20_000 // unconsumed messages; the snapshot must include their bodies
 	returningChunk   = 25_000 // messages per chunk of traffic while the node is down
 	returningChunks  = 6
-	returningShort   = 2 // chunks with -short; still enough for the log to be truncated past the follower
+	returningShort   = 2 // chunks with -short; enough that the leader truncates log entries that the stopped follower still needs
 	returningSlack   = int64(256) << 20
 )
 

@@ -33,7 +33,7 @@ func slowFollower(ctx context.Context, r *run) error {
 	switch {
 	case r.times > 0:
 		plan.long = time.Duration(r.times) * time.Minute
-	case r.short: // only require progress, because the machine may be busy
+	case r.short: // require only 40% of the baseline throughput, because the machine may be busy
 		plan = stops{long: 6 * time.Second, short: 3 * time.Second, chunk: 2_000, share: 0.4}
 	}
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
@@ -147,7 +147,7 @@ func (f *slowFollowerRun) stop(ctx context.Context, d time.Duration, sum *passed
 	}
 }
 
-// short returns "" if the named node has caught up with goal in every group. Otherwise it describes a lagging group.
+// short returns "" if the named node has, in every group, reached the log position in goal. Otherwise it describes a lagging group.
 func short(all []cluster.Status, name string, goal cluster.Status) string {
 	applied := make(map[uint64]uint64)
 	for _, s := range all {

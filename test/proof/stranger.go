@@ -115,8 +115,8 @@ func checkRejected(ctx context.Context, r *run, w *cluster.Warren, what string, 
 	return stillServes(ctx, w)
 }
 
-// repeats reports whether any log line is duplicated. Counting lines would not work, because a foreign node may log a different line for
-// each member.
+// repeats reports whether the same log message occurs twice. It compares texts instead of counting lines, because a rejected node may
+// legitimately log one line for each cluster member.
 func repeats(lines []string) bool {
 	said := make(map[string]bool)
 	for _, line := range lines {

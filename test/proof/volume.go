@@ -37,7 +37,7 @@ func runVolume(ctx context.Context, r *run, name string, v workload.Volume, queu
 		clients := workload.New(rec, w.Addrs(), []string{name}, rand.Uint64())
 		clients.Volume = v
 		clients.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			host, _, _ := net.SplitHostPort(addr) // the workload's "hosts" already include a port, so strip the second port
+			host, _, _ := net.SplitHostPort(addr) // the workload appends a port to host names that already have one, so strip the appended port
 			return new(net.Dialer).DialContext(ctx, network, host)
 		}
 		if err := declareApart(ctx, w, clients, queues); err != nil {
@@ -57,8 +57,8 @@ func runVolume(ctx context.Context, r *run, name string, v workload.Volume, queu
 		for len(rec.Overdue(final)) > 0 && rec.Now() < final.Since+drainLimit && ctx.Err() == nil {
 			time.Sleep(time.Second)
 		}
-		// If an ack was lost, give the clients time to acknowledge the redelivery. Only that second ack tells the key ownership check to
-		// disregard the first one.
+		// If an ack was lost, give the clients time to acknowledge the redelivered message. The history check for message groups excuses a
+		// redelivery to another consumer only if it sees both acks.
 		time.Sleep(2 * time.Second)
 		working.stop()
 		time.Sleep(time.Second) // wait for the broker to requeue any message that a client still held

@@ -193,8 +193,8 @@ func (v verdict) is(want string) bool {
 	return want == v.scope || want == fmt.Sprintf("%s %d", v.scope, v.code)
 }
 
-// channels encodes channel.open for each channel in [first, last]. Exceeding channel_max takes many opens, because it limits the number of
-// open channels, not the channel IDs.
+// channels encodes channel.open for each channel in [first, last]. A test needs many opens to exceed channel_max, because the broker limits
+// the number of open channels and would accept a single high channel ID.
 func channels(first, last uint16) (all []byte) {
 	for n := first; n <= last; n++ {
 		all = append(all, methods(n, &wire.ChannelOpen{})...)

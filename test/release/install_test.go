@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/test/internal/httpcall"
 )
 
-// The test redirects Git to a local repository with the current sources. Git's network protocols are disabled.
+// The test runs `go install` on the current sources, by redirecting Git to a local repository. Git's network protocols are disabled.
 func TestGoInstall(t *testing.T) {
 	const module = "github.com/warrenmq/warren"
 	repository, bin := t.TempDir(), t.TempDir()

@@ -209,7 +209,7 @@ func debian(t *testing.T, file, processor string) {
 	}
 }
 
-// systemd scores a unit's exposure. A service without any sandboxing scores 100.
+// `systemd-analyze security` must rate the unit's exposure at 14 or lower. A service without any sandboxing scores 100.
 func TestSystemdUnitIsSandboxed(t *testing.T) {
 	command(t, "../../deploy/systemd", "systemd-analyze", "security", "--offline=true", "--threshold=14", "warren.service")
 }

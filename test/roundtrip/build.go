@@ -13,7 +13,7 @@ import (
 // shovelTime is enough for a shovel to start, to copy a few messages and to save its offset.
 const shovelTime = 1500 * time.Millisecond
 
-// Built is a State after its creation on a broker. It includes the state of the clients.
+// Built is a State that has been created on a broker. It also holds the connections and session state of the clients that created it.
 type Built struct {
 	*State
 	began    time.Time
@@ -107,7 +107,7 @@ func (b *Built) fill(q queue) {
 			d, ok, err := c.ch.Get(q.Name, false)
 			c.check(err)
 			if ok {
-				b.requeued[q.Name+" "+d.MessageId] = true // matters only if the message stays in the queue
+				b.requeued[q.Name+" "+d.MessageId] = true // mark every fetched message as requeued; the mark has no effect if settle removes the message
 				c.check(settle(d))
 			}
 		}

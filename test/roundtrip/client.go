@@ -25,8 +25,7 @@ type Broker struct {
 	VHost            string // must be URL-safe
 	AMQP, MQTT, HTTP string // host:port
 	Dial             func(ctx context.Context, address string) (net.Conn, error)
-	// Quiet is the settling time for message counts. Once the counts have been stable for this long, the test assumes that no message is in
-	// transit.
+	// Quiet is how long the queues' message counts must stay unchanged before the test assumes that no message is in transit.
 	Quiet time.Duration
 }
 
@@ -133,7 +132,7 @@ func (c *client) ready(queue string) int {
 	return q.Messages
 }
 
-// awaitDeadLetters waits until expiry and dead-lettering have finished in all queues on path.
+// awaitDeadLetters waits until expiry and dead-lettering have finished in every queue of a dead-letter chain.
 func (c *client) awaitDeadLetters(path []queue) {
 	if len(path) == 1 && !path[0].expiresAtOnce() {
 		return

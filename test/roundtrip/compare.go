@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Aspect is a kind of observation.
+// Aspect is a kind of data that the test compares between two brokers, such as a queue's messages.
 type Aspect string
 
 // The observed aspects of an object. A Subject pairs an aspect with an object name.
@@ -24,7 +24,7 @@ const (
 	Retained  Aspect = "retained MQTT topic"
 )
 
-// Subject is one aspect of a named object.
+// Subject identifies one thing to compare between two brokers, such as the messages of a named queue.
 type Subject struct {
 	Aspect Aspect
 	Name   string
@@ -99,7 +99,7 @@ func (d Difference) String() string {
 	return fmt.Sprintf("%s %s: %s: got %q, want %q", d.Aspect, d.Name, strings.TrimSpace(d.ID+" "+d.Field), d.Got, d.Want)
 }
 
-// Compare returns all differences. No difference masks another, so a caller can safely ignore the expected ones.
+// Compare returns all differences between two observations. They are independent, so ignoring an expected one cannot hide another.
 func Compare(got, want Observation) (differences []Difference) {
 	for subject := range union(got, want) {
 		note := func(id, field, got, want string) {

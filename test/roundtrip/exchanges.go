@@ -15,7 +15,7 @@ const delayedExchange = "delayed"
 type exchange struct {
 	name, kind      string
 	arguments       amqp.Table
-	source          string // source exchange of an internal exchange; "" if not internal
+	source          string // for an internal exchange, the exchange that routes messages to it; otherwise ""
 	queues          []string
 	bindings        []binding // bind and unbind operations, in order
 	backlog, probes []message
@@ -34,7 +34,7 @@ func (g *generator) addExchanges() {
 	}
 }
 
-// newExchange returns an exchange whose queues are deliberately not sorted by name.
+// newExchange returns an exchange with the given number of queues, deliberately listed in random order.
 func (g *generator) newExchange(name, kind string, queues int) exchange {
 	e := exchange{name: name, kind: kind}
 	for _, i := range g.Perm(queues) {

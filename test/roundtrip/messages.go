@@ -17,7 +17,7 @@ const (
 	lastDue  = firstDue + 200*time.Millisecond
 )
 
-// defaultPriority is AMQP 1.0's default priority, so the 1.0 client does not encode it. The AMQP 0-9-1 client omits priority 0 instead.
+// defaultPriority is the priority that the AMQP 1.0 client omits on the wire. The AMQP 0-9-1 client omits priority 0 instead.
 const defaultPriority = 4
 
 type message struct {

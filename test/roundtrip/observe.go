@@ -23,8 +23,8 @@ type observer struct {
 	seen  Observation
 }
 
-// Observe consumes all messages from a broker and then publishes the probe messages. The broker is either the original or a copy. Observe
-// also waits for scheduled messages that are due soon. It is destructive, so call it only once per broker.
+// Observe consumes all messages from a broker, including scheduled messages that are due soon. It then publishes test messages to see how
+// the broker handles them. The broker is either the original or a copy. Observe is destructive, so call it only once per broker.
 func (b *Built) Observe(t testing.TB, broker Broker) Observation {
 	o := observer{&client{Broker: broker, t: t}, b, Observation{}}
 	defer o.close()
@@ -33,7 +33,7 @@ func (b *Built) Observe(t testing.TB, broker Broker) Observation {
 		o.awaitReleases()
 	}
 	o.readPolicies()
-	for _, q := range slices.Backward(b.queues) { // in reverse: reading a stream appends an end marker, which a shovel would copy to an unread target
+	for _, q := range slices.Backward(b.queues) { // reverse order reads a shovel's target before its source stream, because reading a stream appends an end marker to it
 		o.readBacklog(q)
 	}
 	for _, q := range b.queues {
@@ -100,8 +100,8 @@ func (o observer) readBacklog(q queue) {
 	slices.SortStableFunc(late, func(a, b Record) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// drainWithPending calls drain() repeatedly until all pending dead letters have arrived in q. One call is not enough, because a full queue
-// accepts them only after it has been drained.
+// drainWithPending calls drain repeatedly until all dead letters bound for q have arrived. One call is not enough, because a full queue
+// rejects dead letters, and they arrive only after the queue has been drained.
 func (o observer) drainWithPending(q queue, drain func()) {
 	hasPending := func(source queue) bool {
 		var state struct{ Ledger history.Counts }
@@ -110,7 +110,7 @@ func (o observer) drainWithPending(q queue, drain func()) {
 		}
 		return state.Ledger.DeadLetters["pending"] > 0
 	}
-	staysFull := len(o.seen[Subject{Scheduled, q.Name}]) >= q.MaxLength // scheduled messages count toward the limit
+	staysFull := len(o.seen[Subject{Scheduled, q.Name}]) >= q.MaxLength // scheduled messages count toward the length limit, so they can keep even a drained queue full
 	for o.built.features == AllFeatures && q.Overflow != "" && !staysFull && slices.ContainsFunc(o.built.queues, hasPending) {
 		drain()
 		time.Sleep(time.Second)
@@ -118,7 +118,7 @@ func (o observer) drainWithPending(q queue, drain func()) {
 	drain()
 }
 
-// probeQueue publishes probes to an empty queue, to observe its bindings, limits, deduplication and dead-lettering.
+// probeQueue publishes test messages to an empty queue, to observe its bindings, limits, deduplication and dead-lettering.
 func (o observer) probeQueue(q queue) {
 	if q.Stream || q.MirrorOf != "" {
 		return

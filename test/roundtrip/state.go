@@ -34,7 +34,7 @@ func RabbitMQPlugins() []string {
 	return []string{"rabbitmq_consistent_hash_exchange", "rabbitmq_sharding", "rabbitmq_federation", "rabbitmq_mqtt"}
 }
 
-// instantTTL replaces the short TTLs of the seam workload. Messages then expire right away instead of during the copy.
+// instantTTL replaces any short TTL in a generated topology, so that messages expire at once and not while the broker is being copied.
 const instantTTL = time.Millisecond
 
 // State is the randomly generated contents of one virtual host. It is immutable once generated.
@@ -65,7 +65,7 @@ func pick[T any](g *generator, from ...T) T { return from[g.IntN(len(from))] }
 
 func (g *generator) oneIn(n int) bool { return g.IntN(n) == 0 }
 
-// Draw generates a State from a seed: a topology of the seam workload, additional exchanges, and messages.
+// Draw generates a State from a seed: queues with random features (see workload.DrawSeamQueues), additional exchanges, and messages.
 func Draw(seed uint64, features Features) *State {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 4)), State: &State{features: features}}
 	for _, q := range workload.DrawSeamQueues(g.Rand) {
@@ -88,7 +88,7 @@ func (g *generator) addQueue(drawn workload.SeamQueue) {
 		q.Deduplicate, q.Grouped, q.MirrorOf = false, false, ""
 	}
 	if q.TTL > 0 && q.TTL < time.Minute {
-		q.TTL, q.MaxLength, q.Overflow = instantTTL, 0, "" // a length limit would race with the expiry
+		q.TTL, q.MaxLength, q.Overflow = instantTTL, 0, "" // remove the length limit, because whether a message expires or overflows would depend on timing
 	}
 	if q.MirrorOf == "" {
 		g.drawBacklog(&q)
@@ -97,8 +97,8 @@ func (g *generator) addQueue(drawn workload.SeamQueue) {
 	if q.MirrorOf == "" && !q.Stream && !q.expiresAtOnce() {
 		q.acked, q.rejected = g.IntN(2), g.IntN(3)
 		if g.features == AllFeatures {
-			// Disconnect increments an unacknowledged message's delivery count on the original broker, but not on the copy. To avoid that
-			// difference, leave a message unacknowledged only where the count is invisible: in a classic queue read over AMQP 0-9-1.
+			// Leave a message unacknowledged only in a classic queue read over AMQP 0-9-1, where clients cannot see the delivery count. The
+			// counts would differ, because Disconnect requeues the message on the original broker but not on the copy.
 			q.requeues, q.unacked = g.IntN(3), q.Kind == "classic" && !q.readOver10 && q.MaxLength == 0 && g.oneIn(2)
 		}
 	}
@@ -130,7 +130,7 @@ func (g *generator) drawBacklog(q *queue) {
 		if _, decimal := m.Headers["value"].(amqp.Decimal); decimal && g.features == RabbitMQFeatures {
 			delete(m.Headers, "value") // RabbitMQ cannot convert a decimal for a stream or an AMQP 1.0 consumer
 		}
-		if q.Priorities && !slices.ContainsFunc(g.deadLetterPath(*q), queue.expiresAtOnce) { // with both expiry and priorities, the order would depend on timing
+		if q.Priorities && !slices.ContainsFunc(g.deadLetterPath(*q), queue.expiresAtOnce) { // use priorities only if no queue in the dead-letter chain expires messages, or the order would depend on timing
 			m.Priority = uint8(1 + g.IntN(5))
 		}
 		if g.features == AllFeatures && g.oneIn(3) {
@@ -143,7 +143,7 @@ func (g *generator) drawBacklog(q *queue) {
 	}
 }
 
-// drawProbes generates enough probe messages to exceed the length limit. Additional probes reuse message IDs from the backlog.
+// drawProbes generates the test messages for a queue: enough to exceed its length limit, and some that repeat message IDs from the backlog.
 func (g *generator) drawProbes(q *queue) {
 	add := func(id string) {
 		m := g.probe("amq.topic", q.Name)

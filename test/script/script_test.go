@@ -58,7 +58,7 @@ func TestCancelKillsTheProgramAndItsChildren(t *testing.T) {
 		t.Fatal(err)
 	}
 	cancel()
-	if _, err := p.Wait(); err == nil { // Wait also waits for the child to close the pipe
+	if _, err := p.Wait(); err == nil { // Wait would hang if the program's child process survived, because the child holds the output pipe open
 		t.Error("no error for a killed program")
 	}
 }

@@ -38,7 +38,7 @@ func TestAMQP10DrainSurvivesLeaderFailover(t *testing.T) {
 		publishNumbered(p, "q", 1, 8)
 		k, _ := receiver10(t, c, 0, queueSource10("q"), wire10.SenderUnsettled)
 
-		// The client lowers its credit. The edge then returns the excess messages to the leader.
+		// The client lowers its link credit, so its node must return the messages beyond that credit to the queue's leader.
 		f := k.LinkFlow(0, 0, 6)
 		f.IncomingWindow = 2
 		k.Send(0, f)
@@ -65,7 +65,7 @@ func TestAMQP10DrainSurvivesLeaderFailover(t *testing.T) {
 		k.ExpectDrained(13, 0)
 
 		publishNumbered(p, "q", 9, 9)
-		k.ExpectNothing() // the new leader has no credit left over
+		k.ExpectNothing() // the drain has used up the link's credit, so the new leader must not deliver this message
 		k.Settle(0, 6, wire10.Accepted{})
 		k.Close()
 		k, _ = receiver10(t, c, 2, queueSource10("q"), wire10.SenderSettled)
@@ -108,7 +108,7 @@ func readFilteredStream10(t *testing.T, c *Cluster, p *Script) {
 	if offset, _ := value.Int(); offset != 3 {
 		t.Errorf("offset %d, want 3", offset)
 	}
-	k.Credit(0, 1, 0) // revoke credit; the link must keep the next message, because a stream never resends
+	k.Credit(0, 1, 0) // revoke the credit; the node must buffer the next message, because a stream never sends a message again
 	k.ExpectNothing()
 	k.Drain(0, 1, 5)
 	k.ExpectBodies("7 10")

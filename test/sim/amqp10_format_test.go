@@ -189,7 +189,7 @@ func (f *formatClient) expect(queue, id string) wire10.Raw {
 	return wire10.SectionValue(got.MessageAnnotations)
 }
 
-func TestAMQP10MessagesWorkWithRoutingAndExpiryAndMovesAndTracing(t *testing.T) {
+func TestAMQP10MessagesCanBeRoutedAndExpiredAndMovedAndTraced(t *testing.T) {
 	onOneNode(t, func(t *testing.T, c *Cluster, node restoreNode, s *Script) {
 		s.Must(&wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-max-priority": int32(9), "x-dead-letter-exchange": "amq.fanout"}},
 			&wire.QueueDeclare{Queue: "other", Durable: true}, &wire.QueueBind{Queue: "other", Exchange: "amq.fanout"})

@@ -48,7 +48,7 @@ func modifyAcrossFailures(t *testing.T) {
 		k.Credit(0, 0, 10)
 		id := expectModified(t, k, 0, nil)
 
-		// The leader commits the outcome, but the edge gets no response and resends the outcome to the next leader.
+		// The leader commits the "modified" outcome, but the client's node gets no response and resends the outcome to the next leader.
 		due := time.Now().Add(30 * time.Second).Truncate(time.Millisecond)
 		delay := wire10.Entry{Key: wire10.Symbol("x-opt-delivery-time"), Value: wire10.Timestamp(due.UnixMilli())}
 		c.Cut(leads, edge)

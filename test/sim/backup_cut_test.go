@@ -162,7 +162,7 @@ func TestABackupIsConsistentDespiteFaults(t *testing.T) {
 			var fault sync.WaitGroup
 			fault.Go(func() {
 				time.Sleep(time.Duration(30+rng.IntN(120)) * time.Millisecond)
-				if round%3 == 2 { // the delay exceeds a backup's time limit for pausing a group
+				if round%3 == 2 { // in every third round, delay calls between nodes for longer than a backup may pause a group
 					defer c.delayClass(c.linksFrom(0), otherCalls, 1200*time.Millisecond)()
 					time.Sleep(time.Second)
 					return
@@ -225,7 +225,7 @@ func TestABackupWaitsForTheDeadLettersOfADeletedQueue(t *testing.T) {
 	})
 }
 
-func TestPublishersContinueWhenNodeRunningBackupIsPartitioned(t *testing.T) {
+func TestPublishersResumeIfANodeIsPartitionedWhileItTakesABackup(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 0)
 		s := c.Publisher("client", c.Machines[0])

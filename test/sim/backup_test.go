@@ -83,7 +83,7 @@ func wantBackup(t *testing.T, response *httptest.ResponseRecorder, want map[stri
 	}
 }
 
-// spareWithoutReplicas starts a fourth node. It returns before that node gets replicas of the existing groups.
+// spareWithoutReplicas starts a fourth node. It returns as soon as the node serves clients, before the node gets any existing replicas.
 func spareWithoutReplicas(c *Cluster) *Machine {
 	m := c.Spare()
 	m.Start()
@@ -128,7 +128,7 @@ func TestBackupIncludesEveryMessageKindWithoutSideEffects(t *testing.T) {
 			"retained state": "on", "session device": "guest", "queue mqtt-subscription-deviceqos1": "next 1:",
 		}
 		for i, m := range append(slices.Clone(c.Machines), nil) {
-			if m == nil { // add the spare node last: its new groups delay backups until they have leaders
+			if m == nil { // start the fourth node last: it brings new groups, and backups wait until those groups have leaders
 				m = spareWithoutReplicas(c)
 			}
 			s.PublishTo("events", fmt.Sprint(i)) // when the backup starts, only the leader knows that this message is committed
@@ -136,7 +136,7 @@ func TestBackupIncludesEveryMessageKindWithoutSideEffects(t *testing.T) {
 			want["stream events"] = fmt.Sprintf("next %d: %s", i+2, strings.Join(numbers(0, i), " "))
 			began := time.Now()
 			wantBackup(t, takeBackup(m, "", nil), want)
-			if i < 3 && time.Since(began) > time.Second { // no time limit for the spare node, because a join causes leadership transfers
+			if i < 3 && time.Since(began) > time.Second { // check the duration only for the first three nodes, because the fourth node's join causes leadership transfers
 				t.Errorf("the backup through %s took %v", m.Name, time.Since(began))
 			}
 		}
@@ -172,8 +172,8 @@ func TestABackupSurvivesCompactionAndLeaderLossButNotReplicaLoss(t *testing.T) {
 
 		c.Machines[1].Start()
 		c.AwaitReady(time.Minute)
-		// This backup must go through a node without a replica of q, so back up only q. A full backup would wait for the spare node's new
-		// groups, and the node could get a replica of q in the meantime.
+		// Test a backup through a new node that has no replica of q. Back up only q: a full backup would wait for the groups created for
+		// that node, and the node could get a replica of q in the meantime.
 		broken := takeBackup(spareWithoutReplicas(c), "?vhost=%2F&queue=q", func() {
 			for _, m := range c.Machines {
 				m.Kill()
@@ -185,7 +185,8 @@ func TestABackupSurvivesCompactionAndLeaderLossButNotReplicaLoss(t *testing.T) {
 	}, func(c *Cluster) { c.limits = shortLogs })
 }
 
-// The transaction's coordinator dies after the primary has committed. The backup begins before the other participants learn of the commit.
+// A transaction spans several queue groups, and its coordinator dies after the primary group has committed. The backup begins before the
+// other groups learn of the commit.
 func TestABackupWaitsForCommittedTransactions(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		transferQueues(c, "1")

@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	// campaignEpisodes is the number of episodes in a campaign.
+	// campaignEpisodes is the number of times that a campaign injects faults and lets the cluster recover.
 	campaignEpisodes = 3
 	// catchUpTime is the time allowed for outstanding confirms and deliveries once the cluster is healthy.
 	catchUpTime = time.Minute
-	// featureQuietTime is an extra fault-free pause between episodes. Without it, the checks that apply only to a healthy cluster would
-	// have little to check.
+	// featureQuietTime is an extra pause between a recovery and the next fault. Some checks apply only while the cluster is healthy, and
+	// need such periods to have anything to check.
 	featureQuietTime = 3 * time.Second
 )
 
@@ -60,8 +60,8 @@ func drawEpisodes(rng *rand.Rand, machines int, kind string) (episodes []episode
 	return episodes, nil
 }
 
-// exclusiveKinds lists the faults that must run alone. After a disk wipe, a three-replica group tolerates no further failure. A rolling
-// restart needs a healthy cluster between its steps.
+// exclusiveKinds lists the faults that must not overlap with other faults. After a disk wipe, a three-replica group tolerates no further
+// failure. A rolling restart needs a healthy cluster between its steps.
 var exclusiveKinds = []string{"wipe", "rolling"}
 
 // victims returns the nodes that may lose their transient queues during e. Node numbers start at 1.
@@ -85,7 +85,7 @@ type campaign struct {
 	clients *workload.Clients
 	raw     *rawClients    // nil unless startRawClients was called
 	running sync.WaitGroup // the clients
-	// replayLogs enables a check of the first machine's Raft logs against the raw clients' history. The logs must not be truncated.
+	// replayLogs makes the campaign replay the first machine's Raft logs and compare them with the history. Log truncation must be off.
 	replayLogs bool
 }
 

@@ -62,7 +62,7 @@ type Cluster struct {
 
 	mu       sync.Mutex
 	cuts     map[[2]int]int // number of active Cut calls, by source and destination
-	silenced map[[2]int]int // like cuts, but for gossip; some faults block only gossip
+	silenced map[[2]int]int // number of active faults that block gossip, by source and destination
 	failures []string
 
 	delays rpcDelays
@@ -72,8 +72,8 @@ type Cluster struct {
 	isolated    outages // periods in which a machine cannot reach a majority
 }
 
-// completeLogs takes frequent snapshots but never truncates, so that the logs can be replayed. shortLogs truncates early,
-// so that a lagging follower needs a snapshot.
+// Snapshot settings. completeLogs takes frequent snapshots but never truncates the Raft logs, so that a test can replay them. shortLogs
+// truncates early, so that a lagging follower needs a snapshot.
 var (
 	completeLogs = group.SnapshotLimits{Bytes: 256 << 10, Entries: 512, Trailing: math.MaxInt64, TrailingEmpty: math.MaxInt64}
 	shortLogs    = group.SnapshotLimits{Bytes: 1 << 10, Entries: 8, Trailing: 256, TrailingEmpty: 64, TrailingHeld: 1 << 20}

@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// With RabbitMQ 4.2 semantics, every requeue by the client counts toward the delivery limit, whereas Warren's default counts only
-// basic.reject and channel closes. The count survives a leader change. A requeue caused by a node failure does not count.
+// In RabbitMQ 4.2 mode, every requeue by the client counts toward the delivery limit. (By default, only basic.reject and channel closes
+// count.) The count must survive a leader change, and must not include requeues caused by a node failure.
 func TestClientRequeuesCountTowardDeliveryLimitInRabbitMQ42Mode(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		setup := c.Connect("setup", c.Machines[1])

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
-// directed runs a test on a ready three-node cluster.
+// directed runs a scripted test, as opposed to a random campaign, on a simulated three-node cluster that is ready for clients.
 func directed(t *testing.T, f func(t *testing.T, c *Cluster), change ...func(*Cluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -142,7 +142,7 @@ func TestLeaderKilledWithBatchesInFlight(t *testing.T) {
 }
 
 // With ReplicateTransient, a non-durable, non-exclusive queue survives the loss of its node.
-func TestATransientQueueWithReplicas(t *testing.T) {
+func TestReplicatedTransientQueueSurvivesALeaderCrash(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		p := c.Connect("p", c.Machines[1])
 		p.Must(&wire.QueueDeclare{Queue: "q"}, &wire.ConfirmSelect{})
@@ -187,7 +187,7 @@ func TestUnackedMessagesAreRedeliveredWhenConsumerNodeDies(t *testing.T) {
 	}
 }
 
-// The consumer's node is also the leader, so no surviving node knows which messages were delivered.
+// The killed node is both the consumer's node and the queue's leader, so no surviving node knows which messages were delivered.
 func TestNewLeaderMarksEarlierDeliveriesAsRedelivered(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 1)

@@ -89,7 +89,7 @@ func TestLeadershipMovesOffAStalledDisk(t *testing.T) {
 	})
 }
 
-// Raft buffers up to 64 proposals. With a stalled disk, the buffer fills and a session blocks in its next proposal. The blocked session
+// Raft buffers up to 64 proposals. If the leader's disk stalls, the buffer fills, and the goroutine that proposes publishes blocks. That
 // must not prevent the failover.
 func TestStalledLeaderFailsOverEvenIfItsProposalQueueIsFull(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
@@ -181,7 +181,7 @@ func TestNodeCanShutDownWhileDiskIsStalled(t *testing.T) {
 }
 
 // Two of the five nodes have no replica. These two must find the new leader by querying the replicas, although one replica is stalled.
-func TestNodesWithoutAReplicaFindTheSuccessorOfAStalledLeader(t *testing.T) {
+func TestNonReplicaNodesFindTheNewLeaderAfterADiskStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewCluster(t, *seed, 5)
 		defer c.finish(t)

@@ -79,7 +79,7 @@ func (c *Cluster) replaceDisk(rng *rand.Rand, m *Machine) bool {
 	time.Sleep(upTo(rng, 20*time.Second))
 	m.Wipe()
 	m.Start()
-	return c.awaitConverged() // no extra fault, because only two of three replicas are left
+	return c.awaitConverged() // inject no further fault here, because the wipe has left only two of three replicas
 }
 
 // rolling stops and starts one node after the other.

@@ -103,7 +103,7 @@ func drawFault(rng *rand.Rand, kind int, at time.Duration, machines int) Fault {
 	f := Fault{Kind: k.name, At: at, On: rng.IntN(machines), For: 200*time.Millisecond + upTo(rng, k.longest)}
 	switch f.Kind {
 	case "flip":
-		f.On = machines - 1 // corrupt only the last machine, so that a majority stays intact, including machine 0, whose log is replayed
+		f.On = machines - 1 // always corrupt the last machine; that keeps a majority intact, and also machine 0, whose log the checks replay
 	case "slowdisk":
 		f.With = 20*time.Millisecond + upTo(rng, 400*time.Millisecond)
 	case "slowlinks":
@@ -121,7 +121,7 @@ func (c *Cluster) Inject(f Fault) {
 	m := c.Machines[f.On]
 	defer c.faults.begin()()
 	f.Kind = strings.TrimPrefix(f.Kind, "long")
-	switch f.Kind { // these faults can make a leader treat a consumer's node as dead
+	switch f.Kind { // record the faults that can make a leader treat a consumer's node as dead
 	case "isolate", "mute", "deaf", "bridge", "slowlinks", "hang", "eio",
 		"pause", "reject", "rejectout", "rejectin", "rejectbridge", "freeze", "slowbeats", "slowappends", "slowcalls", "overtake":
 		defer c.unreachable.begin(c.affected(f)...)()
@@ -243,8 +243,8 @@ const scheduleStallTimeout = 10 * time.Second
 // diskExitTime is the time allowed for a process to exit after its disk hangs or fails.
 const diskExitTime = scheduleStallTimeout + 5*time.Second
 
-// failDisk makes a disk hang or fail, and requires the process to exit unless another fault overlaps. An overlapping fault may isolate the
-// node, which may then never write to its disk and so never notice the failure.
+// failDisk makes a disk hang or fail, and checks that the node's process exits. It skips the check if another fault overlaps, because that
+// fault may isolate the node. An isolated node may never write to its disk, and so never notice the failure.
 func (c *Cluster) failDisk(m *Machine, f Fault) {
 	began := time.Now()
 	ended := m.BreakDisk(f.Kind == "hang")

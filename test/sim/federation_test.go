@@ -130,12 +130,12 @@ func TestAnExchangeLinkLosesNothingThroughFailuresAndPauses(t *testing.T) {
 	})
 }
 
-func TestFederatedMessageReachesEachClusterWithinTheHopLimitOnce(t *testing.T) {
+func TestFederationDeliversOneCopyToEachClusterWithinTheHopLimit(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		sites   int
 		maxHops int
-		want    []string // indexed by site; each site's upstream is the previous site
+		want    []string // the messages that each cluster must receive; each cluster federates from the previous one
 	}{
 		{"pair", 2, 5, []string{"0 1", "0 1"}},
 		{"ring", 3, 5, []string{"0 1 2", "0 1 2", "0 1 2"}},

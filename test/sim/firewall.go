@@ -35,7 +35,7 @@ func (c *Cluster) dropGossip(links []link) (restore func()) {
 }
 
 // reject resets and refuses connections between running nodes, so that a live node looks like a dead process. The fault kind "proxy"
-// simulates restarting a proxy in front of one node's peer port. That kind does not affect gossip.
+// affects only one node's peer port and not gossip, like the restart of a proxy in front of that port.
 func (c *Cluster) reject(f Fault) {
 	m := c.Machines[f.On]
 	var links []link

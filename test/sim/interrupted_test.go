@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// The delivery limit is 0, so a single counted requeue would drop the message.
+// The delivery limit is 0, so the queue would drop the message if even one of these requeues counted toward the limit.
 func TestBrokerInitiatedRequeuesDoNotCountTowardTheDeliveryLimit(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		call := func(method, path, body string) {

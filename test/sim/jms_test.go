@@ -103,8 +103,8 @@ func TestJMSClientSurvivesNodeFailure(t *testing.T) {
 	})
 }
 
-// The leader commits, but the client's node never gets the result. The transaction uses only one queue group, because with several groups
-// the lost responses would abort it before the commit.
+// The leader commits a transaction, but its responses to the client's node are lost. The transaction uses only one queue group. With
+// several groups, the lost responses would abort the transaction before it could commit.
 func TestJMSCommitWithAnUnknownResult(t *testing.T) {
 	if testing.Short() {
 		t.Skip("simulates a partition that outlasts the publish timeout")

@@ -49,7 +49,7 @@ func TestShovelsRelocateOnNodeFailureAndMaintenance(t *testing.T) {
 		c.change(first, "DELETE", "/api/warren/nodes/"+second.Name+"/maintenance", "")
 
 		heal := c.Isolate(2)
-		// Wait for the lease to expire (1 s), for the node to fence its shovel (FenceAfter), and for the shovel to stop (2 s).
+		// Wait until the isolated node has stopped its shovel: 1 s for its lease to expire, then FenceAfter, then 2 s for the shutdown.
 		time.Sleep(time.Second + workerstate.FenceAfter + 2*time.Second)
 		awaitLinks(t, third, 0, map[string]int{first.Name + " starting": 2, third.Name + " starting": 1})
 		var links []struct{ Node, State string }

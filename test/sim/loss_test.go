@@ -156,7 +156,7 @@ func TestANodeWithCorruptMetadataResynchronizes(t *testing.T) {
 	})
 }
 
-// Two of three nodes are lost permanently. The surviving node recovers by itself and keeps its data. New nodes then join it.
+// Two of three nodes are lost permanently. StandAlone makes the survivor a single-node cluster with all its data. New nodes then join it.
 func TestClusterRecoversFromOneSurvivingNode(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 1)

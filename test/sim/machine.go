@@ -131,7 +131,7 @@ func (m *Machine) Stop() {
 }
 
 // end disconnects a process from the network and then from the disk. In the opposite order, a peer could learn of a write that never
-// reached the disk. The process's goroutines finish on a private copy of the disk.
+// reached the disk. The process's goroutines keep running until they exit, but write only to a private copy of the disk.
 func (m *Machine) end(p *process, powerLoss bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -206,7 +206,7 @@ func (m *Machine) flip(rng *rand.Rand) {
 	files := m.disk.files
 	names, err := files.ReadDir(logs)
 	if err != nil || len(names) == 0 {
-		return // the disk is broken, or new
+		return // nothing to corrupt: the disk is broken or has no log yet
 	}
 	name := path.Join(logs, names[rng.IntN(len(names))])
 	b, err := files.Peek(name)

@@ -60,7 +60,7 @@ func TestMessageGroupsSurviveFailoverAndRestart(t *testing.T) {
 		}
 
 		c.Machines[0].Kill()
-		time.Sleep(5 * time.Second) // wait for the new leader, which may mark messages sent earlier as redelivered
+		time.Sleep(5 * time.Second) // publish only after the failover, because the new leader may flag older messages as redelivered
 		publishKeyed(c, c.Machines[2], "q", "c1")
 		wantReceived(t, "after the failover", two, "b1 b2 c1")
 		one.Must(&wire.BasicCancel{ConsumerTag: "c"})
@@ -76,7 +76,7 @@ func TestMessageGroupsSurviveFailoverAndRestart(t *testing.T) {
 	})
 }
 
-// The edge batches acknowledgements for 20 ms. The batching must not limit the throughput of a single group key.
+// A consumer's node batches acknowledgements for 20 ms. That delay must not limit the throughput of messages that share a group key.
 func TestAckBatchingDoesNotThrottleAMessageGroup(t *testing.T) {
 	const messages = 60
 	directed(t, func(t *testing.T, c *Cluster) {
@@ -117,7 +117,7 @@ func TestQueueFiltersSurviveFailoverAndRestart(t *testing.T) {
 		wantReceived(t, "the red consumer", red, "r1")
 		wantReceived(t, "the blue consumer", consumeWith(c, c.Machines[2], "q", 1, wire.Table{"x-filter": "key = 'b'"}), "b1")
 		c.Machines[0].Kill()
-		time.Sleep(5 * time.Second) // wait for the new leader, which may mark messages sent earlier as redelivered
+		time.Sleep(5 * time.Second) // publish only after the failover, because the new leader may flag older messages as redelivered
 		publishKeyed(c, c.Machines[2], "q", "g2 r2")
 		wantReceived(t, "after the failover", red, "r1 r2")
 		c.Machines[0].Start()

@@ -122,8 +122,8 @@ func TestADelayedMessageCanBeBrowsedAndReleasedEarly(t *testing.T) {
 	})
 }
 
-// The leader fails first, and then all nodes fail. A delayed message must still arrive once and on time. An exchange's recent history must
-// also survive and reach newly bound queues.
+// The leader fails first, and then all nodes fail. A delayed message must still arrive once and on time. The messages kept by an
+// x-recent-history exchange must also survive and reach newly bound queues.
 func TestDelayedMessageSurvivesFailoverAndClusterRestart(t *testing.T) {
 	for name, end := range map[string]func(*Machine){"kill": (*Machine).Kill, "power cut": (*Machine).Crash} {
 		t.Run(name, func(t *testing.T) {

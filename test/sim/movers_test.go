@@ -35,7 +35,7 @@ func TestAShovelledMessageIsNeitherDeduplicatedNorScheduledAgain(t *testing.T) {
 			p.api(m, "PUT", "/api/queues/%2F/src/scheduled/"+id, fmt.Sprintf(`{"deliver_at":%d}`, time.Now().UnixMilli()), new(any))
 			c.set(`"src-uri":"amqp://","src-queue":"src","src-delete-after":1,` + to.keys)
 			c.awaitState("", "")
-			p.publishIDs(to.exchange, to.queue, nil, id) // deduplication admits the shovel's copy, but still drops a publisher's retry
+			p.publishIDs(to.exchange, to.queue, nil, id) // this retry must be dropped as a duplicate, although the shovel's message with the same ID was accepted
 			c.wantQueue(to.queue, []string{id, id})
 		}
 	})

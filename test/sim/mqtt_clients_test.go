@@ -121,7 +121,7 @@ func (d *mqttDevice) connection(ctx context.Context, filter string, ready chan s
 	}
 }
 
-// send and handle ignore write errors, because the next read also fails.
+// send sends the next packet of a QoS 2 publish: PUBLISH or PUBREL. It ignores write errors, because the next read fails too.
 func (d *mqttDevice) send(e *mqttExchange, again bool) {
 	switch e.publish.Dup = again; {
 	case d.client == nil:

@@ -8,7 +8,8 @@ import (
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 
-// A retained message is stuck on an isolated node. Meanwhile, the client reconnects to another node and publishes a newer retained message.
+// A retained message is held up on an isolated node while its client reconnects to another node and publishes a newer one. After the
+// partition heals, the old message must not replace the newer one.
 func TestReplacedMQTTConnectionCannotOverwriteARetainedMessage(t *testing.T) {
 	retained := func(id uint16, payload string) *packet.Publish {
 		p := mc.Publish(id, "state", payload, 1)

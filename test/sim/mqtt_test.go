@@ -156,7 +156,7 @@ func connectMQTT(t *testing.T, c *Cluster, at int, p packet.Connect, connack str
 	return s
 }
 
-// exchange sends the optional packet p and then expects the packets described by want.
+// exchange sends p, unless p is nil. It then reads one packet per element of want, and compares the packet's String with that element.
 func (s mqttScript) exchange(p mc.Encodable, want ...string) {
 	s.t.Helper()
 	if p != nil {
@@ -189,7 +189,7 @@ func TestMQTTAcrossNodes(t *testing.T) {
 		watcher.exchange(nil, "PUBLISH status=offline q0")
 		third.exchange(mc.Subscribe("#", 1), "SUBACK #1 0x01", "PUBLISH status=offline q0 retain")
 
-		// A leader change resends nothing on a live connection.
+		// When the queue's leader changes, a connected client must not receive any message again.
 		leader := c.Leads(mqttstate.QueueName("c"))
 		third = connectMQTT(t, c, c.other(leader), mc.Persistent("c"), "CONNACK present")
 		third.exchange(mc.Publish(1, "a", "1", 0), "PUBLISH a=1 q0")

@@ -32,7 +32,7 @@ func (o *outages) begin(machines ...*Machine) (end func()) {
 	}
 }
 
-// count returns the number of m's outages that started before beganBefore and were not over at lastedBeyond. A nil m matches all machines.
+// count returns how many outages of m began before the first given time and lasted beyond the second. A nil m matches all machines.
 func (o *outages) count(m *Machine, beganBefore, lastedBeyond time.Time) (n int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -56,21 +56,21 @@ func (s *acker) ackUntil(distinct int, within time.Duration) []string {
 	}
 }
 
-func TestQueuesThatFederateWithEachOtherMoveMessagesOnlyToIdleConsumers(t *testing.T) {
+func TestTwoWayQueueFederationMovesMessagesOnlyWhenConsumersNeedThem(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		site := c.federationSite(9, "site")
 		defer site.Close()
-		// The delivery limit checks that a federation link never requeues: a single requeue would drop the message.
+		// With a delivery limit of 0, a single requeue would drop a message. The test thus shows that a federation link never requeues.
 		declare := &wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-queue-type": "quorum", "x-delivery-limit": int64(0)}}
 		here := acker{Script: c.Connect("here", c.Machines[2])} // this node leads the queue
 		here.Must(declare, &wire.ConfirmSelect{})
 		c.federateQueueFrom(site, "")
 		there := acker{Script: site.Connect("there", site.Machines[0])}
-		there.Must(&wire.QueueDeclare{Queue: "q", Passive: true}, declare, &wire.ConfirmSelect{}) // the link has declared an equivalent queue
+		there.Must(&wire.QueueDeclare{Queue: "q", Passive: true}, declare, &wire.ConfirmSelect{}) // the federation link must already have declared q on the upstream, with equivalent arguments
 		site.federateQueueFrom(c, "")
 		expect := func(when string, minHere, maxHere, total int) {
 			t.Helper()
-			time.Sleep(7 * time.Second) // longer than the interval at which the link polls for consumer demand
+			time.Sleep(7 * time.Second) // wait for the federation link's next periodic check of whether consumers need messages
 			if a, b := here.readyIn("q"), there.readyIn("q"); a < minHere || a > maxHere || a+b != total {
 				t.Fatalf("%s: %d messages are here and %d there", when, a, b)
 			}

@@ -16,7 +16,7 @@ func (c *Cluster) flood(m *Machine, queue, body string, n int) *Script {
 	go func() {
 		for range n {
 			if s.Publish("", queue, body) != nil {
-				return // the test closed the connection, or else will notice the missing confirms
+				return // ignore the error: either the test closed the connection, or it will fail on the missing confirms
 			}
 		}
 	}()
@@ -96,7 +96,7 @@ func TestAStorageQuotaSurvivesFailoverAndRestart(t *testing.T) {
 			}
 			p := c.flood(here, "q", body, 15)
 			expectBlocked("at first", p, 10)
-			if strings.HasPrefix(tenant, "vhost") { // skip for a user quota, which would not apply: this HTTP request is not made as guest
+			if strings.HasPrefix(tenant, "vhost") { // test only a vhost quota: this HTTP request is not made as guest, so guest's user quota would not apply
 				rec := here.request("POST", "/api/exchanges/%2F/amq.default/publish",
 					`{"routing_key":"q","payload":"x","payload_encoding":"string","properties":{}}`)
 				if rec.Code != http.StatusTooManyRequests || !strings.Contains(rec.Body.String(), reason) {
@@ -164,13 +164,13 @@ func TestStoredBytesIncludeEveryQueueType(t *testing.T) {
 	})
 }
 
-// A stored MQTT message must keep both its MQTT metadata and its quota owner. QoS 2 delivery must remain exactly-once while the quota
-// delays the publisher.
+// A stored MQTT message must keep its MQTT metadata and also record whose quota it counts against. QoS 2 delivery must remain exactly-once
+// while the quota delays the publisher.
 func TestQuotasDelayMQTTPublishers(t *testing.T) {
 	runMQTTFlow(t, func(f *mqttFlow) {
 		f.c.change(f.c.Machines[0], "PUT", "/api/user-limits/guest/max-stored-bytes", `{"value":100000}`)
 		f.c.change(f.c.Machines[0], "PUT", "/api/user-limits/guest/max-publish-rate", `{"value":2}`)
-		f.publish(8) // the device allows at most 8 unacknowledged messages
+		f.publish(8) // 8 is the most that the test client can publish without waiting for the broker
 		time.Sleep(2 * time.Second)
 		if received, _ := f.subscriber.state(); len(received) == 0 || len(received) > 5 {
 			f.t.Errorf("%d messages arrived in 2 s at 2 per second", len(received))
@@ -179,8 +179,8 @@ func TestQuotasDelayMQTTPublishers(t *testing.T) {
 	})
 }
 
-// Quotas must be enforced even without gossip. After a partition heals, a node can confirm messages for seconds before gossip rediscovers
-// the node.
+// Quotas must be enforced even while gossip is down. This matters after a partition heals, when a node can confirm messages for several
+// seconds before gossip rediscovers it.
 func TestQuotaIsEnforcedDuringGossipOutage(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		c.Connect("setup", c.Machines[0]).Must(&wire.QueueDeclare{Queue: "q", Durable: true})

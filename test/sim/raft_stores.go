@@ -48,13 +48,13 @@ func newRaftState() *raftState {
 	return &raftState{values: make(map[string][]byte), entries: make(map[uint64]*raft.Log)}
 }
 
-// clone makes a shallow copy. The values are immutable.
+// clone returns a copy of k. A shallow copy is enough, because the stored values are never modified.
 func (k *raftState) clone() *raftState {
 	return &raftState{maps.Clone(k.values), maps.Clone(k.entries), k.first, k.last, slices.Clone(k.snapshots)}
 }
 
-// store is one process's view of a raftState. After the process is killed, its writes no longer reach the disk. These writes still report
-// success, because Raft panics if a write fails.
+// store gives one simulated process access to a Raft group's persistent state. Once the process is killed, its writes no longer reach the
+// disk. They still report success, because the process's goroutines are still running and Raft panics if a write fails.
 type store struct {
 	p    *process
 	name string
@@ -85,7 +85,7 @@ func (s *store) write(change func(*raftState)) {
 	d := s.p.machine.disk
 	if !s.p.detached.Load() {
 		done := s.p.writes.begin()
-		_ = s.p.files.SyncDir("/gate") // called only to incur the disk's latency; the shared log reports disk errors
+		_ = s.p.files.SyncDir("/gate") // this sync only simulates the disk's latency; ignore its error, because the shared log reports disk failures
 		done()
 	}
 	d.mu.Lock()

@@ -16,14 +16,14 @@ type confirms struct {
 	*campaign
 	client  string
 	machine *Machine
-	base    int // a message's sequence number minus its delivery tag
+	base    int // add this to a delivery tag to get the message's sequence number
 
 	mu   sync.Mutex
 	last int               // the highest sequence number so far
 	sent map[int]time.Time // send times of the unconfirmed messages; nil after the channel has closed
 }
 
-// add registers a message, unless the window is full.
+// add records that message seq is about to be sent. If window messages are already unconfirmed, it returns false instead.
 func (p *confirms) add(seq, window int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -75,8 +75,8 @@ type copyID struct {
 	seq           int
 }
 
-// holders detects invalid redeliveries. A message must not be redelivered after its acknowledgement, or while a connected consumer holds
-// it.
+// holders tracks which consumer holds each message, to detect invalid redeliveries. A message must not be redelivered after it was
+// acknowledged, or while a connected consumer still holds it.
 type holders struct {
 	c      *Cluster
 	mu     sync.Mutex
@@ -104,7 +104,7 @@ func (h *holders) deliver(id copyID, to *Client) {
 	if from == nil || from == to || from.server.dead.Load() {
 		return
 	}
-	time.AfterFunc(100*time.Millisecond, func() { // check later: the consumer may not have noticed its disconnect yet
+	time.AfterFunc(100*time.Millisecond, func() { // delay the check, because the message's previous consumer may not have noticed yet that it was disconnected
 		reachable := h.c.unreachable.count(from.server.machine, now.Add(time.Nanosecond), now.Add(-recoveryTime)) == 0
 		if reachable && !from.endedBy(time.Now()) {
 			h.c.failure("%v was delivered while a consumer on %s held it", id, from.server.machine.Name)
@@ -112,7 +112,7 @@ func (h *holders) deliver(id copyID, to *Client) {
 	})
 }
 
-// release is called before a consumer acknowledges or rejects a message.
+// release records that a consumer no longer holds a message. Call it before the consumer acknowledges or rejects the message.
 func (h *holders) release(id copyID, by *Client, ack bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -126,11 +126,11 @@ func (h *holders) release(id copyID, by *Client, ack bool) {
 	h.copies[id] = state
 }
 
-// unexpectedException matches the client library's errors for unexpected reply codes. No fault can justify these codes.
+// unexpectedException matches the client library's errors for the AMQP reply codes that no injected fault should cause.
 var unexpectedException = regexp.MustCompile(`^Exception \((4\d\d|50[235]|530|540)\)`)
 
-// checkRawHistory checks that the campaign exercised dead-lettering. It also checks that all nodes agree on each object of the metadata
-// workload. The nodes' responses are recorded, so the linearizability check covers the final state.
+// checkRawHistory checks that the campaign exercised dead-lettering, and that all nodes agree on each queue and exchange of the metadata
+// workload. It adds the nodes' responses to the history, so that the linearizability check also covers the final state.
 func (k *campaign) checkRawHistory() {
 	events, objects := k.history(), map[string]bool{}
 	if !slices.ContainsFunc(events, func(e history.Event) bool { return e.Type == history.Confirm && e.Client == expiringQueue }) {

@@ -10,9 +10,9 @@ import (
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
-// This test sets up the conditions for two checks of the raw clients, because a small number of random schedules may not produce them. The
-// check for redelivery after an ack needs a fault-free period. The check for confirms without a majority needs an isolated publisher node.
-func TestAckAndConfirmInvariantsHoldWithAndWithoutNodeIsolation(t *testing.T) {
+// This test exercises two checks that a few random fault schedules may never reach. The check that an acknowledged message is not
+// redelivered needs a fault-free period. The check that a node without a majority sends no confirms needs an isolated publisher node.
+func TestAckedMessagesAreNotRedeliveredAndIsolatedNodesSendNoConfirms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewCluster(t, *seed, 3)
 		defer c.finish(t)

@@ -16,7 +16,7 @@ import (
 
 const (
 	fanout = "amq.fanout" // bound to the first three of rawQueues
-	// Every message in expiringQueue ends up in deadLetterQueue. The cause is the TTL, the length limit or a rejection.
+	// Every message in expiringQueue is dead-lettered to deadLetterQueue, because of its TTL, the length limit or a rejection.
 	expiringQueue   = "expiring"
 	deadLetterQueue = "dead-letters"
 )
@@ -148,7 +148,7 @@ type arrival struct {
 func (r *rawClients) consumer(queue string, polls bool) func(context.Context, *rand.Rand) {
 	return func(ctx context.Context, rng *rand.Rand) {
 		node, subscription := 1+rng.IntN(len(r.c.Machines)), int(r.connections.Add(1))
-		inbox := make(chan arrival, 1000) // far above the prefetch count, because each basic.consume gets a new prefetch window
+		inbox := make(chan arrival, 1000) // much larger than the prefetch count, because each resubscription allows that many further deliveries
 		deliver := func(cl *Client, d *wire.BasicDeliver, body string) {
 			id, intact := parseRawBody(queue, body)
 			if !intact {

@@ -64,7 +64,7 @@ func mustLead(t *testing.T, c *Cluster, prefix string, want ...int) {
 	}
 }
 
-// mustKeepLeading calls mustLead twice. Between the calls, it waits long enough for automatic balancing to run.
+// mustKeepLeading checks how many queues each node leads (see mustLead), both now and after automatic balancing has had time to run.
 func mustKeepLeading(t *testing.T, c *Cluster, prefix string, want ...int) {
 	t.Helper()
 	groups := len(c.Machines[0].Node().Status().Groups)
@@ -134,8 +134,8 @@ func TestRebalanceSkipsUnavailableNodes(t *testing.T) {
 	})
 }
 
-// After the rebalance, the selected queues are spread evenly, but the total leader counts are uneven. Automatic balancing must not undo
-// this result.
+// Rebalancing only some queues spreads those queues evenly, but leaves the nodes' total leader counts uneven. Automatic balancing must not
+// undo the operator's rebalance to even out the totals.
 func TestRebalanceOfSomeQueuesIsNotUndone(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		declareThrough(c, c.Machines[0], "big", 80)

@@ -41,7 +41,7 @@ func (r *record) String() string {
 	return strings.Join(append(append([]string(nil), r.lines[r.next:]...), r.lines[:r.next]...), "\n")
 }
 
-// nodeHandler passes one node's log to the record.
+// nodeHandler is a slog.Handler that adds one node's log lines to the simulation's combined log.
 type nodeHandler struct {
 	record *record
 	name   string

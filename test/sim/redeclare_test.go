@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// callPatiently is like Call, but waits longer. A declare can block until an unresponsive node is marked dead.
+// callPatiently is like Call, but with a longer timeout, because a declare can block until an unresponsive node is marked dead.
 func callPatiently(s *Script, m wire.Method) error {
 	if err := s.Send(m); err != nil {
 		return err
@@ -53,7 +53,7 @@ func TestObjectsRedeclaredAfterNodeFailureAreKept(t *testing.T) {
 		"transient":           {},
 		"durable-auto-delete": {Durable: true, AutoDelete: true},
 	}
-	// Pause between declaring the objects and using them, so that the cleanup can run in between.
+	// Pause between declaring the objects and using them, so that the cleanup after the failed node can run in between.
 	listen := func(s *Script, name string, pause time.Duration) error {
 		q := queues[name]
 		q.Queue = name
@@ -72,8 +72,8 @@ func TestObjectsRedeclaredAfterNodeFailureAreKept(t *testing.T) {
 	for failure, fail := range failures {
 		t.Run(failure, func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {
-				// Put this queue's leader on a surviving node. The leader then remembers that the queue has had a consumer, which makes the
-				// queue eligible for auto-deletion.
+				// Declare this queue through a node that will survive, making that node its leader. The leader then still knows after the
+				// failure that the queue has had a consumer, which is the precondition for auto-deletion.
 				c.Connect("setup", c.Machines[1]).Must(&wire.QueueDeclare{Queue: "durable-auto-delete", Durable: true, AutoDelete: true})
 				clients := make(map[string]*Script)
 				for name := range queues {
@@ -102,7 +102,8 @@ func TestObjectsRedeclaredAfterNodeFailureAreKept(t *testing.T) {
 	}
 }
 
-// A restart of the whole cluster removes transient exchanges. The removal is delayed until every node has restarted or been declared dead.
+// After a restart of the whole cluster, transient exchanges are removed, but only once every node has restarted or been declared dead. An
+// exchange that a client redeclares before then must be kept.
 func TestTransientExchangeIsKeptIfRedeclaredAfterAClusterRestart(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		exchange := &wire.ExchangeDeclare{Exchange: "x", Type: "fanout"}
@@ -126,7 +127,7 @@ func TestTransientExchangeIsKeptIfRedeclaredAfterAClusterRestart(t *testing.T) {
 	})
 }
 
-func TestEveryKindOfDeclareRenewsExpiry(t *testing.T) {
+func TestEveryKindOfQueueDeclarationResetsTheExpiryTimer(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		arguments := wire.Table{"x-queue-type": "quorum", "x-expires": int32(2000)}
 		s := c.Connect("client", c.Machines[1])
@@ -180,7 +181,7 @@ func TestEveryKindOfDeclareRenewsExpiry(t *testing.T) {
 
 // Each queue is redeclared at a slightly different time around its expiry. The client may get the old queue or a new one.
 // Either way, the next confirmed message must not be lost.
-func TestDeclareRacingWithExpiryKeepsConfirmedMessages(t *testing.T) {
+func TestRedeclaringAQueueJustAsItExpiresLosesNoConfirmedMessages(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		owner, s := c.Connect("owner", c.Machines[0]), c.Publisher("client", c.Machines[1])
 		for offset := -3 * time.Millisecond; offset <= 3*time.Millisecond; offset += 500 * time.Microsecond {

@@ -16,8 +16,8 @@ func refusePeers(c *Cluster, d time.Duration, m *Machine, others ...*Machine) {
 	time.Sleep(d)
 }
 
-// A live node keeps its exclusive queue, and its consumers keep their messages.
-func TestALiveNodeKeepsItsStateWhenPeerConnectionsAreRefused(t *testing.T) {
+// A running node whose peer connections are refused must keep its exclusive queue, and its consumers must keep their messages.
+func TestNodeKeepsItsQueuesAndDeliveriesWhenPeersTemporarilyCannotConnect(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "durable", 0)
 		home, others := c.Machines[2], c.Machines[:2]

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// lateEntries is the number of log entries that may be appended after the replicas are compared. Leaders append such entries because
-	// they remove deleted queues lazily.
+	// lateEntries is how many entries a Raft log may gain between the comparison of the replicas and the replay of that log. Even an idle
+	// leader can append entries, because it removes deleted queues lazily.
 	lateEntries = 20
-	// lateTime is how long after the append of a message's settlement a client may still receive that message. This is possible because a
-	// partition can delay both the commit of the settlement and a delivery already in flight.
+	// lateTime is how long a client may still receive a message after the message's settlement was appended to the log. A partition can
+	// cause such a late delivery, by delaying both the commit of the settlement and a delivery that is already in flight.
 	lateTime = 12 * time.Second
 )
 

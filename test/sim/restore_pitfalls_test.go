@@ -59,8 +59,8 @@ func TestRejectedRestoreDeletesNothing(t *testing.T) {
 	})
 }
 
-// The queue was declared before its vhost had a default queue type, so the backup has no x-queue-type argument for it. The restore's import
-// adds the argument, and a repeated restore must not see that as a conflict.
+// The backup has no x-queue-type argument for the queue, which was declared before its vhost had a default queue type. The first restore
+// adds that argument. A second restore must not report the added argument as a conflict.
 func TestRestoreIsRepeatableEvenIfTheDefaultQueueTypeHasChanged(t *testing.T) {
 	onOneNode(t, func(t *testing.T, c *Cluster, node restoreNode, s *Script) {
 		s.Must(&wire.QueueDeclare{Queue: "q", Durable: true})
@@ -78,7 +78,7 @@ func TestRestoreIsRepeatableEvenIfTheDefaultQueueTypeHasChanged(t *testing.T) {
 func TestRestoreHandlesMessagesAndQueuesThatExpireWhileItRuns(t *testing.T) {
 	onOneNode(t, func(t *testing.T, c *Cluster, node restoreNode, s *Script) {
 		s.Must(&wire.QueueDeclare{Queue: "brief", Durable: true, Arguments: wire.Table{"x-expires": int32(500)}})
-		for i := range 8 { // enough queues for some to precede the stream in the backup
+		for i := range 8 { // use enough queues that the backup has some of them before their dead-letter target, the stream "log"
 			s.Must(&wire.QueueDeclare{Queue: fmt.Sprint("a", i), Durable: true, Arguments: wire.Table{
 				"x-message-ttl": int32(1000), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "log"}})
 			s.PublishTo(fmt.Sprint("a", i), "expired")

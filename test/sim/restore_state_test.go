@@ -15,8 +15,8 @@ import (
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 
-// acrossRestores calls before() on a new cluster. It then does two consecutive rounds of backup and restore, and calls after() on the final
-// cluster.
+// acrossRestores calls before on a new cluster. It restores a backup of that cluster into a second one, and a backup of the second into a
+// third. It then calls after on the third cluster.
 func acrossRestores(t *testing.T, before func(*testing.T, *Cluster), after func(t *testing.T, c *Cluster, file []byte)) {
 	synctest.Test(t, func(t *testing.T) {
 		var file []byte
@@ -76,7 +76,7 @@ func TestRestoreResumesInboundAndOutboundQoS2Flows(t *testing.T) {
 	})
 }
 
-func TestRestoreIntoUsedMQTTSessionAssignsNewPacketIDs(t *testing.T) {
+func TestRestoreAssignsNewPacketIDsIfTheMQTTSessionWasAlreadyUsed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inCluster(t, 1, func(c *Cluster) {
 			sub, pub := connectMQTT(t, c, 0, mc.Persistent("sub"), "CONNACK"), connectMQTT(t, c, 0, mc.Clean(""), "CONNACK")
@@ -140,7 +140,7 @@ func TestRestoredShovelKeepsItsStreamOffsetAndForwardedMessageCount(t *testing.T
 		c := shovelScript{cluster, t}
 		c.appendToStream(1, 3)
 		c.define(`"src-delete-after":9`)
-		c.define(`"src-delete-after":6`) // raise the shovel's revision, so that the restored shovel gets a different one
+		c.define(`"src-delete-after":6`) // define the shovel twice, so that its revision number differs from the one that it gets in the restore
 		c.awaitState("running", "")
 		time.Sleep(time.Second)
 		c.appendToStream(4, 6)

@@ -241,7 +241,7 @@ func numberedBackup(t *testing.T, kind backup.Kind, arguments string, messages i
 	return file.Bytes()
 }
 
-func TestRestoreLoadsEachMessageOnceAcrossALeaderChangeAndAnInterruption(t *testing.T) {
+func TestResumedRestoreLoadsEachMessageOnceEvenIfTheLeaderCrashes(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		file := numberedBackup(t, backup.KindStream, `{"x-queue-type":"stream"}`, 700)
 		interrupt := func(after int) func(int) error {

@@ -29,8 +29,8 @@ func TestRandomStatesSurviveBackupAndRestore(t *testing.T) {
 	}
 }
 
-// backupRoundTrip runs the source and target clusters in separate synctest bubbles, so that each cluster's clock can continue from the
-// backup time.
+// backupRoundTrip checks that a cluster restored from a backup behaves like the original. Each cluster runs in its own synctest bubble, so
+// that the time spent inspecting the original does not pass on the restored cluster's clock.
 func backupRoundTrip(t *testing.T, seed uint64) {
 	var (
 		rng   = rand.New(rand.NewPCG(seed, 5))

@@ -21,7 +21,7 @@ type rpcClass int
 const (
 	heartbeats rpcClass = iota
 	appends
-	metaAppends // the meta group's appends; a delay of `appends` applies to them too
+	metaAppends // the meta group's Raft appends; a delay of the general class appends also applies to them
 	otherCalls  // votes, snapshots, metadata requests, and forwarded publishes and settlements
 	rpcClasses
 )
@@ -96,7 +96,7 @@ func (c *Cluster) delayRPCs(f Fault) {
 	time.Sleep(f.For + f.With)
 }
 
-// overtake delays appends, so that a deposed leader gets the new term's heartbeats long before the first append.
+// overtake delays Raft appends but not heartbeats, so that a deposed leader hears of the new term long before it gets any entries.
 func (c *Cluster) overtake(f Fault) {
 	c.logger.Info("-- heartbeats overtake appends", "node", c.Machines[f.On].Name, "by", f.With)
 	defer c.delayClass(c.linksTo(f.On), appends, f.With)()
@@ -179,11 +179,11 @@ func (c *rpcConn) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// hold buffers a frame if its class is delayed or already has buffered frames.
+// hold buffers a frame if its traffic class is being delayed, or if earlier frames of that class are still buffered.
 func (c *rpcConn) hold(frame []byte) (bool, error) {
 	stream := binary.BigEndian.Uint32(frame[5:])
 	switch http2.FrameType(frame[3]) {
-	case http2.FrameHeaders, http2.FrameContinuation: // gRPC sends neither padding nor priorities
+	case http2.FrameHeaders, http2.FrameContinuation: // the whole payload is a header block, because gRPC uses neither padding nor priorities
 		c.opening = stream
 		if _, err := c.headers.Write(frame[frameHeaderBytes:]); err != nil {
 			return false, fmt.Errorf("decode the headers of stream %d: %w", stream, err)

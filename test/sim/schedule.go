@@ -14,8 +14,8 @@ import (
 // scheduleTime is the period in which the faults of a schedule begin.
 const scheduleTime = 10 * time.Second
 
-// Schedule runs a campaign with the raw clients, giving the cluster no time to recover between faults. It must be called in a
-// synctest bubble.
+// Schedule runs a fault campaign with the frame-level AMQP clients (rawClients). The cluster gets no time to recover between faults.
+// Schedule must be called in a synctest bubble.
 func Schedule(tb testing.TB, seed uint64, trace bool) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	c := NewCluster(tb, seed, 3)

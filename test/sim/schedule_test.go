@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// expectAt checks the deliveries twice: just before the due time, and a second later.
+// expectAt checks that the deliveries so far equal the string before just ahead of the due time, and equal want a second later.
 func (s *Script) expectAt(due time.Time, before, want string) {
 	s.tb.Helper()
 	time.Sleep(time.Until(due) - 20*time.Millisecond)

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// seamKinds lists the faults that only seam campaigns inject.
+// seamKinds lists the faults that only the feature interaction ("seam") campaigns inject.
 var seamKinds = []string{"clockstep", "oldflip", "metalag"}
 
-// clockSettleTime is the pause between two clock jumps. Without it, a node could combine a stale sample of the first skewed clock with a
-// fresh sample of the second, and conclude that a majority of clocks are skewed.
+// clockSettleTime is the pause between two clock faults, which lets the nodes measure each other's clocks again. Without it, a node could
+// still count the first clock as skewed when the second one jumps, and conclude that a majority of clocks are skewed.
 const clockSettleTime = 4 * time.Second
 
-// seamEpisodes is the number of episodes per campaign. Each campaign has one topology, so short campaigns cover more topologies.
+// seamEpisodes is the number of fault episodes per SeamCampaign. Each campaign tests one topology, so many short campaigns are best.
 const seamEpisodes = 2
 
 // drawSeamEpisodes is like drawEpisodes, but replaces 1 in 3 episodes with a fault from seamKinds. If kind is not empty, every episode
@@ -53,8 +53,8 @@ func drawSeamEpisode(rng *rand.Rand, machines int, kind string) episode {
 	return episode{f}
 }
 
-// returnWithOldMetadata isolates a node and then lets it rejoin its queue groups. The node's definitions stay outdated for the duration
-// f.With. During that time, the node may become a leader.
+// returnWithOldMetadata isolates a node and then lets it rejoin its queue groups, but withholds metadata changes from it for f.With. The
+// node may thus become a queue's leader while its definitions are outdated.
 func (c *Cluster) returnWithOldMetadata(f Fault) {
 	c.lagMetadata(c.Machines[f.On], f.For+f.With)
 	heal := c.Isolate(f.On)

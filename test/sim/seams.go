@@ -18,8 +18,8 @@ const (
 	seamWarmUp = 1600 * time.Millisecond
 )
 
-// SeamCampaign runs one round of the seam workload, with fault episodes generated from seed. It must be called in a synctest bubble. Every
-// eighth seed uses five nodes. If kind is not empty, every episode begins with a fault of that kind.
+// SeamCampaign runs one round of the feature interaction ("seam") workload, with faults generated from seed. It must be called in a
+// synctest bubble. Every eighth seed uses five nodes. If kind is not empty, every fault episode begins with a fault of that kind.
 func SeamCampaign(tb testing.TB, seed uint64, kind string, trace bool) {
 	machines := 3
 	if seed%8 == 0 {
@@ -51,7 +51,7 @@ func SeamCampaign(tb testing.TB, seed uint64, kind string, trace bool) {
 	c.runCampaign(seed, episodes, trace)
 }
 
-// startSeams starts a round of the seam workload if the campaign has that workload.
+// startSeams starts a round of the feature interaction ("seam") workload, if the campaign includes that workload.
 func (k *campaign) startSeams(ctx context.Context) (audit func()) {
 	if !slices.Contains(k.c.protocols, workload.Seams) {
 		return func() {}

@@ -78,8 +78,8 @@ func TestAMQP10ShovelSurvivesTheLossOfItsNodeAndWorksWithoutAcks(t *testing.T) {
 			return !slices.ContainsFunc(numbers(1, 20), func(n string) bool { return !slices.Contains(moved, n) })
 		})
 
-		// In no-ack mode, the source has already removed the prefetched messages, so the shovel must forward them before it pauses. The
-		// bare message and the user-id must not change.
+		// In no-ack mode, the source has already removed the prefetched messages, so the shovel must forward them before it pauses.
+		// Forwarding must not change the AMQP 1.0 bare message, including its user-id.
 		c.change(c.up(), "DELETE", "/api/parameters/shovel/%2F/s", "")
 		c.awaitState("", "")
 		c.drain("src")

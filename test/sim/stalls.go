@@ -1,8 +1,8 @@
 package sim
 
-// Pause simulates SIGSTOP until resume is called. The node sends and receives nothing, but its peer and client connections stay open. The
-// node's timers keep firing, because a synctest bubble cannot suspend goroutines. In a real process, all overdue timers would fire together
-// on resume.
+// Pause simulates SIGSTOP until resume is called. The node sends and receives nothing, but its peer and client connections stay open. One
+// thing differs from a real SIGSTOP, after which all overdue timers fire together: here the node's timers keep firing during the pause,
+// because a synctest bubble cannot suspend goroutines.
 func (c *Cluster) Pause(i int) (resume func()) {
 	m := c.Machines[i]
 	c.logger.Info("-- paused", "node", m.Name)

@@ -26,9 +26,9 @@ func TestDeliveriesResumeAfterASilentFailure(t *testing.T) {
 	}
 }
 
-// n1 returns from a long partition and becomes leader again, while the consumer on n3 has unacknowledged messages. n1 must wait for that
-// consumer instead of requeuing them, although the meta group declared n3 dead during an earlier partition.
-func TestReelectedLeaderWaitsForConsumersOnANodeOnceDeclaredDead(t *testing.T) {
+// The meta group declared n3 dead during an earlier partition, but n3 is back and has a consumer with unacknowledged messages. When n1
+// returns from a long partition and becomes leader again, it must wait for that consumer instead of requeuing the messages.
+func TestFailoverRequeuesNothingEvenIfTheConsumerNodeWasOnceDeclaredDead(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		heal := c.Isolate(2)
 		time.Sleep(20 * time.Second)

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-func TestACommitSurvivesTheLossOfASubscribersNode(t *testing.T) {
+func TestTransactionCommitsEvenIfAnExclusiveTargetQueueIsLostWithItsNode(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		publisher, subscriber := c.Connect("publisher", c.Machines[0]), c.Connect("subscriber", c.Machines[2])
 		publisher.Must(&wire.QueueDeclare{Queue: "out", Durable: true})

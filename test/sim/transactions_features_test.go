@@ -18,8 +18,8 @@ func (s *Script) txSend(ms ...wire.Method) {
 	}
 }
 
-// commitAsParticipant adds a large message for the queue "ballast" and commits. That queue's group then has the most data, so it becomes
-// the transaction's primary. All other groups go through the prepare phase and write their messages twice.
+// commitAsParticipant commits so that the queues under test go through the prepare phase, which writes their messages twice. Only the group
+// with the most data (the primary) skips that phase, so the function first adds a large message for the queue "ballast".
 func (s *Script) commitAsParticipant() {
 	s.tb.Helper()
 	s.PublishTo("ballast", strings.Repeat("x", 2000))
@@ -153,9 +153,9 @@ func TestTransactionalAcksWorkForEveryKindOfConsumer(t *testing.T) {
 	})
 }
 
-// The transaction's coordinator and the input queue's leader fail after the prepare phase of an acknowledgement. The message's group key
-// stays locked until the new leader learns the transaction's outcome.
-func TestPreparedAckKeepsGroupKeyLockedAcrossFailover(t *testing.T) {
+// A transaction has prepared an acknowledgement when its coordinator and the queue's leader fail. The acknowledged message's group key must
+// stay locked until the new leader learns the transaction's outcome.
+func TestMessageGroupStaysOrderedIfTheLeaderFailsDuringATransactionalAck(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "out", 0)
 		c.Connect("setup", c.Machines[1]).Must(&wire.QueueDeclare{Queue: "in", Durable: true, Arguments: wire.Table{"x-group-key": "header:key"}})
@@ -180,7 +180,7 @@ func TestPreparedAckKeepsGroupKeyLockedAcrossFailover(t *testing.T) {
 	})
 }
 
-// A client reads a reply from a temporary queue. The queue is deleted before the client commits.
+// A client acknowledges a message in a transaction, and the message's queue is deleted before the commit. The commit must succeed.
 func TestTransactionSurvivesDeletionOfItsInputQueue(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "out", 0)
@@ -208,7 +208,7 @@ func TestTransactionSurvivesDeletionOfItsInputQueue(t *testing.T) {
 	})
 }
 
-func TestCommitOfRedeliveredMessageAbortsEvenAfterQueueDeletion(t *testing.T) {
+func TestStaleAckAbortsItsTransactionEvenIfTheQueueWasDeleted(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		transferQueues(c, "1")
 		first := beginTransfer(c, c.Machines[2])

@@ -149,7 +149,7 @@ func TestTransactionsStayAtomicWhenNodesAreKilledDuringCommit(t *testing.T) {
 
 // A consumer's node is partitioned, so the consumer's message is redelivered to a second consumer. Only one of the two consumers can
 // commit.
-func TestOnlyOneConsumerCommitsARedeliveredMessage(t *testing.T) {
+func TestOnlyTheLatestConsumerCanAckARedeliveredMessageInATransaction(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		transferQueues(c, "1")
 		first := beginTransfer(c, c.Machines[2])

@@ -68,9 +68,9 @@ func TestWillsOfAKilledNode(t *testing.T) {
 	})
 }
 
-// A full queue rejects the Will Message, so it is still pending when the meta leader fails. The old and the new leader thus both publish
-// it.
-func TestWillIsStoredOnceWhenTheMetaLeaderFails(t *testing.T) {
+// A full queue rejects the Will Message, so the Will is still pending when the meta leader fails. Both the old and the new leader then
+// publish the Will, but it must be stored only once.
+func TestWillMessageIsNotDuplicatedWhenTheMetaLeaderFails(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		leader, survivor := byMetaRole(c)
 		subscriber := subscribeToWills(c, survivor)

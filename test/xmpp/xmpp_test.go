@@ -51,7 +51,7 @@ func (f *fixture) check(err error) {
 
 // start runs Prosody and Warren with the example configuration from docs/protocols/xmpp.md.
 func start(t *testing.T) *fixture {
-	binary, err := cluster.Binary() // the build does not count toward the timeout
+	binary, err := cluster.Binary() // build first, so that the build does not count toward the timeout
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,8 +122,8 @@ func (f *fixture) runExample() {
 	})
 }
 
-// gateway waits until exactly one node is connected to the XMPP server, and returns that node. It keeps waiting while that node is
-// `excluded`.
+// gateway waits until exactly one node is connected to the XMPP server, and that node is not the excluded one. It returns the connected
+// node.
 func (f *fixture) gateway(excluded *cluster.Node) *cluster.Node {
 	f.Helper()
 	var connected []*cluster.Node

@@ -147,7 +147,7 @@ func (b *Backend) Authenticate(ctx context.Context, c auth.Credentials) (auth.Ac
 	return auth.Account{User: c.User, Rights: auth.Remember(r, grantTime, false)}, nil
 }
 
-// Authorize calls Authenticate. As in RabbitMQ, the user must exist in the directory too.
+// Authorize performs a full Authenticate. As in RabbitMQ, a user whom another backend authenticated must also exist in the directory.
 func (b *Backend) Authorize(ctx context.Context, c auth.Credentials) (auth.Account, error) {
 	return b.Authenticate(ctx, c)
 }
@@ -167,7 +167,7 @@ func (b *Backend) find(ctx context.Context, c auth.Credentials) (*user, error) {
 		return nil, fmt.Errorf("user %q: %w", c.User, errUserName)
 	case c.Proven && b.cfg.AskAs.isClient():
 		return nil, errors.New("cannot query LDAP for a user who logged in without a password; set auth_ldap.other_bind to something other than as_user")
-	case !c.Proven && c.Password == "": // LDAP servers may accept an empty password without authenticating the user (RFC 4513, section 5.1.2)
+	case !c.Proven && c.Password == "": // reject an empty password, which LDAP servers may accept without authenticating (RFC 4513, section 5.1.2)
 		return nil, fmt.Errorf("user '%s' - unauthenticated bind not allowed", c.User)
 	}
 	about := userVariables(c.User)
@@ -282,7 +282,7 @@ func (b *Backend) connect(ctx context.Context, server string, within time.Durati
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { tcp.Close() })
-	defer stop() // runs before the deferred cancel, which would otherwise close the socket
+	defer stop() // keep the socket open when the deferred cancel ends ctx
 	secure, raw := b.cfg.TLS.Clone(), tcp
 	secure.ServerName = cmp.Or(b.cfg.ServerName, server)
 	if b.cfg.OverTLS {

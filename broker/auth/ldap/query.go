@@ -39,8 +39,8 @@ const (
 	maxNestedGroups = 1000              // limit on a user's nested groups
 )
 
-// errNoEntry reports a missing entry. LDAP servers also report unreadable entries as missing, so a missing entry must not evaluate to
-// false. Otherwise a "not" query would admit the members of an unreadable group of banned users.
+// errNoEntry reports a missing LDAP entry. This is an error, not a false result, because servers also report unreadable entries as missing.
+// With a false result, the query "not in the banned group" would admit everyone if that group were unreadable.
 var errNoEntry = errors.New("LDAP entry does not exist or is not readable")
 
 // CheckQuery validates an authorization query.
@@ -251,7 +251,8 @@ func toText(t any, substitute func(string, map[string]string) string) (text, err
 	return nil, fmt.Errorf("%v is not a string or attribute query", t)
 }
 
-// equal compares two lists. If either has exactly one value, the other must contain it. Longer lists must be identical.
+// equal compares two lists of values. If one list has a single value, equal reports whether the other list contains that value. Otherwise
+// it reports whether the lists are identical and not empty.
 func equal(a, b []string) (bool, error) {
 	switch {
 	case len(a) == 1:
@@ -262,7 +263,7 @@ func equal(a, b []string) (bool, error) {
 	return len(a) > 0 && slices.Equal(a, b), nil
 }
 
-// match reports whether any expression matches any text. As in RabbitMQ, only one of the two lists may have several values.
+// match reports whether any expression matches any text. As in RabbitMQ, the result is false if both lists have several values.
 func match(texts, expressions []string) (bool, error) {
 	if len(texts) > 1 && len(expressions) > 1 {
 		return false, nil

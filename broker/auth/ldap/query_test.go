@@ -63,7 +63,7 @@ func TestB12QueryResultsMatchRabbitMQ(t *testing.T) {
 		{`{in_group, "cn=users,ou=g,dc=d"}`, "true"},
 		{`{in_group, "cn=readers,ou=g,dc=d"}`, "false"},
 		{`{in_group, "cn=none,ou=g,dc=d"}`, "nothing there"},
-		{`{'not', {in_group, "cn=none,ou=g,dc=d"}}`, "nothing there"}, // must not be true: a group that seems to be missing could be an unreadable list of banned users
+		{`{'not', {in_group, "cn=none,ou=g,dc=d"}}`, "nothing there"}, // an error, not true: the group may be a list of banned users that exists but is unreadable
 		{`{in_group, "cn=${vhost},ou=g,dc=d", "uniqueMember"}`, "true"},
 		{`{in_group_nested, "CN=all, ou=g,dc=d"}`, "true"},
 		{`{in_group_nested, "cn=readers,ou=g,dc=d", "member", subtree}`, "false"},
@@ -74,7 +74,7 @@ func TestB12QueryResultsMatchRabbitMQ(t *testing.T) {
 		{`{'and', [{exists, "gone"}, {constant, false}]}`, "false"},
 		{`{'or', [{exists, "gone"}, {constant, true}]}`, "true"},
 		{`{'or', [{exists, "gone"}, {constant, false}]}`, "error"},
-		{`{'or', [{exists, "cn=none,dc=d"}, {exists, "gone"}]}`, "error"}, // the missing entry must not hide the second query's error, which has to be logged
+		{`{'or', [{exists, "cn=none,dc=d"}, {exists, "gone"}]}`, "error"}, // the second query's error must be logged, so it takes precedence over the first query's missing entry
 		{`{'not', {'and', [{exists, "gone"}]}}`, "error"},                 // negating an error grants nothing
 		{`{'and', []}`, "true"},
 		{`{'or', []}`, "false"},

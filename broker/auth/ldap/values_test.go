@@ -31,7 +31,7 @@ func ask(t *testing.T, text string, variables map[string]string) (granted bool, 
 	return granted, d.asked
 }
 
-// checkValue verifies that a value cannot change the structure of a filter, a DN or a pattern.
+// checkValue verifies that a substituted value cannot inject syntax into an LDAP filter, a DN or a regular expression.
 func checkValue(t *testing.T, value string) {
 	t.Helper()
 	_, searches := ask(t, `{in_group, "cn=g"}`, map[string]string{"user_dn": value})

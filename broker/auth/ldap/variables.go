@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// userVariables returns the variables for a user name. An Active Directory name, DOMAIN\user, also sets ad_domain and ad_user.
+// userVariables returns the query variables derived from a user name. A name of the form DOMAIN\user also sets ad_domain and ad_user.
 func userVariables(user string) map[string]string {
 	v := map[string]string{"username": user}
 	if domain, name, two := strings.Cut(user, `\`); two && domain != "" && name != "" && !strings.Contains(name, `\`) {
@@ -19,7 +19,7 @@ func userVariables(user string) map[string]string {
 	return v
 }
 
-// fill expands the variables in pattern. Variables inside values are not expanded.
+// fill replaces each ${name} in pattern with the variable's value. A ${name} inside a substituted value is left as it is.
 func fill(pattern string, variables map[string]string) string {
 	return strings.NewReplacer(placeholders(variables)...).Replace(pattern)
 }
@@ -38,8 +38,8 @@ func placeholders(variables map[string]string) []string {
 	return pairs
 }
 
-// fillDN is like fill, but escapes values for a DN (RFC 4514). It does not escape user_dn, which is already a DN. A pattern without "=" is
-// a plain bind name and gets no escaping.
+// fillDN expands the variables in a DN pattern, escaping their values (RFC 4514). The value of user_dn is already a DN and is not escaped.
+// A pattern without "=" is a plain bind name rather than a DN, so none of its values are escaped.
 func fillDN(pattern string, variables map[string]string) string {
 	if !strings.Contains(pattern, "=") {
 		return fill(pattern, variables)

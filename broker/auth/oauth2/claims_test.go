@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// logIn authenticates with a token that has the default claims and the given changes.
+// logIn authenticates with a token whose default claims are overridden by change.
 func (p *provider) logIn(t *testing.T, b *Backend, change jwt.MapClaims) (auth.Account, error) {
 	t.Helper()
 	return b.Authenticate(t.Context(), auth.Credentials{Password: p.sign(t, jwt.SigningMethodEdDSA, "ed", p.keys["ed"], change)})

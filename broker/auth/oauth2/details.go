@@ -40,7 +40,8 @@ func (s *server) details(claims jwt.MapClaims) (scopes []string) {
 	return slices.Compact(scopes)
 }
 
-// place converts a location to the resource part of a scope. It also reports whether the location refers to this broker.
+// place converts a location from a rich authorization request to the vhost/name/routing-key part of a scope. ours reports whether the
+// location refers to this broker.
 func (s *server) place(location string) (place string, ours bool) {
 	at := make(map[string]string)
 	for part := range strings.SplitSeq(location, "/") {

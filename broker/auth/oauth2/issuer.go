@@ -11,9 +11,9 @@ import (
 // issuerWarningInterval is the shortest time between two issuer warnings for one resource server.
 const issuerWarningInterval = time.Minute
 
-// checkIssuer compares a verified token's iss claim with the configured issuer, ignoring a trailing slash. If a
-// provider uses the same signing keys for several tenants, only iss distinguishes the tenants. RabbitMQ does not
-// check iss, so by default a mismatch is only logged.
+// checkIssuer compares a verified token's iss claim with the configured issuer, ignoring a trailing slash. A mismatch can mean that the
+// token belongs to another tenant of a provider that signs with the same keys for all tenants. RabbitMQ accepts such tokens, so a mismatch
+// is only logged unless VerifyIssuer is set.
 func (b *Backend) checkIssuer(s *server, claims jwt.MapClaims) error {
 	want := s.signer.Issuer
 	got, _ := claims["iss"].(string)

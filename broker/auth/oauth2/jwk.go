@@ -56,11 +56,11 @@ type jwk struct {
 	X     string `json:"x"`
 	Y     string `json:"y"`
 	K     string `json:"k"`     // the encoded secret, for type oct
-	Value string `json:"value"` // the plain secret, for UAA's type MAC
+	Value string `json:"value"` // the unencoded secret, for the key type MAC of Cloud Foundry's UAA
 }
 
-// verifier returns the key for verifying signatures. Each signing method accepts only keys of a specific Go type, so a public key can never
-// be used as an HMAC secret.
+// verifier returns the key for verifying signatures. A forged token cannot make the broker use a public key as an HMAC secret, because the
+// two kinds of key have different Go types and each signing method accepts only its own type.
 func (j *jwk) verifier() (any, error) {
 	part := func(text string) []byte {
 		b, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(text, "="))

@@ -19,9 +19,9 @@ import (
 const (
 	responseMax   = 1 << 20          // maximum response size from an identity provider
 	fetchTime     = 10 * time.Second // timeout for a whole fetch
-	fetchPause    = 10 * time.Second // average interval between fetches for unknown keys
+	fetchPause    = 10 * time.Second // rate limit for fetching unknown keys: on average, one fetch per fetchPause
 	fetchBurst    = 3                // fetches allowed in a burst
-	keysAge       = 5 * time.Minute  // maximum age of cached keys; refetching detects revoked keys
+	keysAge       = 5 * time.Minute  // cached keys older than this are fetched again, so that revoked keys stop working
 	minRSABits    = 2048
 	discoveryPath = ".well-known/openid-configuration"
 )
@@ -45,7 +45,7 @@ func newKeys(p Provider) *keys {
 	return &keys{given: p.Keys, metadata: p.Metadata(), url: p.KeysURL, client: p.Client, turn: make(chan struct{}, 1)}
 }
 
-// signer is a provider with its keys.
+// signer combines an identity provider's configuration with its cached signing keys.
 type signer struct {
 	Provider
 	keys *keys
@@ -107,7 +107,7 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 	}
 	k.mu.Unlock()
 	switch {
-	case err != nil && key != nil: // the provider is unreachable, so use the cached key
+	case err != nil && key != nil: // the refresh failed, so keep using the cached key despite its age
 		return key, nil
 	case err != nil:
 		return nil, fmt.Errorf("fetch signing keys from the identity provider: %w: %w", auth.ErrUnavailable, err)
@@ -115,8 +115,8 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 	return known[id], missing(known[id], id)
 }
 
-// mayFetch limits the fetch rate, so that tokens with made-up key IDs cannot overload the provider. It allows short bursts, so that a key
-// that the provider rotates just after a fetch can still be fetched immediately.
+// mayFetch reports whether the rate limit allows fetching keys now. The limit keeps tokens with made-up key IDs from overloading the
+// provider. Short bursts are allowed, so that a key rotation right after a fetch does not make logins fail.
 func (k *keys) mayFetch() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

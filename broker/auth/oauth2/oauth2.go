@@ -26,21 +26,21 @@ import (
 
 // Config lists the resource servers and the identity providers that they trust.
 type Config struct {
-	// Servers are the resource servers. Each token is addressed to one of them.
+	// Servers are the resource servers. A token's audience (aud) claim selects one of them.
 	Servers []Server
 	// Providers are the token issuers, keyed by the name used in Server.Provider.
 	Providers map[string]Provider
 	Logger    *slog.Logger // default slog.Default()
 }
 
-// Server is a resource server, as in RabbitMQ: an audience name for this broker and the rules for its tokens.
+// Server is an OAuth 2 resource server: a name that tokens use for this broker in their audience, plus the rules for those tokens.
 type Server struct {
 	ID          string
-	Type        string              // accepted type of rich authorization requests; if "", all such requests are ignored
+	Type        string              // the "type" that rich authorization requests (RFC 9396) must have; if "", they are all ignored
 	Provider    string              // key in Config.Providers; "" is a valid key
 	Aliases     map[string][]string // scope aliases and their expansions
 	ScopePrefix string              // prefix of this broker's scopes; defaults to ID and a dot
-	// NoScopePrefix makes an empty ScopePrefix mean no prefix instead of the default.
+	// NoScopePrefix disables the default for an empty ScopePrefix, so that scopes need no prefix.
 	NoScopePrefix bool
 	VerifyIssuer  bool // refuse tokens whose iss claim is not the provider's Issuer
 	AnyAudience   bool // also accept tokens whose audience matches no Server
@@ -187,8 +187,8 @@ func (b *Backend) Authorize(ctx context.Context, c auth.Credentials) (auth.Accou
 	return b.Authenticate(ctx, c)
 }
 
-// serverFor returns the resource server named in a token's audience. Like RabbitMQ, it falls back to the server with AnyAudience if there
-// is exactly one such server.
+// serverFor returns the resource server named in a token's audience. If the audience names none, and exactly one server has AnyAudience
+// set, serverFor returns that server, as RabbitMQ does.
 func (b *Backend) serverFor(claims jwt.MapClaims) (s *server, err error) {
 	for _, name := range words(claims["aud"]) {
 		named := b.servers[name]
@@ -214,7 +214,7 @@ func (b *Backend) serverFor(claims jwt.MapClaims) (s *server, err error) {
 // reconnecting clients and the management UI, which present the same token repeatedly.
 func (b *Backend) token(ctx context.Context, text string) (*token, error) {
 	digest := sha256.Sum256([]byte(text))
-	if t, ok := b.verified.Find(digest); ok && t.keys.fetchedAt().Equal(t.keysFetched) { // ignore the cached result if the keys were fetched again since, because the token's key may have been revoked
+	if t, ok := b.verified.Find(digest); ok && t.keys.fetchedAt().Equal(t.keysFetched) { // a cached result is valid only until the next key fetch, which may show that the token's key was revoked
 		return t, nil
 	}
 	t, err := b.read(ctx, text)
@@ -244,7 +244,7 @@ func (b *Backend) read(ctx context.Context, text string) (*token, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case end != nil && !time.Now().Before(end.Time): // the parser applies clockSkew to the expiry time too, so check the expiry again without that tolerance
+	case end != nil && !time.Now().Before(end.Time): // the parser accepts tokens that expired up to clockSkew ago, so reject those here
 		return nil, fmt.Errorf("%w: %w", jwt.ErrTokenInvalidClaims, jwt.ErrTokenExpired)
 	case end != nil:
 		t.expires = end.Time
@@ -273,7 +273,7 @@ func (b *Backend) read(ctx context.Context, text string) (*token, error) {
 	return t, nil
 }
 
-// add records a scope whose prefix has been removed.
+// add parses a scope and adds the tag or permission that it grants to t. The caller has already removed Server.ScopePrefix.
 func (t *token) add(text string, claims jwt.MapClaims) {
 	if tag, is := strings.CutPrefix(text, "tag:"); is {
 		t.tags = append(t.tags, tag)
@@ -301,7 +301,7 @@ func (s *server) username(claims jwt.MapClaims) string {
 	return "unknown"
 }
 
-// requestingPartyClaim is the claim that holds the scopes in Keycloak's requesting party tokens.
+// requestingPartyClaim is the path of the scopes claim in a Keycloak Requesting Party Token (RPT).
 const requestingPartyClaim = "authorization.permissions.scopes"
 
 // scopes collects a token's scopes from all relevant claims.
@@ -313,8 +313,8 @@ func (s *server) scopes(claims jwt.MapClaims) []string {
 	return scopes
 }
 
-// scopesAt returns the scopes at a claim path, descending into every item of a list. If the path ends at an object, that
-// object maps resource server IDs to unprefixed scopes.
+// scopesAt follows path through nested claims and returns the scopes at its end. For a list along the way, it follows every item. An object
+// at the end of the path is read as a map from resource server ID to unprefixed scopes.
 func (s *server) scopesAt(claim any, path []string) (scopes []string) {
 	switch claim := claim.(type) {
 	case []any:
@@ -365,7 +365,7 @@ type token struct {
 	user        string
 	tags        []string
 	scopes      []scope
-	open        []string  // scopes containing {vhost}; each check expands the variable
+	open        []string  // unparsed scopes that contain {vhost}, which is known only when a permission is checked
 	expires     time.Time // zero: never
 }
 

@@ -29,7 +29,7 @@ var (
 	expressions = &syntax{parseExpression, auth.QuoteExpression} // quoting also escapes "/", the separator in scopes
 )
 
-// scope parses a scope whose prefix has been removed. Only configure, write and read scopes are valid.
+// scope parses a permission such as "read:vhost/name", without Server.ScopePrefix. It accepts only configure, write and read.
 func (y *syntax) scope(text string) (s scope, ok bool) {
 	access, resource, _ := strings.Cut(text, ":")
 	s.access = auth.Access(access)
@@ -53,7 +53,7 @@ func (y *syntax) scope(text string) (s scope, ok bool) {
 // vhostVariable is the placeholder in a scope for the vhost being accessed.
 const vhostVariable = "{vhost}"
 
-// expand expands all variables except {vhost}. As in RabbitMQ, an undefined variable expands to its name.
+// expand replaces each {name} in a scope with its escaped value, except {vhost}. As in RabbitMQ, an undefined {name} becomes "name".
 func (y *syntax) expand(text string, value func(name string) (string, bool)) string {
 	var out strings.Builder
 	for {
@@ -93,7 +93,7 @@ func parseExpression(text string) (matcher, bool) {
 	return expression{p}, err == nil
 }
 
-// wildcard is a pattern, split at its asterisks.
+// wildcard is a pattern with * wildcards, stored as the literal parts between the asterisks.
 type wildcard []string
 
 // parsePattern parses a wildcard pattern whose literal parts may be URL-encoded.
@@ -109,7 +109,7 @@ func parsePattern(text string) (p wildcard, ok bool) {
 	return p, true
 }
 
-// match runs in time linear in the length of subject, for any pattern.
+// match reports whether subject matches the pattern. For any pattern, it takes time linear in the length of subject.
 func (p wildcard) match(subject string) bool {
 	last := len(p) - 1
 	rest, ok := strings.CutPrefix(subject, p[0])

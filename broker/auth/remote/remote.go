@@ -100,7 +100,7 @@ func (b *Backend) Authenticate(ctx context.Context, c auth.Credentials) (auth.Ac
 	return auth.Account{}, b.failed(b.cfg.User, fmt.Errorf("unexpected response %.100q; expected allow or deny", answer))
 }
 
-// Authorize is like Authenticate, but takes the user's tags from the authentication backend.
+// Authorize sends the same request as Authenticate, but keeps the authentication backend's tags instead of the service's.
 func (b *Backend) Authorize(ctx context.Context, c auth.Credentials) (auth.Account, error) {
 	account, err := b.Authenticate(ctx, c)
 	if err == nil {
@@ -119,7 +119,7 @@ func (b *Backend) query(ctx context.Context, address string, params url.Values) 
 	defer cancel()
 	answer, err := b.exchange(ctx, address, params.Encode())
 	if urlErr, is := errors.AsType[*url.Error](err); is {
-		err = urlErr.Err // the URL in the error may contain a password
+		err = urlErr.Err // drop the URL from the error, because it may contain a password
 	}
 	if err != nil {
 		return "", b.failed(address, err)
@@ -143,7 +143,7 @@ func (b *Backend) exchange(ctx context.Context, address, question string) ([]byt
 	}
 	if b.cfg.Post {
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		r.Header["Idempotency-Key"] = []string{} // lets net/http retry on a closed connection; the empty header is not sent
+		r.Header["Idempotency-Key"] = []string{} // makes net/http retry the POST if a reused connection was closed; an empty header is not sent
 	}
 	resp, err := b.cfg.Client.Do(r)
 	if err != nil {

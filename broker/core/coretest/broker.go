@@ -180,7 +180,7 @@ func (b *Broker) View(f func(*topology.Topology)) {
 	f(b.topology)
 }
 
-// Lag freezes View and Routes at the present state until Current is called.
+// Lag simulates a node with stale definitions: View and Routes show no further changes until Current is called.
 func (b *Broker) Lag(tb testing.TB) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -2,7 +2,7 @@ package coretest
 
 import "github.com/warrenmq/warren/broker/leader"
 
-// drain is a pending Drain call, blocked on byte credit.
+// drain is a Drain call that cannot finish until the consumer gets more byte credit.
 type drain struct {
 	keepCredit bool
 	done       func(leader.Drained)

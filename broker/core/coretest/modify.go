@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// Modify leaves a delayed message assigned to its consumer. The message is requeued when the delay ends or the
-// consumer is released, whichever comes first.
+// Modify annotates and settles a delivery. To simulate a delayed requeue, it leaves the message unacknowledged until m.NotBefore or until
+// the consumer is released, whichever comes first.
 func (h handle) Modify(outcome leader.Answer, seq uint64, m leader.Modification) {
 	if wait := time.Until(time.UnixMilli(m.NotBefore)); wait > 0 && outcome != leader.Reject {
 		time.AfterFunc(wait, func() { h.Modify(outcome, seq, m) })

@@ -97,7 +97,7 @@ func (l *List[O]) TakeThrough(tag uint64, each func(Entry[O])) bool {
 	return true
 }
 
-// Restore puts back entries that were taken.
+// Restore puts back entries that Take or TakeThrough removed.
 func (l *List[O]) Restore(entries []Entry[O]) {
 	all := append(slices.DeleteFunc(l.entries, isGap), entries...)
 	slices.SortFunc(all, func(a, b Entry[O]) int { return cmp.Compare(a.Tag, b.Tag) })

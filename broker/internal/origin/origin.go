@@ -20,12 +20,12 @@ type Origin struct {
 	Offset int64
 }
 
-// StreamIdentity returns Origin.Stream for a queue of a cluster.
+// StreamIdentity builds the string that identifies a stream across clusters (Origin.Stream) from its cluster ID and queue ID.
 func StreamIdentity(cluster string, queue uint64) string {
 	return cluster + "." + strconv.FormatUint(queue, 10)
 }
 
-// QueueOf reverses StreamIdentity. It returns 0 for a stream of another cluster.
+// QueueOf extracts the queue ID from a result of StreamIdentity. It returns 0 if the stream belongs to another cluster.
 func QueueOf(identity, cluster string) uint64 {
 	number, ok := strings.CutPrefix(identity, cluster+".")
 	queue, err := strconv.ParseUint(number, 10, 64)

@@ -176,7 +176,7 @@ func (ln *limitedListener) admit(c *conn) (evicted *conn, ok bool) {
 	return evicted, true
 }
 
-// evictionCandidate returns nil if all connections are busy. The caller holds mu.
+// evictionCandidate returns the idle connection to close in favor of a new one, or nil if all are busy. The caller holds mu.
 func (l *limiter) evictionCandidate() (best *conn) {
 	idle := make(map[netip.Addr]int)
 	for c := range l.conns {

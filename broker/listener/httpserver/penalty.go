@@ -10,9 +10,9 @@ import (
 // maxPenalties is the maximum number of clients exempted from the connection limit during a failed-login penalty.
 const maxPenalties = 250
 
-// Penalize slows down password guessing by delaying the response to a failed login. The delay lasts for auth.LoginPenalty even if the
-// client disconnects, but a server shutdown ends it. So that the delay does not lock out other clients, the connection frees its slot in
-// the connection limit and is closed after the response. If too many connections are already being penalized, it keeps its slot.
+// Penalize slows down password guessing by delaying the response to a failed login for auth.LoginPenalty. Only a server shutdown ends the
+// delay early, not a disconnect. Up to maxPenalties delayed connections stop counting toward the connection limit, so that they do not lock
+// out other clients. Those connections are closed after the response.
 func Penalize(w http.ResponseWriter, r *http.Request) {
 	var stopping chan struct{}
 	if c, ok := r.Context().Value(connKey{}).(*conn); ok {

@@ -58,7 +58,7 @@ func Command(c topology.Command) (what string, attrs []any) {
 	return fmt.Sprintf("%T", c), nil
 }
 
-// PutEvent names the event for storing a user or a virtual host.
+// PutEvent returns the audit event name for creating or, if existed is true, updating a user or a virtual host.
 func PutEvent(kind string, existed bool) string {
 	if existed {
 		return kind + ".changed"

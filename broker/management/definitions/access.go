@@ -85,7 +85,7 @@ func userRemedy(reason, detail string) string {
 		return reason + ": " + detail
 	case reason == "tags_not_present":
 		return reason + `: add "tags": []`
-	case strings.HasPrefix(reason, "{not_base64"): // omit the value, which may be a plaintext password
+	case strings.HasPrefix(reason, "{not_base64"): // do not repeat RabbitMQ's text: it quotes the value, which may be a plaintext password
 		return `not_base64: password_hash must be Base64; use "password" for a plain password`
 	case strings.HasPrefix(reason, "unknown hashing algorithm"):
 		return reason + `; replace password_hash with "password", or create the user with add_user and remove it from the file`
@@ -94,7 +94,7 @@ func userRemedy(reason, detail string) string {
 	}
 }
 
-// sameUser compares a stored user with an entry, which may have a plain password.
+// sameUser reports whether a file's user entry equals the stored user. A plain password is checked against the stored hash.
 func sameUser(old, u *auth.User, f spec.Object) bool {
 	if !slices.Equal(old.Tags, u.Tags) || cmp.Or(old.HashingAlgorithm, auth.SHA256) != cmp.Or(u.HashingAlgorithm, auth.SHA256) {
 		return false
@@ -129,7 +129,7 @@ func (i *importer) grantee(e entry) (user, vhost string, err error) {
 		return "", "", err
 	}
 	user = name[0]
-	if i.hasFailed(objectID{kind: "users", name: user}) { // the file's user was not imported, so an unrelated existing user of that name could get the permission
+	if i.hasFailed(objectID{kind: "users", name: user}) { // refuse the permission, or it could go to an unrelated existing user with the same name as the failed entry
 		return "", "", spec.Invalid("the user was not imported")
 	}
 	if _, known := i.cfg.Users.User(user); !known {

@@ -9,7 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// legacy reports whether a queue or exchange must be declared under the rules that applied before level 3.
+// legacy reports whether an entry's "legacy_arguments" flag applies. The object is then declared as it was before cluster level 3, when
+// x-message-deduplication had no effect.
 func (i *importer) legacy(e entry) (bool, error) {
 	legacy, reason := e.Bool("legacy_arguments")
 	if !legacy {
@@ -23,8 +24,8 @@ func (i *importer) legacy(e entry) (bool, error) {
 	return at >= level.Fourth, nil
 }
 
-// warnOfDeduplication adds a warning about the effect of an imported queue's deduplication argument. The exporting broker may have ignored
-// the argument or interpreted it differently.
+// warnOfDeduplication tells the operator whether an imported queue will drop duplicates. The warning is needed because the exporting broker
+// may have ignored the queue's deduplication argument or interpreted it differently.
 func (i *importer) warnOfDeduplication(e entry, vhost, name string, created bool) {
 	var warning string
 	i.cfg.Topology.View(func(t *topology.Topology) {

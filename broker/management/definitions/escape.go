@@ -24,8 +24,8 @@ func escape(s string) string {
 	return b.String()
 }
 
-// EscapeNames prepares an entry for JSON encoding. If any fields are not valid UTF-8, it returns a copy with the extra field "escaped".
-// That field holds the invalid values in percent-encoded form.
+// EscapeNames preserves an entry's names that are not valid UTF-8, which JSON cannot represent. If there are any, it returns a copy of the
+// entry with an extra field, "escaped", that holds them in percent-encoded form.
 func EscapeNames(entry map[string]any) map[string]any {
 	escaped := make(map[string]any)
 	for key, v := range entry {

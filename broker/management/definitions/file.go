@@ -84,7 +84,7 @@ func parseDefinitions(file []byte) (definitionsFile, error) {
 		return definitionsFile{}, spec.InvalidError("failed_to_parse_json: a definitions file must contain one JSON object")
 	}
 	d := definitionsFile{Object: f}
-	// Unlike an HTTP API export, a rabbitmqctl export has no product name and includes limits in each vhost entry.
+	// Detect a rabbitmqctl export. Unlike an HTTP API export, it has no product name and includes limits in each vhost entry.
 	vhosts, _ := d.list("vhosts")
 	d.fromCtl = f["rabbitmq_version"] != nil && f["product_name"] == nil && len(vhosts) > 0 &&
 		!slices.ContainsFunc(vhosts, func(v any) bool { return spec.ObjectOf(v)["limits"] == nil })
@@ -182,7 +182,7 @@ func (i *importer) warnOfUnread() {
 		known := ofCluster || slices.Contains(vhostCategories, key)
 		empty = empty && !known
 		switch {
-		case len(list) == 0 || key == "limits": // in a single-vhost export, "limits" duplicates a parameter
+		case len(list) == 0 || key == "limits": // no warning for an empty section, or for "limits", which only repeats a parameter of the export
 		case !known:
 			i.warn(entry{category: key, index: -1}, "ignored: it is not a section of a definitions file")
 		case ofCluster && i.cfg.VHost != "":

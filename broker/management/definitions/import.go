@@ -70,10 +70,10 @@ type importer struct {
 	inline []auth.Permission // permissions found inside user entries
 
 	policies []importedPolicy                // checked after the upstreams are imported
-	rings    map[objectID][]topology.Binding // the bindings to reorder, by exchange
+	rings    map[objectID][]topology.Binding // bindings marked "reorder", in file order, by exchange
 }
 
-// objectID identifies something that later entries depend on.
+// objectID identifies an object in the file, such as a user or a vhost, so that later entries can check whether its import failed.
 type objectID struct{ kind, vhost, name string }
 
 // entry is one element of a list in a definitions file.
@@ -174,7 +174,7 @@ func (i *importer) record(e entry, err error) error {
 	_, invalid := errors.AsType[spec.InvalidError](err)
 	_, refused := errors.AsType[*topology.Error](err)
 	switch {
-	case errors.Is(err, policy.ErrPending): // the policy is stored but a queue group is down; only warn, because a failed import would prevent node startup
+	case errors.Is(err, policy.ErrPending): // the policy is stored but has not reached a queue group that is down; failing here could prevent node startup
 		i.warn(e, err.Error())
 		fallthrough
 	case err == nil:
@@ -192,7 +192,7 @@ func (i *importer) record(e entry, err error) error {
 	return nil
 }
 
-// keeps reports whether an existing object is left unchanged.
+// keeps reports whether Config.KeepExisting protects an object from being overwritten, and if so counts it in the report.
 func (i *importer) keeps(exists bool) bool {
 	if !exists || !i.cfg.KeepExisting {
 		return false
@@ -239,9 +239,8 @@ func (i *importer) entries(category string) []entry {
 	return entries
 }
 
-// choose picks one of two entries for the same object. If they differ, it adds the losing entry to the report. The result is as if both
-// were imported in order: the later entry wins, except for queues and exchanges, which an import never overwrites. For these, a durable
-// entry wins over a non-durable one, and the first entry wins a tie.
+// choose picks one of two entries for the same object, and reports the other if they differ. The later entry normally wins, as if both were
+// imported in order. For queues and exchanges, which an import never overwrites, the first entry wins unless only the later one is durable.
 func (i *importer) choose(first, later entry) entry {
 	keep, drop := later, first
 	if (first.category == "queues" || first.category == "exchanges") && (first.durable() || !later.durable()) {

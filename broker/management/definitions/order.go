@@ -11,9 +11,9 @@ import (
 
 const mqttQueuePrefix = "mqtt-subscription-"
 
-// OrderGroup returns a key for b. Bindings with the same key must be created in their original order. The key is "" if b's order is
-// irrelevant. Order matters in two cases: it determines how a consistent-hash exchange distributes messages, and if an MQTT topic filter
-// has several bindings, the subscription takes its options from the newest one.
+// OrderGroup returns a key shared by bindings that must be created in their original order, or "" if b's order is irrelevant. Order matters
+// in two cases. It determines how a consistent-hash exchange distributes messages. And an MQTT subscription whose topic filter has several
+// bindings takes its options from the newest one.
 func OrderGroup(t *topology.Topology, b *topology.Binding) string {
 	switch x := t.Exchange(b.VHost, b.Source); {
 	case x != nil && x.RoutingType() == topology.ConsistentHash:
@@ -24,7 +24,7 @@ func OrderGroup(t *topology.Topology, b *topology.Binding) string {
 	return ""
 }
 
-// sequences splits entries into lists that can be imported concurrently. Each list is imported in order.
+// sequences splits entries into lists to import concurrently. Bindings whose order matters share a list, which is imported in order.
 func (i *importer) sequences(entries []entry) (all [][]entry) {
 	positions := make(map[string]int)
 	for _, e := range entries {
@@ -43,7 +43,7 @@ func (i *importer) sequences(entries []entry) (all [][]entry) {
 	return all
 }
 
-// noteOrder remembers a binding that has the field "reorder".
+// noteOrder records the position of a binding marked "reorder", so that its exchange's bindings can later be sorted into file order.
 func (i *importer) noteOrder(e entry, b topology.Binding) error {
 	reorder, reason := e.Bool("reorder")
 	if !reorder || i.cfg.KeepExisting {
@@ -56,7 +56,7 @@ func (i *importer) noteOrder(e entry, b topology.Binding) error {
 	return nil
 }
 
-// ringEntries returns an entry for each exchange that has bindings to reorder.
+// ringEntries returns a synthetic import entry for each exchange that has bindings marked "reorder".
 func (i *importer) ringEntries() (entries []entry) {
 	for id := range i.rings {
 		entries = append(entries, entry{spec.Object{"vhost": id.vhost, "name": id.name}, id.kind, -1})

@@ -136,7 +136,7 @@ func (i *importer) setPolicy(ctx context.Context, e entry, value any) error {
 	return nil
 }
 
-// internalComponents hold RabbitMQ's own bookkeeping, which some versions export.
+// internalComponents are the runtime parameter components that hold RabbitMQ's internal state. Some versions export them.
 var internalComponents = []string{"exchange-delete-in-progress", "imported_definition_hash"}
 
 // errDeferred means that an entry will be imported and reported by a later step.
@@ -151,8 +151,8 @@ func (i *importer) parameter(ctx context.Context, e entry) error {
 	case topology.IsLink(component):
 		return i.deferLink(e)
 	case component == spec.VHostLimitsComponent && !i.hasQueueLimit(i.vhostOf(e)):
-		// Set the limit after importing the queues. A vhost can have more queues than its limit allows, if they were created before the
-		// limit was set. Applying the limit first would reject them.
+		// Import the limits after the queues. The exported vhost may have more queues than its limit allows, if they were created before
+		// the limit was set. Applying the limit first would reject them.
 		i.mu.Lock()
 		defer i.mu.Unlock()
 		i.limits = append(i.limits, e)

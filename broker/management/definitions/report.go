@@ -27,7 +27,7 @@ type ImportReport struct {
 	// Skipped lists the entries that Warren does not need, such as duplicates and bindings of exclusive queues.
 	Skipped      []ImportNote `json:"skipped"`
 	SkippedCount int          `json:"skipped_count"`
-	// Warnings lists entries that are ignored, as in RabbitMQ, and entries that are stored but have no effect.
+	// Warnings lists the entries that are stored but have no effect, and those that Warren ignores just as RabbitMQ does.
 	Warnings     []ImportNote `json:"warnings"`
 	WarningCount int          `json:"warning_count"`
 
@@ -93,7 +93,7 @@ func (i *importer) fail(e entry, reason string) {
 	switch vhost := i.vhostOf(e); {
 	case e.category == "topic_permissions":
 		i.failed[objectID{e.category, vhost, e.String("user")}], i.report.LostRestriction = true, true
-	case e.category == "parameters" && (e.Object == nil || // assume that an unreadable list or entry contained vhost limits
+	case e.category == "parameters" && (e.Object == nil || // an unreadable list or entry may have held limits, so treat it as a restriction that failed to import
 		e.String("component") == spec.OperatorPolicyComponent || e.String("component") == spec.VHostLimitsComponent):
 		i.failed[objectID{kind: "limits", vhost: vhost}], i.report.LostRestriction = true, true
 	default:

@@ -17,10 +17,10 @@ const (
 	federationLinkPrefix = "federation: "
 )
 
-// reserved reports whether name is reserved for the broker. RabbitMQ does not import such objects either.
+// reserved reports whether name is reserved for the broker. As in RabbitMQ, objects with such names are not imported.
 func reserved(name string) bool { return name == "" || strings.HasPrefix(name, "amq.") }
 
-// ignoresQueue reports whether a queue is left out because of its name.
+// ignoresQueue reports whether to skip a queue with a reserved name. Server-named queues are imported if Config.ServerNamed is set.
 func (i *importer) ignoresQueue(name string) bool {
 	return reserved(name) && !(i.cfg.ServerNamed && serverNamed(name))
 }
@@ -36,8 +36,8 @@ func (e entry) durable() bool {
 	return durable || e.Object["durable"] == nil
 }
 
-// takeArguments removes the arguments from an entry and returns them. Unlike a PUT request, it accepts null values, because Warren exports
-// AMQP void fields as null. If present, "typed_arguments" overrides "arguments".
+// takeArguments removes the arguments from an entry and returns them. If present, "typed_arguments" overrides "arguments". Null values are
+// accepted here, although a PUT request rejects them, because Warren exports AMQP void fields as null.
 func (e entry) takeArguments() (topology.Arguments, error) {
 	v := asObject(e.Object["arguments"])
 	arguments, ok := v.(map[string]any)
@@ -111,8 +111,8 @@ func (i *importer) exchange(ctx context.Context, e entry) error {
 	return i.declare(ctx, topology.DeclareExchange{Exchange: x, Legacy: legacy})
 }
 
-// queues returns the queue entries. If they would exceed a vhost's queue limit, it adds the vhost to i.full. As in RabbitMQ, no new queues
-// are imported into such a vhost.
+// queues returns the queue entries, and records in i.full each vhost whose queue limit they would exceed. As in RabbitMQ, such a vhost gets
+// none of its new queues.
 func (i *importer) queues() []entry {
 	entries := i.entries("queues")
 	i.full = make(map[string]string)
@@ -171,7 +171,7 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 		t.Complete(&q)
 	})
 	exported := queueTypeName(e.Object["type"])
-	if !typed && exported == "classic" && q.Type() != exported { // the queue was exported as classic; set x-queue-type so that it does not get the vhost's different default type
+	if !typed && exported == "classic" && q.Type() != exported { // keep a classic queue classic: without x-queue-type, it would get the vhost's different default type
 		q.Arguments[typeArgument] = exported
 	}
 	switch {
@@ -233,7 +233,7 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 		return err
 	}
 	b, reason := spec.Binding(topology.Binding{VHost: vhost, Source: text[0], Destination: text[1], ToExchange: text[2] == "exchange"}, e.Object)
-	if reason != "" || b.Source == "" { // skip a binding of the default exchange, which always exists; Invalid returns nil for an empty reason
+	if reason != "" || b.Source == "" { // bindings from the default exchange are implicit, so skip them (Invalid("") is nil)
 		return spec.Invalid(reason)
 	}
 	b.Arguments = arguments
@@ -261,7 +261,7 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 		}
 	case !hasSource && b.Source != topology.LogExchange:
 		return i.missingExchange(vhost, b.Source)
-	case !hasSource: // create the log exchange: an export has its bindings, but not the exchange itself
+	case !hasSource: // the missing source is the log exchange; create it, because exports contain only its bindings
 		if err := i.declare(ctx, topology.DeclareExchange{Exchange: topology.NewLogExchange(vhost)}); err != nil {
 			return err
 		}
@@ -269,8 +269,8 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 	return i.declare(ctx, topology.Bind{Binding: b})
 }
 
-// declareEventExchange creates the event exchange for a binding. The exchange may not exist yet, because definitions are imported before
-// plugins start.
+// declareEventExchange creates amq.rabbitmq.event so that an imported binding can use it. The plugin that normally creates this exchange
+// starts only after the definitions are imported.
 func (i *importer) declareEventExchange(ctx context.Context, e entry, vhost string) (err error) {
 	i.cfg.Topology.View(func(t *topology.Topology) { err = t.RequireLevel(level.Third, "the event exchange") })
 	if err != nil {

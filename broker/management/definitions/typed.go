@@ -69,7 +69,7 @@ func encodeTyped(v any) any {
 	case time.Time:
 		return kind + strconv.FormatInt(v.Unix(), 10)
 	case float32:
-		if math.IsNaN(float64(v)) { // keep the exact bits, because bindings whose arguments hold different NaNs are different bindings
+		if math.IsNaN(float64(v)) { // keep the exact bits: two bindings are distinct even if they differ only in a NaN's bit pattern
 			return fmt.Sprintf("%s#%x", kind, math.Float32bits(v))
 		}
 	case float64:

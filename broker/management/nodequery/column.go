@@ -11,15 +11,15 @@ import (
 // Column holds the value of one statistic for every queue in the cluster. A returned Column is immutable.
 type Column struct {
 	Values map[queue.ID]float64 // omits zero values and queues whose leader did not respond
-	resume map[string]cursor    // each node's cursor for the next round; nil when nothing is left to read
+	resume map[string]cursor    // per node, the queues whose first message is still to be read; nil when none are left
 }
 
-// Partial reports whether the context ended before all head messages were read.
+// Partial reports whether the column is incomplete, because the context ended before the first message of every queue was read.
 func (c Column) Partial() bool { return c.resume != nil }
 
-// Column collects the named statistic (see LookupColumn). For HeadColumn, the nodes read messages in time-limited rounds, and only from the
-// given vhosts. If ctx is done, Column returns ctx.Err() and the result of the completed rounds. To continue a Partial result, pass it as
-// the "from" argument. To start from the beginning, pass the zero Column.
+// Column collects the named statistic (see LookupColumn) from all nodes. HeadColumn requires reading each queue's first message, so it
+// covers only the given vhosts and may take several time-limited rounds. If ctx ends, Column returns the completed rounds with ctx.Err().
+// Pass that Partial result as "from" to continue, or the zero Column to start over.
 func (c Client) Column(ctx context.Context, name string, vhosts []string, ranges stats.Ranges, from Column) (Column, error) {
 	result := Column{Values: make(map[queue.ID]float64), resume: from.resume}
 	maps.Copy(result.Values, from.Values)
@@ -37,7 +37,7 @@ func (c Client) Column(ctx context.Context, name string, vhosts []string, ranges
 				}
 			}
 		}
-		if name != HeadColumn { // only HeadColumn needs more rounds; ignore the Again field that older nodes also set for averages
+		if name != HeadColumn { // only HeadColumn needs more rounds, although older nodes also ask for them when reporting averages
 			return result, nil
 		}
 		result.resume = cursors(responses)
@@ -47,7 +47,7 @@ func (c Client) Column(ctx context.Context, name string, vhosts []string, ranges
 	}
 }
 
-// cursors returns each node's cursor for the next round, or nil if all nodes are done.
+// cursors returns, for each node, the queues whose first message it must read in the next round. It returns nil if there are none.
 func cursors(responses []Response) map[string]cursor {
 	next, unread := make(map[string]cursor), 0
 	for _, resp := range responses {

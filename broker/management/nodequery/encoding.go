@@ -33,23 +33,23 @@ type wireSelection struct {
 	VHosts  []string
 }
 
-// cursor identifies the head messages that a node left unread in the previous round.
+// cursor tells a node which queues' first messages it still has to read, after running out of time in the previous round.
 type cursor struct {
 	Rest   bool                  // read only the queues in Again
 	Again  map[uint64][]queue.ID // the queues that are still to be read, by group
 	Groups map[uint64]uint64     // groupStatus.Position by group
 }
 
-// columnStatus has an entry for each group that the responding node leads.
+// columnStatus reports a node's progress on a column query, for each queue group that the node leads.
 type columnStatus struct{ Groups map[uint64]groupStatus }
 
 type groupStatus struct {
-	Whole    bool       // tells an older node that the values are complete and replace its cached values
+	Whole    bool       // tells an older node to replace its cached values with these, instead of merging them in
 	Again    []queue.ID // queues whose head message has not been read
-	Position uint64     // set by older nodes; must be sent back to them in the next cursor
+	Position uint64     // set only by older nodes, which expect to get it back in the next request's cursor
 }
 
-// columnValues uses two slices because gob is much faster with slices of numbers than with slices of structs.
+// columnValues holds one statistic for a group's queues. It uses parallel slices, which gob encodes much faster than a slice of structs.
 type columnValues struct {
 	Queues []uint64
 	Values []float64

@@ -98,8 +98,8 @@ func (slowHeads) Column(_ context.Context, c observe.Column) map[uint64]leader.C
 	return map[uint64]leader.Column{1: {Values: []leader.Value{{Queue: 7, Value: 70}}, Unread: []queue.ID{8}}}
 }
 
-// An older node requests only the changes since a given position. This version sends all values instead, and sets Whole to make the older
-// node replace its cached values. Follow-up rounds for the remaining head messages only add values, so they must not set Whole.
+// An older node caches column values and requests only the changes. This version sends all values instead, and sets Whole so that the older
+// node replaces its cache. Follow-up rounds carry only the remaining values, so they must not set Whole.
 func TestSortColumnValuesCanBeSentToAnOlderNode(t *testing.T) {
 	respond := func(since releasedPositions) releasedResponse {
 		r := Responder{Node: "new", Observer: slowHeads{}, Logger: slog.Default()}
@@ -114,7 +114,7 @@ func TestSortColumnValuesCanBeSentToAnOlderNode(t *testing.T) {
 	equal(t, rest.Values[1], releasedValues{[]uint64{8}, []float64{80}})
 }
 
-// An older node sets the Again field both for unread head messages and for changing averages. Only the former need another round.
+// An older node lists a queue in Again if its first message is unread or its average is changing. Only the former needs another round.
 func TestSortColumnValuesCanBeReadFromAnOlderNode(t *testing.T) {
 	c := Client{Logger: slog.Default(), Broadcast: func(_ context.Context, raw []byte) [][]byte {
 		changes, values := releasedChanges{Whole: true, Position: 99, Again: []queue.ID{8}}, releasedValues{[]uint64{7}, []float64{70}}

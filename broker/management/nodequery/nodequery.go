@@ -95,7 +95,7 @@ type Client struct {
 // Query sends a request to all nodes and returns the responses that arrived.
 func (c Client) Query(ctx context.Context, req Request) (responses []Response) {
 	for _, raw := range c.Broadcast(ctx, encodeRequest(&req)) {
-		if len(raw) == 0 { // the request is for another node, or unsupported by the responder's version
+		if len(raw) == 0 { // a node responds with nothing if the request is not addressed to it or its version does not know it
 			continue
 		}
 		var resp Response

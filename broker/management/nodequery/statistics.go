@@ -11,7 +11,7 @@ import (
 // statistic computes one value of a queue.
 type statistic func(group uint64, f *leader.Figures) float64
 
-// HeadColumn is the only column that requires reading a message of each queue.
+// HeadColumn is the timestamp of each queue's first message. It is the only column that requires reading messages.
 const HeadColumn = "head_message_timestamp"
 
 // LookupColumn looks up a queue statistic by its HTTP API name. The ranges argument gives the time ranges for averages.
@@ -85,7 +85,7 @@ func where(inMemory bool, of statistic) statistic {
 	}
 }
 
-// since returns the sort key for a time. The key is negative for a real time and 0 for a missing time, so missing times sort last.
+// since returns the sort key for a time. A missing time has key 0, so real times are shifted below 0 to make missing ones sort last.
 func since(at time.Time) float64 {
 	const end = 1 << 52 // a far-future Unix time in ms, small enough to keep the float64 result exact
 	if at.IsZero() {

@@ -51,7 +51,7 @@ func numbers(v any) any {
 			return n
 		}
 		f, err := v.Float64()
-		if err != nil { // out of range; JSON cannot represent infinity, so keep the text
+		if err != nil { // too large for a float64; keep the text, because infinity could not be encoded as JSON again
 			return v.String()
 		}
 		return f

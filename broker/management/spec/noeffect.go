@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Warren stores some of RabbitMQ's parameters and policy keys without acting on them, so that definitions survive a round
-// trip. These tables hold the explanations used in the warnings.
+// Warren stores some of RabbitMQ's parameters and policy keys without acting on them, so that they survive an import and export. These
+// texts explain to the operator why each one has no effect.
 const (
 	NoSharding       = "the sharding plugin is not supported; declare the queues and bind them to the x-modulus-hash exchange"
 	NoMirroring      = "durable queues are always replicated, and non-durable queues never are"

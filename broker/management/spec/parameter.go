@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Components that RabbitMQ stores as runtime parameters. Warren stores them as policies and limits.
+// RabbitMQ's runtime parameter components for operator policies and vhost limits. Warren stores these as policies and limits instead.
 const (
 	OperatorPolicyComponent = "operator_policy"
 	VHostLimitsComponent    = "vhost-limits"
@@ -53,7 +53,7 @@ func Policy(name string, f Object) (x policy.Policy, reason string) {
 	if x.Pattern, ok = f["pattern"].(string); !ok {
 		return x, "Validation failed\n\npattern should be a binary but was " + policy.Term(f["pattern"]) + "\n"
 	}
-	if pattern.TooLarge(x.Pattern) { // check here: a new check in the state machine would make old and new versions apply the log differently
+	if pattern.TooLarge(x.Pattern) { // not checked in the state machine, where old and new versions would then disagree on the same log entry
 		return x, "Validation failed\n\npattern is too large\n"
 	}
 	if x.Definition, ok = f["definition"].(map[string]any); !ok {

@@ -62,7 +62,7 @@ func load() (*Handler, error) {
 		}
 		fmt.Fprintf(contents, "%s %d\n", name, len(b))
 		contents.Write(b)
-		if path.Ext(name) == ".js" { // vendored libraries end in .mjs, so this skips them and preserves their license comments
+		if path.Ext(name) == ".js" { // strip only Warren's own scripts; vendored libraries end in .mjs and keep their license comments
 			b = blankComments(b)
 		}
 		h.files[strings.TrimPrefix(name, "static/")], err = pack(name, b)
@@ -115,7 +115,7 @@ func pack(name string, b []byte) (file, error) {
 	return f, nil
 }
 
-// mediaType hard-codes the types that JavaScript modules need, because system MIME tables vary.
+// mediaType returns a file's Content-Type. The types that JavaScript modules need are hard-coded, because system MIME tables vary.
 func mediaType(name string) string {
 	switch path.Ext(name) {
 	case ".js", ".mjs":

@@ -38,7 +38,7 @@ func (c *Cluster) Kill(name string) {
 	c.Node("").Submit(mqttstate.Abandon{Process: c.Node(name).process}, nil)
 }
 
-// Expire handles the deadlines that have passed, as the meta leader does every second.
+// Expire processes the due will delays, session expiries and retained message expiries, as the meta leader does every second.
 func (c *Cluster) Expire() { c.Node("").Submit(mqttstate.Expire{}, nil) }
 
 // Store is one node's view of a Cluster.
@@ -91,7 +91,7 @@ func (s *Store) Read(read func(*mqttstate.State)) {
 	read(s.cluster.state)
 }
 
-// Watch registers a callback for this node's evictions. The callback runs with the Cluster's lock held.
+// Watch registers a callback for connections of this node that lose their session. It runs with the Cluster's lock held.
 func (s *Store) Watch(evicted func(mqttstate.Eviction)) {
 	s.Read(func(*mqttstate.State) {
 		s.cluster.watchers[s.process.Node] = append(s.cluster.watchers[s.process.Node], evicted)

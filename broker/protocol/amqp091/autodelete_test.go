@@ -8,7 +8,7 @@ import (
 )
 
 // When a method cancels the last consumer of an auto-delete queue, the broker deletes the queue before responding.
-func TestAutoDeleteCompletesBeforeTheResponse(t *testing.T) {
+func TestAutoDeleteQueueIsDeletedBeforeCancelOkOrCloseOkIsSent(t *testing.T) {
 	for name, end := range map[string]func(c *amqptest.Client, tag string){
 		"cancel": func(c *amqptest.Client, tag string) {
 			c.Send(1, &wire.BasicCancel{ConsumerTag: tag})

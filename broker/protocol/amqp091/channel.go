@@ -18,7 +18,7 @@ type channel struct {
 
 	// Used only by the reader.
 	closing    bool // set after sending channel.close; incoming frames are discarded until close-ok
-	blameless  bool // set if the channel error is not the application's fault
+	blameless  bool // set if the channel closes through no fault of the client, so its requeues do not count as failed deliveries
 	content    content
 	lastQueue  string // the most recently declared queue; an empty queue name refers to it
 	confirmTag uint64 // tag of the last publish in confirm mode

@@ -34,7 +34,7 @@ func (ch *channel) close(ctx context.Context) {
 	})
 }
 
-// fail performs a broker-initiated channel close. It waits only briefly for earlier publishes, because waiting blocks the reader goroutine.
+// fail closes the channel with error e. It waits only briefly for earlier publishes to commit, because it blocks the reader goroutine.
 func (ch *channel) fail(ctx context.Context, e *wire.Error) {
 	_, m := e.Close(ch.id)
 	ch.closing = true
@@ -111,7 +111,7 @@ func (p *pendingCloseOks) start(channel uint16, limit int, f func()) {
 	}()
 }
 
-// await waits until the given channel number can be reused.
+// await waits for the given channel's pending close to finish, after which its number can be reused.
 func (p pendingCloseOks) await(channel uint16) {
 	for _, pending := range p {
 		if pending.channel == channel {

@@ -136,7 +136,7 @@ func TestAForcedCloseReplacesAPendingCloseOk(t *testing.T) {
 }
 
 // An operation on a queue must not overtake an earlier publish to that queue, even during a leader election of up to 2 s.
-func TestQueueMethodsWaitForPublishesToTheirQueue(t *testing.T) {
+func TestOperationsOnAQueueWaitForEarlierPublishesToThatQueue(t *testing.T) {
 	methods := []func(queue string) wire.Method{
 		func(q string) wire.Method { return &wire.BasicGet{Queue: q} },
 		func(q string) wire.Method { return &wire.QueueDeclare{Queue: q, Passive: true} },

@@ -46,16 +46,17 @@ func (ch *channel) Confirmed(tags []uint64, err error) {
 	}
 }
 
-// confirmWindow turns publish outcomes into basic.ack and basic.nack frames. It sets "multiple" only for consecutive tags that start at the
-// lowest unconfirmed tag and have the same outcome. Such a frame never reaches past a tag that was already confirmed on its own. If that
-// tag was nacked, a client that buffers out-of-order confirms could overwrite the nack with the later multiple ack. Only the writer
-// goroutine uses a confirmWindow.
+// confirmWindow turns publish outcomes into basic.ack and basic.nack frames. Only the writer goroutine uses it.
+//
+// It sets "multiple" only for consecutive tags that start at the lowest unconfirmed tag and have the same outcome. The range stops before
+// any tag that was already confirmed out of order. If a multiple ack covered a tag that had been nacked, a client that buffers out-of-order
+// confirms could overwrite the nack.
 type confirmWindow struct {
 	next  uint64 // the lowest tag that is not confirmed yet
 	ahead []span // confirmed ranges above w.next; sorted and nonadjacent
 }
 
-// append appends the frames for o.
+// append encodes the publish outcomes in o as basic.nack and basic.ack frames, and appends them to dst.
 func (w *confirmWindow) append(dst []byte, channel uint16, o *outcomes) []byte {
 	for _, s := range unacked.Normalize(o.nacks) {
 		dst = w.appendSpan(dst, s, func(dst []byte, tag uint64, multiple bool) []byte {

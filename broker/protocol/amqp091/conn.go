@@ -29,7 +29,7 @@ type conn struct {
 	channels    map[uint16]*channel
 	closeOks    pendingCloseOks
 	settling    []*subscription   // subscriptions with unflushed settlements
-	earlier     []settlement      // a subscription's buffered settlements move here when its next one has a different outcome; sent first by Flush
+	earlier     []settlement      // older unflushed settlements, moved here when a subscription switches outcome (e.g. ack to nack); sent first
 	publication *core.Publication // scratch; nil until the first publish
 	grants      []grant           // scratch
 	spareBody   []byte            // reusable buffer for bodies that span several frames
@@ -37,7 +37,7 @@ type conn struct {
 
 	interrupted  bool      // the last read was interrupted without data from the client, so the next read must not reset silentSince
 	silentSince  time.Time // when the reader began to wait
-	rechecked    bool      // whether the extra read after the heartbeat timeout has been tried
+	rechecked    bool      // a read is retried once after a heartbeat timeout; set if that retry has been used
 	handshakeEnd time.Time // deadline for completing the handshake
 
 	// Guarded by the outbox.
@@ -49,7 +49,7 @@ type conn struct {
 	written    chan struct{}      // closed when the writer goroutine exits; nil during the handshake
 	brokerEnds atomic.Bool        // set if the broker is closing the connection and the client is not at fault
 	lost       atomic.Bool        // set if the socket failed before the broker began closing the connection
-	closing    atomic.Int64       // read deadline in Unix nanoseconds; set when connection.close is sent
+	closing    atomic.Int64       // deadline for the client's connection.close-ok, in Unix nanoseconds; 0 until connection.close is sent
 }
 
 func newConn(s *Server, socket *listener.Conn) *conn {

@@ -33,7 +33,7 @@ func expectDeliveries(t *testing.T, c *amqptest.Client, channel uint16, from, to
 	return tag
 }
 
-// expectNoDelivery checks that no delivery is in flight.
+// expectNoDelivery makes a round trip to the broker, and fails the test if a delivery arrives before the response.
 func expectNoDelivery(c *amqptest.Client, channel uint16, queue string) { c.Counts(channel, queue) }
 
 // A consumer gets at most its prefetch count, and each acknowledgement allows one more delivery (compatibility rows
@@ -246,7 +246,7 @@ func TestH12ConsumerCancelNotification(t *testing.T) {
 	}
 }
 
-// releasing counts the subscriptions that are released.
+// releasing wraps the fake queues and counts how many subscriptions are released.
 type releasing struct {
 	core.Queues
 	released *atomic.Int64
@@ -281,7 +281,7 @@ func TestChannelReleasesConsumersCanceledByTheBroker(t *testing.T) {
 	}
 }
 
-// failingCounts makes Counts fail once for each queued error.
+// failingCounts injects errors into Counts. Each error that the test supplies fails one call.
 type failingCounts struct {
 	core.Queues
 	errs chan error
@@ -296,7 +296,7 @@ func (f failingCounts) Counts(ctx context.Context, q queue.ID) (uint64, int, err
 	}
 }
 
-// Declare must succeed even if the queue's leader has already dropped the queue and this node does not know that yet.
+// A declaration must succeed even if the leader has already deleted the queue while this node's definitions still list it.
 func TestDeclareSucceedsDuringQueueDeletion(t *testing.T) {
 	errs := make(chan error, 2)
 	_, c := open(t, func(cfg *amqptest.Config) { cfg.Queues = failingCounts{cfg.Queues, errs} })
@@ -342,7 +342,7 @@ func TestC2Flow(t *testing.T) {
 	if ready, _ := c.Counts(1, "q"); ready != 5 {
 		t.Errorf("%d ready, want 5", ready)
 	}
-	c.Channel(2) // other channels can get the messages (compatibility row C2)
+	c.Channel(2) // while channel 1 is paused, other channels can consume the messages (compatibility row C2)
 	c.Consume(2, &wire.BasicConsume{Queue: "q"})
 	expectDeliveries(t, c, 2, 0, 5, false)
 	c.Send(2, &wire.ChannelClose{})
@@ -388,7 +388,7 @@ func TestC2CancelWhilePaused(t *testing.T) {
 
 // No-ack deliveries may be in flight when a channel pauses. They cannot be requeued, so they are sent before cancel-ok (compatibility rows
 // C2, H13).
-func TestC2CancelWhilePausedWithoutAcknowledgements(t *testing.T) {
+func TestC2CancelingANoAckConsumerOnAPausedChannelLosesNoMessages(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
 	for range 100 {

@@ -14,12 +14,12 @@ import (
 type consumer struct {
 	*core.Subscriber
 	subscription
-	gated bool // whether this no-ack consumer must pause when the global prefetch limit is reached
+	gated bool // set for a no-ack consumer that must pause while the channel is at its global prefetch limit
 
 	// Used only by the writer.
-	written                int64 // bytes sent but not yet refunded as credit
+	written                int64 // bytes sent to the client but not yet returned to the queue's leader as credit
 	delivered, redelivered int   // counts not yet added to the statistics
-	intercepted            bool  // cached result of Intercepted, refreshed for each write
+	intercepted            bool  // whether deliveries must pass through Intercept; cached for the duration of one write
 
 	// Guarded by the outbox.
 	pool      *pool             // nil for no-ack, stream and browse consumers, which do not use the global prefetch
@@ -27,8 +27,8 @@ type consumer struct {
 	waiting   []leader.Delivery // deliveries buffered until consume-ok is sent or the paused channel resumes
 	stopped   bool              // whether the byte credit was withdrawn to pause deliveries
 	started   bool              // consume-ok is sent
-	returning int               // number of goroutines requeuing unsent messages
-	refusing  bool              // a delivery was requeued unsent; requeue later ones too until the granted credit runs out, so none overtakes it
+	returning int               // number of requeues in progress for messages that never reached the client
+	refusing  bool              // set once a delivery is requeued unsent; to keep the order, later ones are requeued too until the credit runs out
 	grouped   bool              // the queue has message groups, so a paused channel buffers deliveries; requeuing them could break the order
 	cancelled bool              // the broker has canceled the consumer
 	timedOut  bool              // whether an acknowledgement timeout caused the cancellation
@@ -80,7 +80,7 @@ func (k *consumer) Deliver(ds []leader.Delivery) {
 	k.credit(more, bytes)
 }
 
-// flowing reports whether deliveries may be sent now.
+// flowing reports whether deliveries may be sent now: consume-ok has been sent and the channel is not paused.
 func (k *consumer) flowing() bool { return k.started && !k.ch.paused }
 
 // full reports whether k is subject to a global prefetch limit that has been reached.
@@ -100,7 +100,7 @@ func (k *consumer) put(d *leader.Delivery, now int64) {
 	ch.out.items = append(ch.out.items, item{to: k, tag: ch.tag, delivery: *d})
 }
 
-// sendWaiting sends the buffered deliveries up to the limits. It returns the rest, which the caller passes to channel.returnUnseen.
+// sendWaiting sends the buffered deliveries up to the global prefetch limit. The caller must requeue the rest with channel.returnUnseen.
 func (k *consumer) sendWaiting() (unseen []queue.Range, bytes int64) {
 	if !k.flowing() {
 		return nil, 0
@@ -127,7 +127,7 @@ func (k *consumer) sendWaiting() (unseen []queue.Range, bytes int64) {
 // room returns the message credit allowed by the consumer's own prefetch limit.
 func (k *consumer) room() int { return k.Credit(k.unacked) }
 
-// target returns the consumer's desired message credit, assuming that its pool has no other members.
+// target returns the message credit that the prefetch limits allow k, assuming that k is the channel's only consumer on its queue.
 func (k *consumer) target() int {
 	if k.pool != nil && k.ch.shared.limit > 0 {
 		return min(k.room(), k.pool.free())
@@ -135,8 +135,9 @@ func (k *consumer) target() int {
 	return k.room()
 }
 
-// topUp computes additional message credit for k or for another member of k's pool. The caller sends the grant to the leader. No credit is
-// granted during a requeue, because newer messages could overtake the requeued messages.
+// topUp computes additional message credit, which the caller must send to the queue's leader. Under a global prefetch limit, the credit may
+// go to another of the channel's consumers on the same queue. No credit is granted during a requeue, because newer messages could overtake
+// the requeued ones.
 func (k *consumer) topUp() grant {
 	if k.NoAck || k.ended {
 		return grant{}
@@ -157,7 +158,7 @@ func (k *consumer) topUp() grant {
 	return grant{to: k, messages: more}
 }
 
-// credit sends g and k's byte credit to the queue's leader. The grant g comes from topUp.
+// credit sends credit to the queue's leader: the given bytes for k, and g's message credit, which may be for another consumer.
 func (k *consumer) credit(g grant, bytes int64) {
 	messages := 0
 	switch {
@@ -180,8 +181,8 @@ func (k *consumer) Cancelled(reason error) {
 		return
 	}
 	if errors.Is(reason, leader.ErrFilterWithGroups) {
-		// The leader has requeued the consumer's unacknowledged messages. After a basic.cancel, the client would assume that it still holds
-		// them, so close the channel instead. Only the reader goroutine may do that, so wake it with the ack timer.
+		// The leader has requeued the consumer's unacknowledged messages. A client that got basic.cancel would assume that it still held
+		// them, so close the channel instead. Only the reader goroutine may close a channel, so fire the ack timer to wake that goroutine.
 		ch.failure = protocolError(wire.PreconditionFailed, "%v: queue '%s' now has x-group-key", reason, k.Queue.Name)
 		now := ch.c.clock()
 		ch.c.setAckTimer(now, now)
@@ -200,7 +201,7 @@ func (k *consumer) Cancelled(reason error) {
 	give(grants)
 }
 
-// redistribute transfers k's credit to the other members of its pool.
+// redistribute transfers k's share of the global prefetch to the channel's other consumers on the same queue.
 func (k *consumer) redistribute() (grants []grant) {
 	if k.pool == nil || k.ch.shared.limit == 0 {
 		return nil
@@ -224,7 +225,7 @@ func (k *consumer) end() {
 	}
 }
 
-// notifyCancelled sends basic.cancel to a client that understands it.
+// notifyCancelled sends basic.cancel if the client has the consumer_cancel_notify capability.
 func (k *consumer) notifyCancelled() {
 	if k.ch.c.cancelNotify {
 		k.ch.out.put(wire.AppendMethodFrame(nil, k.ch.id, &wire.BasicCancel{ConsumerTag: k.Tag, NoWait: true}))

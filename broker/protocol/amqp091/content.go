@@ -13,7 +13,7 @@ type content struct {
 	header   wire.ContentHeader // points into the raw field
 	raw      []byte
 	body     []byte // the body received so far, if it spans several frames
-	reserved uint64 // bytes of raw and body that count against AssemblyBytes
+	reserved uint64 // bytes of the raw and body buffers that count against the limit on partial messages (AssemblyBytes)
 }
 
 type contentState uint8

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// A lagging node catches up before rejecting an operation. The client may already have seen a declaration or deletion on another node.
+// A client may rely on a declaration or deletion made through another node, so a lagging node catches up before it rejects a request.
 func TestLaggingNodeCatchesUpBeforeRejectingARequest(t *testing.T) {
 	b, c := open(t)
 	apply := func(list ...topology.Command) {

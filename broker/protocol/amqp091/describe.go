@@ -15,7 +15,7 @@ func (ch *channel) setMode(change func(*mode)) {
 	change(&ch.mode)
 }
 
-// describe completes the channel's entry in a listing.
+// describe fills in the channel's AMQP 0-9-1 state, such as its prefetch limits and confirm mode, for a channel listing.
 func (ch *channel) describe(i *core.ChannelInfo) {
 	ch.out.mu.Lock()
 	defer ch.out.mu.Unlock()

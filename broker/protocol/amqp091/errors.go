@@ -13,7 +13,7 @@ func protocolError(code uint16, format string, args ...any) error {
 	return &wire.Error{Code: code, Text: fmt.Sprintf(format, args...)}
 }
 
-// exception turns any error into a reply code and text. The values of core.Kind are reply codes.
+// exception turns any error into an AMQP reply code and text. A core.Kind needs no mapping, because its value is the reply code.
 func exception(err error) *wire.Error {
 	if e, ok := errors.AsType[*wire.Error](err); ok {
 		return e

@@ -152,7 +152,7 @@ func TestExceptions(t *testing.T) {
 	}
 }
 
-// The close method identifies the method that failed (compatibility row A3).
+// channel.close carries the class and method IDs of the method that failed (compatibility row A3).
 func TestA3ChannelCloseIdentifiesTheFailedMethod(t *testing.T) {
 	_, c := open(t)
 	c.Send(1, &wire.QueueDeclare{Queue: "r", Passive: true})

@@ -65,7 +65,7 @@ func (c *conn) openChannel(ctx context.Context, f wire.Frame) error {
 	default:
 		return causedBy(m, protocolError(wire.ChannelError, "expected 'channel.open'"))
 	}
-	if limit := c.client.Info.ChannelMax; len(c.channels) >= int(limit) { // as in RabbitMQ, this limits the count, not the channel numbers
+	if limit := c.client.Info.ChannelMax; len(c.channels) >= int(limit) { // as in RabbitMQ, channel_max limits the number of open channels, not the highest channel ID
 		return protocolError(wire.NotAllowed, "number of channels opened (%d) has reached the negotiated channel_max (%d)", len(c.channels), limit)
 	}
 	ch, err := newChannel(ctx, c, f.Channel)

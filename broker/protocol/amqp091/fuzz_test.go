@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// alarm is a log handler that detects forbidden log records. Client input must never trigger these records.
+// alarm is a log handler that detects the log records that client input must never trigger.
 type alarm struct {
 	slog.Handler
 	rung *atomic.Bool

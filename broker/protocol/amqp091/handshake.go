@@ -66,7 +66,7 @@ func (c *conn) negotiate(ctx context.Context, socket *listener.Conn) error {
 	return c.writeMethod(&wire.ConnectionOpenOk{})
 }
 
-// capabilities are the extensions that clients look for.
+// capabilities lists the protocol extensions that the server advertises in connection.start.
 var capabilities = [...]string{
 	"publisher_confirms", "exchange_exchange_bindings", "basic.nack", "consumer_cancel_notify", "connection.blocked",
 	"consumer_priorities", "authentication_failure_close", "per_consumer_qos", "direct_reply_to",
@@ -131,8 +131,8 @@ func (c *conn) login(ctx context.Context, socket *listener.Conn, m *wire.Connect
 	return errors.Join(fmt.Errorf("login refused: %w", err), c.refuseLogin(ctx, m.Mechanism, notify))
 }
 
-// refuseLogin keeps the socket open for LoginPenalty to slow down password guessing. If notify is set, it sends the refusal before that
-// delay, as RabbitMQ does, because some clients would time out waiting for it.
+// refuseLogin keeps the socket open for LoginPenalty after a failed login, to slow down password guessing. If notify is set, it sends
+// connection.close first, as RabbitMQ does, because some clients would time out if the response came after the delay.
 func (c *conn) refuseLogin(ctx context.Context, mechanism string, notify bool) (err error) {
 	penaltyEnd := time.Now().Add(c.limits.LoginPenalty)
 	if notify {
@@ -148,7 +148,7 @@ func (c *conn) refuseLogin(ctx context.Context, mechanism string, notify bool) (
 	return err
 }
 
-// refusalTimeout is the minimum write timeout for sending a refusal.
+// refusalTimeout is the minimum time allowed for writing the connection.close that rejects a handshake.
 const refusalTimeout = time.Second
 
 // writeRefusal sends connection.close, even if the handshake deadline passed during a slow login.

@@ -29,7 +29,7 @@ type from struct {
 
 func (f from) RemoteAddr() net.Addr { return f.peer }
 
-// dialFrom is like dial, with the given client address.
+// dialFrom opens a connection that appears to come from the given client address.
 func (l *pipeListener) dialFrom(ip string, port int) net.Conn {
 	here, there := net.Pipe()
 	select {
@@ -220,7 +220,7 @@ func TestB23ProxyProtocol(t *testing.T) {
 	amqptest.Open(t, address) // this address is not a configured proxy, so no PROXY header is needed
 }
 
-// Clients are not evicted when the node itself is slow to authenticate them.
+// Clients do not lose their handshake slots to new connections when the node itself is slow to authenticate them.
 func TestConnectionBurstIsAdmittedOnASlowNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := amqptest.NewConfig(coretest.New(t))

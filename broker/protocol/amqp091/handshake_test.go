@@ -175,8 +175,8 @@ func TestB5RefusedLogin(t *testing.T) {
 	login(func(m *wire.ConnectionStartOk) { m.Response = []byte("guest") }).ExpectClose(502, "SYNTAX_ERROR - response invalid")
 }
 
-// The refusal must still be sent if a busy node delays it beyond the end of the login penalty.
-func TestLoginRefusalIsSentEvenAfterTheFailedLoginDelayHasElapsed(t *testing.T) {
+// A failed login is still reported to the client if the node is so busy that the failed-login delay has already elapsed.
+func TestClientStillGetsALoginErrorIfTheFailedLoginDelayIsVeryShort(t *testing.T) {
 	_, address := start(t, func(c *amqptest.Config) { c.LoginPenalty = time.Nanosecond })
 	guess(amqptest.Dial(t, address))
 }

@@ -18,7 +18,7 @@ func start(tb testing.TB, change ...func(*amqptest.Config)) (*coretest.Broker, s
 	return b, amqptest.Serve(tb, cfg)
 }
 
-// open is like start, but also connects a client and opens channel 1.
+// open starts an in-memory broker, connects a client and opens channel 1.
 func open(tb testing.TB, change ...func(*amqptest.Config)) (*coretest.Broker, *amqptest.Client) {
 	tb.Helper()
 	b, address := start(tb, change...)

@@ -16,11 +16,11 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// expiredLease is invalid until Await is called. Await also brings the lagging broker up to date.
+// expiredLease is a fake metadata lease that makes every request call Await, which brings the lagging broker up to date.
 type expiredLease struct {
 	b       *coretest.Broker
 	offline atomic.Bool
-	hidden  atomic.Bool // if set, the other nodes do not apply changes
+	hidden  atomic.Bool // if set, waiting for the other nodes to apply a change fails
 	renewed atomic.Pointer[func()]
 }
 
@@ -157,7 +157,7 @@ func TestNodeWithoutAMetadataLeaseNacksPublishes(t *testing.T) {
 	}
 }
 
-func TestRequestsNeedingCurrentDefinitionsFailWithoutAMetadataLease(t *testing.T) {
+func TestDeclareAndLookupRequestsFailWhenMetadataMayBeStale(t *testing.T) {
 	for _, m := range []wire.Method{
 		&wire.QueueDeclare{Queue: "q"},
 		&wire.QueueDeclare{Queue: "q", Passive: true},
@@ -216,7 +216,7 @@ func (l *partitionLease) Await(ctx context.Context, t time.Time) error {
 func (l *partitionLease) AwaitUnlessOffline(context.Context, time.Time) error { return nil }
 func (l *partitionLease) AwaitVisible(context.Context) error                  { return nil }
 
-// Counts partitions the node on the first call. Only later calls reach the queue's leader.
+// Counts simulates the start of a partition on its first call, which fails. Later calls reach the queue's leader.
 func (l *partitionLease) Counts(ctx context.Context, id queue.ID) (uint64, int, error) {
 	if now := time.Now(); l.cut.CompareAndSwap(nil, &now) {
 		return 0, 0, leader.ErrUnavailable

@@ -153,8 +153,8 @@ func TestLingeringSocketsAreLimitedAndDoNotDelayShutdown(t *testing.T) {
 	})
 }
 
-// A client may flush all its buffered output before reading close-ok.
-func TestInputIsDiscardedWhileCloseOkIsUnread(t *testing.T) {
+// The server keeps reading after connection.close, because a client may flush all its buffered output before it reads close-ok.
+func TestServerDiscardsInputWhileWaitingForTheClientToReadCloseOk(t *testing.T) {
 	withSockets(t, func(t *testing.T, ln *pipeListener, _ *core.Broker, _ func()) {
 		c := ln.dialSocket(t)
 		logIn(c)

@@ -8,9 +8,9 @@ import (
 // moverConfirmTimeout limits the wait for earlier confirms before an error is sent. It is longer than a leader election.
 const moverConfirmTimeout = 30 * time.Second
 
-// confirmBeforeError sends the outstanding confirms before an error closes a channel or connection. It applies to shovels, federation links
-// and migrations, which republish all unconfirmed messages. Without the confirms, one refused message would make these clients duplicate
-// earlier, already stored messages.
+// confirmBeforeError sends the outstanding confirms before an error closes a channel or connection. It does so only for shovels, federation
+// links and migrations. After an error, these clients republish every unconfirmed message, which would duplicate the messages that were
+// stored but not yet confirmed.
 func (c *conn) confirmBeforeError(ctx context.Context) {
 	if !c.client.IsMover() {
 		return

@@ -17,7 +17,7 @@ import (
 
 // The client randomly changes its prefetch, pauses, cancels and requeues. Every message must arrive, and first deliveries must be in order.
 // Only requeued messages may be redelivered (compatibility rows C5, H19, Q3).
-func TestC5OrderUnderRandomClients(t *testing.T) {
+func TestC5DeliveriesStayOrderedUnderRandomClientActions(t *testing.T) {
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {

@@ -53,7 +53,7 @@ func (o *outbox) end(frames []byte) {
 	o.unlockAndWake()
 }
 
-// abandon drops everything: the socket is gone.
+// abandon discards all pending output when the socket can no longer be written to.
 func (o *outbox) abandon() {
 	o.mu.Lock()
 	o.ended = true
@@ -62,7 +62,7 @@ func (o *outbox) abandon() {
 	wait.Signal(o.room)
 }
 
-// put is like send, but the caller must hold the mutex.
+// put queues encoded frames for the writer goroutine. The caller must hold the mutex.
 func (o *outbox) put(frames []byte) {
 	if o.ended || len(frames) == 0 {
 		return

@@ -13,11 +13,11 @@ type sharedPrefetch struct {
 
 func (s *sharedPrefetch) usedUp() bool { return s.limit > 0 && s.unacked >= s.limit }
 
-// A pool holds the consumers that share a channel and a queue. Under a global prefetch limit, only one member has message credit at a time,
-// and it keeps its turn until that credit is spent. As a result, the leader sends messages in queue order and within the channel's limit.
+// A pool holds one channel's consumers on one queue. Under a global prefetch limit, only one member has message credit at a time, and it
+// keeps its turn until that credit is spent. As a result, the leader sends messages in queue order and within the channel's limit.
 //
-// With single active consumer, each consumer has its own pool. An inactive consumer gets no messages, so in a shared pool it would never
-// spend its credit and would keep its turn forever.
+// On a queue with single active consumer, each consumer has its own pool. An inactive consumer gets no messages, so in a shared pool it
+// would never spend its credit and would keep its turn forever.
 type pool struct {
 	shared  *sharedPrefetch
 	key     string

@@ -5,8 +5,9 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// flow pauses or resumes the channel's deliveries. A paused channel's consumers have no byte credit, so messages stay ready
-// or go to other consumers. Messages in flight are requeued, except no-ack deliveries, which are buffered.
+// flow pauses or resumes the channel's deliveries. Pausing withdraws the consumers' byte credit, so messages stay ready or go to other
+// channels. Deliveries already in flight are requeued. For no-ack, stream and browse consumers and for queues with message groups, they are
+// buffered instead.
 func (ch *channel) flow(active bool) {
 	type surplus struct {
 		k      *consumer
@@ -39,13 +40,14 @@ func (ch *channel) flow(active bool) {
 	}
 }
 
-// mustStop reports whether the consumer's byte credit must be withdrawn to stop its deliveries. That is the case on a paused channel, and
-// for a gated no-ack consumer while the global prefetch limit is reached. As in RabbitMQ, no-ack deliveries pause at that limit without
-// counting toward it. Those already in flight are still sent, because they have left the queue. The caller must hold the outbox lock.
+// mustStop reports whether the consumer's deliveries must be stopped by withdrawing its byte credit. A paused channel stops all consumers.
+// As in RabbitMQ, reaching the global prefetch limit stops no-ack consumers (those with gated set), although their deliveries do not count
+// toward that limit. No-ack deliveries already in flight are still sent, because they have left the queue. The caller must hold the outbox
+// lock.
 func (k *consumer) mustStop() bool { return k.ch.paused || (k.gated && k.ch.shared.usedUp()) }
 
-// windowChange returns the byte credit that a consumer gains or loses when mustStop changes. The caller holds the outbox
-// lock, and must forward the result to the queue's leader.
+// windowChange returns the byte credit that stops the consumer (negative) or resumes it (positive), or 0 if neither is needed. The caller
+// holds the outbox lock, and must forward the result to the queue's leader.
 func (k *consumer) windowChange() int64 {
 	if k.sub == nil || k.stopped == k.mustStop() {
 		return 0
@@ -82,7 +84,7 @@ func (ch *channel) qos(m *wire.BasicQos) error {
 	if m.Global {
 		ch.shared.limit = int(m.PrefetchCount)
 	} else {
-		ch.shared.limit, ch.mode.prefetch = 0, int(m.PrefetchCount) // clears the global prefetch, as in RabbitMQ
+		ch.shared.limit, ch.mode.prefetch = 0, int(m.PrefetchCount) // as in RabbitMQ, setting a per-consumer prefetch clears the global prefetch
 	}
 	ch.out.mu.Unlock()
 	ch.grant()

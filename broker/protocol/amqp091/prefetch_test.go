@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// withGlobalPrefetch is like bubble, but sets a global prefetch of 1. It declares the queues "acked" and "free" and consumes from "acked".
+// withGlobalPrefetch runs f in virtual time with a global prefetch of 1, the queues "acked" and "free", and a consumer on "acked".
 func withGlobalPrefetch(t *testing.T, f func(t *testing.T, c *amqptest.Client, useUp func())) {
 	bubble(t, func(t *testing.T, _ *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Send(1, &wire.BasicQos{PrefetchCount: 1, Global: true})

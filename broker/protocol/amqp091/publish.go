@@ -45,7 +45,7 @@ func (ch *channel) publish(ctx context.Context, body []byte) error {
 	return ch.session.Publish(ctx, p, ch.nextConfirmTag())
 }
 
-// nextConfirmTag returns 0 unless the channel is in confirm mode.
+// nextConfirmTag assigns the next publish its confirm tag. It returns 0 if the channel is not in confirm mode.
 func (ch *channel) nextConfirmTag() uint64 {
 	if ch.mode.confirms {
 		ch.confirmTag++

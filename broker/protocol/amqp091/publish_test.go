@@ -134,7 +134,7 @@ func TestA9PartialMessageBufferIsBounded(t *testing.T) {
 	c.ExpectClose(506, "RESOURCE_ERROR - more than 150000 bytes of unfinished messages on one connection")
 }
 
-// Partial messages are also limited across connections, and stop counting once they are gone.
+// The total size of partially received messages is limited across all connections. Closing a connection frees its share.
 func TestPartialMessagesAreBoundedAcrossConnections(t *testing.T) {
 	_, address := start(t, func(c *amqptest.Config) {
 		c.MaxMessageBytes, c.AssemblyBytes, c.AssemblyTotal = 100_000, 100_000, 200_000
@@ -149,7 +149,7 @@ func TestPartialMessagesAreBoundedAcrossConnections(t *testing.T) {
 	}
 	first, second := half(), half()
 	for _, c := range []*amqptest.Client{first, second} {
-		c.Channel(2) // ensures that the earlier frames were read
+		c.Channel(2) // a round trip, to ensure that the broker has read the partial message
 	}
 	half().ExpectClose(506, "RESOURCE_ERROR - more than 200000 bytes of unfinished messages on all connections")
 	first.Send(0, &wire.ConnectionClose{ReplyCode: 200})
@@ -410,7 +410,7 @@ func TestC5ClientSeesItsOwnPublishes(t *testing.T) {
 
 // Nothing is lost if a client breaks the protocol by using the channel before it receives tx.commit-ok (compatibility row
 // I6).
-func TestI6MethodSentBeforeCommitOk(t *testing.T) {
+func TestI6UsingAChannelBeforeTxCommitOkArrivesLosesNoMessages(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		channel uint16

@@ -26,7 +26,7 @@ func (s source) Read(p []byte) (int, error) {
 		return 0, err
 	}
 	if (c.closing.Load() != 0 && !c.ended) || c.client.Woken() {
-		return 0, os.ErrDeadlineExceeded // SetReadDeadline may have overwritten the past deadline set by a concurrent Interrupt, so fail the read here
+		return 0, os.ErrDeadlineExceeded // Interrupt works by expiring the deadline; the call above may have undone that, so fail the read here
 	}
 	n, err := c.nc.Read(p)
 	if c.shouldRecheck(err) {
@@ -51,7 +51,7 @@ func (c *conn) shouldRecheck(err error) bool {
 	if c.nc.SetReadDeadline(time.Now().Add(recheckTimeout)) != nil {
 		return false
 	}
-	return c.isHeartbeatTimeout(err) // check again: SetReadDeadline may have overwritten the past deadline set by a concurrent Interrupt
+	return c.isHeartbeatTimeout(err) // check again, because setting the deadline may have undone a concurrent Interrupt
 }
 
 func (c *conn) isHeartbeatTimeout(err error) bool {

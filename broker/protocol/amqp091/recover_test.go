@@ -26,7 +26,7 @@ func TestRecoverOkPrecedesRedeliveries(t *testing.T) {
 	}, func(cfg *amqptest.Config) { cfg.Queues = slowQueues{cfg.Queues} })
 }
 
-// slowQueues lets the effects of a settlement happen before Settle returns.
+// slowQueues delays the return of Settle, so that a requeued message can be redelivered while the call is still in progress.
 type slowQueues struct{ core.Queues }
 
 func (q slowQueues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink core.Deliveries) (core.Subscription, error) {

@@ -39,7 +39,7 @@ func TestM2DirectReplyTo(t *testing.T) {
 }
 
 // A request's headers keep their order and encoding when its reply-to is rewritten (compatibility row G5).
-func TestM2RequestsStayAsTheyWereSent(t *testing.T) {
+func TestM2DirectReplyToLeavesRequestHeadersUnchanged(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "requests", Durable: true})
 	c.Consume(1, &wire.BasicConsume{Queue: "amq.rabbitmq.reply-to", NoAck: true})

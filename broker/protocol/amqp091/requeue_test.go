@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-func TestATimeoutRequeuesTheRestOfAMessageGroup(t *testing.T) {
+func TestConsumerTimeoutAlsoRequeuesLaterMessagesWithTheSameGroupKey(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Declare(1, &wire.QueueDeclare{Queue: "q", Arguments: wire.Table{"x-group-key": "routing-key", "x-consumer-timeout": int32(2000)}})
 		c.Consume(1, &wire.BasicConsume{Queue: "q"})

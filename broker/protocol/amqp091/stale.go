@@ -13,13 +13,13 @@ const (
 	deliverFlagOffset = getOkFlagOffset + 1
 )
 
-// freshDelivery is a delivery that was encoded without the redelivered flag.
+// freshDelivery is a buffered first delivery. Its redelivered flag must be set if the leader's lease expires before the write.
 type freshDelivery struct {
-	flag  int // position of the flag in the writer's buffer
+	flag  int // position of the redelivered flag in the writer's buffer
 	lease *leader.Lease
 }
 
-// putGetOk is like o.put, but for the basic.get-ok frame of d.
+// putGetOk queues the basic.get-ok frame for d, along with the leader's lease, which flagStale checks. The caller holds the mutex.
 func (o *outbox) putGetOk(d *leader.Delivery, frame []byte) {
 	o.put(frame)
 	if !o.ended {
@@ -27,7 +27,7 @@ func (o *outbox) putGetOk(d *leader.Delivery, frame []byte) {
 	}
 }
 
-// noteFresh tracks d for flagStale. Call it just before appending d's method frame to the buffer.
+// noteFresh records the position of d's redelivered flag, so that flagStale can set it. Call it just before appending d's method frame.
 func (w *writer) noteFresh(d *leader.Delivery, flagOffset int) {
 	if d.Lease != nil && !d.Redelivered {
 		w.fresh = append(w.fresh, freshDelivery{len(w.buf) + flagOffset, d.Lease})

@@ -89,9 +89,9 @@ func (ch *channel) expire(ctx context.Context, now int64) error {
 	return nil
 }
 
-// takeRemaining marks a stopped consumer's remaining deliveries as timed out and returns them. With message groups, they must be requeued
-// along with the overdue delivery, or the client could acknowledge later messages of its group first. If an open transaction has settled
-// one of these deliveries, the transaction will fail to commit.
+// takeRemaining marks a stopped consumer's remaining deliveries as timed out and returns them. On a queue with message groups, they must be
+// requeued together with the overdue delivery, or the client could acknowledge a group's messages out of order. If an open transaction has
+// settled one of these deliveries, the transaction will fail to commit.
 func (ch *channel) takeRemaining(k *consumer) (taken []delivery) {
 	ch.out.mu.Lock()
 	defer ch.out.mu.Unlock()
@@ -113,8 +113,8 @@ func (ch *channel) takeRemaining(k *consumer) (taken []delivery) {
 	return taken
 }
 
-// takeOverdue returns the overdue deliveries and their consumers, or an error if the channel must close. The channel must close if
-// ch.failure is set or an overdue delivery has no consumer to cancel, as with basic.get.
+// takeOverdue returns the deliveries whose acknowledgement is overdue, and their consumers. It returns an error if the channel must close
+// instead, for example because ch.failure is set or because an overdue basic.get has no consumer to cancel.
 func (ch *channel) takeOverdue(now int64) (overdue []delivery, slow []*consumer, err error) {
 	ch.out.mu.Lock()
 	defer ch.out.mu.Unlock()

@@ -66,9 +66,9 @@ func TestH11RollbackKeepsTheOriginalAckDeadline(t *testing.T) {
 	})
 }
 
-// A consumer's timeout takes precedence over the queue's timeout, and both take precedence over the node's. A timeout closes the channel in
-// three cases: basic.get, a canceled consumer, and a client without consumer_cancel_notify (compatibility rows H7, H11).
-func TestH11PrecedenceAndChannelClose(t *testing.T) {
+// A consumer's timeout overrides the queue's, which overrides the node's. A timeout closes the channel if the delivery came from basic.get,
+// its consumer is already canceled, or the client lacks consumer_cancel_notify (compatibility rows H7, H11).
+func TestH11ChannelIsClosedAfterTheMostSpecificConsumerTimeout(t *testing.T) {
 	const text = "PRECONDITION_FAILED - delivery acknowledgement on channel 1 timed out. Timeout value used: "
 	const more = " ms. This timeout value can be configured, see consumers doc guide to learn more"
 	tests := []struct {

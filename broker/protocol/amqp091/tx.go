@@ -85,8 +85,8 @@ func (ch *channel) commit(ctx context.Context, settlements []txSettlement) error
 	return cmp.Or(premature, err)
 }
 
-// prematureMethod detects use of the channel before tx.commit-ok. It blocks until the commit finishes or the next frame arrives. As in
-// RabbitMQ, premature use closes the connection, but only after the commit.
+// prematureMethod returns an error if the client uses the channel before it receives tx.commit-ok. It blocks until the commit finishes or
+// the next frame arrives. As in RabbitMQ, the error closes the connection, but only after the commit.
 func (ch *channel) prematureMethod() error {
 	channel, method, err := ch.c.frames.Peek()
 	if err != nil || channel != ch.id || method == 0 || method == wire.KeyChannelClose || method == wire.KeyChannelOpen {

@@ -16,7 +16,7 @@ const (
 	wholeBodyMax   = 32 << 10  // largest body encoded in one piece; larger bodies are encoded frame by frame
 	deadlineBytes  = 256 << 10 // maximum size of one socket write; each write has its own timeout
 
-	trimAfter = 30 * time.Second // idle check interval for a connection without heartbeats
+	trimAfter = 30 * time.Second // how often a connection without heartbeats checks whether it is idle and can free its buffers
 )
 
 // writer owns the socket's sending side.

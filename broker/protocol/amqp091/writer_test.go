@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/core/coretest"
 )
 
-// Consumers retained by the writer would leak, and each leaked consumer would slow down every later write.
+// The writer must drop its references to consumers after each write, or they would accumulate and slow down every later write.
 func TestWriterDoesNotRetainConsumers(t *testing.T) {
 	here, there := net.Pipe()
 	defer here.Close()

@@ -2,9 +2,9 @@ package amqp10
 
 import "github.com/warrenmq/warren/broker/wire10"
 
-// A link retains its decoded attach frame, which can be 40 times larger than the encoded frame. The first smallAttachBytes of each link are
-// not counted, because the limit on the number of links already bounds their total. Anything beyond that counts toward the per-connection
-// limit maxExcessAttachBytes.
+// These constants bound the memory used by attach frames. A link retains its decoded attach frame, which can be 40 times larger than the
+// encoded frame. Each link may use smallAttachBytes freely, because the number of links is limited. Anything beyond that counts toward the
+// per-connection limit maxExcessAttachBytes.
 const (
 	smallAttachBytes     = 2 << 10
 	maxExcessAttachBytes = 8 << 20

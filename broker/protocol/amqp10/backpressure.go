@@ -16,7 +16,7 @@ import (
 // messages and not bytes, so two per-connection thresholds bound the held bytes. Above the first, the server stops renewing session
 // windows. Above the second, it stops reading.
 
-// heldOverhead is the approximate memory used by a held message, excluding its payload.
+// heldOverhead is the approximate memory used by a message that is buffered under backpressure, excluding its payload.
 const heldOverhead = 128
 
 // backlog tracks the messages that a connection holds under backpressure. Only the reader goroutine uses it.
@@ -26,7 +26,7 @@ type backlog struct {
 	postponed []*postponed
 }
 
-// nodeBacklog counts the bytes of held messages across all connections. It is safe for concurrent use.
+// nodeBacklog counts the bytes that all of the node's connections buffer under backpressure. It is safe for concurrent use.
 type nodeBacklog struct {
 	bytes atomic.Int64
 	// relief is closed when the byte count drops to the limit. It is nil until a reader waits on it.
@@ -52,7 +52,7 @@ func (b *nodeBacklog) exceeds(limit uint64) (relief <-chan struct{}, exceeded bo
 	return nil, false
 }
 
-// hold keeps a delivery until resume publishes it.
+// hold buffers a message that backpressure has blocked, until publisher.resume can publish it.
 func (p *publisher) hold(d *incoming) {
 	kept := *d
 	kept.payload, kept.tag = bytes.Clone(d.payload), bytes.Clone(d.tag)
@@ -67,7 +67,7 @@ func (p *publisher) hold(d *incoming) {
 	p.link.s.c.addHeld(int64(len(kept.payload) + heldOverhead))
 }
 
-// dropFirst forgets the oldest held delivery.
+// dropFirst removes the oldest message from the link's backpressure buffer.
 func (p *publisher) dropFirst() {
 	p.link.s.c.addHeld(-int64(len(p.held[0].payload) + heldOverhead))
 	p.link.s.countHeld(p.held[0].state, -1)
@@ -95,7 +95,7 @@ func (p *publisher) wake() {
 	c.post(func(context.Context) { c.backlog.woken = append(c.backlog.woken, p) })
 }
 
-// resume publishes held messages until one must wait.
+// resume publishes the messages buffered under backpressure, in order, until one is blocked again.
 func (p *publisher) resume(ctx context.Context) error {
 	for len(p.held) > 0 {
 		err := p.attempt(ctx, &p.held[0])
@@ -110,8 +110,8 @@ func (p *publisher) resume(ctx context.Context) error {
 	return nil
 }
 
-// resumeLinks resumes the woken links and handles the frames that were waiting for those links. It must not run inside a frame handler,
-// because the handler may be blocked partway through routing another message.
+// resumeLinks retries the links whose backpressure may have ended, and handles the frames that were waiting for those links. It must not
+// run inside a frame handler, because the handler may be blocked partway through routing another message.
 func (c *conn) resumeLinks(ctx context.Context) {
 	c.busy = true
 	for again := true; again; again = len(c.backlog.woken) > 0 {
@@ -127,7 +127,7 @@ func (c *conn) resumeLinks(ctx context.Context) {
 	c.busy = false
 }
 
-// close drops the held messages. Unsettled ones are released.
+// close drops the messages buffered under backpressure. The client gets the "released" outcome for the unsettled ones.
 func (p *publisher) close(context.Context, ending) {
 	if p.waiter == nil {
 		return
@@ -142,7 +142,7 @@ func (p *publisher) close(context.Context, ending) {
 	}
 }
 
-// addHeld adjusts the count of held bytes. It pauses or resumes session window renewal as needed.
+// addHeld adjusts the count of bytes buffered under backpressure. While that count is too high, session windows are not renewed.
 func (c *conn) addHeld(bytes int64) {
 	c.backlog.bytes += bytes
 	c.server.held.add(bytes, c.limits.AssemblyTotal)
@@ -163,8 +163,8 @@ func (s *session) renewWindowLocked() {
 	}
 }
 
-// awaitBacklog blocks the reader goroutine while the connection's held messages exceed the per-connection byte limit. If the node-wide
-// limit is exceeded, a single held message is enough to block the reader.
+// awaitBacklog blocks the reader goroutine while the messages buffered under backpressure exceed the connection's byte limit. While the
+// node-wide limit is exceeded, it blocks if the connection has any such message.
 func (c *conn) awaitBacklog(ctx context.Context) {
 	for c.resumeLinks(ctx); c.backlog.bytes > 0; {
 		relief, exceeded := c.server.held.exceeds(c.limits.AssemblyTotal)

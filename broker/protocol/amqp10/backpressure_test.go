@@ -152,7 +152,7 @@ func TestHandleOrChannelCanBeReusedWhileDetachOrEndIsPending(t *testing.T) {
 	})
 }
 
-func TestClosePublishesBufferedMessagesOfEveryUnblockedLink(t *testing.T) {
+func TestBlockedLinkDoesNotStopOtherLinksFromFlushingOnClose(t *testing.T) {
 	for _, ending := range []wire10.Performative{&wire10.End{}, &wire10.Close{}} {
 		run(t, func(t *testing.T, r *rig) {
 			r.fillBuffer("stuck")
@@ -218,7 +218,7 @@ func TestReadingResumesWhenTheNodeBacklogShrinks(t *testing.T) {
 	})
 }
 
-// The session must end, because package core would otherwise wait forever for the failed message's outcome.
+// A failed presettled publish must end its session. If the session stayed open, package core would wait forever for the outcome.
 func TestAFailedPresettledPublishEndsItsSession(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.declare("q")

@@ -122,7 +122,7 @@ func (c *conn) close(ctx context.Context, err error) <-chan struct{} {
 	}
 	c.runClosers()
 	c.client.DeleteExclusiveQueues()
-	if why.byClient && ctx.Err() != nil { // the wait was interrupted, so the close frame must not report success
+	if why.byClient && ctx.Err() != nil { // the wait for the client's operations to commit was interrupted, so the close frame must report an error
 		f, failed = errors.AsType[*failure](endReason(ctx))
 	}
 	var last wire10.Close

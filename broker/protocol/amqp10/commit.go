@@ -10,8 +10,9 @@ import (
 
 // commitQueue runs a session's commits one at a time in the background. Only the reader goroutine uses it.
 //
-// Declare requests also wait for the running commit. A failed commit may detach the coordinator link, which rolls back the transactions
-// declared on it. Qpid JMS declares its next transaction right after sending a commit, and would keep using that dead transaction.
+// A request to declare a transaction also waits for the running commit. Qpid JMS declares its next transaction right after sending a
+// commit. If that commit then failed and detached the coordinator link, the new transaction would be rolled back while the client kept
+// using it.
 //
 // A commit whose messages are held by backpressure does not block other requests, so that other transactions can still acknowledge messages
 // during an alarm.
@@ -23,7 +24,7 @@ type commitQueue struct {
 	overdue bool               // set after a wait for the running commit times out; later waits are skipped
 }
 
-// delays reports whether d must wait to avoid overtaking the running commit.
+// delays reports whether the published message d must wait. A nontransactional message must not overtake the running commit.
 func (q *commitQueue) delays(p *publisher, d *incoming) bool {
 	if q.running == nil {
 		return false
@@ -35,8 +36,8 @@ func (q *commitQueue) delays(p *publisher, d *incoming) bool {
 	return !transactional
 }
 
-// countHeld adjusts a transaction's count of held deliveries. The change is 1 when a link holds a delivery and -1 when it releases the
-// delivery.
+// countHeld adjusts the number of a transaction's messages that are buffered under backpressure. The change is 1 when a link buffers a
+// message and -1 when the message leaves the buffer.
 func (s *session) countHeld(state wire10.DeliveryState, change int) {
 	if tx := s.transactions.of(state); tx != nil {
 		tx.held += change
@@ -54,7 +55,7 @@ func (s *session) enqueueRequest(ctx context.Context, r coordinatorRequest) {
 	s.serveRequests(ctx)
 }
 
-// serveRequests handles the waiting requests until a commit is running.
+// serveRequests handles the waiting declare and commit requests. It stops once it has started a commit, because only one runs at a time.
 func (s *session) serveRequests(ctx context.Context) {
 	for q := &s.commits; q.running == nil; {
 		i := slices.IndexFunc(q.waiting, func(r coordinatorRequest) bool { return r.commit == nil || !r.commit.awaitsHeld() })
@@ -88,7 +89,7 @@ func (s *session) pollCommit(ctx context.Context) {
 	}
 }
 
-// endCommit returns the running commit's request and result.
+// endCommit finishes the running commit, wakes the links that were waiting for it, and returns the commit's request and result.
 func (s *session) endCommit() (coordinatorRequest, error) {
 	q := &s.commits
 	r, err := q.current, q.current.commit.finishCommit(q.running)
@@ -112,8 +113,8 @@ func (s *session) awaitCommits(ctx context.Context) {
 	}
 }
 
-// boundAfterCommits calls awaitCommits and then returns a context from conn.bound. The two steps have separate timeouts, so a slow commit
-// still leaves time to release consumers and delete temporary queues.
+// boundAfterCommits waits for the session's commits, and then returns a context that limits the time for ending links. The two steps have
+// separate timeouts, so a slow commit still leaves time to release consumers and delete temporary queues.
 func (s *session) boundAfterCommits(ctx context.Context, why ending) (context.Context, context.CancelFunc) {
 	if s.commits.running != nil {
 		waiting, cancel := s.c.bound(ctx, why)

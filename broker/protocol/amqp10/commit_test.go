@@ -47,7 +47,7 @@ func (r *rig) delayCommits() chan<- error {
 	return results
 }
 
-// control sends a request on link 0 without waiting for its outcome, and returns its delivery ID.
+// control sends a declare or discharge on the coordinator link (handle 0) and returns its delivery ID, without waiting for the outcome.
 func control(j *amqp10test.JMS, request interface{ Append([]byte) []byte }) uint32 {
 	return j.Publish(0, request.Append(wire10.AppendDescriptor(nil, wire10.CodeValue)))
 }
@@ -65,7 +65,7 @@ func (r *rig) jmsDuringAlarm(t *testing.T) (j *amqp10test.JMS, clear func()) {
 	return j, func() { close(alarm.cleared) }
 }
 
-func TestAlarmDelaysOnlyTheTransactionThatPublishes(t *testing.T) {
+func TestAlarmBlocksPublishingTransactionsButNotAckOnlyTransactions(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		j, clear := r.jmsDuringAlarm(t)
 		blocked := j.Declare(0)
@@ -198,7 +198,7 @@ func TestCommitWaitsForEarlierUnconfirmedMessages(t *testing.T) {
 	})
 }
 
-// A commit with an unknown result must not get the "rejected" outcome. Qpid JMS would assume a rollback, although it may have committed.
+// A commit with an unknown result may have succeeded. It must not get the "rejected" outcome, which Qpid JMS takes to mean a rollback.
 func TestUnknownCommitResultDetachesTheCoordinator(t *testing.T) {
 	for _, result := range []error{leader.ErrTxUnknown, leader.ErrTxUnfinished} {
 		run(t, func(t *testing.T, r *rig) {
@@ -260,7 +260,7 @@ func TestSlowCommitDoesNotPreventTemporaryQueueDeletion(t *testing.T) {
 	}
 }
 
-func TestSlowCommitDelaysOnlyTheFirstDetach(t *testing.T) {
+func TestOnlyTheFirstLinkDetachWaitsForASlowTransactionCommit(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.delayCommits()
 		j, _ := r.startCommit(t)

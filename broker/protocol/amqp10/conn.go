@@ -42,8 +42,8 @@ type conn struct {
 	// Used by any goroutine.
 	writer      socket.Writer[output]
 	encoder     encoder
-	congested   atomic.Bool   // set while too many bytes are held; stops the renewal of session windows
-	interrupted chan struct{} // lets Interrupt wake the reader goroutine while the backlog blocks it
+	congested   atomic.Bool   // set while too many bytes are buffered under backpressure; stops the renewal of session windows
+	interrupted chan struct{} // lets Interrupt wake the reader goroutine while backpressure blocks it
 
 	mu       sync.Mutex
 	sessions map[uint16]*session // changed only by the reader

@@ -60,7 +60,7 @@ func TestOpenAnnouncesLimitsAndCapabilities(t *testing.T) {
 	})
 }
 
-func TestRefusedOpenFrameGetsACloseWithTheReason(t *testing.T) {
+func TestCloseFrameExplainsWhyTheConnectionWasRefused(t *testing.T) {
 	for want, test := range map[string]struct {
 		open  wire10.Open
 		level uint64
@@ -117,7 +117,7 @@ func TestTheBrokerClosesWithAReason(t *testing.T) {
 	})
 }
 
-func TestARevokedPermissionEndsAPublishersSession(t *testing.T) {
+func TestRevokingWritePermissionEndsThePublishingSession(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c := r.connect()
 		c.AttachSender(0, "/exchanges/amq.direct")

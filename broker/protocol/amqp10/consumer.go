@@ -16,8 +16,8 @@ import (
 
 // consumer is a link that delivers a queue's messages to the client. It implements sender and core.Sink.
 //
-// It consumes with acknowledgements even if the deliveries are pre-settled, and in that case acknowledges each message once it is sent.
-// Unsent messages can therefore return to the queue unchanged. Only direct replies are consumed without acknowledgements.
+// It always consumes from the queue with acknowledgements, so that messages it has not sent yet can be requeued unchanged. On a pre-settled
+// link, it acknowledges each message itself after sending it. Only direct replies are consumed without acknowledgements.
 type consumer struct {
 	l    *link
 	core *core.Consumer
@@ -31,7 +31,7 @@ type consumer struct {
 
 	// Guarded by the session's mutex.
 	creditState
-	queued  []uint64 // tags of the deliveries that were passed to the session
+	queued  []uint64 // tags of the deliveries that were added to the session's send queue
 	sent    int      // number of queued deliveries that are fully encoded
 	failure error    // if set, no more deliveries are encoded
 	closed  bool
@@ -108,7 +108,7 @@ func (k *consumer) Deliver(ds []core.Delivery) {
 	k.advanceLocked()
 }
 
-// sendLocked uses one credit for a delivery.
+// sendLocked adds d to the session's send queue, which uses one link credit.
 func (k *consumer) sendLocked(d *core.Delivery) {
 	k.l.credit--
 	k.l.deliveryCount++
@@ -124,9 +124,9 @@ const maxSentBatch = 256
 func (k *consumer) encode(dst []byte, o *outgoing, now time.Time) (head []byte, rest [3][]byte, err error) {
 	d := &o.delivery
 	redelivered, failed := d.MayBeDuplicate(now), d.Failed
-	// Report a delivery count of at least 1 for two kinds of redelivery. Qpid JMS needs it for every redelivery, because it derives
-	// JMSRedelivered only from that count. A link whose default outcome is a failure needs it after a failover (d.Returned == 0), because
-	// the earlier delivery then ended without being counted.
+	// In two cases, a redelivery must report a delivery count of at least 1 although the queue counted no failure. First, Qpid JMS derives
+	// JMSRedelivered only from that count. Second, a link whose default outcome is a failure expects every lost delivery to be counted, but
+	// the queue does not count one that was lost in a failover (d.Returned == 0).
 	if redelivered && !k.core.Browse && (k.jms || (d.Returned == 0 && k.answerFor(nil) == leader.Fail)) {
 		failed = max(failed, 1)
 	}

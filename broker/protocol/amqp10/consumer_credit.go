@@ -12,9 +12,9 @@ import (
 
 // creditState keeps the consumer's credit on the queue leader equal to the link's credit.
 //
-// When the client lowers its credit, some deliveries may already be in flight or waiting for the session window. The link holds these
-// deliveries and sends them first if it receives more credit. To requeue them in order instead, it must know that the last one has arrived.
-// It therefore requests the leader's ready count, whose response arrives after all in-flight deliveries.
+// When the client lowers its credit, surplus deliveries may already be in flight or waiting for the session window. The link buffers them,
+// and sends them first if it gets more credit. Meanwhile it asks the leader for the queue's ready count. The response arrives after all
+// in-flight deliveries, so at that point the link can requeue the remaining surplus in order.
 type creditState struct {
 	granted int             // credit granted to the leader, minus the deliveries received
 	held    []core.Delivery // deliveries waiting for link credit; empty while the link has credit
@@ -24,7 +24,7 @@ type creditState struct {
 	superseded  bool // a newer flow frame arrived during the drain
 	echoWanted  bool
 	counting    bool // the leader has not responded with its ready count yet
-	recount     bool // credit was lowered after the count was requested
+	recount     bool // the client lowered its credit while a request for the leader's ready count was in flight
 	flowed      bool // the client has sent at least one flow frame
 }
 
@@ -57,8 +57,8 @@ func (k *consumer) flow(_ context.Context, f *wire10.Flow) error {
 	return nil
 }
 
-// setCreditLocked applies the credit from a flow frame. Deliveries not yet included in clientCount are deducted from the credit. Delivery
-// counts wrap around at 32 bits.
+// setCreditLocked applies the credit from a flow frame. clientCount is the client's delivery count when it sent the frame. Any deliveries
+// since then have already used part of the credit. Delivery counts wrap around at 32 bits.
 func (k *consumer) setCreditLocked(clientCount, credit uint32) {
 	l := k.l
 	unseen := uint32(max(int32(l.deliveryCount-clientCount), 0))
@@ -69,7 +69,7 @@ func (k *consumer) setCreditLocked(clientCount, credit uint32) {
 	recalled := l.s.queue.recall(l, int(unseen-credit))
 	l.deliveryCount -= uint32(len(recalled))
 	k.queued = k.queued[:len(k.queued)-len(recalled)]
-	k.flushSentLocked() // flush the sent deliveries now: the recalled ones would have triggered that, and no more may follow
+	k.flushSentLocked() // this normally runs after the last queued delivery is encoded, but that delivery may just have been withdrawn
 	later := k.held
 	k.held = nil
 	for i := range recalled {
@@ -102,7 +102,8 @@ func (q *sendQueue) recall(l *link, n int) (recalled []core.Delivery) {
 	return recalled
 }
 
-// advanceLocked advances the link's credit state machine. It runs after every state change.
+// advanceLocked runs after every change to creditState. It sends the buffered deliveries that have credit, updates the leader's credit, and
+// requests a drain or a ready count if one is needed.
 func (k *consumer) advanceLocked() {
 	if k.closed || k.l.detached || k.replies != nil {
 		return
@@ -149,7 +150,7 @@ func (k *consumer) drained(unused int, ready uint64) {
 	switch {
 	case k.superseded: // a newer flow frame replaced the drain request, so send no drain response
 		k.superseded = false
-	case unused == 0 && k.l.credit > 0: // the leader spent its credit on skipped deliveries, but link credit remains, so drain again
+	case unused == 0 && k.l.credit > 0: // the leader has used up its credit, but the link still has some (e.g. deliveries were skipped), so drain again
 		k.drainWanted = true
 	default:
 		k.respondLocked(ready, true)
@@ -184,8 +185,8 @@ func (k *consumer) respondLocked(available uint64, drain bool) {
 	l.sendFlowLocked(linkFlow{deliveryCount: l.deliveryCount, credit: l.credit, available: wire10.Some(uint32(min(available, 1<<32-1))), drain: drain})
 }
 
-// readsOnly reports whether the link reads a stream or browses a queue. Such a link is offered each message only once, so it would miss any
-// message that it requeued. It therefore keeps its held messages when it runs out of credit, which blocks no other consumer.
+// readsOnly reports whether the link reads a stream or browses a queue. Such a link is offered each message only once, so it must buffer
+// the deliveries that exceed its credit instead of requeuing them. Buffering them does not block other consumers.
 func (k *consumer) readsOnly() bool { return k.core.Browse || k.core.Type == stats.Stream }
 
 // Direct reply-to normally has no buffer. However, clients grant their initial credit asynchronously, so a fast reply can
@@ -225,7 +226,7 @@ func (k *consumer) holdLocked(d *core.Delivery) {
 	}
 }
 
-// returnHeldLocked requeues the held messages without counting them as delivered.
+// returnHeldLocked requeues the deliveries that were waiting for link credit, without counting them as delivered.
 func (k *consumer) returnHeldLocked() {
 	tags := make([]uint64, len(k.held))
 	for i := range k.held {

@@ -47,8 +47,8 @@ func (k *consumer) answerFor(state wire10.DeliveryState) leader.Answer {
 	return leader.Requeue
 }
 
-// answerAtEnd returns the outcome used to requeue unsettled messages when the link ends. The client may never have received these messages,
-// so they are requeued even if the default outcome would remove them.
+// answerAtEnd returns the outcome for the messages that are unsettled when the link ends. The client may never have received them, so the
+// result always requeues them, even if the link's default outcome is "accepted" or "rejected".
 func (k *consumer) answerAtEnd(why ending) leader.Answer {
 	switch {
 	case why.byBroker(), k.l.s.c.client.IsMover():
@@ -84,9 +84,9 @@ func (k *consumer) applyOutcome(tags []uint64, state wire10.DeliveryState) (err 
 	return nil
 }
 
-// releasesPrefetch reports whether the client is releasing prefetched messages that never reached the application. The caller then requeues
-// them with leader.Interrupt, so that they do not count as failed. Qpid JMS revokes the link's credit before such a release. If the link
-// still has credit, the release means instead that a MessageListener threw an exception.
+// releasesPrefetch reports whether a "released" outcome returns prefetched messages that never reached the application. The caller requeues
+// those with leader.Interrupt, so that they do not count as failed. Qpid JMS also releases a message when a MessageListener throws an
+// exception. The link's credit tells the cases apart: the client revokes it only before releasing prefetched messages.
 //
 // The result is always false below cluster level 4, where a classic queue would count leader.Interrupt as a failed delivery.
 func (k *consumer) releasesPrefetch() (yes bool) {

@@ -103,7 +103,7 @@ func (q *spyQueues) Deliver(ds []leader.Delivery) {
 	q.Deliveries.Deliver(ds)
 }
 
-func TestLinkCreditIsRelativeToTheReceiversDeliveryCount(t *testing.T) {
+func TestLinkCreditIsComputedFromTheDeliveryCountInTheFlowFrame(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.fillQueue("a b c d e f")
 		c, reply := r.attachConsumer()
@@ -389,7 +389,7 @@ func TestDeletedQueueDetachesItsConsumer(t *testing.T) {
 	})
 }
 
-func TestRevokedPermissionEndsTheConsumersSession(t *testing.T) {
+func TestRevokingReadPermissionEndsTheConsumingSession(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.fillQueue("a")
 		c, _ := r.attachConsumer()
@@ -431,7 +431,7 @@ func TestConsumerTimeoutReleasesDeliveriesAndKeepsTheLink(t *testing.T) {
 	})
 }
 
-func TestMessageAboveTheReceiversLimitStaysInTheQueue(t *testing.T) {
+func TestMessageStaysQueuedIfItIsTooLargeForTheReceiver(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.fillQueue("a " + strings.Repeat("x", 300) + " c")
 		c, _ := r.attachConsumer(presettledLink, func(a *wire10.Attach) { a.MaxMessageSize = 200 })

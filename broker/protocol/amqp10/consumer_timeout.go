@@ -8,12 +8,13 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// timedOut handles a consumer timeout. It either releases the client's unsettled deliveries, or returns false to have the link detached,
-// which also makes the client drop its prefetched messages.
+// timedOut handles a consumer timeout by requeuing the unsettled deliveries and reporting them to the client as "released". If it returns
+// false, the link is detached instead, which makes the client drop its prefetched messages.
 //
-// A JMS link is always detached, because Qpid JMS would still process released messages, even outside its transaction. So is a link with
-// message groups, because an in-flight message would overtake the released ones. Any other link is detached if beginRelease refuses, or if
-// nothing can be released because the deliveries are unsent or in an open transaction.
+// It returns false for a JMS link, because Qpid JMS would still process released messages, even outside its transaction. It returns false
+// for a queue with message groups, because an in-flight message would overtake the released ones. It also returns false if the consumer is
+// slow rather than stuck or has not recovered from the last timeout (see beginRelease), or if all deliveries are unsent or in an open
+// transaction.
 func (k *consumer) timedOut() bool {
 	if k.jms || k.core.HasGroups() {
 		return false
@@ -27,9 +28,9 @@ func (k *consumer) timedOut() bool {
 	return len(tags) > 0
 }
 
-// progress distinguishes a stuck consumer, which settles nothing, from a slow consumer with too large a prefetch. After a timeout, only a
-// stuck consumer's deliveries are released. A slow consumer may keep processing its prefetched copies, so the redeliveries would wait
-// behind them and time out too, in an endless loop.
+// progress distinguishes a stuck consumer, which settles nothing, from a slow consumer with too large a prefetch. After a timeout, a stuck
+// consumer's deliveries are released, but a slow consumer is detached. If it stayed attached, it might keep processing its prefetched
+// copies, and the redeliveries would wait behind them and time out too, endlessly.
 type progress struct {
 	mu        sync.Mutex
 	settledAt time.Time

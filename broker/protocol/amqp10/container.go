@@ -10,7 +10,7 @@ import (
 // capabilitySoleConnection asks the server to refuse a second connection with the same container ID.
 const capabilitySoleConnection wire10.Symbol = "sole-connection-for-container"
 
-// claimContainer enforces capabilitySoleConnection if the client requested it, and reports whether it is enforced.
+// claimContainer reserves the container ID if the client asked to be the only connection with that ID, and reports whether it did so.
 func (c *conn) claimContainer(ctx context.Context) (bool, error) {
 	claim, id := c.server.cfg.ClaimContainer, c.open.ContainerID
 	if claim == nil || id == "" || !slices.Contains(c.open.DesiredCapabilities, capabilitySoleConnection) {

@@ -108,7 +108,7 @@ func (s *session) sendSessionFlowLocked() {
 	s.scheduleLocked()
 }
 
-// linkFlow is the link's part of a flow.
+// linkFlow holds the link-level fields of a flow frame.
 type linkFlow struct {
 	deliveryCount, credit uint32
 	available             wire10.Optional[uint32]

@@ -72,15 +72,15 @@ func (co coordinator) receive(ctx context.Context, d *incoming) error {
 	return nil
 }
 
-// coordinatorRequest is a declare or a discharge.
+// coordinatorRequest is a request to start (declare) or end (discharge) a transaction.
 type coordinatorRequest struct {
 	coordinator
 	deliveryID uint32
 	commit     *transaction // transaction to commit; nil for other requests
 }
 
-// respond sends the outcome or reports err. A *wire10.Error guarantees that the request had no effect, except possibly a rollback. Any
-// other error detaches the link.
+// respond sends the outcome or reports err. A *wire10.Error means that the request had no effect, except possibly a rollback, and is sent
+// as the "rejected" outcome if the client supports that outcome. In all other cases, an error detaches the link.
 func (r coordinatorRequest) respond(ctx context.Context, outcome wire10.DeliveryState, err error) {
 	if refusal, ok := errors.AsType[*wire10.Error](err); ok && r.mayReject() {
 		outcome = wire10.Rejected{Error: r.l.s.c.fit(refusal)}

@@ -41,7 +41,7 @@ func (s *Server) DefinitionsChanged(changes []topology.Change) {
 	}
 }
 
-// watchQueue is called before the link's first message is published.
+// watchQueue registers the link to be detached if its target queue is deleted. It is called before the link's first publish.
 func (p *publisher) watchQueue() {
 	p.watching, p.queueID = true, p.currentQueue()
 	c := p.link.s.c

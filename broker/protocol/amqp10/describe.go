@@ -23,7 +23,7 @@ func (c *conn) Sessions() (list []core.SessionInfo) {
 	return list
 }
 
-// describe reports false for a session that has ended.
+// describe returns the session's entry in a listing. It returns false if the session has ended.
 func (s *session) describe() (core.SessionInfo, bool) {
 	s.mu.Lock()
 	i := core.SessionInfo{
@@ -84,7 +84,7 @@ func listFilters(set wire10.Map) (list []core.LinkFilter) {
 	return list
 }
 
-// listedValue converts a value to the types of core.LinkFilter.
+// listedValue converts an AMQP 1.0 filter value to plain Go types, for display in a link listing (core.LinkFilter).
 func listedValue(value any) any {
 	switch v := value.(type) {
 	case nil, bool, string, int8, int16, int32, int64, uint8, uint16, uint32, uint64, float32, float64:

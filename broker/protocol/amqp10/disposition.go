@@ -32,7 +32,7 @@ func (s *session) disposition(ctx context.Context, d *wire10.Disposition) error 
 			state = nil
 		}
 	}
-	if d.Role == wire10.Sender { // the server settles incoming deliveries before the client does, so there is nothing to update
+	if d.Role == wire10.Sender { // this disposition refers to messages that the client published; the server settles those first, so ignore it
 		return nil
 	}
 	if s.takeUnsettled(first, last) {
@@ -76,7 +76,7 @@ func (s *session) answerDisposition(state wire10.DeliveryState) {
 	s.c.client.Flush() // forward the settlements first: the client may next use the queue from another connection
 	state = s.c.echo(state)
 	if len(applied) > 1 {
-		state = withoutDetails(state) // repeating the details for every range could produce thousands of large frames
+		state = withoutDetails(state) // drop the outcome's error and annotations; repeating them for every range could produce thousands of large frames
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

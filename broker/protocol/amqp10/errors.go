@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// scope identifies the endpoint that an error closes.
+// scope says what an error closes: a link, a session or the connection.
 type scope uint8
 
 const (
@@ -93,7 +93,7 @@ func asRefusal(err error) *failure {
 	return &f
 }
 
-// atLeast widens the scope of an error.
+// atLeast returns a version of err that closes at least scope s. For example, it can turn a link error into a connection error.
 func atLeast(s scope, err error) *failure {
 	f := *classify(err)
 	f.scope = max(f.scope, s)

@@ -41,7 +41,7 @@ func (c *conn) handshake(ctx context.Context) (*wire10.Open, error) {
 	reply := c.serverOpen()
 	err := c.acceptOpen(ctx, reply)
 	if f, ok := errors.AsType[*failure](err); ok {
-		// Even a refusal must send an open frame before the close frame. This property keeps Qpid JMS from taking that open as success.
+		// The protocol requires an open frame before the close frame. This property tells Qpid JMS that the open does not mean success.
 		reply.Properties = wire10.Map{{Key: wire10.Symbol("amqp:connection-establishment-failed"), Value: true}}
 		frames := wire10.AppendFrame(wire10.AppendFrame(nil, 0, reply), 0, &wire10.Close{Error: c.fit(f.reason)})
 		return nil, refusal{errors.Join(err, c.writeNow(frames))}
@@ -125,7 +125,7 @@ func (c *conn) login(ctx context.Context) error {
 	return refusal{errors.Join(fmt.Errorf("login refused: %w", err), c.writeFrame(&wire10.SASLOutcome{Result: outcome}))}
 }
 
-// penalize delays a refusal to slow down brute-force attempts.
+// penalize delays the rejection of a handshake, to slow down brute-force attempts.
 func (c *conn) penalize(ctx context.Context) {
 	defer c.nc.BeginPenalty()()
 	core.Sleep(ctx, c.limits.LoginPenalty)

@@ -64,7 +64,7 @@ type sender interface {
 	encoded()
 }
 
-// endpoint returns nil if the attach was refused.
+// endpoint returns the link's receiver or sender, or nil if the attach was refused.
 func (l *link) endpoint() endpoint {
 	if l.receiver != nil {
 		return l.receiver
@@ -120,7 +120,7 @@ func (s *session) newLink(a *wire10.Attach) *link {
 	return l
 }
 
-// open finds the opener that takes the link.
+// open creates the link's receiver or sender, using the first opener (see openers.go) that accepts the attach frame.
 func (l *link) open(ctx context.Context) error {
 	switch a := l.attach; {
 	case len(a.Unsettled) > 0 || a.IncompleteUnsettled:
@@ -237,7 +237,7 @@ func (l *link) fail(ctx context.Context, err error) {
 	}
 }
 
-// failLater is like fail, but any goroutine may call it.
+// failLater schedules link.fail on the reader goroutine. Any goroutine may call it.
 func (l *link) failLater(err error) { l.s.c.post(func(ctx context.Context) { l.fail(ctx, err) }) }
 
 func (l *link) sendError(f *failure) {

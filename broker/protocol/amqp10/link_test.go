@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// Without this limit, any user could exhaust memory: links retain their attach frames, and an anonymous relay needs no permission.
+// Links retain their attach frames, and any user may attach an anonymous relay. Without a limit, large frames could exhaust memory.
 func TestLargeAttachFramesAreLimitedPerConnection(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c := r.connect()
@@ -51,7 +51,7 @@ func TestPresettledMessageStaysQueuedUntilItsLastFrame(t *testing.T) {
 	})
 }
 
-func TestDispositionThatFailsOnOneLinkIsStillConfirmedForOthers(t *testing.T) {
+func TestDispositionErrorOnOneLinkDoesNotPreventSettlementOnOtherLinks(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.fillQueue("b")
 		r.declareStreamS()

@@ -63,7 +63,7 @@ func joinPair(l *link) error {
 	return nil
 }
 
-// pairHalf returns one link of l's pair, selected by the client's role. It returns nil if that link is not attached.
+// pairHalf returns the management link that has the same name as l and the given client role, or nil if no such link is attached.
 func pairHalf(l *link, role wire10.Role) *link {
 	for _, other := range l.s.links {
 		switch other.endpoint().(type) {

@@ -13,8 +13,8 @@ import (
 const (
 	// turnBytes is the number of bytes that one session may add to a write before yielding to other sessions.
 	turnBytes = 64 << 10
-	// maxQueuedResponseBytes limits the total size of the flow frames and responses in a sendQueue. Deliveries are limited separately, by
-	// byte credit.
+	// maxQueuedResponseBytes limits the total size of the flow frames and management responses in a sendQueue. Deliveries are limited
+	// separately, by byte credit.
 	maxQueuedResponseBytes = 16 << 20
 	// queuedBytes is the approximate memory of a queued item.
 	queuedBytes = 512
@@ -128,7 +128,7 @@ func (l *link) sendFlowLocked(f linkFlow) {
 	l.enqueueLocked(&queued{link: l, flow: &flow})
 }
 
-// enqueueLocked reports whether the item was queued.
+// enqueueLocked adds an item to the session's send queue. It returns false if the link is detached or too many responses are queued.
 func (l *link) enqueueLocked(item *queued) bool {
 	s := l.s
 	if l.detached {

@@ -16,7 +16,7 @@ type output struct {
 	session *session
 }
 
-// outputBytes is the approximate memory of an output.
+// outputBytes is the approximate memory used by one value of type output.
 const outputBytes = 32
 
 // batch is the writer's scratch space for one write.

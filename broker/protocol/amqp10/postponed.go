@@ -8,11 +8,11 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// Presettled messages get no outcome, so a client cannot tell when backpressure is holding them, and may close their link too early. To
-// avoid losing them, the server postpones the client's detach, end or close frame until these messages are published. It gives up after
-// CallTimeout without progress. Other links and sessions are unaffected.
+// Presettled messages get no outcome, so a client may close their link without knowing that backpressure is still holding them. To avoid
+// losing them, the server postpones the client's detach, end or close frame until they are published. It stops waiting after CallTimeout
+// without progress. Other links and sessions are unaffected.
 
-// postponed is a client frame that is deferred until held messages are published. Only the reader goroutine uses it.
+// postponed is a detach, end or close frame that waits for blocked presettled messages. Only the reader goroutine uses it.
 type postponed struct {
 	channel  uint16
 	handle   wire10.Optional[uint32] // set for a detach
@@ -23,7 +23,7 @@ type postponed struct {
 	finish   func(context.Context)
 }
 
-// heldPresettled returns the number of presettled messages that the link holds.
+// heldPresettled returns the number of presettled messages that the link has buffered under backpressure.
 func (l *link) heldPresettled() int {
 	if p, ok := l.receiver.(interface{ heldPresettled() int }); ok {
 		return p.heldPresettled()
@@ -33,7 +33,7 @@ func (l *link) heldPresettled() int {
 
 func (p *publisher) heldPresettled() int { return p.presettled }
 
-// blockedLinks returns the session's links that hold presettled messages.
+// blockedLinks returns the session's links that have presettled messages buffered under backpressure.
 func (s *session) blockedLinks() (links []*link) {
 	for _, l := range s.links {
 		if l.heldPresettled() > 0 {
@@ -43,7 +43,8 @@ func (s *session) blockedLinks() (links []*link) {
 	return links
 }
 
-// stopUnblockedLinks ends all unblocked links immediately, so that consumers receive no messages while an end or close frame is postponed.
+// stopUnblockedLinks ends the links that have no blocked presettled messages. The client's end or close frame is postponed for the other
+// links, and its consumers must not receive messages in the meantime.
 func (s *session) stopUnblockedLinks(ctx context.Context, why ending) {
 	s.c.client.Flush()
 	for _, l := range s.links {
@@ -79,7 +80,8 @@ func (p *postponed) due(now time.Time, timeout time.Duration, woken bool) bool {
 	return held == 0 || (!woken && !now.Before(p.deadline))
 }
 
-// finishPostponed handles the due frames in arrival order. A session's end frame never becomes due before its links' detach frames.
+// finishPostponed handles, in arrival order, the postponed frames whose wait is over. A session's end frame is never ready before the
+// detach frames of its links.
 func (c *conn) finishPostponed(ctx context.Context) {
 	if len(c.backlog.postponed) == 0 {
 		return

@@ -41,7 +41,7 @@ type publishScratch struct {
 
 func newPublisher(l *link, to address) *publisher { return &publisher{link: l, to: to} }
 
-// openPublisher accepts every link from a sending client, so it must be the last opener.
+// openPublisher opens a plain publishing link. It accepts every link from a sending client, so it must be last in receiverOpeners.
 func openPublisher(ctx context.Context, l *link) (receiver, error) {
 	s, target := l.s, l.attach.Target
 	switch {
@@ -92,7 +92,7 @@ func (p *publisher) receive(ctx context.Context, d *incoming) error {
 	return nil
 }
 
-// attempt routes and publishes a message, or fails with core.ErrWouldWait.
+// attempt routes and publishes a message. If backpressure blocks the message, it returns core.ErrWouldWait instead of waiting.
 func (p *publisher) attempt(ctx context.Context, d *incoming) error {
 	c := p.link.s.c
 	if p.link.s.commits.delays(p, d) {
@@ -130,7 +130,7 @@ func (p *publisher) attempt(ctx context.Context, d *incoming) error {
 	return err
 }
 
-// prepare fills the publication from a delivery.
+// prepare decodes the client's message into scratch.publication, and sets its exchange and routing key from the target address.
 func (p *publisher) prepare(ctx context.Context, d *incoming, scratch *publishScratch) error {
 	pub, in := &scratch.publication, &scratch.message
 	*pub = core.Publication{Reliable: !d.settled || d.state != nil, Mandatory: !d.settled}
@@ -162,7 +162,7 @@ func (p *publisher) prepare(ctx context.Context, d *incoming, scratch *publishSc
 	return nil
 }
 
-// parseTo sets p.lastParsed to the address of a message on an anonymous relay.
+// parseTo parses a message's "to" address into p.lastParsed. It is used on an anonymous relay, a link without a target address.
 func (p *publisher) parseTo(ctx context.Context, m *queue.Message, to []byte) error {
 	if to == nil {
 		return linkErrorf(wire10.PreconditionFailed, "anonymous terminus requires 'to' address to be set")

@@ -15,7 +15,7 @@ type pendingPublishes struct {
 	list    unacked.List[publisher]
 }
 
-// track returns the confirm tag for a delivery.
+// track assigns a confirm tag to the given delivery ID, so that the confirm can later be matched to the delivery.
 func (p *publisher) track(id uint32) uint64 {
 	s := p.link.s
 	s.mu.Lock()
@@ -41,7 +41,7 @@ func (l *link) forgetPublishesLocked() {
 	}
 }
 
-// Confirmed turns confirms into outcomes. It implements confirm.Hearer.
+// Confirmed settles the client's publishes once the queues have confirmed or failed them. It implements confirm.Hearer.
 func (s *session) Confirmed(tags []uint64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// origins returns the two names that identify this connection in a subscription's no-local filter.
+// origins returns this client's identities for the no-local filter. A durable subscription uses the container, others the connection.
 func (c *conn) origins() (connection, container string) {
 	return "connection:" + c.client.Info.ID, "container:" + c.open.ContainerID
 }
@@ -25,7 +25,7 @@ func (c *conn) narrowRecipients(pub *core.Publication) {
 	}
 	temporary := isTemporaryTopic(m.RoutingKey)
 	if temporary {
-		route.Delayed, route.Silent = nil, 0 // delay queues and recent-history queues (Silent) are not subscriptions
+		route.Delayed, route.Silent = nil, 0 // a temporary topic reaches only its subscriptions, so drop delay queues and recent-history queues (Silent)
 	}
 	if len(route.Queues) == 0 {
 		return
@@ -69,7 +69,7 @@ type selectorCache struct {
 	filters map[string]*filter.Filter // keyed by filter text; the value is nil for an invalid filter
 	size    int
 	cleared time.Time
-	timed   bool // whether the current filter has read the clock; if so, its result may change later
+	timed   bool // set if the filter being evaluated has read the clock, so its result may differ at delivery time
 }
 
 const (
@@ -113,7 +113,7 @@ func (c *selectorCache) add(text string) *filter.Filter {
 	}
 	f, err := filter.Load(text, nil, c.now)
 	if err != nil {
-		f = nil // skip an invalid filter; an attach validates filters, so this queue must have been declared some other way
+		f = nil // ignore an invalid filter; attaching a link validates filters, so this queue was not created by an attach
 	}
 	c.filters[text], c.size = f, c.size+size
 	return f

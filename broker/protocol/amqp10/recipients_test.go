@@ -26,8 +26,8 @@ func TestTimeDependentFilterIsNotAppliedAtPublishTime(t *testing.T) {
 	})
 }
 
-// A recent-history exchange has a hidden queue, which does not count as a route.
-func TestOutcomeForATemporaryTopicIgnoresOtherBindings(t *testing.T) {
+// A message for a temporary topic without subscribers is unroutable, even if a binding leads to a recent-history exchange's hidden queue.
+func TestTemporaryTopicReturnsTheReleasedOutcomeIfItHasNoSubscriber(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		must(r.Apply(t.Context(), topology.DeclareExchange{Exchange: topology.Exchange{VHost: "/", Name: "history", Type: "x-recent-history"}}))
 		must(r.Apply(t.Context(), topology.Bind{Binding: topology.Binding{VHost: "/", Source: "amq.topic", Destination: "history", ToExchange: true, RoutingKey: "#"}}))

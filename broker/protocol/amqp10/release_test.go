@@ -32,7 +32,7 @@ func (s watchedSubscription) Settle(outcome leader.Answer, ranges []queue.Range)
 	s.Subscription.Settle(outcome, ranges)
 }
 
-func TestJMSApplicationReleaseIsDistinguishedFromPrefetchRelease(t *testing.T) {
+func TestJMSReleasedOutcomeIsNotAClientRequeueIfTheLinkHasNoCredit(t *testing.T) {
 	for name, row := range map[string]struct {
 		level  uint64
 		credit uint32

@@ -33,7 +33,7 @@ func applyApplicationPropertiesFilter(p *sourcePlan, value any) error {
 	return p.checkFilters()
 }
 
-// checkFilters validates the filters before the attach declares anything.
+// checkFilters validates the source's filters. It runs before any queue is declared for the link.
 func (p *sourcePlan) checkFilters() error {
 	if err := p.options.Filters.Check(); err != nil {
 		return linkErrorf(wire10.InvalidField, "%v", err)

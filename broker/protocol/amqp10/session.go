@@ -46,7 +46,7 @@ type session struct {
 	scheduled  bool               // the writer will call appendOutput
 	deliveries uint64             // next delivery ID, extended to 64 bits so that it does not wrap around
 	unsettled  unacked.List[link] // Tag is the unwrapped delivery ID; Seq is the link's delivery tag
-	revokedEnd uint64             // every delivery that the server has requeued on its own, after a detach or timeout, has an ID below this
+	revokedEnd uint64             // exclusive upper bound on the IDs of deliveries that were requeued by a detach or a consumer timeout
 	publishes  pendingPublishes
 }
 
@@ -163,7 +163,7 @@ func (s *session) flow(ctx context.Context, f *wire10.Flow) error {
 	return nil
 }
 
-// updateWindows applies the session's part of a flow.
+// updateWindows applies the session-level fields of the client's flow frame.
 func (s *session) updateWindows(f *wire10.Flow) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

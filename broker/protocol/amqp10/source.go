@@ -10,13 +10,13 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// sourcePlan is the resolved source of a client's attach.
+// sourcePlan describes the queue and the consumer options that the source in a client's attach frame resolves to.
 type sourcePlan struct {
 	link    *link
 	answer  *wire10.Source      // source for the server's attach frame
 	queue   string              // name of the queue to consume from
 	options core.ConsumeOptions // Arguments is never nil
-	// subscription is set if the queue belongs to a topic subscription. In that case, distribution mode "copy" does not mean browsing.
+	// subscription is set if the queue belongs to a topic subscription. Distribution mode "copy" browses other queues, but not this one.
 	subscription bool
 	noLocal      bool // the source has the no-local filter
 	// release, if not nil, undoes a resolver's setup after the consumer ends or fails to start. Its last argument is true if the client
@@ -32,7 +32,7 @@ var sourceResolvers = []func(ctx context.Context, p *sourcePlan) (bool, error){
 	resolveAddress,
 }
 
-// resolve validates the client's attach frame before declaring any resources for the source.
+// resolve finds or declares the queue for the link's source. It validates the client's attach frame before declaring anything.
 func (p *sourcePlan) resolve(ctx context.Context) error {
 	if err := p.applyProperties(); err != nil {
 		return err

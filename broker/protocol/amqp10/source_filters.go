@@ -127,7 +127,7 @@ func applyMatchUnfiltered(p *sourcePlan, value any) error {
 	return nil
 }
 
-// textValue returns a string or a symbol.
+// textValue returns the text of an AMQP string or symbol. It returns false for any other type.
 func textValue(value any) (string, bool) {
 	if symbol, ok := value.(wire10.Symbol); ok {
 		return string(symbol), true

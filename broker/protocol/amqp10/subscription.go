@@ -60,8 +60,8 @@ func termsOf(q *topology.Queue) (t terms) {
 	return t
 }
 
-// sharedExpiry is the lifetime of a nondurable shared subscription that never gets a consumer. This can happen if the first consumer's node
-// fails.
+// sharedExpiry is the lifetime of a nondurable shared subscription that never gets a consumer. A subscription is left without one if a node
+// fails between declaring the queue and consuming from it.
 const sharedExpiry = 10 * time.Minute
 
 // arguments returns the subscription's queue arguments. They set the queue type, because the virtual host's default could be "stream".
@@ -142,7 +142,7 @@ func (p *sourcePlan) checkReply() error {
 	return p.link.checkReplySize()
 }
 
-// newSubscription checks a source that is a topic.
+// newSubscription validates a topic source and returns the subscription that it describes. It does not declare the queue.
 func (s *session) newSubscription(p *sourcePlan) (*subscription, error) {
 	source := p.link.attach.Source
 	topic, err := s.c.sourceTopic(source)
@@ -195,7 +195,7 @@ func resumeSubscription(ctx context.Context, s *session, p *sourcePlan) error {
 	return p.applyOutcomes()
 }
 
-// releaseWithLink arranges for the subscription to be released when the link ends.
+// releaseWithLink arranges for the subscription to be deleted when the link ends, if it is no longer needed.
 func (sub *subscription) releaseWithLink(p *sourcePlan) {
 	p.release = func(ctx context.Context, closed bool) {
 		if refused := p.link.sender == nil; refused && sub.created {
@@ -281,8 +281,8 @@ func (sub *subscription) deleteIfChanged(ctx context.Context, options core.Consu
 	return nil
 }
 
-// checkReplacement validates the link before the old queue is deleted, so that a refused link does not destroy the subscription. It can
-// validate against the old queue, because the new one will have the same name and type, and therefore the same policies.
+// checkReplacement validates a link that will replace a subscription's queue. It runs before the old queue is deleted, so that a refused
+// link does not destroy the subscription. The old queue stands in for the new one, which will have the same name, type and policies.
 func (sub *subscription) checkReplacement(ctx context.Context, old *topology.Queue, options core.ConsumeOptions) (err error) {
 	c := sub.s.c
 	c.limits.Definitions.View(func(t *topology.Topology) {

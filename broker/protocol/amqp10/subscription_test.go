@@ -120,7 +120,7 @@ func TestOversizedAttachResponseDoesNotReplaceADurableSubscription(t *testing.T)
 	})
 }
 
-// If the server ended the session, Qpid JMS would wait forever for the response to its attach frame.
+// A permission error must refuse only the link. If it ended the session, Qpid JMS would wait forever for the response to its attach.
 func TestMissingPermissionRefusesOnlyTheJMSLink(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		j := r.jms("a")
@@ -147,7 +147,7 @@ func TestMissingPermissionRefusesOnlyTheJMSLink(t *testing.T) {
 	})
 }
 
-// If the queue were a stream, a returning subscriber would skip the messages published while it was away.
+// The vhost's default queue type may be "stream". With a stream, a returning subscriber would skip the messages published in its absence.
 func TestSubscriptionIgnoresTheDefaultQueueType(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		must(r.Apply(t.Context(), topology.UpdateVHost{VHost: topology.VHost{Name: "/", DefaultQueueType: "stream"}}))

@@ -18,11 +18,11 @@ type transaction struct {
 	id          string
 	coordinator coordinator
 	work        *core.Transaction
-	// missing counts the publishes that the client has started in this transaction but that are not in tx.work. The commit must fail if any
-	// was refused, dropped or left incomplete. The client may not wait for each outcome, so it would not notice the loss otherwise.
+	// missing counts the publishes that the client has started in this transaction but that have not been added to it. If one is refused,
+	// dropped or left incomplete, the commit must fail, because a client that does not wait for outcomes would not notice the loss.
 	missing     int
-	held        int  // number of missing deliveries held by backpressure
-	refused     bool // a frame was refused, or came too late
+	held        int  // number of this transaction's publishes that are buffered under backpressure; included in tx.missing
+	refused     bool // the commit must fail, because a frame was refused or settled a message that was already requeued
 	discharged  bool // the client has asked for the commit
 	settlements []txSettlement
 	reserved    uint64 // buffer bytes reserved for settlements
@@ -61,7 +61,7 @@ func (ts transactions) of(state wire10.DeliveryState) *transaction {
 	return nil
 }
 
-// expect is called with the state of each delivery's first transfer.
+// expect counts a publish as missing from its transaction until the whole message is added. It is called on the first transfer frame.
 func (ts transactions) expect(state wire10.DeliveryState) {
 	if tx := ts.of(state); tx != nil && !tx.discharged {
 		tx.missing++
@@ -179,8 +179,9 @@ func (tx *transaction) obstacle() string {
 	return ""
 }
 
-// abort performs a server-initiated rollback. The requeues do not count as failed deliveries. A consumer that uses message groups is
-// detached instead, which requeues all its messages. If it kept its later messages, it would process them before the requeued ones.
+// abort performs a server-initiated rollback. It requeues the deliveries settled in the transaction, without counting them as failed. A
+// consumer that uses message groups is detached, so that all its messages are requeued. If it kept its later messages, it would process
+// them before the requeued ones.
 func (tx *transaction) abort() {
 	for _, t := range tx.settlements {
 		switch k := t.consumer; {

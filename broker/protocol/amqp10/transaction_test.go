@@ -71,8 +71,8 @@ func TestAllFramesOfADeliveryMustUseTheSameTransaction(t *testing.T) {
 	}
 }
 
-// Releasing the timed-out message is not enough. Qpid JMS would still process its prefetched copy, without settling it in the transaction.
-// The commit would then succeed, and the message would be processed twice.
+// A consumer timeout must detach a JMS link. If the server only released the message, Qpid JMS would still process its prefetched copy,
+// without settling it in the transaction. The commit would then succeed, and the message would be processed twice.
 func TestConsumerTimeoutDetachesATransactedJMSConsumer(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.fillQueue("a")

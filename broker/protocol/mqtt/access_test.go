@@ -10,7 +10,7 @@ import (
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 
-// Ending a session deletes the session's queue. If the session was a shared subscription's last member, the shared queue is deleted too.
+// Ending a session needs configure permission, because it deletes the session's queue and any shared queue that has no other member.
 func TestEndingASessionNeedsConfigurePermission(t *testing.T) {
 	for filter, queueName := range map[string]string{"a": mqttstate.QueueName("c"), "$share/g/a": mqttstate.ShareQueueName("g", "a")} {
 		run(t, func(t *testing.T, r *rig) {
@@ -38,7 +38,7 @@ func TestRefusedClientDoesNotDisplaceAMemberOfASharedSubscription(t *testing.T) 
 	})
 }
 
-func TestNodeFailureDoesNotTriggerWillAfterPermissionIsRevoked(t *testing.T) {
+func TestRevokingWritePermissionCancelsTheWillMessageEvenIfTheNodeFails(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		p := mc.Clean("c")
 		p.Will = &packet.Will{Topic: "status", Payload: []byte("gone"), Retain: true}

@@ -79,8 +79,8 @@ func (a *acks) expect(qos uint8, id uint16, dup bool) (r receipt, err error) {
 	ack := pendingAck{kind: packet.PUBACK, id: id}
 	if qos == 2 {
 		e, known := a.unreleased[id]
-		// The packet ID may belong to a QoS 2 handshake that was restored from a backup but had finished after the backup was taken. If DUP
-		// is not set, treat the PUBLISH as a new message that reuses the ID, so that it is not dropped as a duplicate.
+		// A session restored from a backup may list a QoS 2 handshake that the client has since completed. A PUBLISH with that packet ID
+		// and without DUP is therefore a new message, and must not be dropped as a duplicate.
 		if !dup && !e.current && mqttstate.IsRestored(e.number) {
 			known = false
 		}
@@ -131,7 +131,7 @@ func (a *acks) add(ack pendingAck) error {
 	return nil
 }
 
-// isStaged reports whether the message with that packet ID may still be in the connection's batch.
+// isStaged reports whether the QoS 2 message with the given packet ID may still be waiting in conn.batch for a meta group commit.
 func (a *acks) isStaged(id uint16) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -139,7 +139,7 @@ func (a *acks) isStaged(id uint16) bool {
 	return known && e.number >= a.unstaged
 }
 
-// unstage notes that the batch is being published. It returns the lowest number that the client may still resend.
+// unstage records that the messages in conn.batch are being published. It returns the lowest publish number that may still be resent.
 func (a *acks) unstage() (floor uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -176,7 +176,7 @@ func (a *acks) Confirmed(tags []uint64, err error) {
 }
 
 // fail reports a refused publish with a reason code. If the client does not support reason codes or the outcome is unknown, fail closes the
-// connection instead. The client then resends the message.
+// connection instead, so that the client resends the message after reconnecting.
 func (a *acks) fail(tag uint64, err error) {
 	c, reason := a.conn, reasonOf(err)
 	if c.version != packet.V5 || (reason != packet.QuotaExceeded && reason != packet.NotAuthorized) {

@@ -8,15 +8,16 @@ import (
 )
 
 const (
-	// maxBacklogBytes limits the feed messages buffered for one client, regardless of mailbox_soft_limit.
+	// maxBacklogBytes limits the QoS 0 messages buffered for one client (see type feed), regardless of mailbox_soft_limit.
 	maxBacklogBytes = 4 << 20
-	// busyAfter is the write duration after which a socket counts as busy. Only then does mailbox_soft_limit apply.
+	// busyAfter is how long a write must take for the socket to count as busy. mailbox_soft_limit applies only to a busy socket.
 	busyAfter = 100 * time.Millisecond
 	// retainedBacklogBytes limits the bytes of retained messages queued for writing at a time.
 	retainedBacklogBytes = 256 << 10
 )
 
-// backlog limits the buffering of feed messages and retained messages, because queue credit covers neither. It is guarded by outbox.mu.
+// backlog limits a client's buffered retained messages and QoS 0 messages from the node's shared feed. Neither kind comes from the client's
+// own queue, so consumer credit does not limit them. It is guarded by outbox.mu.
 type backlog struct {
 	messages   int // not written yet
 	bytes      int64
@@ -29,8 +30,8 @@ type backlog struct {
 	superseded map[string]struct{}
 }
 
-// offer tries to send a message from the feed and reports whether it was sent. The message is skipped if it is not for this client or the
-// client is too slow.
+// offer passes the client a message from the node's shared QoS 0 feed, and reports whether it was accepted. The message is skipped if no
+// subscription matches, the session's queue will deliver it, it is too large, or the client reads too slowly.
 func (b *outbox) offer(m *convert.Message, now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -82,7 +83,7 @@ func (l *backlog) supersede(m *convert.Message) {
 	l.superseded[m.Topic] = struct{}{}
 }
 
-// resume queues the given retained messages, and then sends the feed messages held during the pause.
+// resume queues the given retained messages, and then sends the QoS 0 messages that arrived while deliveries were paused.
 func (l *backlog) resume(b *outbox, retained []retainedMessage) {
 	for _, r := range retained {
 		delete(l.superseded, r.Topic)
@@ -121,7 +122,7 @@ func (l *backlog) sendRetained(b *outbox) bool {
 	return true
 }
 
-// directGrant builds a grant from the delivery options stored in m itself.
+// directGrant returns the delivery options (QoS, retain flag and subscription ID) that are stored in m itself.
 func directGrant(m *convert.Message) grant {
 	return grant{matched: true, queued: true, qos: m.QoS, retain: m.Retain, ids: subscriptionIDs{first: m.Direct.SubscriptionID}}
 }

@@ -34,7 +34,7 @@ func (c *conn) openBatch() *batch {
 	return c.batch
 }
 
-// stage adds a message to the batch.
+// stage adds a message to conn.batch. The message is published after the batch's meta group commit.
 func (c *conn) stage(ctx context.Context, in *incoming) error {
 	if in.Retain { // a retained message is stored before it is routed, so check now that the client may publish it
 		if err := c.route(ctx, in, (*core.Session).Check); err != nil {
@@ -50,9 +50,9 @@ func (c *conn) stage(ctx context.Context, in *incoming) error {
 	return nil
 }
 
-// commit stores the batch's retained messages, records its packet IDs, and then publishes, in that order. If it published before storing, a
-// client that subscribed in between would get the message neither live nor as a retained message. If it recorded before storing, a failure
-// in between would lose the retained message, because a resend with a recorded packet ID is not stored again.
+// commit stores the batch's retained messages, records its QoS 2 packet IDs, and then publishes, in that order. Storing precedes
+// publishing, or a client that subscribed in between would get the message neither live nor retained. Storing also precedes recording: a
+// resent message whose packet ID is recorded is not stored again, so a failure between the two steps would lose the retained message.
 func (c *conn) commit(ctx context.Context) error {
 	b := c.batch
 	if b == nil {
@@ -110,7 +110,7 @@ func (c *conn) storeRetained(ctx context.Context, messages []staged) error {
 			if reasonOf(o.err) != packet.QuotaExceeded {
 				return o.err
 			}
-			// QoS 0 has no way to report the failure, so publish the message without retaining it.
+			// A limit prevents retaining the message. Refuse it at QoS 1 or 2. QoS 0 cannot report a failure, so it is published anyway.
 			c.deny("retained message", o.err)
 			if o.m.QoS > 0 {
 				o.m.refused = true
@@ -121,7 +121,7 @@ func (c *conn) storeRetained(ctx context.Context, messages []staged) error {
 	return nil
 }
 
-// commitPacketIDs records the batch's QoS 2 steps in both directions, and then sends PUBREL and PUBCOMP.
+// commitPacketIDs saves the progress of inbound and outbound QoS 2 handshakes in the session record, and then sends PUBREL and PUBCOMP.
 func (c *conn) commitPacketIDs(ctx context.Context, b *batch) error {
 	u := &b.update
 	for i := range b.messages {

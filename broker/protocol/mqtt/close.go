@@ -134,7 +134,7 @@ func (c *conn) logClose(cause error) {
 	c.log(level, "MQTT connection closed", "reason", cause)
 }
 
-// log writes a line about the connection, without building a logger for it.
+// log writes a log line with the connection's attributes. It avoids allocating a logger for each connection.
 func (c *conn) log(level slog.Level, message string, attrs ...any) {
 	info := &c.client.Info
 	about := []any{"connection", info.Name, "client_id", c.key.ClientID, "user", info.User, "vhost", info.VHost}

@@ -205,7 +205,7 @@ func (c *conn) stop(reason error) {
 	}
 }
 
-// abort ends whatever the connection's goroutine waits for.
+// abort interrupts any call in which the connection's goroutine is blocked.
 func (c *conn) abort() {
 	c.cancel()
 	c.client.Wake()

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// feedCredit is the byte credit of a feed's consumer.
+	// feedCredit is the byte credit of the consumer on a feed's queue, which carries a node's QoS 0 messages for one virtual host.
 	feedCredit = 1 << 20
 	// feedMaxBytes limits a feed's queue. If the node cannot keep up, the oldest messages are dropped.
 	feedMaxBytes = 64 << 20
@@ -70,7 +70,7 @@ func (f *feed) open() {
 	ctx, cancel := context.WithTimeout(context.Background(), s.node.CallTimeout)
 	defer cancel()
 	f.queue = result.Queue
-	f.mu.Lock() // block Deliver until f.sub is set; Subscribe cannot deadlock on this, as the unbound queue has nothing to deliver
+	f.mu.Lock() // keeps Deliver from running before f.sub is set; no deadlock, since the queue has no bindings or messages yet
 	defer f.mu.Unlock()
 	consumer := leader.Consumer{Tag: consumerTag, NoAck: true, Messages: -1, Bytes: feedCredit, Since: time.Now()}
 	if f.sub, err = s.node.Queues.Subscribe(ctx, f.queue.ID, consumer, f); err != nil {

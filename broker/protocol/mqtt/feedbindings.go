@@ -20,19 +20,19 @@ type feedBinding struct {
 	linger      *time.Timer // delays the binding's removal while no subscription uses it
 }
 
-// Thresholds for generalizing a new binding key with a wildcard. Each threshold is the number of existing bindings that the wider key must
-// cover. For example, subscriptions to devices/1/cmd, devices/2/cmd and so on eventually share the binding devices.*.cmd.
+// Once many bindings have similar keys, new subscriptions share one wildcard binding. For example, devices/1/cmd, devices/2/cmd and so on
+// lead to devices.*.cmd. Each threshold is the number of existing bindings that the wildcard key must cover before it is used.
 const (
 	widenWordAt   = 16  // threshold for replacing one word with *
 	widenPrefixAt = 256 // threshold for replacing all words after a prefix with #
-	// maxWidenedWords is the number of leading words considered when widening a key.
+	// maxWidenedWords is the number of leading words in a binding key that are candidates for a wildcard.
 	maxWidenedWords = 8
 )
 
 // feedBindings is the set of a feed's bindings. The zero value is empty.
 type feedBindings struct {
 	byKey   map[string]*feedBinding
-	covered map[string]int // for each wider key, the number of bindings that it would cover
+	covered map[string]int // for each candidate wildcard key, the number of existing bindings that it would cover
 }
 
 type widerKey struct {
@@ -59,7 +59,7 @@ func widerKeys(key string) (keys []widerKey) {
 	return keys
 }
 
-// find returns a binding that covers key. If there is none, it returns the key to bind.
+// find returns a binding that covers key. If there is none, it returns the key for a new binding, which may have extra wildcards.
 func (s *feedBindings) find(key string) (*feedBinding, string) {
 	if b := s.byKey[key]; b != nil {
 		return b, key

@@ -50,8 +50,8 @@ const (
 	released              // waiting for PUBCOMP
 )
 
-// outcomeAtClose returns the outcome used to settle the message if the connection ends now. A QoS 2 message sent directly from a shared
-// queue is never requeued, because it must not go to another member (MQTT 5.0, 4.8.2). Only clean sessions receive such messages.
+// outcomeAtClose returns the outcome used to settle the message if the connection ends now. A clean session receives QoS 2 messages
+// directly from a shared queue. Those are never requeued, because they must not go to another subscriber (MQTT 5.0, 4.8.2).
 func (f *flight) outcomeAtClose(requeue leader.Answer) leader.Answer {
 	switch {
 	case f.from.share == nil || f.qos == 1:
@@ -80,8 +80,8 @@ func (b *outbox) acknowledged(ack *packet.Ack) error {
 	f, known := b.flights[ack.ID]
 	switch {
 	case !known:
-		// Respond to a PUBREC for an unknown packet ID only in a clean session. A durable session's queue may still redeliver that message.
-		// After a PUBREL, the client would forget the packet ID and mistake the redelivery for a new message.
+		// A clean session answers a PUBREC for an unknown packet ID with PUBREL. A durable session must not, because its queue may still
+		// redeliver that message. The PUBREL would make the client forget the packet ID and mistake the redelivery for a new message.
 		if ack.Type == packet.PUBREC && !ack.Reason.Failed() && !c.session.durable {
 			c.out.sendAck(packet.PUBREL, ack.ID, packet.PacketIdentifierNotFound)
 		}
@@ -89,7 +89,7 @@ func (b *outbox) acknowledged(ack *packet.Ack) error {
 		b.finish(ack.ID, f, ack.Type == packet.PUBACK && ack.Reason.Failed())
 	case ack.Type == packet.PUBREC && f.qos == 2:
 		b.received(ack, f)
-	case !c.session.durable: // a durable session ignores this ack, which may be meant for its previous connection
+	case !c.session.durable: // an unexpected ack is an error, except in a durable session, where it may refer to the previous connection
 		return packet.Errorf(packet.ProtocolError, "unexpected %v for the QoS %d message with packet ID %d", ack.Type, f.qos, ack.ID)
 	}
 	return nil
@@ -135,7 +135,7 @@ func (b *outbox) resendPubrels() {
 	}
 }
 
-// finish ends a flight, and settles its message.
+// finish removes a message from the in-flight set after the client's final acknowledgement, and settles it in its queue.
 func (b *outbox) finish(id uint16, f flight, rejected bool) {
 	delete(b.flights, id)
 	s := f.from

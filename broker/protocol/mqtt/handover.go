@@ -23,25 +23,25 @@ import (
 //
 // Any member that gets a redelivered QoS 2 message checks for a claim, and finishes an interrupted handover.
 
-// refusedPause is the retry delay after a member's own queue refuses a message.
+// refusedPause is the retry delay after a session's own queue refuses a message that is being moved there from a shared queue.
 const refusedPause = time.Second
 
 type handoverState struct {
 	running   bool
 	unclaimed seqSet // redelivered messages not claimed by another session; they are sent without a handover
 	retried   seqSet // messages to retry after a failed handover; they may already have a claim
-	// progress is, for the session's own queue, the number of messages sent to the client. For a shared queue, it is the own queue's count
-	// at the last handover. The difference shows how much the client has consumed since then.
+	// progress paces the moves from a shared queue into the session's own queue. On the own queue's source, it counts the messages sent to
+	// the client. On a shared queue's source, it holds the value of that counter at the last move.
 	progress int
 }
 
-// transfer is one message of a handover.
+// transfer is a QoS 2 message that is being moved from a shared queue to a session's own queue.
 type transfer struct {
 	delivery leader.Delivery
 	message  convert.Message
 	keep     bool // this session wants to move the message into its own queue
 	claim    mqttstate.Handover
-	outcome  leader.Answer // outcome for the shared queue; if 0, the message is sent directly to the client
+	outcome  leader.Answer // how to settle the message in the shared queue; 0 means send it directly to the client instead
 }
 
 // keeps reports whether a message from a shared subscription must move to the session's own queue. The message's delivery options are in g.
@@ -51,8 +51,8 @@ func (s *source) needsClaim(d *leader.Delivery, m *convert.Message, g grant) boo
 	return g.matched && m.QoS == 2 && (s.keeps(g) || (d.Redelivered && !s.handover.unclaimed.has(d.Seq)))
 }
 
-// startHandover starts a handover of the messages at the front of s.pending. It holds off while the session's own queue has a backlog, so
-// that a slow member leaves the shared messages to the other members.
+// startHandover starts moving the QoS 2 messages at the front of s.pending from the shared queue to a session's queue. It holds off while
+// this session's own queue has a backlog, so that a slow subscriber leaves the shared messages to the other subscribers.
 func (s *source) startHandover() {
 	c := s.box.conn
 	if q := s.box.queue; q != nil && c.session.durable {
@@ -91,7 +91,8 @@ func (s *source) startHandover() {
 	})
 }
 
-// handOver claims and publishes the messages, and sets their outcomes. After an error, the messages are requeued.
+// handOver claims the shared messages in the meta group, copies each one to the queue of the session that claimed it first, and sets their
+// outcomes. After an error, the messages are requeued.
 func (s *source) handOver(ctx context.Context, share *subscription, transfers []*transfer) error {
 	c := s.box.conn
 	if err := s.claim(ctx, share, transfers); err != nil {
@@ -102,7 +103,7 @@ func (s *source) handOver(ctx context.Context, share *subscription, transfers []
 	for _, t := range transfers {
 		own := t.claim.ClientID == c.key.ClientID && !t.claim.Ended
 		switch {
-		case t.delivery.Lease.Expired(time.Now()): // requeue the message, because another member may already have handed it over
+		case t.delivery.Lease.Expired(time.Now()): // keep the default outcome, a requeue: another member may already have moved this message to its queue
 		case own && !t.keep && !c.session.durable:
 			s.unclaim(share, t)
 			t.outcome = 0
@@ -144,14 +145,14 @@ func (s *source) claimKey(t *transfer) mqttstate.Delivery {
 	return mqttstate.Delivery{Queue: s.subscriber.Queue.ID, Seq: t.delivery.Seq}
 }
 
-// unclaim removes a claim asynchronously. Leftover claims are harmless, and the meta group limits their number.
+// unclaim asynchronously removes a session's claim on a shared message. Leftover claims are harmless, and the meta group caps them.
 func (s *source) unclaim(share *subscription, t *transfer) {
 	c := s.box.conn
 	c.server.cluster.Store.Submit(mqttstate.Unclaim{VHost: c.key.VHost, Name: share.share, Filter: share.filter, Delivery: s.claimKey(t)}, nil)
 }
 
-// address prepares a message for the claiming session's queue. It returns false if the session or its queue no longer exists. The message
-// may then go to any member. That session may already have received it, but a duplicate is better than a loss.
+// address prepares a shared message for the queue of the session that claimed it. If that session or queue is gone, it returns false and
+// any member may take the message. The claiming session may already have received it, but a duplicate is better than a loss.
 func (s *source) address(t *transfer, share *subscription, own bool) bool {
 	c := s.box.conn
 	q := c.durableQueue(mqttstate.QueueName(t.claim.ClientID))
@@ -214,8 +215,8 @@ func (s *source) finishHandover(transfers []*transfer) {
 	b.pump()
 }
 
-// returnPending requeues the unsent messages. Messages that may have been claimed are flagged as redelivered, so that the
-// next member checks for a claim.
+// returnPending requeues the unsent messages. If a session may have claimed a shared message in the meta group, the message is flagged as
+// redelivered, because other members look for a claim only on redeliveries.
 func (s *source) returnPending() {
 	for s.pending.len() > 0 {
 		seq, outcome := s.pending.pop().Seq, leader.Unseen
@@ -226,9 +227,9 @@ func (s *source) returnPending() {
 	}
 }
 
-// removeClaims removes the claims on messages acknowledged in the shared queue. It keeps a claim if the delivery's lease has expired,
-// because the queue may then have ignored the acknowledgement. If the message is redelivered, the claim keeps it from going to a second
-// member.
+// removeClaims deletes the meta group's record of which session took each message, once the shared queue has the acknowledgement. If the
+// delivery's lease has expired, the queue may have ignored the acknowledgement and may redeliver the message. That record is kept, so that
+// the message cannot go to a second member.
 func (s *source) removeClaims(ctx context.Context, share *subscription, transfers []*transfer) error {
 	if err := s.sub.Settled(ctx); err != nil {
 		return err

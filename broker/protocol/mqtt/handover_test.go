@@ -32,7 +32,7 @@ func (r *rig) refusedHandover() *client {
 	return c
 }
 
-func TestSharedMessagesStayOrderedWhenTheSessionQueueRefusesOne(t *testing.T) {
+func TestSharedSubscriptionStaysOrderedWhenASessionQueueRejectsAMessage(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c := r.refusedHandover()
 		r.publish(mc.Publish(1, "t", "2", 2))
@@ -41,8 +41,8 @@ func TestSharedMessagesStayOrderedWhenTheSessionQueueRefusesOne(t *testing.T) {
 	})
 }
 
-// Another member checks for a claim only if the message is flagged as redelivered.
-func TestClaimedMessageIsRequeuedAsRedelivered(t *testing.T) {
+// A shared message that a session has claimed must be requeued as redelivered, because other members look for a claim only then.
+func TestSharedSubscriptionMarksAMessageRedeliveredIfItsRecipientDisconnects(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.refusedHandover().drop()
 		time.Sleep(2 * refusedPause)

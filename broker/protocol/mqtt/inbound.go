@@ -60,7 +60,7 @@ func (c *conn) handlePublish(ctx context.Context, flags uint8, body []byte) erro
 	return c.publish(ctx, &in, nil)
 }
 
-// read fills in the topic and the properties of a message.
+// read copies the topic and properties of p to the incoming message, and resolves any topic alias.
 func (pub *publisher) read(p *packet.Publish, in *incoming, maxAlias int) error {
 	if len(p.Topic) > 0 {
 		if string(p.Topic) != pub.topic {
@@ -120,8 +120,8 @@ func (pub *publisher) release() {
 	}
 }
 
-// route validates a message, finds its queues and waits for resource alarms to clear. It stores the result in c.publisher.publication. The
-// step argument is core.Session.Route or core.Session.Check.
+// route validates a message, finds its queues and waits for resource alarms to clear. It stores the result in c.publisher.publication. step
+// is core.Session.Route, or core.Session.Check to avoid charging quotas for a message that will be routed again.
 func (c *conn) route(ctx context.Context, in *incoming, step func(*core.Session, context.Context, *core.Publication) error) error {
 	stored, err := c.publisher.encoder.Encode(&in.Message, in.at)
 	if err != nil {

@@ -27,7 +27,7 @@ func TestPendingRedeliveriesOutliveTheirSubscription(t *testing.T) {
 		narrow := mc.Persistent("c")
 		narrow.Properties = narrow.Properties.AppendNumber(packet.ReceiveMaximum, 1)
 		c = r.open(v5, narrow, "CONNACK present", "PUBLISH #1 a=1 q2 dup")
-		c.send(mc.Unsubscribe("a")).expect("UNSUBACK #1") // the node has message 2, and message 3 is still in the queue
+		c.send(mc.Unsubscribe("a")).expect("UNSUBACK #1") // message 2 is prefetched on this node but unsent, and message 3 is still in the queue
 		c.send(mc.Ack(packet.PUBREC, 1)).expect("PUBREL #1")
 		c.send(mc.Ack(packet.PUBCOMP, 1)).expect("PUBLISH #2 a=2 q2 dup")
 
@@ -50,7 +50,7 @@ func TestOfflineQoS0MessagesSurviveALeaderChange(t *testing.T) {
 	})
 }
 
-func TestSessionTakeoverAndUnmatchedMessagesDoNotCountAsFailures(t *testing.T) {
+func TestNeitherSessionTakeoverNorTopicMismatchCountsAsAFailedDelivery(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c, name := r.subscriber(v5, mc.Persistent("c"), "a/b", 1), mqttstate.QueueName("c")
 		r.publish(mc.Publish(1, "a.b", "matches only the binding", 1))

@@ -23,7 +23,7 @@ const (
 	certMapping = "mqtt_default_vhosts"
 )
 
-// errBadCredentials hides the cause from the client. The cause is only logged.
+// errBadCredentials is the generic error that a client gets for a failed login. The real cause is only logged.
 var errBadCredentials = packet.Errorf(packet.BadUserNameOrPassword, "login refused")
 
 // login authenticates the client and admits it to its virtual host.
@@ -81,7 +81,7 @@ func (c *conn) applyAuthMethod(p *packet.Connect) error {
 	return nil
 }
 
-// attempt selects the client's credentials and virtual host.
+// attempt builds the login attempt for a CONNECT packet, choosing the mechanism, credentials and virtual host.
 func (c *conn) attempt(p *packet.Connect) (auth.Attempt, error) {
 	cfg := &c.server.cfg
 	a := auth.Attempt{

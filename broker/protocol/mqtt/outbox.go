@@ -162,8 +162,8 @@ func (b *outbox) counts() (unacknowledged, subscriptions int, dropped uint64) {
 	return len(b.flights), b.subs.len(), b.backlog.dropped
 }
 
-// expired reports whether an unsent message's expiry time has passed by more than a small margin, which allows for clock skew. Without the
-// margin, a message with a Message Expiry Interval of 0 would also expire before it reached even the connected subscribers.
+// expired reports whether an unsent message's expiry time has passed by more than a small margin. The margin allows for clock skew. It also
+// gives a message with a Message Expiry Interval of 0 time to reach the connected subscribers.
 func (b *outbox) expired(at time.Time) bool {
 	const margin = 500 * time.Millisecond
 	return !at.IsZero() && b.conn.server.node.Clock.Now().Sub(at) > margin

@@ -61,7 +61,7 @@ func (c *conn) checkSubscriptions() error {
 	return nil
 }
 
-// deny logs a denial that does not close the connection.
+// deny logs that an operation was refused. It is used when the connection stays open.
 func (c *conn) deny(what string, err error) {
 	c.server.denials.Log(c.client.Logger(), "MQTT "+what+" refused", "client_id", c.key.ClientID, "user", c.client.Info.User, "error", err)
 }

@@ -25,7 +25,7 @@ func (r *rig) bindQueue(key string) {
 		topology.Bind{Binding: topology.Binding{VHost: "/", Source: "amq.topic", Destination: "q", RoutingKey: key}})
 }
 
-func TestAcknowledgementsFollowConfirmsInOrder(t *testing.T) {
+func TestPubackAndPubrecAreSentInOrderAfterTheirMessagesAreConfirmed(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.bindQueue("a")
 		r.HoldConfirms()
@@ -83,7 +83,7 @@ func TestResentQoS2MessageKeepsItsProducerSequenceNumber(t *testing.T) {
 	})
 }
 
-func TestPacketIDReusedRightAfterPubrelIsANewMessage(t *testing.T) {
+func TestClientCanReuseAPacketIDImmediatelyAfterPubrel(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.bindQueue("t")
 		c := r.connect(v3, mc.Persistent("c"))

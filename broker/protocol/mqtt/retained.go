@@ -32,7 +32,7 @@ func (c *conn) appendRetained(ctx context.Context, list []retainedMessage, s *su
 	store := c.server.cluster.Store
 	ctx, cancel := c.client.CallContext(ctx)
 	defer cancel()
-	if err := cmp.Or(ctx.Err(), store.Sync(ctx)); err != nil { // stop once ctx is done, since one SUBSCRIBE can have thousands of filters to search for
+	if err := cmp.Or(ctx.Err(), store.Sync(ctx)); err != nil { // check ctx for each filter, since one SUBSCRIBE can trigger thousands of these searches
 		return list, err
 	}
 	limit := maxPendingRetained - c.box.pendingRetained()
@@ -48,7 +48,7 @@ func (c *conn) appendRetained(ctx context.Context, list []retainedMessage, s *su
 }
 
 // enqueueRetained puts retained messages with QoS 1 or 2 into a durable session's queue, so that they survive a disconnect. It returns the
-// other messages, which the caller sends from memory. During a resource alarm it returns all of them, because enqueuing would block the
+// other messages, which the caller sends from memory. During a resource alarm it enqueues nothing, because enqueuing would block the
 // connection until the alarm clears, and a blocked subscriber cannot drain its queue.
 func (c *conn) enqueueRetained(ctx context.Context, list []retainedMessage) (others []retainedMessage, err error) {
 	if !c.session.durable || len(list) == 0 {

@@ -85,7 +85,7 @@ func (s *Server) findQueue(vhost, name string) (q *topology.Queue) {
 	return q
 }
 
-// change changes the definitions without a permission check.
+// change applies a command, such as a declare or bind, to the definitions without checking permissions.
 func (s *Server) change(ctx context.Context, command topology.Command) (topology.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.node.CallTimeout)
 	defer cancel()

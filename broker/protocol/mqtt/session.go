@@ -49,7 +49,7 @@ func (c *conn) openSession(ctx context.Context, w *packet.Will) (present bool, e
 	if err != nil {
 		return false, err
 	}
-	if _, err := c.findSession(ctx); err != nil { // findSession checks permissions; without this call, an unauthorized client could disconnect the session's owner
+	if _, err := c.findSession(ctx); err != nil { // called only for its permission check, so that an unauthorized client cannot disconnect the session's owner
 		return false, err
 	}
 	if err := c.server.takeOver(ctx, c, c.settings.assignedID); err != nil {
@@ -134,7 +134,7 @@ func (c *conn) storedQueues(record *mqttstate.Session) (names []string) {
 	return names
 }
 
-// claimRecord opens the session record. It returns nil if the session does not need a record.
+// claimRecord makes this connection the owner of the session record. If no record is needed, it removes any old one and returns nil.
 func (c *conn) claimRecord(ctx context.Context, stored bool, will *mqttstate.Will) (record *mqttstate.Session, resumed bool, err error) {
 	s := &c.settings
 	if s.expiry > 0 || will != nil || (stored && !c.session.cleanStart) {
@@ -194,7 +194,7 @@ func (c *conn) update(ctx context.Context, u mqttstate.Update) error {
 	return err
 }
 
-// submit is like c.update, but does not wait. A failure closes the connection.
+// submit updates the session record without waiting for the commit. A failure closes the connection.
 func (c *conn) submit(u mqttstate.Update) {
 	u.Key, u.Generation = c.key, c.session.generation
 	c.server.cluster.Store.Submit(u, func(_ mqttstate.Result, err error) {
@@ -236,8 +236,8 @@ func (c *conn) mayPublishWill() bool {
 	return err == nil
 }
 
-// dropRevokedWill removes the will message from the session record if the user has lost permission to publish it. closeSession makes the
-// same check, but never runs if this node fails. The cluster would then trigger the will and might store it as a retained message.
+// dropRevokedWill removes the will message from the session record if the user has lost permission to publish it. This cannot be left to
+// closeSession, which never runs if this node fails. The cluster would then trigger the will and might store it as a retained message.
 func (c *conn) dropRevokedWill() {
 	s := &c.session
 	if s.generation == 0 || s.dropWill || c.settings.willTopic == "" || c.mayPublishWill() {

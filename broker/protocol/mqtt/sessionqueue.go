@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// sweepDelay delays each sweep, so that one update of the session record covers many completed messages.
+// sweepDelay delays the removal of acknowledged messages from the session record, so that one update covers many messages.
 const sweepDelay = 50 * time.Millisecond
 
 // sessionQueue consumes from a session's own queue. It is guarded by outbox.mu.
@@ -27,7 +27,7 @@ type sessionQueue struct {
 	// resuming is true while the queue may be redelivering messages that an earlier connection sent. These are resent with the DUP flag.
 	// Later redeliveries are sent as new messages, except that source.absorb drops those that this connection has already sent.
 	resuming bool
-	before   *subscriptions   // subscriptions as of CONNECT, for matching resent messages; set only if they change while resuming
+	before   *subscriptions   // the subscriptions as of CONNECT, which resends are matched against; nil unless they changed while resuming
 	pinned   map[uint64]uint8 // original QoS of the messages still to be resent after a subscription change, by sequence number
 
 	acknowledged []completion        // messages listed in the session record whose acknowledgement the queue may not have committed yet
@@ -38,7 +38,7 @@ type sessionQueue struct {
 	// floor is the lowest sequence number of a sent message that the queue may still redeliver, or 0 before the first send. Packet IDs are
 	// derived from sequence numbers and wrap around, so an ID can be reused only once the last message that had it is below the floor.
 	floor     uint64
-	nextFloor uint64 // the floor that the next sweep will set
+	nextFloor uint64 // the value that floor takes once the queue has committed the pending acknowledgements
 }
 
 type completion struct {
@@ -101,8 +101,8 @@ func (q *sessionQueue) markUncertain(seq uint64) {
 	q.uncertain[seq] = struct{}{}
 }
 
-// arrived uses a new delivery to determine which messages in q.uncertain have left the queue. The queue delivers in order, so any message
-// older than d that was still queued would have arrived before d. This holds only if d was published over MQTT, because other protocols can
+// arrived infers from the new delivery d which messages in the session record (q.uncertain) have left the queue. The queue delivers in
+// order, so an older message that has not arrived by now is gone. This holds only if d was published over MQTT, because other protocols can
 // set a priority that lets d overtake older messages.
 func (q *sessionQueue) arrived(d *leader.Delivery) {
 	if len(q.uncertain) == 0 {
@@ -164,7 +164,7 @@ func (q *sessionQueue) grant(d *leader.Delivery, m *convert.Message, dup bool) g
 	if !g.matched && d.Message.Exchange != c.server.cfg.Exchange { // deliver despite no subscription: it was published directly to the queue or routed by an operator's binding
 		return grant{matched: true, qos: min(m.QoS, 1)}
 	}
-	g.matched = g.queued || (g.matched && d.Message.Exchange == "") // a subscription without a queue gets routed messages from the feed, so do not send this copy too
+	g.matched = g.queued || (g.matched && d.Message.Exchange == "") // skip a routed message that matches only feed (QoS 0) subscriptions, since the feed delivers its own copy
 	return g
 }
 
@@ -229,8 +229,8 @@ func (q *sessionQueue) scheduleSweep() {
 	})
 }
 
-// sweep waits until the queue has committed all earlier acknowledgements. It then removes the acknowledged messages from the session record
-// and raises q.floor. The caller must not hold outbox.mu.
+// sweep waits until the queue has committed all earlier acknowledgements. It then removes the acknowledged messages from the session
+// record, and raises q.floor so that their packet IDs can be reused. The caller must not hold outbox.mu.
 func (q *sessionQueue) sweep(ctx context.Context) error {
 	b := q.box
 	b.mu.Lock()
@@ -257,9 +257,9 @@ func (q *sessionQueue) sweep(ctx context.Context) error {
 	return nil
 }
 
-// removals returns an update that removes finished messages from the session record. The first n entries of q.acknowledged must be
-// committed. If an entry's delivery lease has expired, the queue may have requeued the message and ignored the acknowledgement. That
-// message is therefore added to q.uncertain instead of q.gone.
+// removals returns an update that removes finished messages from the session record. The queue must have committed the first n entries of
+// q.acknowledged. If an entry's delivery lease has expired, the queue may have requeued the message and ignored the acknowledgement. Such a
+// message stays in the record and is added to q.uncertain.
 func (q *sessionQueue) removals(n int, floor uint64) mqttstate.Update {
 	now := time.Now()
 	for _, c := range q.acknowledged[:n] {
@@ -308,8 +308,8 @@ func (c *conn) pinInFlight(ctx context.Context) error {
 	return c.update(ctx, mqttstate.Update{Pin: pins})
 }
 
-// pinPending fixes the QoS of redeliveries that wait to be sent, if the subscriptions have changed since CONNECT. An earlier connection may
-// have sent these messages, and a resend must use the same QoS. pinPending returns the entries to add to the session record.
+// pinPending records the original QoS of the unsent redeliveries, if the subscriptions have changed since CONNECT. An earlier connection
+// may have sent these messages, and a resend must use the same QoS. pinPending returns the entries to add to the session record.
 func (q *sessionQueue) pinPending() (pins []mqttstate.Pinned) {
 	if q.before == nil || q.sub == nil {
 		return nil

@@ -15,8 +15,8 @@ func (s *subscription) asShare() []mqttstate.Share {
 	return []mqttstate.Share{{Name: s.share, Filter: s.filter, Options: uint8(s.options), ID: s.id}}
 }
 
-// joinShare adds the session to a shared subscription, or only updates its options if old is not nil. It records the membership before
-// declaring the queue. In the opposite order, the new queue would briefly have no members and could be deleted as unused.
+// joinShare adds the session to a shared subscription. If the session is already a member (old is not nil), it only updates the options. It
+// records the membership before declaring the queue, because a queue without members could be deleted as unused.
 func (c *conn) joinShare(ctx context.Context, old, s *subscription) error {
 	if c.session.generation == 0 {
 		if _, err := c.openRecord(ctx, mqttstate.Open{IfAbsent: true}); err != nil {
@@ -38,7 +38,7 @@ func (c *conn) joinShare(ctx context.Context, old, s *subscription) error {
 	return nil
 }
 
-// prepareHandovers creates the session's own queue if s needs it for handovers (see handover.go).
+// prepareHandovers creates a durable session's own queue if s has QoS 2, because shared QoS 2 messages are moved there (handover.go).
 func (c *conn) prepareHandovers(ctx context.Context, s *subscription) error {
 	if !c.session.durable || s.options.QoS() < 2 {
 		return nil
@@ -69,8 +69,8 @@ func (c *conn) openShare(ctx context.Context, s *subscription) (err error) {
 	return nil
 }
 
-// confirmMembership checks that the connection still owns its session, before an unbound shared queue is bound. If the session ended before
-// the queue was declared, its cleanup found no queue to delete. Once bound, the abandoned queue would collect messages forever.
+// confirmMembership checks that the connection still owns its session before it binds a new shared queue. The session may have ended just
+// before the queue was declared, in which case its cleanup missed the queue. Once bound, that queue would collect messages forever.
 func (c *conn) confirmMembership(ctx context.Context, s *subscription, queueName string) error {
 	if c.server.bound(new(c.binding(s, queueName))) {
 		return nil
@@ -104,7 +104,7 @@ func (c *conn) leaveShare(ctx context.Context, s *subscription) error {
 	return c.update(ctx, mqttstate.Update{Leave: s.asShare()})
 }
 
-// sharedGrant matches a message from a shared subscription's queue.
+// sharedGrant decides whether to send a message from a shared subscription's queue to the client, and with which options.
 func (s *source) sharedGrant(d *leader.Delivery, m *convert.Message) (g grant) {
 	if topicfilter.Match(s.share.filter, m.Topic) || d.Message.Exchange != s.decoder.Exchange {
 		g.add(s.share, m, false)
@@ -112,7 +112,7 @@ func (s *source) sharedGrant(d *leader.Delivery, m *convert.Message) (g grant) {
 	return g
 }
 
-// sendShared tries to process a shared subscription's first pending message, and reports whether it succeeded.
+// sendShared sends or discards a shared queue's first pending message. It returns false if a handover (handover.go) must finish first.
 func (s *source) sendShared(d *leader.Delivery) bool {
 	if s.handover.running {
 		return false

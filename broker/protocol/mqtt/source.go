@@ -20,8 +20,8 @@ const (
 	// leader to drop the consumers of an unreachable node.
 	attachTimeout = time.Minute
 	attachRetry   = 20 * time.Millisecond
-	// qos0Credit is the extra credit that the session queue's source grants after sending its first QoS 0 message. The client's in-flight
-	// limit does not apply to QoS 0, so the source can prefetch beyond that limit.
+	// qos0Credit is the extra prefetch for a session's queue, granted once the queue has delivered a QoS 0 message. The client's in-flight
+	// limit does not apply to QoS 0, so the consumer can prefetch beyond that limit.
 	qos0Credit = 256
 )
 
@@ -61,8 +61,8 @@ func (c *conn) newSource(ctx context.Context, name string, o core.ConsumeOptions
 	return &source{box: &c.box, subscriber: subscriber, decoder: convert.Decoder{Converter: c.server.converter}}, nil
 }
 
-// add starts a source. If wait is set, the first attempt to attach is synchronous. Further attempts run in the background, so the client
-// can still publish and ping.
+// add starts consuming from the queue of s. If wait is set, the first attempt to subscribe is synchronous. Further attempts run in the
+// background, so the client can still publish and ping.
 func (b *outbox) add(ctx context.Context, s *source, wait bool) {
 	attached := false
 	if wait {
@@ -128,7 +128,7 @@ func (s *source) Cancelled(err error) {
 	s.fail(packet.Errorf(packet.ImplementationSpecificError, "deliveries from the subscription's queue %q have ended: %v", s.subscriber.Queue.Name, err))
 }
 
-// fail closes the connection if the source is still needed.
+// fail closes the connection with err, unless the client has already unsubscribed or the connection is closing.
 func (s *source) fail(err error) {
 	s.box.mu.Lock()
 	defer s.box.mu.Unlock()
@@ -168,7 +168,7 @@ func (s *source) absorb(d *leader.Delivery) bool {
 		return false
 	}
 	s.bytes += d.Cost()
-	if f.held { // the message has now used two message credits, but its acknowledgement will refund only one
+	if f.held { // the queue delivered this message twice, using two credits; the client's ack refunds one, so refund the other now
 		s.credit++
 	}
 	f.held, f.lease = true, d.Lease
@@ -191,7 +191,7 @@ func (s *source) findFlight(d *leader.Delivery) (uint16, flight, bool) {
 	return 0, flight{}, false
 }
 
-// sendNext tries to process the first pending message, and reports whether it succeeded.
+// sendNext sends or discards the first pending message. It returns false if there is none or the message must wait.
 func (s *source) sendNext() bool {
 	if s.sub == nil || s.pending.len() == 0 || s.leaving {
 		return false
@@ -213,8 +213,8 @@ func (s *source) sendNext() bool {
 func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, noted bool) {
 	b := s.box
 	it := publishItem(m, g, b.conn.server.node.Clock)
-	// Send a redelivered QoS 0 message as new, without DUP. It may never have been sent: a new leader marks unsent messages redelivered
-	// too.
+	// A redelivered QoS 0 message is still sent, without DUP. The client may never have received it, because a new leader also marks unsent
+	// messages as redelivered.
 	dup = dup && g.qos > 0
 	it.from, it.cost, it.dup = s, d.Cost(), dup
 	switch {
@@ -252,7 +252,7 @@ func (s *source) discard(d *leader.Delivery, outcome leader.Answer) {
 	s.bytes += d.Cost()
 }
 
-// settle gathers a settlement for the next flush.
+// settle buffers an acknowledgement, rejection or requeue. A later flush forwards it to the queue.
 func (s *source) settle(seq uint64, outcome leader.Answer) {
 	if outcome != s.outcome {
 		s.flushSettlements()

@@ -69,7 +69,7 @@ func (c *conn) parseFilters(p *packet.Subscribe) ([]*subscription, error) {
 	return subs, nil
 }
 
-// subscriptionError returns a filter's error if the error must close the connection, and nil otherwise.
+// subscriptionError returns err if this failure of one topic filter must close the whole connection, and nil otherwise.
 func (c *conn) subscriptionError(err error) error {
 	if reasonOf(err) == packet.TopicFilterInvalid || (denied(err) && !c.server.cfg.DisconnectOnUnauthorized) {
 		c.deny("subscription", err)
@@ -154,8 +154,8 @@ func (c *conn) ensureQueue(ctx context.Context) error {
 	return c.openQueue(ctx, name, nil)
 }
 
-// declareQueue creates either a replicated queue or an exclusive queue. It reuses an existing replicated queue regardless of that queue's
-// arguments.
+// declareQueue creates a replicated queue if durable is set, and an exclusive queue otherwise. It reuses an existing replicated queue
+// regardless of that queue's arguments.
 func (c *conn) declareQueue(ctx context.Context, name string, durable bool) error {
 	existing := c.server.findQueue(c.key.VHost, name)
 	if existing != nil && !existing.Exclusive && durable {

@@ -15,7 +15,7 @@ type subscription struct {
 	share   string // the name of a shared subscription, or ""
 	filter  string
 	options packet.Options
-	queued  bool   // whether messages come from a queue rather than from the feed
+	queued  bool   // whether messages come from a queue rather than from the node's shared QoS 0 feed
 	id      uint32 // the subscription identifier, or 0
 
 	bindings []topology.Binding // bindings to the session's queue; more than one only if a change was interrupted
@@ -23,7 +23,7 @@ type subscription struct {
 	source   *source // set for a shared subscription
 }
 
-// subscriptionIDs lists subscription identifiers, without allocating for the first.
+// subscriptionIDs is a list of MQTT 5.0 Subscription Identifiers. A list with one element needs no allocation.
 type subscriptionIDs struct {
 	first uint32
 	more  []uint32
@@ -50,7 +50,7 @@ func (ids *subscriptionIDs) appendTo(p packet.Properties) packet.Properties {
 // grant holds a message's delivery options, combined from all matching subscriptions.
 type grant struct {
 	matched bool
-	queued  bool // whether a matching subscription uses a queue; if so, the feed's copy is skipped
+	queued  bool // a matching subscription has a queue, so the copy from the node's shared QoS 0 feed is not sent
 	qos     uint8
 	retain  bool
 	ids     subscriptionIDs

@@ -20,7 +20,7 @@ const (
 // Output gathers encoded packets for one write.
 type Output struct {
 	B   []byte    // output buffer, filled by an Encoder
-	Now time.Time // approximate write time of B, for core.Delivery.MayBeDuplicate
+	Now time.Time // approximate time at which B will be written; used to check whether a delivery's lease has expired
 
 	conn    net.Conn
 	client  *core.Client

@@ -24,8 +24,8 @@ const (
 	PacketProgress = 16 << 10
 )
 
-// lastCheck is the timeout of one extra read after the read deadline has passed. The deadline may have passed only because this process was
-// paused, so the extra read looks for data waiting in the socket before the client is declared idle.
+// lastCheck is the timeout of one extra read before a client is declared idle. If this process was paused, the read deadline can pass
+// although the client's data is waiting in the socket. The extra read finds that data.
 const lastCheck = 50 * time.Millisecond
 
 // Reader reads a client's socket on the client's goroutine.
@@ -46,7 +46,7 @@ type Reader struct {
 // BeginPacket restarts the timeout of ReadMore. The front end calls it after each complete packet.
 func (r *Reader) BeginPacket() { r.waited, r.received = 0, 0 }
 
-// ReadMore is like Read, but continues an incomplete packet. It also enforces PacketTimeout, unless Deadline is set.
+// ReadMore reads more of an incomplete packet. Unlike Read, it also enforces PacketTimeout, except while Deadline is set.
 func (r *Reader) ReadMore(ctx context.Context, p []byte) (int, error) {
 	if !r.Deadline.IsZero() {
 		return r.Read(ctx, p)
@@ -71,9 +71,8 @@ func (r *Reader) ReadMore(ctx context.Context, p []byte) (int, error) {
 	return n, err
 }
 
-// Read flushes the client's settlements and counters, then waits for data. While waiting, it calls Client.Attend after each Client.Wake.
-// The front end's Attend method therefore runs inside Read, and must not read from the socket. If Interrupt is called after ctx is done,
-// Read returns context.Cause(ctx).
+// Read flushes the client's settlements and counters, then waits for data. If Client.Wake is called during the wait, Read runs the front
+// end's Attend method, which must not read from the socket. If Interrupt is called after ctx is done, Read returns context.Cause(ctx).
 func (r *Reader) Read(ctx context.Context, p []byte) (int, error) {
 	return r.read(ctx, p, r.IdleTimeout)
 }
@@ -88,7 +87,7 @@ func (r *Reader) read(ctx context.Context, p []byte, timeout time.Duration) (int
 		if err := r.Conn.SetReadDeadline(deadline); err != nil {
 			return 0, err
 		}
-		// Interrupt sets a past deadline, which SetReadDeadline may just have overwritten. Check for the causes of an interrupt here.
+		// Interrupt works by expiring the read deadline, and the call above may have undone that. Check for a missed interrupt.
 		if ctx.Err() != nil {
 			return 0, context.Cause(ctx)
 		}

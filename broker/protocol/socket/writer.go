@@ -41,7 +41,7 @@ type Writer[T any] struct {
 	done    chan struct{} // made by Close
 }
 
-// Pool recycles item queues among a front end's Writers. The zero value is ready to use.
+// Pool recycles the slices in which a front end's Writers queue their output. The zero value is ready to use.
 type Pool[T any] struct{ pool sync.Pool }
 
 // maxPooledItems is the maximum capacity of a recycled item queue.

@@ -52,7 +52,7 @@ func (c *conn) acknowledge(f *frame.Frame) error {
 	return nil
 }
 
-// parseAcknowledgement finds the unacknowledged message that f names.
+// parseAcknowledgement parses an ACK or NACK frame and finds the unacknowledged message that it refers to.
 func (c *conn) parseAcknowledgement(f *frame.Frame) (a acknowledgement, err error) {
 	a.outcome = leader.Ack
 	if string(f.Command) == "NACK" {

@@ -64,7 +64,7 @@ func (c *conn) disconnect(ctx context.Context, f *frame.Frame) error {
 		e.cause = err
 		return e
 	}
-	if ctx.Err() != nil { // a refused SEND cancels ctx; receipts.await misses the refusal if the SEND requested no receipt
+	if ctx.Err() != nil { // detects a refused SEND that requested no receipt: the refusal cancels ctx, but receipts.await does not see it
 		return ctx.Err()
 	}
 	c.client.DeleteExclusiveQueues()

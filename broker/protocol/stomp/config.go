@@ -42,7 +42,7 @@ type Config struct {
 	MaxWebConnections int // web_stomp.max_connections
 }
 
-// The range of both frame size settings.
+// The valid range of MaxFrameSize and MaxFrameSizeUnauthenticated.
 const (
 	minFrameSize = 256
 	maxFrameSize = 512 << 20

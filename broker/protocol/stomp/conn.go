@@ -149,7 +149,7 @@ func (c *conn) handleFrames(ctx context.Context, f *frame.Frame) (err error) {
 		}
 		c.writer.AwaitRoom(ctx)
 		if err := c.receipts.await(ctx, maxWaitingReceiptBytes); err != nil {
-			return endReason(ctx) // await fails if ctx is done or a SEND was refused, and a refusal also cancels ctx with its reason
+			return endReason(ctx) // ctx holds the reason in every case, because a refused SEND also cancels ctx
 		}
 	}
 }
@@ -211,5 +211,5 @@ func (c *conn) Interrupt()                    { c.input.socket.Interrupt() }
 func (c *conn) Disconnect(reason *core.Error) { c.abort(toProtocolError(reason)) }
 func (c *conn) Status() core.Status           { return c.writer.Status() }
 
-// Details implements core.Detailer, with the columns of list_stomp_connections.
+// Details returns the connection's values for the columns of list_stomp_connections. It implements core.Detailer.
 func (c *conn) Details() map[string]any { return maps.Clone(c.details) }

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// test/compat/stomp has shown that RabbitMQ 4.2.5 uses these names.
+// The expected queue names are the ones that RabbitMQ 4.2.5 generates, as verified by test/compat/stomp.
 func TestSubscriptionQueueName(t *testing.T) {
 	for key, want := range map[string]string{"durable.é": "stomp-subscription-6tlA2CdKnBG19k_LR_mP0Q", "": "stomp-subscription-oI9UkGr9foM-KkSc5IjWJg"} {
 		if got := subscriptionQueueName(key, "d"); got != want {

@@ -24,7 +24,7 @@ const (
 	replyQueuePrefix = "/reply-queue/"
 )
 
-// destinationPrefixes are spelled and ordered as in RabbitMQ's errors.
+// destinationPrefixes lists the valid destination prefixes. Their spelling and order match RabbitMQ's error messages.
 var destinationPrefixes = [...]struct {
 	prefix string
 	kind   destinationKind
@@ -48,7 +48,7 @@ type destination struct {
 	key      string // the routing key, or the name of the queue
 }
 
-// parseDestination parses a destination header. /topic means topicExchange.
+// parseDestination parses a destination header. A /topic destination resolves to the exchange named by topicExchange.
 func parseDestination(text, topicExchange string) (destination, error) {
 	if text == "" {
 		return destination{}, errorf("Invalid destination", "Destination cannot be blank")
@@ -124,7 +124,7 @@ func appendSegment(dst []byte, s string) []byte {
 	return dst
 }
 
-// appendReplyTo appends a reply-to property as a destination.
+// appendReplyTo converts an AMQP reply-to property to a STOMP destination and appends it. A plain name gets the reply queue prefix.
 func appendReplyTo(dst, replyTo []byte) []byte {
 	for _, p := range destinationPrefixes {
 		if p.kind != kindTempQueue && len(replyTo) >= len(p.prefix) && string(replyTo[:len(p.prefix)]) == p.prefix {

@@ -55,7 +55,7 @@ func toProtocolError(err error) *protocolError {
 	return p
 }
 
-// responseTo returns err as the response to f.
+// responseTo converts err to an ERROR frame. If f requested a receipt, the ERROR carries that receipt ID.
 func responseTo(f *frame.Frame, err error) *protocolError {
 	e := *toProtocolError(err)
 	if id, ok := f.Header("receipt"); ok && e.receiptID == nil {

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
 )
 
-func TestGroupKeyHeaderIsEitherQueueArgumentOrMessageKey(t *testing.T) {
+func TestGroupKeyHeaderBecomesAQueueArgumentUnlessItHoldsAPerMessageKey(t *testing.T) {
 	for _, c := range []struct {
 		command, value string
 		argument       bool

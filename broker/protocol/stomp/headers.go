@@ -54,12 +54,12 @@ func parseUint(name string, value []byte, bits int) (uint64, error) {
 // isDurable reports whether a SUBSCRIBE or UNSUBSCRIBE is about a durable subscription.
 func isDurable(f *frame.Frame) bool { return isTrue(f, "durable") || isTrue(f, "persistent") }
 
-// parseQueueSpec applies the declaration headers to RabbitMQ's defaults for
-// a kind of destination.
+// parseQueueSpec builds a queue declaration from the headers of f. For absent headers, it uses RabbitMQ's defaults for the given kind of
+// destination.
 func parseQueueSpec(f *frame.Frame, kind destinationKind) (o core.QueueSpec, err error) {
 	o.Durable = kind == kindQueue
-	// Ignore a non-boolean "persistent" header instead of rejecting it. On a SEND, the same header also sets the delivery mode, and any
-	// value is valid for that purpose (a non-boolean value counts as false).
+	// Ignore a non-boolean "persistent" header instead of rejecting the frame. On a SEND, this header also sets the message's delivery
+	// mode, and there any value is allowed (a non-boolean value means transient).
 	persistent, _ := f.Header("persistent")
 	if b, ok := parseBool(persistent); ok {
 		o.Durable = b
@@ -82,13 +82,14 @@ func parseQueueSpec(f *frame.Frame, kind destinationKind) (o core.QueueSpec, err
 	return o, nil
 }
 
-// isGroupKeyArgument reports whether a header is the x-group-key queue argument, which enables message groups. On a SEND, the same header
-// may instead name the message's own group, so there it counts as the argument only if its value is a valid queue.GroupKey.
+// isGroupKeyArgument reports whether a header is the x-group-key queue argument, which enables message groups. A SEND may also use this
+// header to name the message's own group. On a SEND, it is therefore an argument only if its value is a valid queue.GroupKey.
 func isGroupKeyArgument(f *frame.Frame, name, value []byte) bool {
 	return string(name) == "x-group-key" && (string(f.Command) == "SUBSCRIBE" || queue.GroupKey(value).Valid())
 }
 
-// isWindowArgument reports whether a header configures the queue's deduplication. Only SUBSCRIBE can: on SEND, it applies to the message.
+// isWindowArgument reports whether a header is a queue argument that configures deduplication. That is possible only on a SUBSCRIBE. On a
+// SEND, the same headers apply to the message.
 func isWindowArgument(f *frame.Frame, name string) bool {
 	return string(f.Command) == "SUBSCRIBE" && (name == "x-cache-ttl" || name == queue.DeduplicationHeader)
 }

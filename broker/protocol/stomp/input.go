@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/socket"
 )
 
-// input is the frame reader's source.
+// input adapts the client's socket to the io.Reader that frame.Reader reads from.
 type input struct {
 	c        *conn
 	ctx      context.Context // context for reads; stored here because io.Reader has no context parameter

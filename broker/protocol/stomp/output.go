@@ -102,5 +102,5 @@ func (c *conn) sendHeartbeats(interval time.Duration) (stop func()) {
 			timer.Reset(interval / 2)
 		}
 	})
-	return func() { timer.Stop() } // a running callback may undo Stop, but heartbeats still end once the closed writer rejects one
+	return func() { timer.Stop() } // a running callback may restart the timer; that is harmless, since it stops once the writer is closed
 }

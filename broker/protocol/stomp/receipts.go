@@ -22,7 +22,7 @@ const (
 // receipts passes RECEIPT frames to the writer in request order. It implements confirm.Hearer and is safe for concurrent use.
 type receipts struct {
 	writer  *socket.Writer[output]
-	refused func(*protocolError) // called when the next receipt belongs to a refused SEND
+	refused func(*protocolError) // called when the oldest unsent receipt belongs to a SEND that the broker refused
 
 	mu      sync.Mutex
 	waiting []receipt // unsent receipts; waiting[first] blocks the rest until its SEND has an outcome
@@ -55,7 +55,7 @@ func (r *receipts) add(id []byte, ready bool) (tag uint64) {
 	return tag
 }
 
-// Confirmed records the outcome of SEND frames.
+// Confirmed records the outcomes of published SEND frames, which allows their receipts to be sent.
 func (r *receipts) Confirmed(tags []uint64, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -89,7 +89,7 @@ func (r *receipts) advance() {
 	}
 }
 
-// refusal returns an ERROR if the next receipt belongs to a refused SEND. The ERROR replaces that receipt.
+// refusal returns the ERROR to send in place of the oldest unsent receipt if the broker refused its SEND, and nil otherwise.
 func (r *receipts) refusal() *protocolError {
 	if r.first == len(r.waiting) || r.waiting[r.first].err == nil {
 		return nil
@@ -129,14 +129,14 @@ func (r *receipts) await(ctx context.Context, limit int) error {
 func (r *receipts) drain(timeout time.Duration) *protocolError {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	refusal, _ := r.await(ctx, 0).(*protocolError) // after a timeout, the client gets no more receipts
+	refusal, _ := r.await(ctx, 0).(*protocolError) // ignore a timeout; the remaining receipts are then not sent
 	return refusal
 }
 
 // sendReceipt sends a RECEIPT for f, if f requests one.
 func (c *conn) sendReceipt(f *frame.Frame) {
 	if id, ok := f.Header("receipt"); ok {
-		c.client.Flush() // forward ACKs before the RECEIPT, after which the client may expect other connections to see their effect
+		c.client.Flush() // forward buffered ACKs first: once the client has the RECEIPT, it may expect other connections to see their effect
 		c.receipts.add(id, true)
 	}
 }

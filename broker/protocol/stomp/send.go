@@ -38,7 +38,7 @@ func (c *conn) declare(ctx context.Context, f *frame.Frame, kind destinationKind
 	return c.session.DeclareQueue(ctx, spec)
 }
 
-// declareOnce declares the queue for a /queue destination. If this connection has already declared it, it only returns true.
+// declareOnce declares the queue of a /queue destination. If this connection has done so before, it does nothing and returns true.
 func (c *conn) declareOnce(ctx context.Context, f *frame.Frame, d destination) (remembered bool, err error) {
 	if d.kind != kindQueue {
 		return false, nil
@@ -70,7 +70,7 @@ func (c *conn) send(ctx context.Context, f *frame.Frame) error {
 	}
 	receiptID, hasReceipt := f.Header("receipt")
 	p := &c.publication
-	defer func() { p.Message.Body = nil }() // Body points into the read buffer, and would keep a replaced buffer alive
+	defer func() { p.Message.Body = nil }() // Body points into the read buffer; clear it so that the buffer can be freed once the reader replaces it
 	if err := c.prepare(ctx, f, d, hasReceipt || tx != nil); err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (c *conn) send(ctx context.Context, f *frame.Frame) error {
 	return err
 }
 
-// prepare fills c.publication from a SEND.
+// prepare converts a SEND frame to the broker's message format and stores the result in c.publication.
 func (c *conn) prepare(ctx context.Context, f *frame.Frame, d destination, reliable bool) error {
 	replyTo, err := c.tempQueue(ctx, f)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 
 var errFull = errors.New("the queue is full")
 
-func TestReceiptsFollowCommitsInOrder(t *testing.T) {
+func TestReceiptsAreSentInOrderAfterTheirMessagesAreConfirmed(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		a := r.connect()
 		r.HoldConfirms()

@@ -159,7 +159,7 @@ func (c *conn) consumeOwnQueue(ctx context.Context, f *frame.Frame, s *subscript
 	}
 	s.randomQueue = !chosen
 	named, _ := f.Header("x-queue-name")
-	o.DiscardUnselected = len(named) == 0 // a named queue keeps unmatched messages, since another subscriber may select them
+	o.DiscardUnselected = len(named) == 0 // with x-queue-name, keep the messages that fail the selector, since another subscriber may want them
 	if err = c.session.Bind(ctx, topology.Binding{Source: d.exchange, Destination: q.Name, RoutingKey: d.key}); err == nil {
 		err = c.consume(ctx, s, q.Name, o)
 	}

@@ -8,13 +8,13 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
 )
 
-// The overhead of a transaction and its entries, counted against the connection's buffer limit.
+// The approximate memory used by a transaction and by each of its entries. It counts against the connection's buffer limit.
 const (
 	transactionBytes = 512
 	entryBytes       = 64
 )
 
-// transaction buffers the frames that name it until COMMIT.
+// transaction buffers the SEND, ACK and NACK frames of one STOMP transaction until COMMIT.
 type transaction struct {
 	c                *conn
 	sends            *core.Transaction

@@ -109,7 +109,7 @@ func (c *conn) listSubscriptions(ctx context.Context, exchange string) (string, 
 	return c.formatList("Subscriptions", lines), nil
 }
 
-// formatList formats a list, omitting lines that might not fit in a stanza.
+// formatList formats a list as text. If the list might not fit in a stanza, it is cut short and ends with "and N more".
 func (c *conn) formatList(title string, lines []string) string {
 	const escapedBytes = len("&amp;") // longest escape for one byte
 	var text strings.Builder

@@ -68,8 +68,8 @@ func newConn(g *Gateway, nc net.Conn, state *tls.ConnectionState) *conn {
 	return c
 }
 
-// open logs in to the broker and then performs the XMPP handshake. The XMPP server starts routing stanzas after the handshake, so in the
-// opposite order they could reach a gateway whose login then fails.
+// open logs in to the broker and then performs the XMPP handshake. The login comes first because the XMPP server starts sending stanzas
+// right after the handshake, and a gateway whose login failed could not handle them.
 func (c *conn) open(ctx context.Context) error {
 	id, err := c.host.Identify(ctx, c.cfg.User, c.nc.RemoteAddr())
 	if err != nil {
@@ -238,7 +238,7 @@ func (c *conn) Blocked(string) {}
 // Flush does nothing, because package core batches the acknowledgements.
 func (c *conn) Flush() {}
 
-// Attend stops each feed whose consumer was canceled by the broker.
+// Attend rechecks vhost access after a permission change, and stops delivering to subscribers whose consumers the broker has canceled.
 func (c *conn) Attend(_ context.Context, permissionsChanged bool) {
 	if permissionsChanged {
 		if err := c.client.Identity().VHostAccess(c.cfg.VHost); err != nil {

@@ -16,8 +16,8 @@ import (
 // prefetch limits the unacknowledged deliveries per subscriber. Unwritten deliveries are also limited by the core's byte credit.
 const prefetch = 32
 
-// A feed consumes from a subscriber's queue. It implements core.Sink. A stopped feed writes no more deliveries, but stays open until the
-// next ping returns from the XMPP server, because only then can the deliveries already written be acknowledged.
+// A feed consumes from a subscriber's queue. It implements core.Sink. A delivery is acknowledged only when a ping sent after it returns
+// from the XMPP server. A stopped feed therefore writes no more deliveries, but keeps its consumer open until the next ping returns.
 type feed struct {
 	c          *conn
 	owner      *subscriber
@@ -62,7 +62,7 @@ type sentDelivery struct {
 	outcome leader.Answer
 }
 
-// encoder implements socket.Encoder. It also records which deliveries were written before the ping.
+// encoder implements socket.Encoder. It also records which deliveries precede each ping, because the ping's return acknowledges them.
 type encoder struct {
 	c      *conn
 	closed atomic.Bool // set once the closing connection has requeued its unacknowledged deliveries
@@ -103,7 +103,7 @@ func (e *encoder) encodeDelivery(out *socket.Output, o *output) {
 	start, outcome := len(out.B), leader.Ack
 	out.B = m.Append(out.B)
 	if max(len(out.B)-start, o.bodyBytes) > c.cfg.MaxStanzaSize {
-		// An oversized stanza would make the XMPP server close the stream. Reject the message, since a redelivery would do the same.
+		// An oversized stanza would make the XMPP server close the stream. Reject the message, since it would be too large on every retry.
 		c.client.Logger().Warn("message rejected: its stanza is larger than xmpp.max_stanza_size",
 			"queue", d.Consumer.Queue.Name, "bytes", o.bodyBytes, "limit", c.cfg.MaxStanzaSize)
 		notice := fmt.Sprintf("A message of %d bytes was not delivered, because stanzas are limited to %d bytes.", o.bodyBytes, c.cfg.MaxStanzaSize)

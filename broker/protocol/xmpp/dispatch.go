@@ -28,7 +28,7 @@ func (e *envelope) response(kind string) *stanza.Element {
 	return stanza.New("", e.name, "type", kind, "id", e.id, "from", e.to.String(), "to", e.from.String())
 }
 
-// handle acts on one stanza, and responds with an error if that fails.
+// handle processes one stanza. If processing fails, it sends a stanza error to the sender.
 func (c *conn) handle(ctx context.Context, in input) {
 	e := in.element
 	env, err := c.parseEnvelope(e)
@@ -132,8 +132,8 @@ func (c *conn) address(exchange, key string) stanza.JID {
 	return stanza.JID{Local: stanza.EscapeLocal(exchange), Domain: c.cfg.Domain, Resource: stanza.EscapeResource(key)}
 }
 
-// parseAddress is the inverse of c.address. It rejects an exchange name that is escaped differently than EscapeLocal would escape it,
-// because each spelling of the same exchange would appear as a separate contact in the user's roster.
+// parseAddress returns the exchange and routing key that a JID stands for. It accepts only the escaping that EscapeLocal produces, because
+// each spelling of the same exchange would appear as a separate contact in the user's roster.
 func parseAddress(j stanza.JID) (exchange, key string, err error) {
 	if exchange, err = parseName("exchange name", j.Local); err != nil {
 		return "", "", err

@@ -16,7 +16,7 @@ const (
 	electionPoll = 250 * time.Millisecond
 	// rankDelay separates the nodes' turns to connect. It lets one node connect and announce its connection before the next node tries.
 	rankDelay = 750 * time.Millisecond
-	// leaderlessLimit is how long the gateway stays connected without a majority. It is long enough to ride out a Raft election.
+	// leaderlessLimit is how long the gateway stays connected while its node has no cluster majority. It outlasts a Raft election.
 	leaderlessLimit = 5 * time.Second
 )
 
@@ -28,13 +28,13 @@ type Cluster interface {
 	Announce(connected bool)
 }
 
-// Standing is a node's position in the election.
+// Standing is a node's state in the election that decides which node connects to the XMPP server.
 type Standing struct {
 	Eligible      bool // the node is neither drained nor stopping
 	Majority      bool // the node can reach a majority of the cluster
 	Rank          int  // number of reachable nodes ranked before this one
 	PeerConnected bool // the gateway of a reachable node is connected
-	Outranked     bool // the connected peer is ranked before this node
+	Outranked     bool // another node's gateway is connected, and that node is ranked before this one
 }
 
 // awaitTurn blocks until it is this node's turn to connect or ctx is done.

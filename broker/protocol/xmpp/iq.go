@@ -60,7 +60,7 @@ func addInfo(result *stanza.Element, exchange string) {
 	}
 }
 
-// addItems lists as many exchanges as fit in a stanza.
+// addItems adds the visible exchanges to a service discovery response, as many as fit in a stanza.
 func (c *conn) addItems(result *stanza.Element) {
 	size := 0
 	for _, x := range c.visibleExchanges() {

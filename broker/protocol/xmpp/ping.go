@@ -25,7 +25,7 @@ type pings struct {
 	sentAt  time.Time
 	heardAt time.Time // when the last stanza was handled
 
-	stopped []*feed // feeds stopped since the last ping was sent; they close when the next ping returns
+	stopped []*feed // subscriber feeds stopped since the last ping was sent; they close when the next ping returns
 	closing []*feed // feeds to close when the ping in flight returns
 }
 
@@ -48,8 +48,8 @@ func (c *conn) pingIfNeeded() {
 	c.writer.Send(output{encoded: ping.Append(nil), isPing: true}, 0)
 }
 
-// handleEcho checks whether a stanza is the returning ping or the server's response to that ping. If so, it settles the deliveries written
-// before the ping.
+// handleEcho handles a stanza from the gateway's own domain. If it is the gateway's ping coming back, or the server's response to that
+// ping, the deliveries written before the ping are settled.
 func (c *conn) handleEcho(ctx context.Context, env *envelope) {
 	p := &c.pings
 	if env.name != "iq" || p.id == "" || env.id != p.id {
@@ -75,7 +75,8 @@ func (c *conn) handleEcho(ctx context.Context, env *envelope) {
 	}
 }
 
-// keepAlive fails if the server has stopped responding. Unprocessed input counts as activity.
+// keepAlive schedules a ping on an idle connection, and fails if a ping has timed out. The timeout does not apply while received stanzas
+// are waiting to be handled (backlog is true).
 func (c *conn) keepAlive(backlog bool) error {
 	p := &c.pings
 	silence := time.Since(p.heardAt)

@@ -30,7 +30,7 @@ type subscriber struct {
 	failing   bool      // a failure to consume has been logged
 }
 
-// resource is one client of a subscriber.
+// resource is an XMPP resource: one of a subscriber's connected clients.
 type resource struct {
 	priority int
 	// exchanges is the set of exchanges to which this resource has reported itself available. A single flag would not do: a user who
@@ -54,7 +54,7 @@ func (c *conn) handlePresence(ctx context.Context, env *envelope, e *stanza.Elem
 		}
 	case err != nil:
 		if env.kind != "subscribed" {
-			return nil // send no error, because clients send presence to all their contacts automatically
+			return nil // ignore it without an error, because clients automatically send their presence to all their contacts
 		}
 	case env.kind == "subscribed":
 		err = c.handleSubscribed(ctx, user, exchange, key)
@@ -73,7 +73,7 @@ func (c *conn) handlePresence(ctx context.Context, env *envelope, e *stanza.Elem
 	return err
 }
 
-// handleSubscribe responds by requesting the user's presence. The subscription is created when the user approves.
+// handleSubscribe answers a user's presence subscription request with one of its own. The queue is bound once the user approves.
 func (c *conn) handleSubscribe(ctx context.Context, user stanza.JID, exchange, key string) error {
 	if err := c.checkSubscription(ctx, user, exchange, key); err != nil {
 		return err
@@ -86,7 +86,7 @@ func (c *conn) handleSubscribed(ctx context.Context, user stanza.JID, exchange, 
 	if err := c.client.RequireLease(ctx); err != nil {
 		return err
 	}
-	if key != "" || len(c.bindings(user, exchange)) == 0 { // skip the bind if the user is only approving an earlier bind command (no key, and a binding exists)
+	if key != "" || len(c.bindings(user, exchange)) == 0 { // bind, unless a bind command has already created the binding and the user is now only approving it
 		if err := c.bind(ctx, user, exchange, key, topology.Arguments{approvedArgument: true}); err != nil {
 			return err
 		}
@@ -162,7 +162,7 @@ func (c *conn) handleBounce(env *envelope) {
 // updateFeed starts, redirects or stops a subscriber's deliveries, and forgets a subscriber who is offline.
 func (c *conn) updateFeed(ctx context.Context, s *subscriber) {
 	switch {
-	case s.feed != nil && s.feed.to.Load() == nil: // the feed is stopping; a new feed must wait until its messages are requeued, to keep them in order
+	case s.feed != nil && s.feed.to.Load() == nil: // the old consumer is stopping; start no new one until its messages are requeued, to keep them in order
 	case s.feed != nil && len(s.resources) == 0:
 		c.stopFeed(s)
 	case s.feed != nil:
@@ -225,7 +225,7 @@ func (c *conn) retrySubscribers(ctx context.Context) {
 		}
 		c.updateFeed(ctx, s)
 		if time.Since(now) > tickInterval {
-			return // updateFeed can block on leaderless queues; leave the rest for the next tick, so that stanzas are read
+			return // updateFeed can block on leaderless queues; defer the other subscribers so that incoming stanzas get handled
 		}
 	}
 }

@@ -87,7 +87,7 @@ type publishes struct {
 	pending map[uint64]publish
 }
 
-// add waits for a free slot and returns the tag of the publish.
+// add registers a pending publish and returns its confirm tag. It blocks while maxUnconfirmed publishes are pending.
 func (ps *publishes) add(ctx context.Context, p publish) (uint64, error) {
 	select {
 	case ps.slots <- struct{}{}:
@@ -101,7 +101,7 @@ func (ps *publishes) add(ctx context.Context, p publish) (uint64, error) {
 	return ps.lastTag, nil
 }
 
-// Confirmed responds to the senders of these publishes.
+// Confirmed reports the outcome of the given publishes to their XMPP senders. It implements confirm.Hearer.
 func (ps *publishes) Confirmed(tags []uint64, err error) {
 	for _, tag := range tags {
 		ps.mu.Lock()

@@ -253,7 +253,7 @@ func (r *rig) expectQueue(name string, ready, unacked int) {
 	}
 }
 
-// declare creates and binds an ordinary queue without the gateway's marker.
+// declare creates and binds an ordinary queue, without the argument that marks a queue as the gateway's.
 func (r *rig) declare(name, exchange, key string) {
 	must(r.Apply(r.t.Context(), topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: name, Durable: true, Group: 1}}))
 	must(r.Apply(r.t.Context(), topology.Bind{Binding: topology.Binding{VHost: "/", Source: exchange, Destination: name, RoutingKey: key}}))

@@ -83,7 +83,7 @@ func TestAMQP10MessagesAreConverted(t *testing.T) {
 	})
 }
 
-func TestDeliveryIsAcknowledgedOnlyAfterALaterPing(t *testing.T) {
+func TestDeliveryIsAckedOnlyWhenASubsequentPingCompletes(t *testing.T) {
 	run(t, func(r *rig) {
 		s := r.online()
 		s.holdPings()
@@ -150,7 +150,7 @@ func TestBouncedDeliveryStaysQueued(t *testing.T) {
 	})
 }
 
-func TestABounceRequeuesTheRestOfAMessageGroup(t *testing.T) {
+func TestBouncedMessageIsRequeuedAlongWithLaterMessagesInItsGroup(t *testing.T) {
 	run(t, func(r *rig) {
 		grouped := policy.Policy{Name: "p", Pattern: ".", Definition: map[string]any{"group-key": "routing-key"}}
 		must(r.Apply(r.t.Context(), topology.SetPolicy{VHost: "/", Policy: grouped}))

@@ -28,7 +28,7 @@ func (c *conn) isSubscription(q *topology.Queue) bool {
 	return q != nil && q.Arguments[markerArgument] == c.cfg.Domain && !q.Exclusive && !q.Stream()
 }
 
-// subscriberOf returns the user who owns the subscription queue q. It returns false unless that user is on the allow-list.
+// subscriberOf returns the user who owns the subscription queue q. It returns false if there is none or the user is not allow-listed.
 func (c *conn) subscriberOf(q *topology.Queue) (user stanza.JID, ok bool) {
 	if !c.isSubscription(q) {
 		return user, false
@@ -61,7 +61,7 @@ func (c *conn) bindings(user stanza.JID, exchange string) []*topology.Binding {
 	return slices.DeleteFunc(c.allBindings(user), func(b *topology.Binding) bool { return b.Source != exchange })
 }
 
-// findSubscribers schedules a probe of every subscriber.
+// findSubscribers finds the users who have a subscription queue, and schedules a presence probe for each of them.
 func (c *conn) findSubscribers(ctx context.Context) error {
 	if err := c.client.RequireLease(ctx); err != nil {
 		return err
@@ -80,7 +80,7 @@ func errForeignQueue(user stanza.JID) error {
 	return errorf("cancel", "conflict", "queue '%s' exists and does not belong to this gateway; an operator must delete it first", user)
 }
 
-// checkSubscription runs c.bind's checks in advance, so that a refused subscription leaves no queue behind.
+// checkSubscription checks that the user may subscribe. It runs before the queue is declared, so that a refusal leaves no queue behind.
 func (c *conn) checkSubscription(ctx context.Context, user stanza.JID, exchange, key string) error {
 	name := user.String()
 	if len(name) > maxNameBytes {

@@ -77,7 +77,7 @@ func (s *scanner) expectAtom(name string) {
 	}
 }
 
-// number returns an int64 or a float64.
+// number scans a numeric literal and returns it as an int64 or a float64.
 func (s *scanner) number() (n any) {
 	var err error
 	token := s.token(numeral, "a number")

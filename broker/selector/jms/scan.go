@@ -53,7 +53,7 @@ func (p *parser) Scan(text string) (t syntax.Token, size int, problem string) {
 	return t, 0, fmt.Sprintf("unexpected character %q", c)
 }
 
-// startsName follows Java's rule for identifiers.
+// startsName reports whether an identifier may start with c, by Java's rules.
 func startsName(c rune) bool { return unicode.In(c, unicode.L, unicode.Nl, unicode.Sc, unicode.Pc) }
 
 // leadingName returns the name at the start of text. Unlike a Java identifier, a name may contain periods.

@@ -23,7 +23,7 @@ const (
 	MaxTokens     = 200
 )
 
-// Section identifies the source of a name's value.
+// Section says where a name in a filter gets its value: from a section of the message, or from the clock.
 type Section uint8
 
 // The sections.
@@ -40,7 +40,7 @@ var PropertyNames = []string{
 	"absolute_expiry_time", "creation_time", "group_id", "group_sequence", "reply_to_group_id",
 }
 
-// Name is a value that a filter reads.
+// Name identifies an input of a filter, such as a message property or the current time.
 type Name struct {
 	Section Section
 	Field   string

@@ -14,7 +14,7 @@ import (
 // blockBytes limits the size of a block. A block with a single message may be larger.
 const blockBytes = 64 << 10
 
-// slotBytes is the size of a directory slot: entry index (8 bytes), ordinal (4) and the message's end offset (4).
+// slotBytes is the size of one message's slot in a block's directory: log index (8 bytes), ordinal (4) and end offset (4).
 const slotBytes = 16
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

@@ -25,8 +25,8 @@ func (s *Store) TrimHead(live Live) error {
 	return nil
 }
 
-// Reclaim examines one file, the first that ends at or after entry index from. It removes the file if it has no live messages, and compacts
-// it if at most 50% is live. Even on error, next is the value of from for the following file. It is 0 if no file was left.
+// Reclaim examines the first file that ends at or after the given entry index. It removes the file if it has no live messages, and compacts
+// it if at most 50% is live. It returns the index to pass to the next call, even on error, or 0 if no file was left to examine.
 func (s *Store) Reclaim(from uint64, live Live) (next uint64, err error) {
 	i := s.search(from)
 	if i == len(s.files) {
@@ -60,7 +60,7 @@ func (f *file) liveBytes(live Live) (total int64) {
 
 // compact rewrites file i, keeping only the live messages.
 func (s *Store) compact(i int, live Live) error {
-	var refs []queue.Ref // live holds a lock while it yields, so collect the refs first and do the I/O afterward
+	var refs []queue.Ref // the callback below runs under a lock, so collect the refs first and do the I/O afterward
 	live(s.files[i].first, s.files[i].last, func(index uint64, ordinals []uint32) bool {
 		for _, ordinal := range ordinals {
 			refs = append(refs, queue.Ref{Index: index, Ordinal: ordinal})

@@ -93,7 +93,8 @@ func writeMethod(w *bytes.Buffer, c class, m method) {
 	fmt.Fprint(w, "return b\n}\n")
 }
 
-// writeFields calls bits() for each group of consecutive bit fields (packed on the wire), and one() for each remaining field.
+// writeFields generates code for the fields. Consecutive bit fields, which are packed on the wire, go to the first callback as a group.
+// Every other field goes to the second callback.
 func writeFields(w *bytes.Buffer, fields []field, bits func(*bytes.Buffer, []field), one func(field)) {
 	for len(fields) > 0 {
 		if fields[0].Type != "bit" {

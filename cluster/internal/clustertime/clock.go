@@ -47,9 +47,9 @@ type sample struct {
 	from, to time.Duration
 }
 
-// baseOf returns the base (see Clock) of a clock that showed t at an unknown moment in the sample's interval. Of the possible bases, it
-// picks the one closest to near, so it reports only skew that is certain. A network delay or a pause widens the interval, and therefore
-// never looks like skew.
+// baseOf converts a clock reading t to a base (see Clock). The reading was taken at an unknown moment between request and response, so a
+// range of bases is possible. baseOf picks the one closest to "near". A network delay or a pause only widens that range, and therefore
+// never looks like clock skew.
 func (s sample) baseOf(t, near int64) int64 { return min(max(near, t-int64(s.to)), t-int64(s.from)) }
 
 // New returns a Clock. Until it has synchronized with its peers, the Clock follows the given wall clock.
@@ -68,7 +68,7 @@ func (c *Clock) Now() time.Time {
 // Ready returns a channel that is closed once callers can rely on Now.
 func (c *Clock) Ready() <-chan struct{} { return c.ready }
 
-// Read returns this node's report to a peer.
+// Read returns this node's wall clock and estimated cluster time, for sending to a peer.
 func (c *Clock) Read() Reading {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -101,9 +101,9 @@ func (c *Clock) SetMembers(n int) {
 
 // Decide forces the clock to become ready when no peer knows the cluster time and no majority agrees.
 //
-// lastStored is the newest timestamp in this node's data, so any clock behind it is ignored as wrong. Decide picks the earliest remaining
-// clock, because a clock that is ahead would expire messages too soon. Without readings from a majority, the node keeps its own wall clock
-// and synchronizes later.
+// It picks the earliest plausible clock, because a clock that is ahead would expire messages too soon. A clock is implausible if it is
+// behind lastStored, the newest timestamp in this node's data. Without readings from a majority, the node keeps its own wall clock and
+// synchronizes later.
 func (c *Clock) Decide(lastStored time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -147,7 +147,7 @@ func (c *Clock) adjust() {
 	}
 }
 
-// survey drops stale samples and reads the wall clock. The caller holds mu.
+// survey drops stale peer readings, and returns the remaining ones together with the local wall clock. The caller holds mu.
 func (c *Clock) survey() survey {
 	own := sample{from: time.Since(c.origin)}
 	own.Wall = c.wall().UnixNano()

@@ -31,7 +31,7 @@ func startAll(members int) (nodes []*node) {
 	return nodes
 }
 
-// exchange lets the earlier samples expire, and connects the given nodes.
+// exchange waits for the earlier clock readings to expire, then has the given nodes exchange new ones.
 func exchange(nodes ...*node) {
 	time.Sleep(sampleLifetime + time.Second)
 	for range 2 {

@@ -14,8 +14,8 @@ type survey struct {
 	olderPeers int     // number of connected peers whose release does not report a clock
 }
 
-// medians returns the known clocks that could be the cluster-wide median, depending on what the unknown clocks show. There is exactly one
-// if all clocks of an odd-sized cluster are known. The result is empty if fewer than a majority are known.
+// medians returns the known clocks that could be the median of all nodes' clocks. Several can qualify, because each unknown clock may be
+// early or late. Exactly one does if all clocks of an odd-sized cluster are known, and none if fewer than a majority are known.
 func (v survey) medians() []int64 {
 	if len(v.bases) < v.majority {
 		return nil
@@ -23,7 +23,7 @@ func (v survey) medians() []int64 {
 	return v.bases[len(v.bases)-v.majority : v.majority]
 }
 
-// agreed returns the median if the unknown clocks cannot change it by more than the tolerance.
+// agreed returns the median of the nodes' clocks. ok is false if the clocks not yet known could shift it by more than the tolerance.
 func (v survey) agreed() (base int64, ok bool) {
 	m := v.medians()
 	if len(m) == 0 || distance(m[0], m[len(m)-1]) > tolerance {

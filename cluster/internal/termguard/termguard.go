@@ -11,17 +11,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Store wraps a raft.StableStore with the guard. Only Raft may use a Store.
+// Store is a raft.StableStore that terminates the calling goroutine if the term cannot be stored. Only Raft may use it.
 type Store struct {
 	raft.StableStore
-	// Failed is called just before the guard ends Raft's main loop. It must trigger a Raft shutdown without blocking.
+	// Failed is called if the term cannot be stored, just before Raft's main loop is ended. It must start a shutdown without blocking.
 	Failed func(error)
 
 	running atomic.Bool
 }
 
-// Arm enables the guard, which terminates any goroutine that fails to store the term. Call it only after raft.NewRaft, because NewRaft
-// stores the term on the caller's own goroutine.
+// Arm enables the guard, which terminates any goroutine that fails to store the term. Call it only after raft.NewRaft. NewRaft stores the
+// term on its caller's goroutine, which must not be terminated.
 func (s *Store) Arm() { s.running.Store(true) }
 
 // SetUint64 stores a value. If the term cannot be stored, SetUint64 terminates Raft's main goroutine. Returning an error would make Raft

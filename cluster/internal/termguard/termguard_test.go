@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// failingDisk stores only the first term.
+// failingDisk is a stable store that fails to store any term after the first.
 type failingDisk struct{ raft.StableStore }
 
 func (d failingDisk) SetUint64(key []byte, value uint64) error {

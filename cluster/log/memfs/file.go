@@ -150,7 +150,7 @@ func (n *node) clone() *node {
 	return c
 }
 
-// check is called with the disk's lock held.
+// check fails if the file is closed or the disk has crashed. The caller holds the disk's lock.
 func (f *file) check() error {
 	if f.closed {
 		return fs.ErrClosed

@@ -78,7 +78,7 @@ func (d *FS) Crash() *FS {
 	return d.forkLocked()
 }
 
-// Fork is like Crash, but d stays usable. The old process can keep using d until it exits, without affecting the returned disk.
+// Fork returns the disk as it would be after a crash now, but leaves d usable. Later writes to d do not affect the returned disk.
 func (d *FS) Fork() *FS {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -20,7 +20,7 @@ func must(t *testing.T, errs ...error) {
 	}
 }
 
-func TestCrashLosesWhatWasNotSynced(t *testing.T) {
+func TestCrashKeepsSyncedDataButMayLoseUnsyncedWrites(t *testing.T) {
 	var lost, kept, torn int
 	for seed := range uint64(200) {
 		d := New(seed)

@@ -13,7 +13,7 @@ import (
 )
 
 // A snapshot that does not fit on the disk leaves no files behind.
-func TestSnapshotOnAFullDiskLeavesNothing(t *testing.T) {
+func TestPartialSnapshotFilesAreDeletedWhenTheDiskIsFull(t *testing.T) {
 	for name, end := range map[string]func(raft.SnapshotSink) error{
 		"cancelled": raft.SnapshotSink.Cancel,
 		"closed":    raft.SnapshotSink.Close,

@@ -20,8 +20,8 @@ import (
 // metaBytesMax is the size of the largest metadata file to search for a flipped bit. The search takes quadratic time.
 const metaBytesMax = 4 << 10
 
-// EnableRepair lets List and Open repair a single flipped bit in a snapshot, logging each repair. For a single-replica group, this is the
-// only remedy: no peer has a copy, and the log entries that the snapshot covers are gone. Call EnableRepair before using the store.
+// EnableRepair lets List and Open repair a single flipped bit in a snapshot, logging each repair. A single-replica group has no other
+// remedy, since no peer has a copy and the log entries that the snapshot covers are gone. Call EnableRepair before using the store.
 func (s *Store) EnableRepair(logger *slog.Logger) { s.repairer = &repairer{logger: logger} }
 
 // readMeta reads a snapshot's metadata file. If the metadata is inconsistent and repair is enabled, it tries a repair first.
@@ -34,7 +34,7 @@ func (s *Store) readMeta(id string) ([]byte, error) {
 	m, ok := parseMeta(b, id)
 	state, err := os.Stat(filepath.Join(dir, stateName))
 	if err != nil || (ok && m.Size == state.Size()) {
-		return b, nil // if the state file is missing, Open will report that
+		return b, nil // nothing to repair: the metadata is consistent, or the state file is missing, which Open reports
 	}
 	err = s.repairer.repair(dir)
 	if err != nil {
@@ -115,8 +115,8 @@ func findFlippedBit(dir string) (file string, bit int64, err error) {
 	return metaName, candidates[0], nil
 }
 
-// locateBit finds the flipped bit that explains a checksum difference in data of the given size. A CRC is linear, so a bit's effect depends
-// only on its distance from the end. In 100 MB, multi-bit corruption has a 1 in 10^10 chance of a false match.
+// locateBit finds the single flipped bit that would explain a checksum difference. It needs only the size of the data, because a bit's
+// effect on a CRC depends only on its distance from the end. In 100 MB, multi-bit corruption has a 1 in 10^10 chance of a false match.
 func locateBit(difference uint64, size int64) (bit int64, ok bool) {
 	effect := uint64(1)
 	for bit = size*8 - 1; bit >= 0; bit-- {

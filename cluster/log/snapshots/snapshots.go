@@ -24,7 +24,7 @@ import (
 
 const (
 	kept       = 2
-	unfinished = ".tmp" // suffix of an unfinished snapshot's ID; hashicorp/raft defines all these names
+	unfinished = ".tmp" // suffix that hashicorp/raft gives to an unfinished snapshot's ID
 	metaName   = "meta.json"
 	stateName  = "state.bin"
 )
@@ -67,7 +67,7 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 			continue
 		}
 		switch meta, err := s.meta(f.Name()); {
-		case errors.Is(err, fs.ErrNotExist): // this old snapshot is being removed
+		case errors.Is(err, fs.ErrNotExist): // skip an old snapshot that is being deleted concurrently
 		case errors.Is(err, log.ErrCorrupt):
 			corrupt = err
 		case err != nil:

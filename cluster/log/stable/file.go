@@ -22,7 +22,7 @@ import (
 
 const (
 	version     = 1
-	roomBytes   = 1 << 20               // reserved disk space; votes and terms are small
+	roomBytes   = 1 << 20               // disk space reserved for the file, so that terms and votes can be stored on a full disk
 	lockTimeout = 10 * time.Millisecond // so short that bbolt tries the lock only once
 )
 
@@ -77,9 +77,9 @@ func readFile(path string) (v values, s sum, err error) {
 	return v, s, errors.Join(err, db.Close())
 }
 
-// Layout of bbolt's two meta pages, which must both be verified. If the newer page is corrupt, bbolt silently falls back to the older one,
-// undoing the last write and perhaps a vote. A bad hash always means corruption and never an interrupted write, because each meta record
-// fits in one sector.
+// Layout of bbolt's two meta pages. Warren verifies both, because bbolt silently falls back to the older page if the newer one is corrupt.
+// That would undo the last write, perhaps a vote. An interrupted write cannot cause a bad hash, because each meta record fits in one
+// sector.
 const (
 	metaOffset   = 16 // after the page header
 	metaBytes    = 64 // the last 8 bytes are the FNV-1a hash of the rest
@@ -147,7 +147,7 @@ func writeFile(path string, v values, s sum) (*bbolt.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	log.Reserve(unfinished, roomBytes) // best effort: the file works without the reservation, but a full disk would then stop the process
+	log.Reserve(unfinished, roomBytes) // ignore errors: the reservation matters only on a full disk, where a failed write stops the process
 	err = db.Update(func(tx *bbolt.Tx) error { return fill(tx, v, s) })
 	if err == nil {
 		err = os.Rename(unfinished, path)

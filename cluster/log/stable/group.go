@@ -14,7 +14,7 @@ type group struct {
 	id    uint64
 }
 
-// Set durably stores a value. A vote's term is only buffered, and becomes durable together with the vote's candidate (see VoteBuffer).
+// Set durably stores a value. The exception is a vote's term, which is buffered and written with the vote's candidate (see VoteBuffer).
 func (g group) Set(key, value []byte) error {
 	var changes []*change
 	for _, p := range g.store.votes.Writes(g.id, key, value) {
@@ -37,12 +37,12 @@ func (g group) Get(key []byte) ([]byte, error) {
 	return bytes.Clone(value), nil
 }
 
-// SetUint64 is Set for an integer value.
+// SetUint64 stores an integer, with the same durability as Set.
 func (g group) SetUint64(key []byte, value uint64) error {
 	return g.Set(key, binary.BigEndian.AppendUint64(nil, value))
 }
 
-// GetUint64 is Get for an integer value.
+// GetUint64 returns the integer stored under a key, or ErrNotFound if the key was never set.
 func (g group) GetUint64(key []byte) (uint64, error) {
 	value, err := g.Get(key)
 	if err != nil {

@@ -28,8 +28,8 @@ const (
 	maxTreeDepth = 64
 )
 
-// CheckPages verifies the page tree of a bbolt file before bbolt opens it. bbolt has no checksums for these pages, and a corrupt one makes
-// it panic in a separate goroutine, where the caller cannot recover. The file must have passed CheckMetas and must not be open for writing.
+// CheckPages verifies the page tree of a bbolt file before bbolt opens it. The pages have no checksums, and on a corrupt page bbolt panics
+// in its own goroutine, where the caller cannot recover. The file must have passed CheckMetas and must not be open for writing.
 func CheckPages(path string) error {
 	f, err := os.Open(path)
 	if err != nil {

@@ -123,7 +123,7 @@ func (s *Store) change(changes ...*change) error {
 	select {
 	case err := <-done:
 		return err
-	case <-s.ended: // do not wait for the write, which never completes on a hung disk
+	case <-s.ended: // the store was closed or has failed; stop waiting, since a write to a hung disk never completes
 		return s.err
 	}
 }

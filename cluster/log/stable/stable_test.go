@@ -82,7 +82,7 @@ func TestValuesSurviveARestart(t *testing.T) {
 	}
 }
 
-func TestManyGroupsShareTransactions(t *testing.T) {
+func TestStoreBatchesConcurrentWritesFromManyRaftGroups(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "stable.db")
 	s := open(t, path)
 	const groups, rounds = 13, 20

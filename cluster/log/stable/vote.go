@@ -24,8 +24,8 @@ type VoteBuffer struct {
 	terms map[uint64][]byte // by group
 }
 
-// Writes translates a group's Set call into key-value pairs for one transaction. For a vote's term, it returns nothing. For a vote's
-// candidate, it returns both the term and the candidate. Any other key is returned as is. The result shares no memory with the arguments.
+// Writes returns the key-value pairs that a group's Set call must store in one transaction. A vote's term is held back, and is returned
+// later together with the vote's candidate. Any other key is returned as is. The result shares no memory with the arguments.
 func (b *VoteBuffer) Writes(group uint64, key, value []byte) []Pair {
 	pair := Pair{append([]byte{}, key...), append([]byte{}, value...)}
 	b.mu.Lock()

@@ -27,7 +27,7 @@ func TestVoteTermAndCandidateAreStoredAtomically(t *testing.T) {
 	if n := transactions(t, s) - before; n != 1 {
 		t.Errorf("one complete vote took %d transactions", n)
 	}
-	// The process stops in the middle of the next vote.
+	// Simulate a crash after the next vote's term is set, but before its candidate is.
 	if err := errors.Join(s.Group(1).SetUint64(term, 5), s.Close()); err != nil {
 		t.Fatal(err)
 	}

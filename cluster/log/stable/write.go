@@ -124,7 +124,7 @@ func (s sum) bytes() []byte {
 	return binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(nil, s.count), s.crc)
 }
 
-// after returns the sum after the changes are applied.
+// after returns the count and checksum that the values will have once the changes are applied.
 func (s sum) after(v values, changes []*change) sum {
 	touched := values{}
 	for _, c := range changes {
@@ -142,7 +142,7 @@ func (s sum) after(v values, changes []*change) sum {
 	return s
 }
 
-// toggle adds values to the sum or removes them. XOR works both ways, so only the count differs: one is 1 to add, or -1 to remove.
+// toggle adds values to the sum (one = 1) or removes them (one = -1). The checksum is an XOR, so it is updated the same way for both.
 func (s *sum) toggle(group uint64, keys map[string][]byte, one uint32) {
 	for k, value := range keys {
 		s.crc ^= recordCRC(recordKey(group, []byte(k)), value)

@@ -24,7 +24,7 @@ const (
 	DefaultThreshold = time.Second
 
 	pollInterval = 200 * time.Millisecond
-	// recoveryTime is how long a node stays Recovering after a stall, so that it does not regain leadership between repeated stalls.
+	// recoveryTime is how long a node stays Recovering after a stall. It keeps a node with repeated stalls from regaining leadership.
 	recoveryTime = 10 * time.Second
 )
 
@@ -38,7 +38,7 @@ const (
 	Recovering // responding again after a recent stall
 )
 
-// Source is one kind of disk operation.
+// Source is a component whose disk operations are monitored for stalls.
 type Source struct {
 	Name string
 	// Progress returns a counter that changes whenever an operation completes. It also reports whether an operation is pending. It must not
@@ -109,7 +109,7 @@ func (m *Monitor) Run(ctx context.Context, cfg Config) error {
 		for i := range watches {
 			w := &watches[i]
 			w.poll()
-			if limit := max(timeout, w.Threshold); w.blocked > limit { // a timeout below the source's threshold would exit on an operation that is not even a stall yet
+			if limit := max(timeout, w.Threshold); w.blocked > limit { // never exit before the operation counts as a stall, even if the timeout is shorter
 				return fmt.Errorf("disk stalled for more than %v (%s); check the volume, or raise stall_timeout", limit, w.Name)
 			}
 			if w.blocked >= w.Threshold {

@@ -64,7 +64,7 @@ func TestMonitor(t *testing.T) {
 }
 
 // A short stall_timeout must not stop a node whose healthy disk needs a few seconds to sync a snapshot.
-func TestTimeoutIsNeverShorterThanTheThreshold(t *testing.T) {
+func TestDiskStallTimeoutIsAtLeastTheStallDetectionThreshold(t *testing.T) {
 	for operation, fatal := range map[time.Duration]bool{9 * time.Second: false, 11 * time.Second: true} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

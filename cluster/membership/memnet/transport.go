@@ -19,7 +19,7 @@ const (
 	streamQueue = 128
 )
 
-// Transport is one end of a Network: a memberlist.Transport.
+// Transport is a memberlist.Transport that listens at one address on a Network.
 type Transport struct {
 	net     *Network
 	at      netip.AddrPort

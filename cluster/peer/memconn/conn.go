@@ -31,7 +31,7 @@ type flow struct {
 	gone     bool // set once the reading end is closed; writes are then discarded
 }
 
-// alarm wakes the goroutines waiting on f after d. The timer takes the lock, so a goroutine that is about to wait cannot miss it.
+// alarm wakes the goroutines waiting on f after d. The timer takes the lock first, so a goroutine about to wait cannot miss the wakeup.
 func (f *flow) alarm(d time.Duration) *time.Timer {
 	return time.AfterFunc(d, func() {
 		f.cond.L.Lock()
@@ -40,7 +40,7 @@ func (f *flow) alarm(d time.Duration) *time.Timer {
 	})
 }
 
-// segment is the data of one Write. A segment with an error and no data ends the flow.
+// segment is the data of one Write. A segment with an error and no data ends that direction of the connection.
 type segment struct {
 	data []byte
 	due  time.Time
@@ -137,7 +137,8 @@ func (c *Conn) Write(b []byte) (int, error) {
 	return written, nil
 }
 
-// told reports whether the peer's close notification has arrived. Only then do writes fail, so they never fail earlier than reads.
+// told reports whether this end has learned that the peer closed the connection. Writes succeed until then, so they never fail earlier than
+// reads.
 func (c *Conn) told() bool {
 	for i := range c.in.segments { // the close notification cannot overtake earlier data, even if that data has a higher latency
 		s := &c.in.segments[i]

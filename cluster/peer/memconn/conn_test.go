@@ -140,8 +140,8 @@ func TestWriteBlocksWhileBufferIsFull(t *testing.T) {
 	})
 }
 
-// As with TCP, writes must not fail while reads still block. gRPC would consider such a connection healthy and retry it in a busy loop.
-func TestWritesSucceedUntilThePeersCloseArrives(t *testing.T) {
+// As with TCP, writes must not fail while reads still block. gRPC would keep treating the connection as healthy and retry in a busy loop.
+func TestWritesSucceedAsLongAsAPartitionHidesThatThePeerHasClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
 		n.Latency("b", "a", 30*time.Millisecond)
@@ -164,7 +164,7 @@ func TestWritesSucceedUntilThePeersCloseArrives(t *testing.T) {
 	})
 }
 
-func TestWritesDoNotFailWhileReadsStillWaitForData(t *testing.T) {
+func TestWritesToAClosedPeerFailOnlyAfterItsInFlightDataHasArrived(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
 		near, far := connect(t, n)

@@ -40,7 +40,7 @@ func (n *Network) Resume(host string) {
 	n.wakeAll()
 }
 
-// passes reports whether the network currently lets s through to the reader of f. The caller holds n.mu.
+// passes reports whether the written data s can currently reach the reading end of f. The caller holds n.mu.
 func (n *Network) passes(f *flow, s *segment) bool {
 	return n.open(f.from, f.to) && !n.paused[f.to] && !(s.held && n.paused[f.from])
 }

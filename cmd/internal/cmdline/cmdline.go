@@ -25,8 +25,8 @@ func (w *watched) Set(text string) error {
 	return nil
 }
 
-// Watch prepares flags for Overridden and Check. Call it before parsing. It skips list-valued flags, because they accumulate repeated
-// values.
+// Watch makes flags record conflicting repeated values, which Overridden and Check report later. Call it before parsing. It skips
+// list-valued flags, because they are meant to be repeated.
 func Watch(flags *pflag.FlagSet) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		switch f.Value.(type) {

@@ -68,7 +68,7 @@ func refusal(status int, text string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, text, status) })
 }
 
-// changeBodyMax limits the body of a command.
+// changeBodyMax limits the body of a request to enable or disable plugins.
 const changeBodyMax = 64 << 10
 
 // ServeHTTP serves the control socket. GET returns the status. POST applies a plugins.Change and returns the new status.

@@ -35,10 +35,10 @@ type When int
 const (
 	// Always opens the port unconditionally. It is used for explicitly configured addresses.
 	Always When = iota
-	// IfNamed opens a default port if enabled_plugins or an enable command names the plugin or one of its dependents.
+	// IfNamed opens a default port if the plugin, or one that needs it, is named in enabled_plugins or in `rabbitmq-plugins enable`.
 	IfNamed
-	// IfNamedInConfiguration is like IfNamed, but ignores enable commands. It is used for the default plaintext port of a plugin with a TLS
-	// listener. With IfNamed, disabling and re-enabling a TLS-only plugin would open that port.
+	// IfNamedInConfiguration is like IfNamed, but considers only enabled_plugins. It applies to the default plaintext port of a plugin with
+	// a TLS listener, so that disabling and re-enabling a TLS-only plugin with rabbitmq-plugins does not open a plaintext port.
 	IfNamedInConfiguration
 )
 

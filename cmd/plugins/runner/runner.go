@@ -91,8 +91,8 @@ func Open(cfg Config) (*Runner, error) {
 	return r, nil
 }
 
-// Start begins serving clients, which continues until Close. It first reloads the choices from the data directory. A rabbitmq-plugins
-// command that ran during startup, before the control socket existed, has written its change there directly.
+// Start begins serving clients, which continues until Close. It first reloads the plugin choices from the data directory, because
+// rabbitmq-plugins writes there directly if it runs during startup, before the control socket exists.
 func (r *Runner) Start() error {
 	r.changing.Lock()
 	defer r.changing.Unlock()
@@ -137,7 +137,7 @@ func (r *Runner) Close() error {
 	return nil
 }
 
-// Change applies a command. It returns after the connections of disabled plugins have ended.
+// Change enables and disables plugins. It returns after the connections of the disabled plugins have ended.
 func (r *Runner) Change(change plugins.Change) (plugins.Status, error) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
@@ -229,7 +229,7 @@ func (r *Runner) preparePlugin(p plugins.Plugin, choices plugins.Choices, next s
 	return nil
 }
 
-// discard closes the ports that prepare has opened.
+// discard undoes prepare by closing the ports that are open in next but not in the current state.
 func (r *Runner) discard(next state) {
 	for port, open := range next.ports {
 		if r.state.ports[port] == nil {

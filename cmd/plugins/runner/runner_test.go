@@ -107,7 +107,7 @@ func (f *fixture) want(status int, ports ...string) {
 
 const mounted = http.StatusUpgradeRequired
 
-func TestCommandsApplyAtOnceAndPersist(t *testing.T) {
+func TestEnablingOrDisablingAPluginAppliesImmediatelyAndSurvivesARestart(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.cfg.Configured = map[string]string{plugins.STOMP: "a key"}
 		f.restart()
@@ -188,7 +188,7 @@ func TestPluginFailureAbortsStartupOnlyIfPluginIsRequired(t *testing.T) {
 	})
 }
 
-func TestPluginEnabledWhileListenersAreSuspendedOpensNoPort(t *testing.T) {
+func TestEnablingAPluginOpensNoPortUntilSuspendedListenersResume(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.restart()
 		f.must(errors.Join(f.enable(plugins.STOMP), f.Suspend(), f.enable(plugins.MQTT)))

@@ -132,7 +132,7 @@ func (c natsCluster) leader(group *jetstream.ClusterInfo) int {
 	return slices.IndexFunc(c.set.Nodes, func(n *cluster.Node) bool { return n.Name == group.Leader })
 }
 
-// streamOf returns the JetStream stream that holds a queue's messages. Declaring the queue with index owner creates the stream.
+// streamOf returns the JetStream stream that holds a queue's messages. owner is the index of the queue whose Declare creates the stream.
 func streamOf(t bench.Topology, queue int) (name string, owner int) {
 	if t.Routing == bench.Direct {
 		return t.Queue(queue), queue
@@ -188,7 +188,7 @@ func (c *natsClient) Declare(ctx context.Context, t bench.Topology, queue int) e
 	})
 }
 
-// takeLeadership moves the leadership of a Raft group to the client's node. JetStream picks the first leader at random.
+// takeLeadership moves the leadership of a Raft group to the client's node, because JetStream picks the first leader at random.
 func (c *natsClient) takeLeadership(ctx context.Context, stepDown string, group func(context.Context) (*jetstream.ClusterInfo, error)) error {
 	return retry(ctx, attemptLimit/4, func(ctx context.Context) error {
 		info, err := group(ctx)

@@ -2,8 +2,8 @@ package history
 
 import "slices"
 
-// checkStoredOnce finds queues that delivered two different publish attempts of the same message. Such deliveries prove that the queue
-// stored two copies. Either a resent message was not deduplicated, or two transactions consumed the same input.
+// checkStoredOnce finds queues that stored a message twice, as shown by deliveries from two different publish attempts. The cause is either
+// a resent message that was not deduplicated, or two transactions that consumed and republished the same message.
 func checkStoredOnce(events []Event) (found []Violation) {
 	attempts := map[copyID][]int64{}
 	for _, e := range events {
@@ -18,10 +18,10 @@ func checkStoredOnce(events []Event) (found []Violation) {
 	return found
 }
 
-// checkTransactions checks that transactions are atomic: the messages arrive in all of their queues or in none. The result must match the
-// commit response.
+// checkTransactions checks that transactions are atomic. Each transaction consumes a message and republishes it, and the copies must arrive
+// in all target queues or in none, in agreement with the commit response.
 //
-// If the transaction's input message was never confirmed, missing outputs are tolerated, because the final drain does not wait for them.
+// If the consumed message was never confirmed, missing copies are tolerated, because the final drain does not wait for them.
 func checkTransactions(events []Event, l *Ledger) (found []Violation) {
 	type output struct {
 		copyID

@@ -74,8 +74,8 @@ func Check(events []Event) []Violation {
 	return found
 }
 
-// checkDeadlines finds operations that were overdue at a checkpoint. It reports them as stuck, except that a message is reported as lost if
-// it was never delivered and its queue was empty at the end.
+// checkDeadlines reports operations that were overdue at a checkpoint as stuck. An overdue message is reported as lost instead if it was
+// never delivered and its queue was empty at the end.
 func checkDeadlines(events []Event, final *Ledger) (found []Violation) {
 	nonEmpty := map[string]bool{}
 	for _, e := range events {
@@ -103,7 +103,7 @@ func checkDeadlines(events []Event, final *Ledger) (found []Violation) {
 	return found
 }
 
-// dropGrace is the time after a recovery in which a client may still report the loss of its queue.
+// dropGrace is how long after recovery from a fault a client may still report that the fault destroyed its transient queue.
 const dropGrace = 5 * time.Second
 
 // checkTransientQueues finds transient queues that were dropped although no fault hit their node.

@@ -10,7 +10,7 @@ const (
 	// readDelay is the maximum time that a delivery waits in a socket buffer before the client records it. Within this time, two consumers
 	// can record their deliveries in the wrong order.
 	readDelay = 2 * time.Second
-	// clockResolution covers the broker's rounding of timestamps.
+	// clockResolution is the tolerance for time comparisons, needed because the broker rounds timestamps.
 	clockResolution = 10 * time.Millisecond
 )
 
@@ -33,11 +33,11 @@ func checkOrigins(events []Event, l *Ledger) (found []Violation) {
 
 // checkDuplicates finds repeated deliveries that lack the redelivered flag.
 //
-// Two unflagged deliveries of a message are always a violation. However, a redelivery to another consumer can overtake the original
-// delivery. The unflagged original may therefore arrive up to readDelay after the redelivery.
+// Two unflagged deliveries of a message are always a violation. A single unflagged delivery may arrive up to readDelay after a flagged one,
+// because a redelivery to another consumer can overtake the original delivery.
 //
-// A node that is paused just before it writes the original to the socket can delay it for much longer. So if the redelivery happened during
-// that node's pause, any delay is accepted, provided that the message was published before the pause.
+// The original can be much later if its node is paused just before writing it to the socket. Any delay is therefore accepted if the message
+// was published before that node's pause and redelivered during the pause.
 func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 	type seen struct {
 		first     Event
@@ -76,9 +76,9 @@ func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 	return found
 }
 
-// checkOrder finds confirmed messages that a subscription received out of publish order. Messages with the redelivered flag are exempt,
-// because they may have been requeued behind later messages. A Deferred queue has no consumer before its first subscription, so that
-// subscription's first receipt of each message is checked even if it has the flag.
+// checkOrder finds confirmed messages that a subscription received out of publish order. It skips messages with the redelivered flag,
+// because they may have been requeued behind later messages. The exception is the first delivery of a message to the first subscription of
+// a Deferred queue. No earlier consumer can have requeued that message, so it is checked even if it has the flag.
 func checkOrder(events []Event, l *Ledger) (found []Violation) {
 	type flow struct {
 		subscription int

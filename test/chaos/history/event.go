@@ -38,7 +38,7 @@ const (
 	Resume Type = "resume"
 	// BadPacket means that a packet from Node to Client violated the protocol.
 	BadPacket Type = "bad-packet"
-	// RetainedReader announces a reader on Node for the retained messages of Client.
+	// RetainedReader registers an MQTT subscriber on Node that reads the retained messages published by Client.
 	RetainedReader Type = "retained-reader"
 	// Retained records that a subscriber on Node received retained message Seq of Client. Event.Since is the subscription time.
 	Retained Type = "retained"
@@ -123,7 +123,7 @@ type Event struct {
 	Open      bool   `json:"open,omitempty"`      // Confirm, Deliver: a QoS 2 handshake is open until a Complete event
 	Present   bool   `json:"present,omitempty"`   // Resume: the CONNACK's Session Present flag
 
-	// Fields for the seam workload. That workload looks for message loss caused by interactions between features.
+	// Fields for the "seam" workload, which looks for message loss caused by interactions between features.
 	Round    int           `json:"round,omitempty"`
 	Target   string        `json:"target,omitempty"`
 	Action   Action        `json:"action,omitempty"`
@@ -153,7 +153,7 @@ type Rules struct {
 	SessionOrdered bool `json:"session_ordered,omitempty"`
 	// SingleActive queues have several consumers, of which one is active.
 	SingleActive bool `json:"single_active,omitempty"`
-	// Delay is a TTL. This queue must not deliver a message until Delay has passed since the publish.
+	// Delay is the minimum time from a message's publish to its delivery from this queue, because a TTL must expire first.
 	Delay time.Duration `json:"delay,omitempty"`
 	// Stream is the name of the reader's stream queue. The reader starts at the first offset.
 	Stream string `json:"stream,omitempty"`
@@ -163,7 +163,7 @@ type Rules struct {
 	Grouped bool `json:"grouped,omitempty"`
 	// Lateness is the maximum delay from a scheduled message's due time to its delivery in a healthy cluster.
 	Lateness time.Duration `json:"lateness,omitempty"`
-	// RelativeTimes means that a message's delay starts when the broker stores the message.
+	// RelativeTimes means that messages specify a delay instead of a due time. The delay starts when the broker stores the message.
 	RelativeTimes bool `json:"relative_times,omitempty"`
 	// Rate is a quota in messages per second. RateNodes is the number of nodes sharing the quota. Burst is the number of extra messages
 	// allowed.
@@ -172,7 +172,7 @@ type Rules struct {
 	Burst     int `json:"burst,omitempty"`
 	// Capacity is the number of messages that a storage quota allows. The publisher may be blocked until the final drain.
 	Capacity int `json:"capacity,omitempty"`
-	// Measured queues are included in the gap statistics (see Gaps). Their clients connect to PublisherNode and ConsumerNode.
+	// Measured marks a queue whose pauses in traffic are reported (see Gaps). Its clients connect to PublisherNode and ConsumerNode.
 	Measured      bool `json:"measured,omitempty"`
 	PublisherNode int  `json:"publisher_node,omitempty"`
 	ConsumerNode  int  `json:"consumer_node,omitempty"`

@@ -19,9 +19,9 @@ type FaultStats struct {
 	Count int    `json:"count"`
 	// Exits counts the node processes that exited on their own because of the fault.
 	Exits int `json:"exits"`
-	// During holds the gaps measured from the start of the fault. It covers only clients on the majority side.
+	// During holds the longest pauses in traffic once the fault has begun. It covers only clients of nodes in the majority.
 	During Gaps `json:"during"`
-	// AfterHealing holds the gaps between the Heal event and the next fault. It covers all clients.
+	// AfterHealing holds the longest pauses in traffic between the end of the fault and the next fault. It covers all clients.
 	AfterHealing Gaps `json:"after_healing"`
 	// Target holds the desired limits for FaultStats.During. Exceeding a limit never fails a campaign.
 	Target Gaps `json:"target"`
@@ -33,8 +33,8 @@ type timeline struct {
 	confirms, deliveries []time.Duration
 }
 
-// window is a period in which gaps are measured. A gap is included if it overlaps [start, end],
-// and its length is clipped to [start, cutoff].
+// window is a period in which gaps between confirms or deliveries are measured. A gap counts if it overlaps [start, end]. Only the part of
+// the gap within [start, cutoff] contributes to its length.
 type window struct {
 	start, end, cutoff time.Duration
 	excluded           []int

@@ -55,8 +55,8 @@ func checkKeyOrder(events []Event, l *Ledger) (found []Violation) {
 
 // checkKeyOwners finds two subscriptions that held messages with the same key at the same time.
 //
-// An evicted or disconnected consumer may keep acknowledging messages that the broker has already given to another consumer. That would
-// look like two owners. Such messages end up acknowledged twice, so the check considers only messages that were acknowledged exactly once.
+// It considers only messages that were acknowledged exactly once. An evicted or disconnected consumer may still acknowledge a message that
+// the broker has given to another consumer. Both consumers then acknowledge it, which would wrongly look like two owners.
 func checkKeyOwners(events []Event, l *Ledger) (found []Violation) {
 	acks := map[copyID]int{}
 	lastDelivery := map[copyID]map[int]int{} // index in events of the latest delivery to each subscription

@@ -69,7 +69,7 @@ func NewLedger() *Ledger {
 	}
 }
 
-// Apply accounts for the next event.
+// Apply updates the outstanding confirms and deliveries with the next event of the history.
 func (l *Ledger) Apply(e Event) {
 	m, p := l.messages[e.message()], l.publishers[e.Client]
 	if e.Open {

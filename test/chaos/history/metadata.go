@@ -33,14 +33,14 @@ const (
 type Operation struct {
 	Object  string  `json:"object"`
 	Verb    Verb    `json:"verb"`
-	Variant int     `json:"variant,omitempty"` // Create: number of the declared argument set, starting at 1
+	Variant int     `json:"variant,omitempty"` // Create: identifies the set of arguments that was declared, starting at 1
 	Outcome Outcome `json:"outcome"`
 }
 
 // searchLimit is the timeout for one object's linearizability check. The check can take exponential time.
 const searchLimit = time.Minute
 
-// objectModel is the sequential specification of an object. The state is the object's declared variant, or 0 if the object does not exist.
+// objectModel is the sequential specification of a queue or exchange. The state is its Operation.Variant, or 0 if it does not exist.
 var objectModel = porcupine.Model{
 	Init: func() any { return 0 },
 	Step: func(state, input, _ any) (bool, any) {
@@ -86,7 +86,7 @@ func checkMetadata(events []Event) (found []Violation) {
 	return found
 }
 
-// linearizable checks one object's history up to the given time.
+// linearizable checks whether the operations on one queue or exchange are linearizable up to the given time.
 func linearizable(events []Event, until time.Duration) porcupine.CheckResult {
 	var ops []porcupine.Operation
 	for _, e := range events {

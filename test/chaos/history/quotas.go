@@ -2,8 +2,8 @@ package history
 
 import "time"
 
-// checkRates finds queues that confirmed more messages than their Rate and Burst allow. During a fault, the nodes may be unable to
-// coordinate the quota. Each node with a publisher may then use the full rate.
+// checkRates finds queues that confirmed more messages than their Rate and Burst allow. During a fault, it allows the full rate for each
+// node with a publisher, because the nodes may be unable to coordinate the quota.
 func checkRates(events []Event, l *Ledger) (found []Violation) {
 	excess := map[string]float64{} // a leaky bucket for each queue, in messages
 	var healthy bool
@@ -36,8 +36,8 @@ func checkRates(events []Event, l *Ledger) (found []Violation) {
 	return found
 }
 
-// checkCapacities finds queues that accepted messages beyond their Capacity. It checks only fault-free periods. During a fault, the
-// publisher's node may not know the current storage use.
+// checkCapacities finds queues that accepted messages beyond their Capacity. It skips periods with a fault, because the publisher's node
+// may then not know the current storage use.
 func checkCapacities(events []Event, l *Ledger) (found []Violation) {
 	healthy := healthyPeriods(events)
 	stored := map[string]map[messageID]bool{}

@@ -7,8 +7,8 @@ import (
 
 // schedule is the client's view of a scheduled message.
 type schedule struct {
-	// Bounds of the message's due time. The bounds differ if a request had an unknown outcome or its response arrived after the requested
-	// due time.
+	// The range in which the message's actual due time lies. The due time is uncertain if a scheduling request had an unknown outcome, or
+	// if the response arrived after the requested due time.
 	earliest, latest time.Duration
 	canceled         bool
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// checkAudit checks a queue's ledger (the broker's message counters) against the history. `allowed` is the union of all messages' possible
-// paths.
+// checkAudit checks the broker's message counters for a queue against the history. The argument allowed holds every path that any message
+// may have taken through the queues.
 func (q *seamQueue) checkAudit(audit Event, allowed *paths) (found []Violation) {
 	c := audit.Counts
 	if c == nil {
@@ -42,8 +42,8 @@ func sum(counts map[string]int) (total int) {
 	return total
 }
 
-// forbiddenReasons lists a ledger's removal reasons that contradict the history. Dead-letter cycles and corruption are always forbidden.
-// The workload has no cycles, and faults always leave an intact copy of each record.
+// forbiddenReasons lists the reasons for message removal that the broker counted but the history rules out. Dead-letter cycles are always
+// ruled out, because the workload has none. So is corruption, because faults always leave an intact copy of each record.
 func (q *seamQueue) forbiddenReasons(audit Event, allowed *paths) (problems []string) {
 	check := func(what string, counts map[string]int, allows func(reason string) bool) {
 		for reason, n := range counts {
@@ -63,7 +63,7 @@ func (q *seamQueue) forbiddenReasons(audit Event, allowed *paths) (problems []st
 	return problems
 }
 
-// bound is the allowed range of one ledger counter, derived from the history.
+// bound is the allowed range of one of the broker's message counters, derived from the history.
 type bound struct {
 	name             string
 	got, least, most int
@@ -99,8 +99,9 @@ func (q *seamQueue) bounds(c *Counts, forwarded bool, healthy periods) []bound {
 // attemptTime is a node's timeout for a request to a queue's leader. After the timeout, the node retries.
 const attemptTime = 1500 * time.Millisecond
 
-// reported returns the bounds of a ledger counter. It derives them from the message counts that the broker returned for one type of
-// request. If a node may have retried a purge, there is no upper bound: the response omits the messages purged by earlier attempts.
+// reported returns the allowed range of a broker counter, by summing the message counts in the responses to one type of request. There is
+// no upper bound if a request did not succeed. Nor is there one if a node may have retried a purge, because the response omits the messages
+// purged by earlier attempts.
 func (q *seamQueue) reported(request Type, name string, got int, healthy periods) bound {
 	b := bound{name: name, got: got}
 	for _, e := range q.events[request] {

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// checkSeams checks each audited round of the seam workload independently.
+// checkSeams checks the feature interaction ("seam") workload. It separately checks each round whose broker counters were recorded.
 func checkSeams(events []Event) (found []Violation) {
 	rounds := map[int][]Event{}
 	for _, e := range events {
@@ -71,7 +71,7 @@ func (p *paths) forbids(e Event) bool {
 	return !ok || e.At < earliest
 }
 
-// lastHolder returns the last queue known to have held a message. owed is true if the broker must still account for the message.
+// lastHolder returns the last queue known to have held a message. owed is true if a queue held the message and no consumer accepted it.
 func lastHolder(events []Event) (queue string, owed bool) {
 	for _, e := range events {
 		switch {
@@ -97,14 +97,15 @@ func describe(events []Event) string {
 	return b.String()
 }
 
-// discardMatching pairs each missing message with a discard from the broker's ledgers. The discard's reason must be possible for the
+// discardMatching explains each missing message with a discard that the broker counted. The discard's reason must be possible for that
 // message. Each discard is used only once, so a purge of 3 messages explains at most 3 missing messages.
 type discardMatching struct {
 	round    *round
 	assigned map[exit][]*paths
 }
 
-// assign finds a discard for a message. It reassigns other messages if necessary (an augmenting path).
+// assign finds a counted discard that explains a missing message. If all candidates are taken, it tries to reassign other messages, as in
+// bipartite matching.
 func (m discardMatching) assign(p *paths, tried map[exit]bool) bool {
 	for x := range p.discards {
 		if tried[x] {

@@ -2,8 +2,8 @@ package history
 
 import "slices"
 
-// checkSeamCoverage rejects a history that would pass checkSeams vacuously. Every queue's ledger must have been read, and at least one
-// published message must have reached a consumer.
+// checkSeamCoverage rejects a history that passes checkSeams only because there is nothing to check. Every queue's message counters must
+// have been read, and at least one published message must have reached a consumer.
 func checkSeamCoverage(events []Event) (found []Violation) {
 	type roundQueue struct {
 		round int

@@ -51,7 +51,7 @@ type Settings struct {
 	AtMostOnce    bool          `json:"at_most_once,omitempty"` // the queue belongs to an MQTT session with a QoS 0 subscription
 }
 
-// Counts is the ledger of a queue in the HTTP API.
+// Counts holds a queue's counters of stored and removed messages, which the HTTP API calls the queue's ledger.
 type Counts struct {
 	Stored       int            `json:"stored"`
 	Held         int            `json:"held"`

@@ -2,7 +2,7 @@ package history
 
 import "time"
 
-// Reasons for removing a message from a queue. Except for the last two, the names match the broker's ledger.
+// Reasons for removing a message from a queue. All but the last two are also the names of the broker's message counters.
 const (
 	expired       = "expired"
 	overLength    = "maxlen"
@@ -15,7 +15,7 @@ const (
 	sentWithQoS0  = "qos0"
 )
 
-// exit is a queue name and a removal reason.
+// exit is one way for a message to leave a queue: the queue's name and the reason for the removal.
 type exit struct{ queue, reason string }
 
 // paths holds all possible moves and removals of one message, given the queue settings and client requests.
@@ -103,13 +103,13 @@ func (p *paths) followSettings(queue string, at time.Duration, v version) {
 	}
 }
 
-// leave records the possible outcomes of a removal that began under the settings allowedBy. Newer settings may take effect before the
-// removal commits. The newer settings then decide whether the message is dead-lettered.
+// leave records whether a message removed from a queue can be discarded, dead-lettered or either. The removal begins under the settings
+// allowedBy, but newer settings may take effect before it commits. Those newer settings then decide the outcome.
 func (p *paths) leave(x exit, earliest time.Duration, allowedBy version) {
 	for _, v := range p.round.queues[x.queue].versions {
 		switch {
 		case earliest > allowedBy.to || v.from > allowedBy.to || v.to < allowedBy.to:
-		case v.DeadLetterTo == "" && allowedBy.DeadLetterTo != "" && x.reason == expired: // cannot be discarded: expiry does not race with a change that removes the dead-letter target
+		case v.DeadLetterTo == "" && allowedBy.DeadLetterTo != "" && x.reason == expired: // allow no discard here: an expiry that began with a dead-letter target cannot commit after that target is removed
 		case v.DeadLetterTo == "":
 			p.discards[x] = true
 		default:
@@ -119,8 +119,8 @@ func (p *paths) leave(x exit, earliest time.Duration, allowedBy version) {
 	}
 }
 
-// followDeadLetter follows a dead letter to its possible targets. It also considers later settings, because a dead letter may be routed
-// long after its removal from the queue.
+// followDeadLetter adds the possible targets of a dead-lettered message to its paths. It also considers the queue's later settings, because
+// the message may be routed long after it left the queue.
 func (p *paths) followDeadLetter(queue string, died time.Duration) {
 	for _, v := range p.round.queues[queue].versions {
 		switch {

@@ -11,11 +11,11 @@ import (
 const (
 	// applyTime is the time allowed for a healthy cluster to apply a policy or to notice a closed connection.
 	applyTime = 2 * time.Second
-	// retryTime replaces applyTime after a fault, because a leader retries a failed change only every 5 s.
+	// retryTime is the time allowed for applying a change after a fault. A leader retries a failed change only every 5 s.
 	retryTime = 8 * time.Second
 )
 
-// round is the history of one round of the seam workload. Each round has its own topology.
+// round is the history of one round of the feature interaction ("seam") workload. Each round has its own topology.
 type round struct {
 	healthy  periods
 	end      time.Duration
@@ -89,7 +89,7 @@ func (r *round) nextHealthy(t time.Duration) time.Duration {
 // replaced returns the latest time at which q may still use the settings of the event `old`.
 func (r *round) replaced(q *seamQueue, old Event) time.Duration {
 	end := r.end
-	var seen []Settings // settings requested so far; success of a repeated request does not prove that the queue applied them
+	var seen []Settings // settings requested so far; a request that repeats one of them can succeed before the queue has applied it
 	for _, e := range q.events[SeamConfigure] {
 		if e.Since < r.finished(old) || e.At == old.At {
 			continue
@@ -110,7 +110,7 @@ func (r *round) replaced(q *seamQueue, old Event) time.Duration {
 
 func (s Settings) dropsHead() bool { return s.MaxLength > 0 && s.Overflow == "" }
 
-// counts returns the queue's ledger, or nil if the ledger does not cover the whole round. Deleting a queue resets its ledger.
+// counts returns the queue's message counters, or nil if they do not cover the whole round, as when deleting the queue has reset them.
 func (q *seamQueue) counts() *Counts {
 	if len(q.events[SeamRecreate]) > 0 || len(q.events[SeamAudit]) == 0 {
 		return nil

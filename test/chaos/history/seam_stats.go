@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// SeamStats shows how much of the broker the seam workload has exercised.
+// SeamStats shows how much of the broker the feature interaction ("seam") workload has exercised.
 type SeamStats struct {
 	Rounds    int            `json:"rounds"`
 	Confirmed int            `json:"confirmed"`
@@ -14,7 +14,7 @@ type SeamStats struct {
 	Ledgers   map[string]int `json:"ledgers"` // ledger counters, summed over all queues
 }
 
-// MeasureSeams summarizes the events of the seam workload.
+// MeasureSeams summarizes the events of the feature interaction ("seam") workload.
 func MeasureSeams(events []Event) SeamStats {
 	s := SeamStats{Ledgers: map[string]int{}}
 	for _, e := range events {

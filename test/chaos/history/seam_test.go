@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 )
 
-// seamScript builds a history of the seam workload, with one event per second. It starts on a healthy cluster,
-// with the queues "a" and "b".
+// seamScript builds a history of the feature interaction ("seam") workload, with one event per second. The history starts on a healthy
+// cluster with the queues "a" and "b".
 type seamScript struct {
 	events []Event
 	now    time.Duration
@@ -51,7 +51,7 @@ func (s *seamScript) request(kind Type, count int) *Event {
 	return s.add(Event{Type: kind, Queue: "a", Target: "b", Count: count})
 }
 
-// audit records a ledger with totals that add up.
+// audit records a reading of a queue's message counters. It fills in the totals so that they add up.
 func (s *seamScript) audit(queue string, c Counts) *Counts {
 	c.Removed = c.Acknowledged + c.Moved + sum(c.Discarded) + sum(c.DeadLettered)
 	c.Stored = c.Held + c.Removed

@@ -77,8 +77,8 @@ func firewall(id int, blocks []Block) string {
 		from := "-A INPUT -s " + nodeIP(block.From)
 		tcp, udp := "DROP", "DROP"
 		if block.Reject {
-			// Let TCP resets through. If the opposite direction is rejected too, its resets travel this way, and blocking them would turn
-			// that REJECT rule into DROP.
+			// Let TCP resets through. A REJECT rule for the opposite direction responds with resets that travel in this direction. Blocking
+			// them would make that rule behave like DROP.
 			fmt.Fprintf(&b, "%s -p tcp --tcp-flags RST RST -j ACCEPT\n", from)
 			tcp, udp = "REJECT --reject-with tcp-reset", "REJECT"
 		}

@@ -28,7 +28,7 @@ const replicas = 3
 // ErrUnsupported means that this machine cannot run a testbed.
 var ErrUnsupported = errors.New("the chaos testbed cannot run here")
 
-// Isolate makes cmd start in new network and mount namespaces. The command also gets its own Unix session. It can therefore still clean up
+// Isolate makes cmd start in new network and mount namespaces. The command also gets its own Unix session, so that it survives to clean up
 // if the parent's process group is killed.
 func Isolate(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS, Setsid: true, Pdeathsig: unix.SIGTERM}

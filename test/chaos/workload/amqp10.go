@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// amqp10Window limits the messages that wait for an outcome.
+	// amqp10Window limits the published messages that the broker has not settled yet.
 	amqp10Window = 64
 	// amqp10MaxMessages is the maximum number of messages that a consumer reads per connection.
 	amqp10MaxMessages = 100
@@ -68,7 +68,7 @@ func (c *Clients) withAMQP10(ctx context.Context, node int, use func(*amqp10.Ses
 	if err != nil {
 		return err
 	}
-	defer conn.Close() // stops the client's goroutines; the socket is closed earlier
+	defer conn.Close() // only stops the client's goroutines, because the deferred socket.Close below runs first
 	defer socket.Close()
 	if err := socket.SetDeadline(time.Time{}); err != nil {
 		return err
@@ -77,8 +77,8 @@ func (c *Clients) withAMQP10(ctx context.Context, node int, use func(*amqp10.Ses
 	if err != nil {
 		return err
 	}
-	// Send extra heartbeats to detect a dead connection quickly. After a power loss, the restarted node resets the old connection only when
-	// a frame arrives, and the library sends too few. Each heartbeat is a single write, so it cannot split one of the library's frames.
+	// Send extra heartbeats, because the library sends too few to detect a dead connection quickly. A node that restarts after a power loss
+	// resets the old connection only when it receives data. Each heartbeat is one write, so it cannot split the library's frames.
 	var probing sync.WaitGroup
 	defer probing.Wait()
 	ctx, stop := context.WithCancel(ctx)
@@ -145,7 +145,7 @@ func (c *Clients) sendAMQP10(ctx context.Context, s *amqp10.Session, f amqp10Flo
 	return nil
 }
 
-// consumeAMQP10 moves to another node whenever its connection ends.
+// consumeAMQP10 consumes from f's queue. Whenever its connection ends, it reconnects to another node.
 func (c *Clients) consumeAMQP10(ctx context.Context, f amqp10Flow) {
 	rng := c.random(f.name)
 	for node := f.consumer; sleep(ctx, retryDelay); node = c.after(node, 1+rng.IntN(len(c.hosts)-1)) {

@@ -18,7 +18,7 @@ const (
 	heartbeat = time.Minute
 	// handshakeLimit is the timeout for connection setup. A dial to a paused node succeeds in the kernel, but the handshake then hangs.
 	handshakeLimit = 3 * time.Second
-	// requestLimit is longer than Warren's 5 s timeout for metadata writes.
+	// requestLimit is the client's timeout for one request. It is longer than Warren's 5 s timeout for metadata writes.
 	requestLimit = 8 * time.Second
 	retryDelay   = 100 * time.Millisecond
 )
@@ -130,7 +130,7 @@ func (c *Clients) reconnectingVHost(ctx context.Context, node int, vhost string,
 	}
 }
 
-// sleep reports false if ctx ends first.
+// sleep waits for d. It returns false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool { return wait.Sleep(ctx, d) == nil }
 
 // pace waits before the next operation. It returns false if the client must stop.

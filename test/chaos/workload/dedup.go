@@ -66,8 +66,8 @@ func (c *Clients) declareExchange(ctx context.Context, name, kind string, args a
 	})
 }
 
-// resender retries each message on successive nodes until it gets a confirm. All connections stay open, so an abandoned attempt can still
-// reach the broker.
+// resender retries each message on successive nodes until it gets a confirm. It keeps the earlier connections open, so an attempt that has
+// timed out can still reach the broker as a duplicate.
 type resender struct {
 	*Clients
 	name, exchange, key string

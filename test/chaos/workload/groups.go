@@ -16,7 +16,7 @@ const (
 	groupedQueue = "grouped"
 	groupKeys    = 3
 	groupPeriod  = 150 * time.Millisecond
-	// groupWork is a consumer's maximum processing time per message. The next message with the same key can arrive within this time.
+	// groupWork is a consumer's maximum processing time per message. It is long enough for another message with the same key to arrive.
 	groupWork     = 400 * time.Millisecond
 	groupLifetime = 6 * time.Second // maximum lifetime of a subscription
 )
@@ -71,7 +71,7 @@ func (c *Clients) consumeGroups(ctx context.Context, s *session, node int, rng *
 				return
 			}
 			work := 2 * c.Volume.perMessage()
-			if time.Since(d.Timestamp) < 2*time.Second { // skip the delay for old messages, to clear a backlog quickly
+			if time.Since(d.Timestamp) < 2*time.Second { // only recent messages get the full processing time, so that a backlog clears quickly
 				work = groupWork
 			}
 			if work > 0 && !sleep(ctx, time.Duration(rng.Int64N(int64(work)))) {

@@ -26,7 +26,7 @@ const (
 	consumerTag = "chaos"
 	// attemptHeader holds history.Event.Attempt.
 	attemptHeader = "attempt"
-	// workPeriod is the time between the breaks of a consumer.
+	// workPeriod is how long a consumer with periodic pauses consumes before each pause.
 	workPeriod = 4 * time.Second
 )
 
@@ -59,7 +59,7 @@ type message struct {
 	due          time.Duration
 }
 
-// receipt is the pending answer to a publish.
+// receipt tracks a publish that is waiting for the broker's confirm or nack.
 type receipt struct {
 	seq       int
 	done      chan struct{}

@@ -15,8 +15,8 @@ import (
 
 const (
 	metadataPeriod = 400 * time.Millisecond
-	// objectLifetime is the interval at which all clients switch to a new queue and exchange. Switching limits the number of unknown
-	// outcomes per object and keeps the linearizability check fast.
+	// objectLifetime is the interval at which all clients switch to a new queue and exchange. Switching keeps the linearizability check
+	// fast, because each object accumulates only a few operations with an unknown outcome.
 	objectLifetime = 30 * time.Second
 )
 

@@ -19,13 +19,13 @@ const (
 	// A publisher sends up to maxBurst messages at once, after a pause of up to maxBurstPause.
 	maxBurst      = 6
 	maxBurstPause = 1400 * time.Millisecond
-	// Unless mqttRole.steady is set, a client drops its connection after up to maxLifetime plus up to maxLastSteps packets, sent or
-	// received. The packet count makes the client disconnect in the middle of QoS handshakes.
+	// Unless mqttRole.steady is set, a client keeps a connection for up to maxLifetime. It then sends or receives up to maxLastSteps more
+	// packets and drops the connection. Counting packets makes the client disconnect in the middle of QoS handshakes.
 	maxLifetime  = 6 * time.Second
 	maxLastSteps = 12
 	pingPeriod   = time.Second
-	// silenceLimit is the time after which a client gives up on an unresponsive node and reconnects. Some faults pause a node for longer.
-	// When that node resumes, it reads stale packets from the old connection.
+	// silenceLimit is the time after which a client gives up on an unresponsive node and reconnects. It is shorter than some node pauses,
+	// so a resuming node can find stale packets on a connection that the client has already replaced.
 	silenceLimit = 4 * time.Second
 )
 
@@ -126,7 +126,7 @@ func (pingreq) Append(dst []byte, _ packet.Version) []byte {
 	return packet.AppendPing(dst, packet.PINGREQ)
 }
 
-// step returns errDropped when it is time to drop the connection.
+// step counts one sent or received packet. It returns errDropped once the client should drop its connection.
 func (m *mqttClient) step() error {
 	if !m.steady && time.Now().After(m.dropAfter) {
 		if m.lastSteps--; m.lastSteps < 0 {

@@ -34,8 +34,8 @@ type queue struct {
 	alsoIn    string        // another queue that must receive this queue's messages
 	readers   []reader
 	customize func(seq int, m *message) // if set, changes each message before it is sent
-	// oneAtATime makes the publisher wait for each message to reach alsoIn, so the queue stays idle in between. This exposes a stuck expiry
-	// timer. A steady flow would hide it, because every publish also triggers an expiry check.
+	// oneAtATime makes the publisher wait until each message has expired into the queue alsoIn. This exposes a stuck expiry timer. A steady
+	// flow of messages would hide that bug, because every publish also triggers an expiry check.
 	oneAtATime bool
 }
 
@@ -74,7 +74,7 @@ func (c *Clients) permanentQueues() (all []queue) {
 			add(queue{name: fmt.Sprintf("%s-%d", kind, home), home: home, publisher: publisher, period: measuredPeriod, readers: on(rules, consumer)},
 				amqp.Table{queueType: kind})
 		}
-		// A backlog has to survive every fault of the campaign.
+		// This queue is consumed only at the end, so its backlog must survive every fault of the campaign.
 		add(queue{name: fmt.Sprintf("backlog-%d", home), home: home, publisher: home, period: slowPeriod,
 			readers: on(history.Rules{Ordered: true, Deferred: true}, home)}, nil)
 	}

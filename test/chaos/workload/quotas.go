@@ -13,8 +13,8 @@ const (
 	quotaMessages = 15 // number of messages that fit in a storage quota
 )
 
-// quotas returns a workload in which three tenants try to exceed their quotas. The first publishes too fast through two nodes. The second
-// fills a virtual host's storage quota, and the third fills a user's. These two stay blocked until the final drain.
+// quotas returns a workload in which three tenants try to exceed their quotas. The first publishes too fast through two nodes. The other
+// two fill a storage quota, one for a virtual host and one for a user, and then stay blocked until the final drain.
 func (c *Clients) quotas() feature {
 	rateNodes := []int{1, 2}
 	// Each node may exceed the rate by the documented burst (0.5 s worth of messages) plus 2 messages. One extra message is admitted ahead

@@ -27,7 +27,7 @@ func (c *Clients) scheduling() feature {
 	f := feature{queues: []queue{
 		{name: "scheduled", home: 3, args: amqp.Table{queueType: "quorum"}, readers: on(history.Rules{Lateness: c.Lateness}, 1)},
 		{name: "scheduled-stream", home: 1, args: amqp.Table{queueType: "stream"}, readers: on(history.Rules{Lateness: c.Lateness, Stream: "scheduled-stream"}, 2)},
-		// Like dead-lettering, forwarding from a delayed exchange is at-least-once, so the same rules apply.
+		// Set DeadLetters to allow unflagged duplicates, because a delayed exchange forwards at least once, as dead-lettering does.
 		{name: "delayed", home: 2, readers: on(history.Rules{Lateness: c.Lateness, DeadLetters: true, RelativeTimes: true}, 3)},
 	}}
 	schedulers := []*scheduler{
@@ -59,7 +59,7 @@ type scheduler struct {
 
 func (s *scheduler) run(ctx context.Context) {
 	rng := rand.New(rand.NewPCG(s.seed, uint64(s.node)))
-	// Favor delays near zero, so that requests often arrive just as the message becomes due.
+	// Favor short delays, so that cancel and reschedule requests often race with the message becoming due.
 	delay := func() time.Duration { return time.Duration(rng.Float64() * rng.Float64() * float64(maxDelay)) }
 	p := &publisher{Clients: s.Clients, name: s.queue, node: s.node, customize: func(seq int, m *message) {
 		d := delay()

@@ -60,8 +60,8 @@ func (c *seamConsumer) drain(ctx context.Context) {
 	}
 }
 
-// recordEnd records the end of a connection. If the broker aborted a transaction, it records a Note instead of a SeamDisconnect. The
-// resulting requeues must not count toward the delivery limit, and a SeamDisconnect would make the checks accept such drops.
+// recordEnd records the end of a connection, normally as a SeamDisconnect. That event lets the checks accept drops at the delivery limit.
+// Requeues after the broker aborts a transaction must not count toward the limit, so that case is recorded only as a Note.
 func (c *seamConsumer) recordEnd(cause error) {
 	e := history.Event{Type: history.SeamDisconnect, Queue: c.q.name, Node: c.node, Name: c.protocol, Detail: cause.Error()}
 	if errors.Is(cause, errNotSent) || CommitOutcome(cause) == history.Refused {
@@ -104,7 +104,7 @@ func (c *seamConsumer) decide(payload []byte) history.Action {
 	e := history.Event{Type: history.SeamDeliver, Queue: c.q.name, Seq: seq, Node: c.node, Name: c.protocol, Action: history.Accept}
 	switch {
 	case c.draining || c.protocol == MQTT:
-	case seq%5 == 0 && !oneIn(c.rng, 4): // these messages fail repeatedly, so some reach the delivery limit
+	case seq%5 == 0 && !oneIn(c.rng, 4): // requeue every fifth message most of the time, so that some messages reach the delivery limit
 		e.Action = history.Requeue
 	case oneIn(c.rng, 3):
 		e.Action = history.Reject

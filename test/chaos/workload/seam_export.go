@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/test/chaos/history"
 )
 
-// SeamQueue describes one queue of the seam workload. It is exported for tests that use their own clients.
+// SeamQueue describes one queue of the feature interaction ("seam") workload. It is exported for tests that use their own clients.
 type SeamQueue struct {
 	history.Settings
 	Name       string // also used as the routing key on amq.topic, and as an MQTT session's client ID and topic
@@ -18,7 +18,7 @@ type SeamQueue struct {
 	MirrorOf   string // if set, a shovel copies the named stream into this queue
 }
 
-// DrawSeamQueues generates a random seam topology. A queue dead-letters only to a queue earlier in the list.
+// DrawSeamQueues generates queues with random combinations of features. A queue dead-letters only to a queue earlier in the list.
 func DrawSeamQueues(rng *rand.Rand) (queues []SeamQueue) {
 	t := drawTopology(rng, "", 3)
 	for _, q := range t.all {

@@ -178,8 +178,8 @@ func (o *seamOperator) recreate(ctx context.Context, q *seamQueue) {
 	})
 }
 
-// liftLimit waits until q's home node stops responding, and then removes q's length limit. The queue's preferred leader therefore misses
-// the change.
+// liftLimit removes q's length limit at a time when q's preferred leader will miss the change. It waits until that node stops responding,
+// and then sends the request to another node.
 func (o *seamOperator) liftLimit(ctx context.Context, q *seamQueue) {
 	o.awaitFailure(ctx, q)
 	for sleep(ctx, time.Second) {
@@ -191,7 +191,7 @@ func (o *seamOperator) liftLimit(ctx context.Context, q *seamQueue) {
 	}
 }
 
-// awaitFailure polls q through its home node until a request takes more than a second.
+// awaitFailure waits for q's preferred leader to fail. It polls that node until a request fails or takes more than a second.
 func (o *seamOperator) awaitFailure(ctx context.Context, q *seamQueue) {
 	s, err := o.c.dial(ctx, q.home)
 	if err != nil {

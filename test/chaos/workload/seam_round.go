@@ -18,13 +18,15 @@ import (
 const (
 	// seamLimit is the timeout for each step of a round's setup or drain on a healthy cluster.
 	seamLimit = 90 * time.Second
-	// auditPeriod is the interval between ledger readings during a drain.
+	// auditPeriod is the interval between readings of the queues' message counters during a drain.
 	auditPeriod = time.Second
 )
 
-// SeamRound is one round of the seam workload: a random topology and its clients. A campaign starts the round on a healthy cluster, injects
-// faults, and audits the round after recovery. Once a setting or a request with an unknown outcome could explain a missing message, the
-// checks may overlook real losses for the rest of the round. A long campaign therefore uses many rounds.
+// SeamRound is one round of the feature interaction ("seam") workload: a random topology and its clients. A campaign starts the round on a
+// healthy cluster, injects faults, and calls Audit after recovery.
+//
+// A long campaign uses many rounds, because the checks weaken as a round goes on. Once a queue setting or a request with an unknown outcome
+// could explain a missing message, real losses can go unnoticed for the rest of the round.
 type SeamRound struct {
 	seamTopology
 	c      *Clients
@@ -32,8 +34,8 @@ type SeamRound struct {
 	prefix string       // prefix of all object names in the round
 	seq    atomic.Int64 // sequence number of the last message
 
-	// Sets of sequence numbers: streamed holds the stream queue's confirmed messages, and delivered holds all delivered messages. Comparing
-	// the sets shows whether the stream has been read to the end. The ledger cannot show this, because a stream keeps consumed messages.
+	// Sets of sequence numbers: streamed holds the stream queue's confirmed messages, and delivered holds all delivered messages. Together
+	// they show whether the stream has been fully read. The broker's counters cannot, because a stream keeps consumed messages.
 	streamed, delivered sync.Map
 
 	stop    context.CancelFunc
@@ -120,7 +122,7 @@ func (r *SeamRound) create(ctx context.Context, q *seamQueue) error {
 	})
 }
 
-// Audit stops the round's clients, consumes all messages, records the ledgers, and deletes the topology.
+// Audit stops the round's clients, consumes all messages, records each queue's message counters, and deletes the topology.
 func (r *SeamRound) Audit(ctx context.Context) error {
 	r.stop()
 	r.running.Wait()
@@ -136,8 +138,8 @@ func (r *SeamRound) Audit(ctx context.Context) error {
 	return nil
 }
 
-// drain consumes until two consecutive readings of the ledgers are equal and show no messages. A single reading could miss a message in
-// transit between queues. If seamLimit expires, drain returns the last reading, and the checks report the violation.
+// drain consumes until two consecutive readings of the queues' counters are equal and show no messages. A single reading could miss a
+// message in transit between queues. On a timeout, drain returns the last reading, and the history checks report the violation.
 func (r *SeamRound) drain(ctx context.Context) (audits []history.Event) {
 	defer r.running.Wait()
 	ctx, stop := context.WithCancel(ctx)

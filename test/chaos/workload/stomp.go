@@ -100,7 +100,7 @@ func (c *Clients) publishSTOMP(ctx context.Context, f stompFlow) {
 		err = conn.Conn.SetDeadline(time.Time{})
 		for err == nil && c.pace(ctx, measuredPeriod) && !isClosed(ended) {
 			if len(waiting) == cap(waiting) {
-				_, err = conn.Conn.Write([]byte("\n")) // send a heartbeat to detect a dead connection: a node restarted after a power loss resets it
+				_, err = conn.Conn.Write([]byte("\n")) // the window is full, so send a heartbeat instead; a node that restarted after a power loss responds with a TCP reset
 				continue
 			}
 			seq++
@@ -136,7 +136,7 @@ func (c *Clients) awaitReceipts(conn *stompclient.Client, f stompFlow, waiting <
 	}
 }
 
-// consumeSTOMP moves to another node whenever its connection ends.
+// consumeSTOMP consumes from f's queue. Whenever its connection ends, it reconnects to another node.
 func (c *Clients) consumeSTOMP(ctx context.Context, f stompFlow) {
 	rng := c.random(f.name)
 	for node := f.consumer; sleep(ctx, retryDelay); node = c.after(node, 1+rng.IntN(len(c.hosts)-1)) {

@@ -16,8 +16,8 @@ const (
 	topologySlots = 8
 )
 
-// slot identifies a reusable queue name. If a request has an unknown outcome, the slot switches to a new name (generation), because the
-// request might otherwise take effect late and hit the next queue with the old name.
+// slot identifies a reusable queue name. After a request with an unknown outcome, the slot switches to a new name by incrementing
+// generation. That request may still take effect later, and must not hit a new queue with the same name.
 type slot struct{ number, generation int }
 
 // changeTopology creates queues and bindings through the other nodes. It then publishes to the new queues on an existing connection to the
@@ -53,8 +53,8 @@ func (c *Clients) topologyRound(ctx context.Context, p *publisher, name string, 
 	case 0:
 		exchange, key = "", name
 	case 1:
-		// This key also matches an older binding. A node that has not seen the new binding could thus route and confirm the message without
-		// delivering it to the new queue.
+		// Use a key that also matches an older binding. This catches a node with stale bindings, which would route the message only to the
+		// older queue and still confirm it.
 		key, destinations = "older."+name, []string{name, olderQueue}
 	}
 	err := c.request(ctx, admin, func(ch *amqp.Channel) error {

@@ -64,8 +64,8 @@ func (l *recoveryState) complete() bool {
 	return l.enough()
 }
 
-// recovers follows the reconnection recipe in the library's documentation, because the library does not reconnect by itself. On
-// NotifyClose, the application dials the next address, redeclares, resubscribes and republishes its unconfirmed messages.
+// recovers tests reconnection. The library does not reconnect by itself, so the test follows the recipe in the library's documentation: on
+// NotifyClose, it dials the next address, redeclares, resubscribes and republishes its unconfirmed messages.
 func recovers(c *client) {
 	l := &recoveryState{queue: c.unique("recovery"), confirmed: make(map[string]bool), got: make(map[string]bool)}
 	end := time.Now().Add(time.Minute)

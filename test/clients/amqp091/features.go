@@ -317,7 +317,7 @@ func directReply(c *client) {
 	same(c, "reply", d.CorrelationId+" "+string(d.Body), "42 re: question")
 }
 
-// heartbeats lets a connection idle for several intervals.
+// heartbeats checks that a connection survives being idle for several heartbeat intervals.
 func heartbeats(c *client) {
 	conn := c.dial(0, amqp.Config{Heartbeat: time.Second})
 	select {

@@ -43,7 +43,7 @@ func (c connection) next() message {
 	}
 }
 
-// series returns 25 messages. That number exceeds the server's in-flight limit per subscriber.
+// series returns 25 messages, which is more than the server sends to one subscriber without acknowledgements.
 func series(topic string, qos byte) (all []message) {
 	for i := range 25 {
 		all = append(all, message{topic: topic, payload: strconv.Itoa(i), qos: qos})

@@ -146,7 +146,7 @@ func ask(t *testing.T, addr string, x *exchange, client string) (code, answer st
 	return fmt.Sprint(got.StatusCode), strings.ReplaceAll(string(b), client, "CLIENT")
 }
 
-// columns returns the columns selected by a request. Only these are compared, because for a few lists RabbitMQ returns other columns too.
+// columns returns the columns that a request selects. The test compares only these, because RabbitMQ sometimes returns extra columns.
 func columns(t *testing.T, target string) []string {
 	t.Helper()
 	u, err := url.Parse(target)

@@ -20,7 +20,7 @@ import (
 
 // Step is a command line and its result.
 type Step struct {
-	Line     string // command line; _ is an empty argument; with the prefix `keys`, only field names are compared
+	Line     string // command line; "_" stands for an empty argument; if it starts with `keys`, only the output's field names are compared
 	Out, Err string
 	Code     int
 	Why      string // why the output differs from RabbitMQ's

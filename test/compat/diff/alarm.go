@@ -19,12 +19,12 @@ const (
 	Disk   Short = "disk"
 )
 
-// told is the time allowed for an alarm to reach all Warren nodes. The test cannot poll instead, because nodes do not expose
-// their view of remote alarms.
+// told is how long to sleep so that an alarm reaches all Warren nodes. The test cannot poll instead, because a node does not expose which
+// alarms of other nodes it knows about.
 const told = 1200 * time.Millisecond
 
-// bounds returns the rabbitmqctl command that controls the alarm. The argument `on` raises the alarm, and `off` clears it. Warren accepts
-// the same arguments.
+// bounds returns the rabbitmqctl command that controls the alarm, with the argument that raises the alarm (on) and the one that clears it
+// (off). Warren accepts the same arguments.
 func (w Short) bounds() (command, on, off string) {
 	if w == Memory {
 		return "set_vm_memory_high_watermark", "0.0000001", "0.6"

@@ -101,7 +101,7 @@ const (
 	latest    = "4.2."  // RabbitMQ release used by test/compat/latest
 )
 
-// checkVersion rejects an unexpected RabbitMQ release, because each Scenario.Delta is valid for one release only.
+// checkVersion rejects an unexpected RabbitMQ release, because the expected differences (Scenario.Delta) apply to one release only.
 func (b *Broker) checkVersion(ctx context.Context, release string) error {
 	s := &S{ctx: ctx, broker: b}
 	var answer struct {

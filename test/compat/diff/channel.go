@@ -65,10 +65,10 @@ func (ch *Channel) Do(m wire.Method) Item {
 	return ch.await("answer to "+m.Name(), Item.answer)
 }
 
-// Answer records the response to a method sent earlier.
+// Answer waits for the response to a method sent earlier, and records it in the transcript.
 func (ch *Channel) Answer() Item { return ch.await("answer", Item.answer) }
 
-// Expect records the next item received, of any kind.
+// Expect waits for the next item from the broker, of any kind, and records it in the transcript.
 func (ch *Channel) Expect() Item { return ch.await("frame", func(Item) bool { return true }) }
 
 // ExpectN records the next n items in arrival order. It stops early if the channel closes.
@@ -104,8 +104,8 @@ func (ch *Channel) await(what string, wanted func(Item) bool) Item {
 	}
 }
 
-// Quiet checks for unexpected frames. It makes one round trip on the channel and one to each of the given queues. It then records all
-// unread items. If there are none, it records that fact.
+// Quiet records all unread frames in the transcript, or the fact that there are none. To let frames in flight arrive, it first makes one
+// round trip on the channel and one to each of the given queues.
 func (ch *Channel) Quiet(queues ...string) {
 	s := ch.s()
 	mark := len(s.lines)
@@ -255,7 +255,7 @@ func (ch *Channel) Declare(m wire.QueueDeclare) Item {
 		m.Exclusive = true
 	}
 	if s := ch.s(); s.away && !m.Exclusive && ch.conn.opts.vhost == "/" {
-		s.Silently(func() { s.sideChannel().Do(&m) }) // ignore errors: the declare below repeats and records them
+		s.Silently(func() { s.sideChannel().Do(&m) }) // ignore errors, because the second declare below would get the same error and record it
 	}
 	ch.write(wire.AppendMethodFrame(nil, ch.number, &m))
 	return ch.Answer()

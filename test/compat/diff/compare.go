@@ -55,7 +55,7 @@ func changes(edits []edit) string {
 	return strings.Join(lines, "\n")
 }
 
-// whole formats a comparison, including unchanged lines.
+// whole formats a transcript diff, including the unchanged lines.
 func whole(edits []edit) string {
 	var lines []string
 	for _, e := range edits {

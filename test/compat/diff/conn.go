@@ -58,7 +58,7 @@ func (s *S) socket(node int, secure *tls.Config) (net.Conn, error) {
 	return n, nil
 }
 
-// follow reads frames until the socket closes.
+// follow reads frames from the broker and buffers them as items, until the socket closes.
 func (c *Conn) follow() {
 	defer close(c.read)
 	in := bufio.NewReaderSize(c.net, 64<<10)
@@ -145,7 +145,7 @@ func without(items []Item, i int) []Item {
 	return slices.Delete(items, i, i+1)
 }
 
-// finish records the broker's connection.close and the closing of the socket.
+// finish waits for the broker to close the connection and the socket, and records both in the transcript.
 func (c *Conn) finish() Item {
 	var told Item
 	for {
@@ -167,7 +167,7 @@ func (c *Conn) finish() Item {
 			return told
 		}
 		if _, closed := it.Method.(*wire.ConnectionClose); closed && c.opts.manualClose {
-			return told // the scenario reads the remaining items with Next
+			return told // with ManualClose, stop here and let the scenario read the remaining items with Next
 		}
 	}
 }
@@ -274,7 +274,7 @@ func (c *Conn) answer(to string, wanted func(Item) bool) Item {
 	return c.within(answerLimit, to, wanted)
 }
 
-// Within is Expect with a custom timeout.
+// Within waits up to limit for the next connection-level item, and records it in the transcript.
 func (c *Conn) Within(limit time.Duration) Item {
 	return c.within(limit, "anything", func(it Item) bool { return it.Method != nil || it.header != nil })
 }
@@ -299,7 +299,7 @@ func (c *Conn) within(limit time.Duration, to string, wanted func(Item) bool) It
 	}
 }
 
-// Unasked records the unsolicited connection-level items received so far.
+// Unasked records in the transcript the unsolicited connection methods received so far, such as connection.blocked.
 func (c *Conn) Unasked() {
 	for n := 0; ; n++ {
 		it, ok, _ := c.take(0, 0, func(it Item) bool { return it.Method != nil && !it.answer() })
@@ -314,8 +314,8 @@ func (c *Conn) Unasked() {
 	}
 }
 
-// Close closes the connection gracefully and records the result. After close-ok, RabbitMQ waits for the client to close the socket. Close
-// does so, as real clients do.
+// Close closes the connection gracefully and records the result. Like a real client, it closes the socket after close-ok, because RabbitMQ
+// waits for the client to do that.
 func (c *Conn) Close() {
 	c.Do(&wire.ConnectionClose{ReplyCode: wire.ReplySuccess, ReplyText: "bye"})
 	c.over = true
@@ -329,7 +329,7 @@ func (c *Conn) Cut() {
 	c.net.Close()
 }
 
-// Over reports whether the connection's close has been recorded.
+// Over reports whether the transcript already shows that the connection has closed.
 func (c *Conn) Over() bool { return c.over }
 
 // Channel opens the next channel. Its open-ok is not recorded.
@@ -346,7 +346,7 @@ func (c *Conn) Number(n uint16) *Channel {
 	return &Channel{conn: c, number: n}
 }
 
-// forget closes a channel without recording it.
+// forget closes a channel and leaves the close out of the transcript.
 func (c *Conn) forget(ch *Channel) {
 	if !ch.closed && !c.over {
 		c.s.Silently(func() { ch.Do(&wire.ChannelClose{ReplyCode: wire.ReplySuccess}) })

@@ -46,7 +46,7 @@ func SASL(mechanism string, response []byte) Option {
 	}
 }
 
-// Without omits client capabilities. By default, all are advertised.
+// Without keeps the client from advertising the given capabilities. By default, it advertises all of them.
 func Without(capabilities ...string) Option {
 	return func(l *login) { l.without = capabilities; l.tell("without " + strings.Join(capabilities, " ")) }
 }
@@ -71,7 +71,7 @@ func Node(n int) Option { return func(l *login) { l.node = n } }
 // itself.
 func ManualClose() Option { return func(l *login) { l.manualClose = true } }
 
-// ShowFrames records the number of frames in each message body.
+// ShowFrames makes the transcript show the number of body frames in each received message.
 func ShowFrames() Option { return func(l *login) { l.frames = true } }
 
 func (l *login) tell(what string) { l.told = append(l.told, what) }
@@ -157,7 +157,7 @@ func (c *Conn) handshake() {
 	for _, step := range steps {
 		before := len(c.s.lines)
 		step()
-		if c.over { // the transcript shows how the last step failed
+		if c.over { // the handshake failed, so keep only the failed step in the transcript
 			c.s.lines = append(c.s.lines[:mark:mark], c.s.lines[before:]...)
 			return
 		}

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// backLimit is the time allowed for killed nodes to rejoin after a run.
+// backLimit is the time allowed for killed nodes to rejoin the cluster after a scenario.
 const backLimit = time.Minute
 
 // Kill kills the given Warren nodes. Node numbers start at 1. The nodes restart after the scenario. Scenario.Faults must be set.

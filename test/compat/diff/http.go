@@ -36,7 +36,7 @@ func (s *S) HTTP(method, path string, body any) Reply {
 	return r
 }
 
-// Agreed polls path until every node's response satisfies the condition.
+// Agreed polls an HTTP API path until every node's response satisfies the predicate so.
 func (s *S) Agreed(path, what string, so func(Reply) bool) {
 	s.Eventually(what, func() bool {
 		for node := range s.broker.clients {
@@ -110,8 +110,8 @@ func (s *S) VHost(what string) string {
 	return name
 }
 
-// Policy sets a policy that matches only the given name. The policy is removed after the scenario. applyTo is "queues", "exchanges" or
-// "all".
+// Policy sets a policy that matches only the queue or exchange with the given name. The policy is removed after the scenario. applyTo is
+// "queues", "exchanges" or "all".
 func (s *S) Policy(name, applyTo string, priority int, definition T) {
 	s.policy("policies", name, applyTo, priority, definition)
 }

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// octets formats properties and tables directly from their encoding, which preserves the field order and the exact value types. A short
-// read sets the `bad` field, and all later reads return zeros.
+// octets formats message properties and tables directly from their wire encoding, to preserve the field order and the exact value types. A
+// read past the end of the data sets the field bad, and all later reads return zeros.
 type octets struct {
 	b   []byte
 	bad bool

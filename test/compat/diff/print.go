@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// bodyShown is the longest body that the transcript shows.
+// bodyShown is the maximum length of a message body that the transcript shows in full.
 const bodyShown = 80
 
 // methodText formats a method and its non-zero fields.

@@ -57,7 +57,7 @@ func ParseRecordings(text string) (*Recordings, error) {
 	return r, nil
 }
 
-// Text returns one section per transcript, sorted by name.
+// Text formats the recordings as a file, with one section per transcript, sorted by name.
 func (r *Recordings) Text() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -17,7 +17,7 @@ type Runner struct {
 	// Recordings is an optional store for RabbitMQ's transcripts. If the RabbitMQ field is nil, the Runner replays the stored transcripts.
 	Recordings *Recordings
 
-	run  string // makes names unique to this process
+	run  string // keeps this process's queue and exchange names distinct from those of other processes
 	runs atomic.Uint32
 }
 
@@ -143,7 +143,7 @@ func (r *Runner) transcript(ctx context.Context, b *Broker, sc *Scenario, k Kind
 		suffix: fmt.Sprintf("-%s%04x", r.run, n&0xffff), seen: make(map[string]string),
 	}
 	s.play(sc.Run)
-	ending, cancel2 := context.WithTimeout(ctx, 30*time.Second) // clean up even if the scenario timed out, because an uncleared alarm would block later scenarios
+	ending, cancel2 := context.WithTimeout(ctx, 30*time.Second) // give the cleanup its own timeout: it must run even if the scenario timed out, or an alarm could block later scenarios
 	defer cancel2()
 	lines := s.lines // cleanup is not recorded
 	s.end(ending)

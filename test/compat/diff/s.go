@@ -38,7 +38,7 @@ type S struct {
 	named    int // number of connections in the transcript
 	names    []string
 	cleanups []func()
-	side     *Conn // unrecorded connection for Put and cleanup
+	side     *Conn // helper connection for Put and cleanup; not shown in the transcript
 	sideCh   *Channel
 }
 
@@ -48,7 +48,7 @@ const stoppedMark = "stopped: "
 // stopped is the panic value used to stop a scenario early.
 type stopped struct{}
 
-// stop ends the run; the transcript says why.
+// stop ends the scenario early and writes the reason to the transcript.
 func (s *S) stop(format string, args ...any) {
 	s.Record("%s%s", stoppedMark, fmt.Sprintf(format, args...))
 	panic(stopped{})
@@ -93,11 +93,11 @@ func (s *S) Pause(d time.Duration) {
 	}
 }
 
-// Eventually polls until the condition holds. Only the outcome is recorded.
+// Eventually polls until so returns true. The transcript shows only the outcome, not the individual attempts.
 func (s *S) Eventually(what string, so func() bool) {
 	mark := len(s.lines)
 	defer func() {
-		if r := recover(); r != nil { // if an attempt stops the scenario, record only the reason
+		if r := recover(); r != nil { // if an attempt stops the scenario, drop that attempt's transcript lines except the last, which gives the reason
 			why := s.lines[len(s.lines)-1]
 			if s.ctx.Err() != nil {
 				why = s.symbolic(stoppedMark + "never so: " + what)
@@ -205,7 +205,7 @@ func (s *S) end(ctx context.Context) {
 	s.ctx = ctx
 	quietly := func(f func()) { s.guard(func() error { f(); return nil }) }
 	s.hangUp()
-	s.side, s.sideCh = nil, nil // the scenario may have closed them
+	s.side, s.sideCh = nil, nil // the helper connection is closed by now, so make the cleanup open a new one
 	for i := len(s.cleanups) - 1; i >= 0; i-- {
 		quietly(s.cleanups[i])
 	}
@@ -238,7 +238,7 @@ func (s *S) deleteNames() {
 	}
 }
 
-// guard calls do() outside a scenario. It recovers from a `stopped` panic and returns it as an error.
+// guard calls do outside a scenario. If do calls S.stop, guard recovers from the resulting panic and returns the reason as an error.
 func (s *S) guard(do func() error) (err error) {
 	defer func() {
 		switch r := recover().(type) {
@@ -275,7 +275,7 @@ func (s *S) symbolic(line string) string {
 				n++
 			}
 			before, after := line[:i], rest[n:]
-			if strings.HasSuffix(before, `"`) && strings.HasPrefix(after, `"`) { // drop the quotes: only one broker's generated names need quoting
+			if strings.HasSuffix(before, `"`) && strings.HasPrefix(after, `"`) { // drop the quotes so that the transcripts match: only one of the two brokers generates names that need quoting
 				before, after = before[:i-1], after[1:]
 			}
 			out.WriteString(before)

@@ -19,7 +19,7 @@ const (
 	RealQuorum Kind = "real quorum" // like Quorum, but compared with a RabbitMQ quorum queue
 )
 
-// Everywhere returns the non-exclusive queue kinds.
+// Everywhere returns the queue kinds that any connection can use: Classic, Quorum and Transient.
 func Everywhere() []Kind { return []Kind{Classic, Quorum, Transient} }
 
 // away reports whether the test puts the queue's leader and the declaring client on different nodes.

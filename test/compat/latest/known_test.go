@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/test/compat/scenarios"
 )
 
-// Every difference from the latest RabbitMQ must be documented. The exception is a behavior that Warren takes from a release newer than the
-// tested one. Its scenario must cite that release's source code instead.
+// Every difference from the tested RabbitMQ release must be documented, unless Warren follows an even newer release. In that case, the
+// scenario must cite the newer release's source code.
 func TestKnownDifferencesHaveAReason(t *testing.T) {
 	b, err := os.ReadFile("known.txt")
 	if err != nil {

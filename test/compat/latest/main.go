@@ -71,7 +71,7 @@ func differences(ctx context.Context, r *diff.Runner) map[string]string {
 	found := make(map[string]string)
 	var mu sync.Mutex
 	try := func(sc *diff.Scenario) {
-		kinds := make(map[string][]string) // queue kinds, grouped by their diff
+		kinds := make(map[string][]string) // maps each diff text to the queue kinds that produced it
 		for kind, lines := range r.Differences(ctx, sc) {
 			kinds[lines] = append(kinds[lines], string(kind))
 		}

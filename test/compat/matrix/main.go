@@ -114,7 +114,7 @@ func (c coverage) status(r scenarios.Row) string {
 	}
 }
 
-// cells returns the columns Scenarios, Other tests and Sources.
+// cells formats the table cells "Scenarios", "Other tests" and "Sources" for one compatibility row.
 func (c coverage) cells() string {
 	var count string
 	if c.scenarios > 0 {

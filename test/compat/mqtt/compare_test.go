@@ -103,7 +103,7 @@ func (l *secureListener) config(t *testing.T, name string) *tls.Config {
 	return &tls.Config{ServerName: "localhost", RootCAs: l.ca.Roots(), Certificates: []tls.Certificate{l.ca.Sign(t, name)}}
 }
 
-// TestSettings runs on one node with the settings of changedSettings.
+// TestSettings runs MQTT scenarios on a single node with a non-default configuration (changedSettings).
 func TestSettings(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := startContext(t)

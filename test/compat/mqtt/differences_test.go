@@ -7,17 +7,17 @@ import (
 )
 
 // difference is a deliberate deviation from the reference broker. It pairs text from the reference transcript with the text expected from
-// Warren. The version field is a prefix of the affected MQTT versions, so "" matches all. Section numbers in the reason field refer to MQTT
-// 5.0.
+// Warren. It applies to the MQTT versions that start with the version field, so "" matches all. Section numbers in the reason field refer
+// to the MQTT 5.0 specification.
 type difference struct{ version, reason, reference, warren string }
 
-// explained returns a difference for MQTT 5.0: Warren sends a reason code before it disconnects the client.
+// explained returns an expected MQTT 5.0 difference: unlike the reference broker, Warren sends DISCONNECT with a reason before closing.
 func explained(peer, code string) difference {
 	closed := peer + " is closed\n"
 	return difference{"5.0", "DISCONNECT gives the reason (4.13)", closed, fmt.Sprintf("%s < DISCONNECT %s\n%s", peer, code, closed)}
 }
 
-// refused is like explained(), but for a rejected CONNECT.
+// refused returns an expected MQTT 5.0 difference: unlike the reference broker, Warren sends CONNACK with a reason before closing.
 func refused(code string) difference {
 	return difference{"5.0", "CONNACK gives the reason (4.13)", "a is closed\n", "a < CONNACK " + code + "\na is closed\n"}
 }

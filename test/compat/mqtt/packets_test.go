@@ -26,7 +26,7 @@ var (
 	}
 )
 
-// options holds the flags and name=value pairs that follow a step's operands.
+// options holds the optional flags and name=value pairs at the end of a script line.
 type options struct {
 	s     *script
 	words []string

@@ -177,7 +177,7 @@ func (p *peer) acknowledgement(t packet.Type, id uint16, reason packet.Reason) [
 	return (&packet.Ack{Type: t, ID: id, Reason: reason}).Append(nil, p.Version)
 }
 
-// write ignores errors, because the server may close the connection at any point. The next read records the close.
+// write sends data to the server. It ignores errors, because the server may close the connection at any point. The next read records that.
 func (p *peer) write(data []byte) {
 	if p.SetDeadline(time.Now().Add(transcript.Timeout)) == nil {
 		_, _ = p.Write(data)
@@ -251,7 +251,7 @@ func (p *peer) receive(hold bool) (r mqttclient.Packet) {
 	return r
 }
 
-// complete finishes the QoS flow of a delivery.
+// complete acknowledges a delivery, using the handshake that its QoS level requires.
 func (p *peer) complete(r mqttclient.Packet) {
 	switch {
 	case r.QoS == 1:

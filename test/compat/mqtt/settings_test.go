@@ -108,7 +108,7 @@ func settingScenarios() []scenario {
 				status, _ := s.API("GET", "health/checks/alarms", "")
 				return status == http.StatusServiceUnavailable
 			})
-			// RabbitMQ reads from the socket twice before it blocks a publisher, so only the third PUBLISH is expected to block.
+			// During an alarm, RabbitMQ still reads twice from a publisher's socket, so only the third PUBLISH is expected to block.
 			s.play(`p PUBLISH ~/other first
 				a SUBSCRIBE ~/t q1
 				a PINGREQ

@@ -57,7 +57,7 @@ func alarms() []Scenario {
 			end := s.Alarm(Memory)
 			ch.Do(&wire.QueueDeclare{Queue: s.Name("q"), Exclusive: true})
 			end()
-			ch.Do(&wire.QueueDeclare{Queue: s.Name("q"), Passive: true}) // any connection.blocked or unblocked would arrive before this response
+			ch.Do(&wire.QueueDeclare{Queue: s.Name("q"), Passive: true}) // make a round trip, so that any connection.blocked or connection.unblocked has arrived before the check
 			c.Unasked()
 			c.Close()
 		}},

@@ -19,8 +19,8 @@ type right struct{ access, on string }
 
 func (r right) String() string { return r.access + " " + r.on }
 
-// operation is a client action and its required permissions. The permissions are in RabbitMQ's checking order, because the error names the
-// first missing permission.
+// operation is a client action and its required permissions. The permissions are listed in the order in which RabbitMQ checks them, because
+// the error names the first one that is missing.
 type operation struct {
 	rows, what string
 	needs      []right                     // the topic permission comes last
@@ -114,8 +114,9 @@ func operations() []operation {
 	}
 }
 
-// rights returns the permissions to combine for the operation, normally all permissions on its resources. With more than two resources,
-// that would give too many combinations, so it returns only the required permissions. Simpler operations cover the others.
+// rights returns the permissions whose combinations the test tries. These are normally all permissions on the operation's resources. With
+// more than two resources there would be too many combinations, so rights returns only the required permissions. Simpler operations cover
+// the others.
 func (op *operation) rights() (all []right) {
 	var on []string
 	for _, r := range op.needs {
@@ -136,7 +137,7 @@ func (op *operation) rights() (all []right) {
 	return all
 }
 
-// tryAll records one line per combination of permissions, with the broker's response.
+// tryAll runs the operation with every combination of permissions, and records each response as one transcript line.
 func (op *operation) tryAll(s *S) {
 	guest, user, n := s.Connect().Channel(), "", newThings(s)
 	s.Silently(func() { user = s.User("u", "", "", "", "") })
@@ -185,7 +186,7 @@ func (op *operation) try(s *S, c *Conn, n things) (answer string, done bool) {
 	return answer, done
 }
 
-// prepare declares the operation's prerequisites. If the operation creates a resource, prepare deletes that resource first.
+// prepare declares the queues and exchanges that the operation needs, and deletes the one that the operation itself creates, if any.
 func (op *operation) prepare(guest *Channel, n things) {
 	for _, r := range op.needs {
 		switch {
@@ -219,7 +220,7 @@ func grant(s *S, user string, rights []right, n things) {
 	s.Permit(user, "/", expression("configure"), expression("write"), expression("read"))
 }
 
-// grantTopic sets the user's topic permissions from the routing key entries in rights.
+// grantTopic sets the user's topic permissions. It uses only the elements of rights whose resource is a routing key.
 func grantTopic(s *S, user string, rights []right, n things) {
 	allowed := T{"exchange": n["t"], "write": "", "read": ""}
 	for _, r := range rights {

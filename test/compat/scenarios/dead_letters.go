@@ -306,7 +306,7 @@ func deathsByLimit() []Scenario {
 	}
 }
 
-// ownDeaths covers compatibility rows J9, J12 and J13: cases in which RabbitMQ 3.10 differs.
+// ownDeaths covers compatibility rows J9, J12 and J13: dead-lettering in which Warren differs from RabbitMQ 3.10.
 func ownDeaths() []Scenario {
 	return []Scenario{
 		{Name: "J9,E21,E13,Q8/every kind of queue may be asked for at-least-once", Kinds: Everywhere(), Differs: "E13", Run: func(s *S) {
@@ -334,7 +334,7 @@ eventually queue q has 0 ready, 0 consumers`},
 				s.Put(q, "1")
 				ch.Await(q, 1, 0)
 				ch.Reject(ch.Get(q).Tag(), false)
-				s.Pause(300 * time.Millisecond) // the dead letter has no route during this pause
+				s.Pause(300 * time.Millisecond) // leave the dead letter unroutable for a while before binding the target queue
 				ch.Bind(dead, x, "", nil)
 			})
 			ch.Await(dead, 1, 0)

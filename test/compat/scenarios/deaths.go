@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// deathsSource cites the RabbitMQ source code behind upgradeDeaths.
+// deathsSource cites the RabbitMQ 4.x source code for the changes to dead-letter headers since 3.10.
 const deathsSource = "mc_amqpl.erl and mc.erl (v4.x): adds x-last-death-*, puts original-expiration first, orders the fields as in the Erlang record, and sorts the headers"
 
 // upgradeDeaths rewrites dead-letter headers from RabbitMQ 3.10's form to 4.x's. It adds x-last-death-*, reorders the

@@ -50,7 +50,7 @@ func asUntyped(s *S, ch *Channel, m wire.QueueDeclare) (queue string) {
 	return ch.Do(&m).Queue()
 }
 
-// transientQueues covers compatibility row Q2: transient queues. The queues are declared without a type, or with the quorum type on Warren.
+// transientQueues covers compatibility row Q2: transient queues. The declare callback decides whether they get a queue type.
 func transientQueues(typed string, declare func(*S, *Channel, wire.QueueDeclare) string) []Scenario {
 	return []Scenario{
 		{Name: "Q2,E6/a queue that is neither durable nor exclusive" + typed, Run: func(s *S) {
@@ -143,7 +143,7 @@ func asQuorum(s *S, ch *Channel, m wire.QueueDeclare) (queue string) {
 	return it.Queue()
 }
 
-// flagsOfQuorum covers compatibility row Q1: flags work on quorum queues as they do on classic queues.
+// flagsOfQuorum covers compatibility row Q1: flags such as exclusive and auto-delete work on quorum queues as on classic queues.
 func flagsOfQuorum() []Scenario {
 	return []Scenario{
 		{Name: "Q1,E3,E5/an exclusive quorum queue is its connection's", Run: func(s *S) {

@@ -1,7 +1,8 @@
 package scenarios
 
-// Elsewhere maps compatibility row IDs to tests outside this package, which stop, partition or inspect a broker. A test is written as
-// "<directory> <test>" or "test/proof <name>". If Section.Compared is set, such a test is not enough: a required row also needs a scenario.
+// Elsewhere lists, by compatibility row ID, the tests in other packages that cover the row. Such tests stop, partition or inspect a broker.
+// Each is written as "<directory> <test>" or "test/proof <name>". In a section with Compared set, a required row needs a scenario even if
+// it is listed here.
 func Elsewhere() map[string][]string {
 	return map[string][]string{
 		"A4":  {"broker/protocol/amqp091 TestA4PanicClosesOnlyOneConnection"},
@@ -31,7 +32,7 @@ func Elsewhere() map[string][]string {
 		"D26": {"cmd/node TestD26LogLinesArePublishedToLogExchange"},
 		"D27": {"test/sim TestTheFirehoseCoversAllNodesAndProtocols", "test/move TestEventsTracesAndInterceptorsMatchRabbitMQ"},
 		"D28": {"broker/topology TestClusterLimits", "cmd/ctl TestClusterWideVHostQueueAndExchangeLimits"},
-		"E2":  {"broker/protocol/amqp091 TestE2RedeclarationCanBeConfiguredToUpdateQueueArguments", "cmd/node TestE2ADeclarationChangesALiveQueue"},
+		"E2":  {"broker/protocol/amqp091 TestE2RedeclarationCanBeConfiguredToUpdateQueueArguments", "cmd/node TestE2RedeclaringAQueueCanUpdateItsArgumentsOnAllNodes"},
 		"E7":  {"broker/topology TestServerNamedQueue"},
 		"E11": {"test/proof failover", "test/sim TestNodeConfirmsNothingUntilTheMajorityReturns"},
 		"E23": {"broker/leader TestSingleActiveConsumerYieldsToAHigherPriorityConsumer"},
@@ -44,7 +45,7 @@ func Elsewhere() map[string][]string {
 		"E34": {"broker/leader TestRetention"},
 		"H8":  {"cluster/edge TestStreamConsumersSurviveALeaderChange", "test/sim TestStreamsSurviveLeaderFailover"},
 		"H9":  {"broker/filter TestStreamFilters", "test/sim TestFilteredStreamConsumersSurviveLeaderFailover"},
-		"H11": {"broker/protocol/amqp091 TestH11ConsumerTimeout", "broker/protocol/amqp091 TestH11PrecedenceAndChannelClose"},
+		"H11": {"broker/protocol/amqp091 TestH11ConsumerTimeout", "broker/protocol/amqp091 TestH11ChannelIsClosedAfterTheMostSpecificConsumerTimeout"},
 		"H15": {"broker/protocol/amqp091 TestH15ConsumersThatNeverAcknowledge", "broker/protocol/amqp091 TestH3ConsumerLimitAndDefaultPrefetch"},
 		"H21": {"broker/management TestConsumers", "cmd/ctl TestConsumersOfAllNodes"},
 		"H23": {"broker/leader TestSubscriptionsAreReleasedIfEdgeDoesNotReattach", "cluster/edge TestConsumersResumeAtTheNextLeader"},
@@ -76,14 +77,14 @@ func Elsewhere() map[string][]string {
 		"O9":  {"cluster/meta TestCommandsInMinorityPartitionFailWithinFiveSeconds"},
 		"O10": {"cluster/membership TestNodesFindEachOtherThroughOneSeed", "cluster/membership TestSeedsAreResolved"},
 		"O11": {"test/proof restart", "test/sim TestClusterRecoversFromFullOutageInAnyStartOrder"},
-		"O13": {"cmd/logs TestSetLevelOverridesOutputLevels", "cmd/logs TestReopenAfterExternalRotation", "cmd/logs TestSyslog"},
+		"O13": {"cmd/logs TestSettingTheLogLevelOverridesTheConsoleAndFileLevels", "cmd/logs TestReopenAfterExternalRotation", "cmd/logs TestSyslog"},
 		"O14": {"broker/management TestLargeImportIsSearchableInTheAuditLog", "broker/protocol/amqp091 TestTopologyChangesAreReported", "cmd/node TestObjectsCreatedByConfigurationAreAudited"},
 		"O15": {"test/sim TestShovelsSurviveTheLossOfTheirNode", "test/sim TestAnExchangeLinkLosesNothingThroughFailuresAndPauses"},
 		"O16": {"cluster/security TestClientWithoutACertificateOrWithTLS12IsRefused", "test/proof stranger"},
 		"O17": {"broker/management TestQueueReplicaRoutes", "broker/management TestMessagesAreBrowsed", "cmd/ctl TestScripts"},
 		"P1":  {"broker/protocol/amqp10 TestManagementErrorsCloseOnlyTheAffectedEndpoint", "broker/protocol/amqp10 TestTokenRefresh"},
-		"P2":  {"broker/protocol/mqtt TestResumedSessionContinuesDeliveriesFromEveryAckStage", "test/sim TestMQTTAcrossNodes", "test/sim TestMQTTQoS2UnderFaults", "test/clients TestMQTTExample"},
-		"P3":  {"broker/protocol/stomp TestReceiptsFollowCommitsInOrder", "test/compat/stomp TestScenarios", "test/clients TestStompPy"},
+		"P2":  {"broker/protocol/mqtt TestResumedSessionCompletesUnfinishedQoS1AndQoS2Deliveries", "test/sim TestMQTTAcrossNodes", "test/sim TestMQTTQoS2UnderFaults", "test/clients TestMQTTExample"},
+		"P3":  {"broker/protocol/stomp TestReceiptsAreSentInOrderAfterTheirMessagesAreConfirmed", "test/compat/stomp TestScenarios", "test/clients TestStompPy"},
 		"P4":  {"broker/listener TestWebSocketOnEveryKindOfPort", "cmd/node TestProtocolsAreServedOnEveryTransport", "test/page TestWebSocketClientsInABrowser"},
 		"P6":  {"broker/protocol/amqp10 TestJMSCommitFailsIfAnyPartIsLost", "test/sim TestJMSClientSurvivesNodeFailure"},
 		"P7":  {"test/compat TestRabbitHole", "test/compat/admin TestRabbitmqadminResponsesMatchRabbitMQ", "broker/management TestResponsesIncludeFieldsRequiredByStrictClients"},

@@ -469,7 +469,7 @@ func identicalBindings() []Scenario {
 // softTypeSource cites the RabbitMQ 4.x source code that raises a channel error for an invalid exchange type.
 const softTypeSource = "rabbit_exchange.erl check_type/1 (v4.x): precondition_failed"
 
-// softType rewrites the error for an invalid exchange type. It turns RabbitMQ 3.10's connection error into a channel error.
+// softType rewrites a transcript line about an invalid exchange type from RabbitMQ 3.10's connection error to 4.x's channel error.
 func softType(line string) string {
 	if strings.HasSuffix(line, "< socket closed") {
 		return ""

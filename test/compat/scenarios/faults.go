@@ -148,7 +148,7 @@ func faults() []Scenario {
 			again.Publish(stays, "", P{}, "a")
 			again.Confirms(1)
 			again.GetNoAck(q)
-			again.Do(&wire.ExchangeDeclare{Exchange: goes, Type: "direct"}) // the type differs, so this succeeds only if the old exchange is gone
+			again.Do(&wire.ExchangeDeclare{Exchange: goes, Type: "direct"}) // redeclare with a different type, which succeeds only if the old exchange is gone
 			again.Publish(goes, "", P{}, "b")
 			again.Confirms(1)
 			again.GetNoAck(q)

@@ -567,7 +567,7 @@ const everyType = "\x01tt\x01" + "\x01bb\xfb" + "\x01BB\xfb" + "\x01ss\xff\x00" 
 	"\x01TT\x00\x00\x00\x00\x3b\x9a\xca\x00" + "\x01SS\x00\x00\x00\x03abc" + "\x01xx\x00\x00\x00\x02\x00\xff" + "\x01VV" +
 	"\x01AA\x00\x00\x00\x0aI\x00\x00\x00\x01t\x00VVV" + "\x01FF\x00\x00\x00\x0c\x01kS\x00\x00\x00\x01v\x01nt\x01"
 
-// headersOf encodes message properties with these entries as headers.
+// headersOf returns encoded message properties that contain only a headers table. The table's entries must already be encoded.
 func headersOf(entries string) []byte {
 	b := binary.BigEndian.AppendUint16(nil, uint16(wire.HasHeaders))
 	b = binary.BigEndian.AppendUint32(b, uint32(len(entries)))

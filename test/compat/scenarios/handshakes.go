@@ -477,7 +477,7 @@ func ends() []Scenario {
 			ch := c.Channel()
 			q := ch.Queue("q", nil)
 			ch.Publish("", q, P{}, "whole")
-			s.Queue(q, 1, 0) // wait for the message first, because Cut could discard unread data
+			s.Queue(q, 1, 0) // wait until the first message is queued, because closing the socket below could discard data that the broker has not read
 			ch.Send(&wire.BasicPublish{RoutingKey: q})
 			ch.Header(10, P{})
 			ch.Body("half")

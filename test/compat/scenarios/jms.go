@@ -67,7 +67,7 @@ func jmsSelector(selector string) T {
 	return T{"rjms_erlang_selector": text + ".", "rjms_version": "3.4.0"}
 }
 
-// selects publishes one message per header value and records the matching messages for each selector. A nil value omits the header.
+// selects publishes one message per header value, and records which messages each JMS selector matches. A nil value omits the header.
 func selects(s *S, header string, values []any, selectors ...string) {
 	ch := s.Connect().Channel()
 	x := ch.Exchange("x", "x-jms-topic", nil)

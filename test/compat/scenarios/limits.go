@@ -90,8 +90,8 @@ func limitsOfVHosts() []Scenario {
 	}
 }
 
-// oneAtATime tests a connection limit of 1. RabbitMQ counts a connection only shortly after open-ok, so it may admit extra connections at
-// first. The scenario keeps connecting until it is refused, and later closes the extra connections together with the first one.
+// oneAtATime tests a connection limit of 1. RabbitMQ starts counting a connection slightly after open-ok, so it may briefly exceed the
+// limit. The scenario therefore keeps connecting until it is refused. It then closes all connections and checks that a new one succeeds.
 func oneAtATime(s *S, connect func() *Conn) {
 	first := connect()
 	var early []*Conn
@@ -201,7 +201,7 @@ func vhostLifecycle() []Scenario {
 // timeoutSource cites the source of RabbitMQ 4.3's consumer timeouts.
 const timeoutSource = "rabbit_channel.erl, handle_consumer_timed_out/5, and rabbit_fifo.erl (main 5b09e55)"
 
-// consumerTimeouts covers compatibility rows H7, H11 and E31. RabbitMQ 3.10 checks for timeouts once a minute.
+// consumerTimeouts covers compatibility rows H7, H11 and E31: consumer timeouts, which RabbitMQ 3.10 checks only once a minute.
 func consumerTimeouts() []Scenario {
 	return []Scenario{
 		{Name: "H11,H7/a consumer that is too slow is cancelled, and its message goes back", Kinds: Everywhere(), Differs: "H11", Source: timeoutSource, Want: `

@@ -238,7 +238,7 @@ func changedUsers() []Scenario {
 		{Name: "B20,K10/a user that is deleted", Run: func(s *S) {
 			u, name := s.User("u", "", ".*", ".*", ".*"), s.Name("client")
 			c := s.Connect(As(u, "secret"), Property("connection_name", name))
-			s.Eventually("it is listed", func() bool { return connectionOf(s, name) != "" }) // RabbitMQ can close the connection only after it is listed
+			s.Eventually("it is listed", func() bool { return connectionOf(s, name) != "" }) // deleting the user closes the connection only if RabbitMQ already lists that connection
 			s.HTTP("DELETE", "/api/users/"+u, nil)
 			c.Within(8 * time.Second)
 			s.Connect(As(u, "secret"))
@@ -246,11 +246,11 @@ func changedUsers() []Scenario {
 	}
 }
 
-// accessSource cites the RabbitMQ source code behind the error texts in accesses().
+// accessSource cites the RabbitMQ 4.x source code that names the missing permission in ACCESS_REFUSED errors.
 const accessSource = "rabbit_access_control.erl, check_resource_access/4 and check_topic_access/4 (main 5b09e55)"
 
-// accesses inserts the name of the missing permission before "access to", as RabbitMQ 4.x does. The permission depends on the AMQP method.
-// For a binding, it also depends on the denied resource: the queue or the exchange.
+// accesses rewrites an ACCESS_REFUSED error from RabbitMQ 3.10 to the 4.x form, which names the missing permission. It infers the
+// permission from the AMQP method and, for a binding, from whether access to the queue or to the exchange was denied.
 func accesses(line string) string {
 	before, after, ok := strings.Cut(line, "ACCESS_REFUSED - access to ")
 	if !ok {
@@ -269,7 +269,7 @@ func accesses(line string) string {
 	return before + "ACCESS_REFUSED - " + access + " access to " + after
 }
 
-// status sends a request and records only its status, because the brokers' error texts differ.
+// status sends an HTTP request and records only the status code, because Warren's and RabbitMQ's error texts differ.
 func status(s *S, method, path string, body any) {
 	var r Reply
 	s.Silently(func() { r = s.HTTP(method, path, body) })
@@ -279,7 +279,7 @@ func status(s *S, method, path string, body any) {
 // anyPermission cites the source of 4.x's permission check for passive declares.
 const anyPermission = "rabbit_channel.erl, check_any_resource_access_permitted/3 (main 5b09e55)"
 
-// passiveDeclares covers compatibility rows D5 and E10: any permission is enough.
+// passiveDeclares covers compatibility rows D5 and E10: a passive declare needs any one of the configure, write and read permissions.
 func passiveDeclares() (list []Scenario) {
 	for _, c := range []struct{ what, configure, write, read string }{
 		{"configure", ".*", "", ""}, {"write", "", ".*", ""}, {"read", "", "", ".*"}, {"no", "", "", ""},

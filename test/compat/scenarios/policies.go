@@ -414,8 +414,9 @@ func changedPolicies() []Scenario {
 	}
 }
 
-// hasPolicy waits until every node reports a queue's policy as set (if has is true) or unset. field is "policy" or "operator_policy". Wait
-// for a policy to appear before waiting for its removal. RabbitMQ's report lags by seconds, so "unset" could otherwise be the old state.
+// hasPolicy waits until every node reports that a queue has a policy, or has none if has is false. field is "policy" or "operator_policy".
+// Always wait for a policy to appear before waiting for its removal. RabbitMQ's API lags by seconds, so a report of no policy could
+// otherwise date from before the policy was set.
 func hasPolicy(s *S, queue, field string, has bool) {
 	s.Agreed("/api/queues/%2F/"+queue, fmt.Sprintf("%s of %s: %v", field, queue, has),
 		func(r Reply) bool { return (r.Field(field) != nil) == has })
@@ -507,7 +508,7 @@ func policiesAndArguments() (list []Scenario) {
 			applied(s, q)
 			ch.Confirm()
 			var first string
-			for _, b := range []string{"1", "2", "3", "4"} { // a quorum queue can exceed its limit slightly before it rejects publishes
+			for _, b := range []string{"1", "2", "3", "4"} { // publish several messages, because a quorum queue can exceed its limit slightly before it rejects any
 				ch.Publish("", q, P{}, b)
 				s.Silently(func() { ch.Confirms(1) })
 			}
@@ -603,7 +604,7 @@ func operatorPolicies() (list []Scenario) {
 	}...)
 }
 
-// reasonsSource cites the RabbitMQ source code behind the error texts in reasons().
+// reasonsSource cites the RabbitMQ 4.x source code that produces the error texts for invalid policies.
 const reasonsSource = "rabbit_mgmt_wm_policy.erl, accept_content/2, and rabbit_policy.erl, apply_to_validation/2 (main 5b09e55)"
 
 // reasons rewrites 3.10's HTML-escaped policy errors to their 4.x form.

@@ -16,7 +16,7 @@ func publishing() []Scenario {
 	return append(slices.Concat(expirations(), passedThrough(), unroutable(), contents(), senders(), copies()), manyFaults())
 }
 
-// manyFaults tests the order of the publish checks. Its first message fails every check, and each further attempt fixes one error.
+// manyFaults tests the order in which the broker validates a publish. The first message fails every check, and each retry fixes one error.
 func manyFaults() Scenario {
 	return Scenario{Name: "G1,G4,G7,G8,G9,G10,D6,K11,K12/of a message's faults the first is told", Run: func(s *S) {
 		var c *Conn
@@ -421,7 +421,7 @@ func passedThrough() (list []Scenario) {
 	}})
 }
 
-// asLong rewrites the field type of 64-bit integers to match RabbitMQ 4.x. Earlier releases preserved the type sent by the publisher.
+// asLong rewrites received 64-bit integers from field type 'L' to 'l', as RabbitMQ 4.x sends them. Older releases kept the type.
 func asLong(line string) string {
 	if strings.Contains(line, " > ") {
 		return line

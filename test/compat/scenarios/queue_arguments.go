@@ -36,7 +36,7 @@ func queueArguments() []Scenario {
 			q := ch.Queue("q", T{"x-expires": int32(6000)})
 			s.Pause(4 * time.Second)
 			ch.Queue("q", T{"x-expires": int32(6000)})
-			s.Pause(4 * time.Second) // wake 2 s after the original expiry and 2 s before the extended expiry
+			s.Pause(4 * time.Second) // the pause ends 2 s after the original expiry time and 2 s before the renewed one
 			ch.Do(&wire.QueueDeclare{Queue: q, Passive: true})
 		}, Want: `c1 connects
 c1.1 > queue q arguments={x-expires=I:6000}

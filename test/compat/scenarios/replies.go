@@ -12,7 +12,7 @@ import (
 // replyTo is the pseudo-queue for direct reply-to.
 const replyTo = "amq.rabbitmq.reply-to"
 
-// repliesTagged cites the RabbitMQ source code that assigns delivery tags to direct replies. In 3.10, a reply does not consume a tag.
+// repliesTagged cites the RabbitMQ 4.x source code that gives each direct reply a delivery tag. In 3.10, a reply does not use up a tag.
 const repliesTagged = "rabbit_channel.erl, handle_deliver0/4 and record_sent/8 (main 5b09e55)"
 
 // replies covers compatibility section M: direct reply-to.

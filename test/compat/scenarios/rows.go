@@ -1,6 +1,6 @@
 package scenarios
 
-// Need is the priority of a row.
+// Need is the priority of a feature in the compatibility table.
 type Need string
 
 // The priorities.

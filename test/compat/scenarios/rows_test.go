@@ -68,7 +68,7 @@ func TestEveryRequiredCompatibilityRowIsTested(t *testing.T) {
 	}
 }
 
-// Each row of section Q must be listed exactly once as a difference, and each listed difference must be tested.
+// Differences() must list each row of compatibility section Q exactly once, and every listed difference must be tested.
 func TestDeliberateDifferencesAreListedAndTested(t *testing.T) {
 	shown, named, rows := make(map[string]bool), make(map[string]bool), known()
 	for _, sc := range All() {
@@ -92,7 +92,7 @@ func TestDeliberateDifferencesAreListedAndTested(t *testing.T) {
 }
 
 // Each behavior kept from RabbitMQ 3.10 needs a scenario that compares Warren with 3.10.
-func TestBehaviorKeptFromRabbitMQ3HasScenarios(t *testing.T) {
+func TestEveryRetainedRabbitMQ3BehaviorIsCoveredByAScenario(t *testing.T) {
 	same := make(map[string]bool)
 	for _, sc := range All() {
 		for _, id := range sc.Rows() {
@@ -154,7 +154,7 @@ func testsIn(t *testing.T, folder string) (names []string) {
 	return names
 }
 
-// entries takes the AST of a function that returns a table. It extracts the first field of each table entry.
+// entries returns the first field of each entry in a table. Its argument is the AST of the Go function that returns the table.
 func entries(table *ast.FuncDecl) (names []string) {
 	ast.Inspect(table, func(n ast.Node) bool {
 		entry, ok := n.(*ast.CompositeLit)

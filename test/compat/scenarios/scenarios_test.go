@@ -26,8 +26,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// only returns "rabbitmq", "warren" or "". If a broker is named, the tests print its transcripts instead of comparing them. This helps when
-// writing a scenario.
+// only returns the broker selected by $WARREN_COMPAT_ONLY: "rabbitmq", "warren" or "". If one is selected, the tests print its transcripts
+// instead of comparing them, which helps when writing a scenario.
 func only() string { return os.Getenv("WARREN_COMPAT_ONLY") }
 
 // brokers starts three Warren nodes. It also starts one RabbitMQ node, unless the test uses recorded transcripts. All nodes stop when the

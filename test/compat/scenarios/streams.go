@@ -170,7 +170,7 @@ func refusedStreams() (list []Scenario) {
 			stream(s, s.Connect().Channel(), "q", T{"x-max-age": age})
 		}})
 	}
-	for _, size := range []int32{15, 256} { // these scenarios set Want, because RabbitMQ 3.10 lacks this argument
+	for _, size := range []int32{15, 256} { // RabbitMQ 3.10 lacks this argument, so these scenarios spell out the expected transcript in Want
 		list = append(list, Scenario{Name: fmt.Sprintf("E12,E34/a stream with x-stream-filter-size-bytes %d is refused", size), Source: "rabbit_stream_queue.erl, check_filter_size/1 (main 5b09e55)", Want: fmt.Sprintf(`
 			c1 connects
 			c1.1 > queue.declare queue=q durable arguments={x-queue-type=S:stream, x-stream-filter-size-bytes=I:%d}

@@ -38,7 +38,7 @@ func tags() []string {
 	return []string{"none", "management", "policymaker", "monitoring", "administrator", "impersonator"}
 }
 
-// to returns the permission pattern for one kind of access.
+// to returns the user's permission regexp for one kind of access: "configure", "write" or "read".
 func (a access) to(one string) string {
 	if slices.Contains(a, one) {
 		return ".*"
@@ -46,7 +46,7 @@ func (a access) to(one string) string {
 	return ""
 }
 
-// numbered matches the placeholders for generated names. Each user gets different placeholders.
+// numbered matches the placeholders for generated names, such as <1>. They differ by user, so they are masked before comparing responses.
 var numbered = regexp.MustCompile(`<\d+>`)
 
 // tryAll tries every operation as every user. It records one line per operation and distinct response.
@@ -78,7 +78,7 @@ func (a access) tryAll(s *S) {
 			}
 			answered[answer] = append(answered[answer], tag)
 		}
-		if op.makes != "" { // the created resource would affect the next attempt
+		if op.makes != "" { // delete the resource that the operation created, because it would affect the next operation
 			s.Silently(func() { op.prepare(guest, n) })
 		}
 		for _, answer := range answers {

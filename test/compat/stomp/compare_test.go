@@ -25,8 +25,8 @@ type difference transcript.Difference
 
 var variable = regexp.MustCompile(`(session-|amq\.gen-|subscription-)[\w-]{22}|(RabbitMQ/)[\d.]+|("time"\\c)\d+`)
 
-// accepted is the recorded text of a successful SUBSCRIBE. It is exempt from Suite.Adjust, which rewrites "stays open" to "is closed". That
-// rewrite is meant for ERROR frames, and here Warren keeps the connection open too.
+// accepted is the transcript of a successful SUBSCRIBE, after which both brokers keep the connection open. This text must be exempt from
+// Suite.Adjust, which otherwise rewrites "stays open" to "is closed" because Warren closes the connection after an ERROR frame.
 const accepted = "x-stream-match-unfiltered:true\na < RECEIPT|receipt-id:r||\na stays open\n"
 
 func TestScenarios(t *testing.T) {

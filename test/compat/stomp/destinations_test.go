@@ -101,8 +101,8 @@ func destinationScenarios() []scenario {
 			{"the error names the header", processingError, warrenError("precondition_failed", `PRECONDITION_FAILED - invalid arg 'x-max-length' for queue '$r' in vhost '/': "expected integer, got longstr"`)},
 		}},
 		{name: "a durable subscription keeps its queue", run: func(s *script) {
-			// The expected queue name contains a hash of the routing key and the ID, so the key must not include the varying scenario
-			// prefix.
+			// Use a routing key without the scenario's varying prefix. The queue name contains a hash of the key and the subscription ID,
+			// so both must be constant.
 			const durable, queue = "destination:/topic/durable.é|id:d|durable:true|auto-delete:false", "stomp-subscription-6tlA2CdKnBG19k_LR_mP0Q"
 			a := s.connect("a")
 			a.do("SUBSCRIBE|"+durable, "UNSUBSCRIBE|id:d", "SEND|destination:/topic/durable.é||kept", "DISCONNECT")

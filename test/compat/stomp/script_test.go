@@ -56,7 +56,7 @@ func (s *script) refused(frames ...string) {
 
 var messageReference = regexp.MustCompile(`\{\d\}`)
 
-// raw sends bytes. {N} stands for the message-id of the Nth received message.
+// raw sends text without STOMP framing, after replacing each {N} with the message-id of the Nth received message.
 func (p *peer) raw(text string) {
 	text = messageReference.ReplaceAllStringFunc(p.s.Expand(text), func(ref string) string {
 		return p.received[ref[1]-'1'].Header("message-id")
@@ -107,7 +107,7 @@ func (p *peer) response() (stompclient.Frame, error) {
 	}
 }
 
-// fail sends a frame with a receipt header. It records the response, and then records whether the connection stays open.
+// fail sends a frame that is expected to fail, with a receipt header. It records the response and whether the connection stays open.
 func (p *peer) fail(frame string) {
 	p.send(withReceipt(frame))
 	p.end("r")

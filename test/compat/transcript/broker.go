@@ -49,7 +49,7 @@ func (s *Script) User(name, configure, write, read string) {
 // QueuePath returns the API path of a queue in the vhost /.
 func QueuePath(name string) string { return "queues/%2F/" + url.PathEscape(name) }
 
-// Queue records how a queue was declared.
+// Queue fetches a queue's definition from the HTTP API and adds it to the transcript.
 func (s *Script) Queue(name string) {
 	var q struct {
 		Durable, Exclusive bool
@@ -62,7 +62,7 @@ func (s *Script) Queue(name string) {
 		return
 	}
 	s.Check(json.Unmarshal(body, &q))
-	if q.Arguments["x-queue-type"] == "classic" { // RabbitMQ adds this argument by itself
+	if q.Arguments["x-queue-type"] == "classic" { // ignore this argument, because RabbitMQ adds it even if the client did not send it
 		delete(q.Arguments, "x-queue-type")
 	}
 	arguments, err := json.Marshal(q.Arguments)

@@ -34,7 +34,7 @@ func (s *Script) Check(err error) {
 	}
 }
 
-// Expand replaces the placeholder with the prefix.
+// Expand replaces each Suite.Placeholder in text with this scenario's unique name prefix.
 func (s *Script) Expand(text string) string { return strings.ReplaceAll(text, s.placeholder, s.Prefix) }
 
 // Node returns the next node in round-robin order, so that consecutive connections use different nodes.

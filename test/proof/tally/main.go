@@ -213,7 +213,7 @@ func reason(output []string) string {
 
 // endPackage prints a package's result. If the package failed without a failing test, endPackage also prints the package's output.
 func (c *counts) endPackage(out io.Writer, e event, failed, passed map[string]int, output map[key][]string) {
-	unfinished := false // report a crash even if an earlier test has failed
+	unfinished := false // whether a test never finished; that indicates a crash, which is reported even if another test has already failed
 	for k := range output {
 		unfinished = unfinished || (k.pkg == e.Package && k.test != "")
 	}

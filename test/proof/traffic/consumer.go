@@ -46,7 +46,7 @@ func (c *Consumer) Run(ctx context.Context) error {
 		moving = s.run(ctx)
 		c.node.Store(nil)
 		if moving != nil {
-			conn.Close() // a graceful close loses no acknowledgements
+			conn.Close() // close gracefully, so that no acknowledgement is lost
 			nodes.use(moving.to)
 			continue
 		}

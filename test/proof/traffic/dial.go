@@ -12,7 +12,7 @@ import (
 const (
 	// heartbeat is the shortest interval that AMQP allows. A client disconnects after three silent intervals.
 	heartbeat = time.Second
-	// handshakeLimit is the handshake timeout. It is needed because a paused node's kernel still accepts connections.
+	// handshakeLimit is the AMQP handshake timeout. A paused node's kernel still accepts connections, so a dial timeout is not enough.
 	handshakeLimit = 3 * time.Second
 	// retryEvery is the interval between connection attempts while no node responds.
 	retryEvery = 20 * time.Millisecond

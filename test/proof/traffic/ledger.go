@@ -38,7 +38,7 @@ type Count struct {
 	Unknown     int // unconfirmed when the connection was lost
 	Delivered   int // distinct messages
 	Redelivered int // repeated deliveries
-	Late        int // delivered out of order, because a connection failure lost the first delivery
+	Late        int // messages that arrived out of order because their first delivery was lost with a connection
 	Missing     int // confirmed and not delivered yet
 	Beyond      int // sent after DrawLine and confirmed
 	Connected   int // connections that consumers made
@@ -61,7 +61,7 @@ type record struct {
 // NewLedger returns an empty ledger.
 func NewLedger() *Ledger { return &Ledger{sessions: make(map[uint32]*session)} }
 
-// begin opens a session for a new channel in confirm mode.
+// begin registers a new publishing channel in confirm mode, and returns its session number.
 func (l *Ledger) begin() uint32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -109,8 +109,7 @@ func (l *Ledger) confirmed(id ID, ack bool, at time.Time) {
 	l.gap.confirm(at)
 }
 
-// DrawLine starts a new period for Count.Beyond, which then counts only the confirms of messages sent after this call. Late confirms of
-// earlier messages are not counted.
+// DrawLine makes Count.Beyond count the confirms of messages sent from now on. Late confirms of earlier messages are not counted.
 func (l *Ledger) DrawLine() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -124,7 +123,7 @@ func (l *Ledger) unknown(n int) {
 	l.count.Unknown += n
 }
 
-// connected returns the number of a new consumer connection.
+// connected registers a new consumer connection and returns its number.
 func (l *Ledger) connected() uint32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -199,7 +198,7 @@ func (l *Ledger) order(id ID, r *record, flagged bool) {
 	}
 }
 
-// acknowledged notes that an acknowledgement was written.
+// acknowledged records that the consumer has sent an acknowledgement for a message. epoch is the number of the consumer's connection.
 func (l *Ledger) acknowledged(id ID, epoch uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -230,7 +229,7 @@ func (l *Ledger) change() {
 	}
 }
 
-// Count gives the totals of a Ledger.
+// Count returns the current totals of sent, confirmed and delivered messages.
 func (l *Ledger) Count() Count {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -247,7 +246,7 @@ func (l *Ledger) Broken() error {
 	return fmt.Errorf("%d violations: %s", l.broken, strings.Join(l.named, "; "))
 }
 
-// Settled is like Broken, but also fails if a confirmed message has not been delivered.
+// Settled returns an error if any guarantee has been violated so far, or if a confirmed message has not been delivered.
 func (l *Ledger) Settled() error {
 	lost := l.Count().Missing
 	if lost > 0 {

@@ -88,7 +88,7 @@ func TestCorruptBodiesAreDetected(t *testing.T) {
 	}
 }
 
-func TestLongestGapIncludesTheCurrentGap(t *testing.T) {
+func TestLongestGapBetweenConfirmsIsMeasured(t *testing.T) {
 	l := NewLedger()
 	l.begin()
 	send(1)(l)
@@ -100,7 +100,7 @@ func TestLongestGapIncludesTheCurrentGap(t *testing.T) {
 	}
 }
 
-func TestConfirmsForMessagesSentAfterACutoffAreCountedSeparately(t *testing.T) {
+func TestConfirmIsCountedSeparatelyIfItsMessageWasSentAfterTheCutoff(t *testing.T) {
 	l := NewLedger()
 	s := l.begin()
 	early := l.sending(s)

@@ -8,7 +8,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// paceEvery is the interval at which a publisher checks for due messages.
+// paceEvery is how often a publisher checks whether its rate allows more messages.
 const paceEvery = 2 * time.Millisecond
 
 // Publisher publishes persistent messages to one queue at a fixed rate, with confirms. After a node failure, it connects to the next node
@@ -136,7 +136,7 @@ func (s *publishing) run(ctx context.Context) *move {
 					return nil
 				}
 			}
-			sent = max(sent, due-s.Rate/10) // limit the burst after a stall
+			sent = max(sent, due-s.Rate/10) // after a stall, catch up by at most 0.1 s worth of messages
 		case <-ctx.Done():
 			return nil
 		}

@@ -20,7 +20,7 @@ type Batch struct {
 // Entry is the content of one log entry.
 type Entry struct {
 	Modifies    []queue.Modify
-	Settlements []Settlement // in the order of their first messages
+	Settlements []Settlement // ordered by when each settlement got its first message
 	Requests    []Request
 }
 
@@ -68,7 +68,7 @@ func (c *Batch) Submit(command queue.Command, done func(queue.Answer)) {
 	c.next.Requests = append(c.next.Requests, Request{command, done})
 }
 
-// Modify adds a modification. It returns false if it had to drop the annotations.
+// Modify adds m to the batch. If its annotations exceed a size limit, Modify adds m without them and returns false.
 func (c *Batch) Modify(m queue.Modify) bool {
 	// Annotations are limited per message, and also per batch to bound the size of the log entry.
 	n := len(m.Annotations)

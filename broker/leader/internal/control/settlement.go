@@ -20,7 +20,7 @@ const (
 	Skipped      // removed by a front end
 	Deleted      // removed by an operator
 	Moved        // moved by an operator
-	DeadLettered // a dead-lettered message is no longer pending
+	DeadLettered // a pending dead letter is finished, so its source queue can remove it
 	Unseen       // the delivery never reached a client
 )
 

@@ -26,11 +26,11 @@ func Cost(m *queue.Message) int64 {
 type Sink interface {
 	// Append adds d to the next event. For the event's first delivery, "more" estimates the number of further deliveries.
 	Append(d Delivery, more int)
-	// Send sends the event that Append has built. If the Raft lease was lost, it instead makes the messages ready again and returns false.
+	// Send sends the deliveries collected by Append. If the Raft lease was lost, it makes the messages ready again and returns false.
 	Send() bool
-	// SendRead is like Send, but for stream consumers and browsers. It needs no lease. It also sends the position, if nonzero.
+	// SendRead sends a stream consumer or browser its collected deliveries, and its position if nonzero. It needs no Raft lease.
 	SendRead(position uint64)
-	// SendGot responds to basic.get with a message. If the lease was lost, it takes d back and returns false.
+	// SendGot responds to basic.get with d. If the Raft lease was lost, it makes the message ready again and returns false.
 	SendGot(d Delivery, noAck bool) bool
 	// SendEmpty responds to basic.get without a message.
 	SendEmpty()
@@ -40,7 +40,7 @@ type Sink interface {
 	CancelFiltered()
 }
 
-// Consumer is a consumer, a browser, or the holder of the messages from basic.get.
+// Consumer represents a consumer, a queue browser, or a client that fetches messages with basic.get.
 type Consumer struct {
 	tracker.Holder
 	Sink      Sink
@@ -52,15 +52,15 @@ type Consumer struct {
 	Since                    time.Time
 	Filter                   string
 	StreamFilter             *filter.Stream
-	Start                    func(*queue.Queue) uint64 // finds a reader's start position; nil if the client requested no position
+	Start                    func(*queue.Queue) uint64 // finds where a stream consumer or browser starts; nil if the client requested no position
 
 	Counted  bool  // deliveries are limited by message credit
 	Messages int   // message credit
 	Bytes    int64 // byte credit
 	Active   bool  // false if the consumer gets no new deliveries and only holds unacknowledged messages
-	Withheld bool  // a deferred delivery was taken back; StrictOrder requires taking back later deliveries too
+	Withheld bool  // a delivery went unsent because the Raft lease was lost; with StrictOrder, later ones must not be sent either
 
-	standby bool  // the queue's single active consumer is a different consumer
+	standby bool  // the consumer is waiting to become the single active consumer
 	inRound bool  // the consumer is in Env.round
 	unsent  int   // byte credit used by deliveries that the sink has not sent yet
 	view    *view // set for a queue consumer that has a filter
@@ -73,7 +73,8 @@ func (c *Consumer) Attached() bool { return *c.Connected }
 // Standby reports whether c is waiting to become the single active consumer.
 func (c *Consumer) Standby() bool { return c.standby }
 
-// HasCredit reports whether c can take a message now. It is false while c's edge is disconnected, or no-ack deliveries would be lost.
+// HasCredit reports whether c can take a message now. It is false while c's edge is disconnected, because no-ack messages sent to that edge
+// would be lost.
 func (c *Consumer) HasCredit() bool {
 	return c.Active && !c.standby && c.Attached() && c.Bytes > 0 && (c.Messages > 0 || !c.Counted)
 }

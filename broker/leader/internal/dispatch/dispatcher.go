@@ -10,7 +10,7 @@ type dispatcher interface {
 	tracker.Observer
 	traits() Traits
 
-	// open prepares c before it is added. The old argument is the consumer being resumed, or nil.
+	// open prepares c before it is added. If c resumes an earlier subscription, old is that subscription's consumer, and otherwise nil.
 	open(c, old *Consumer) error
 	// remove removes c. If c is being resumed, successor is its replacement. Otherwise successor is nil.
 	remove(c, successor *Consumer)
@@ -42,8 +42,8 @@ const (
 type Traits struct {
 	// KeepsMessages means that only retention removes messages. There are no gets, purges, TTLs or redeliveries.
 	KeepsMessages bool
-	// StrictOrder means that a delivery may depend on earlier deliveries. A settlement unblocks further messages only after it commits. If
-	// a delivery is withheld because the Raft lease was lost, later deliveries are withheld too, so that they cannot overtake it.
+	// StrictOrder means that a message may have to wait for earlier ones, as with message groups. It is unblocked only when their
+	// settlements commit. If a delivery goes unsent because the Raft lease was lost, later ones are withheld too, to keep the order.
 	StrictOrder bool
 	// RefusesFilters means that consumers must not have a filter.
 	RefusesFilters bool

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// filtered is the dispatcher for a queue with filtered consumers. Its only state is one view per filtered consumer.
+// filtered is the dispatcher for a queue with filtered consumers. Its only state is each such consumer's scan position (see view).
 type filtered struct{ plain }
 
 func (filtered) traits() Traits { return Traits{outOfOrder: true} }
@@ -26,8 +26,8 @@ func (f filtered) caughtUp(c *Consumer) bool {
 	return f.plain.caughtUp(c) && (c.view == nil || !c.view.scanning)
 }
 
-// view is a filtered consumer's own position in a queue. Each message up to the cursor either awaits evaluation in the pending set, was
-// rejected by the filter, or was not ready during the scan. A message that was not ready joins the pending set when it becomes ready.
+// view is a filtered consumer's own scan of a queue. Messages after the cursor are not scanned yet. Any other message was rejected by the
+// filter, is in the pending set awaiting evaluation, or was not ready when scanned and will join that set once it is ready.
 type view struct {
 	filter *filter.Filter
 
@@ -35,9 +35,9 @@ type view struct {
 	pending seqs.Set // the tracker.Key of each message that is not evaluated yet
 	count   uint64   // size of the pending set
 	ranked  bool     // the queue has priorities, so messages are sorted into the pending set before they are evaluated
-	horizon uint64   // if ranked, scan up to this sequence number before choosing, since a later message may have a higher priority
+	horizon uint64   // with priorities, scan up to this sequence number before choosing a message, since a later one may rank higher
 
-	// The remaining allowance for the current pass.
+	// How much more scanning and filtering this consumer may do in the current pass.
 	budget scanBudget
 	work   int
 
@@ -77,8 +77,8 @@ func (v *view) add(k tracker.Key) {
 	}
 }
 
-// checkViews resets outdated views. A view is outdated if the queue's ordering has changed, or if most of its pending messages have left
-// the queue. Such stale entries accumulate while a consumer has no credit.
+// checkViews restarts a filtered consumer's scan if the queue's ordering has changed, or if most of the messages waiting for its filter
+// have left the queue. Such stale entries accumulate while the consumer has no credit.
 func (f filtered) checkViews() {
 	q := f.q
 	for _, c := range q.consumers {
@@ -200,7 +200,7 @@ func (f filtered) nextMatching(c *Consumer) (d Delivery, ok bool) {
 	return d, false
 }
 
-// sortView adds new messages to a priority-ordered view, without reading them. It returns false if the scan budget ran out first.
+// sortView adds new messages to v's pending set in priority order, without reading them. It returns false if the scan budget ran out.
 func (f filtered) sortView(v *view) bool {
 	q := f.q
 	if !v.ranked || v.cursor >= v.horizon {
@@ -244,7 +244,7 @@ func (v *view) pass(seq uint64) {
 	v.count--
 }
 
-// deliverable reports whether a message is ready. As a side effect, it applies the message's retry delay and TTL.
+// deliverable reports whether a message can be delivered now. It also starts a retry delay that applies, or expires an overdue message.
 func (f filtered) deliverable(it *queue.Item, live bool) bool {
 	if !live || f.q.msgs.Taken(it.Seq) {
 		return false

@@ -20,8 +20,8 @@ type keyState struct {
 	id     keyID
 	parked seqs.Set // scanned messages that no consumer holds; only the first may be delivered
 
-	// held counts the delivered messages whose outcome is not yet committed. owner is the consumer that holds them, or nil if held is 0. If
-	// the messages went to several consumers before groups were enabled, owner is nil and the key is blocked until all are settled.
+	// held counts the delivered messages whose outcome is not yet committed, and owner is the consumer that has them, if any. Several
+	// consumers can have them if they were delivered before groups were enabled. owner is then nil, and the key is blocked until held is 0.
 	held     int
 	owner    *keyOwner
 	since    time.Time // when the owner got the key
@@ -29,7 +29,7 @@ type keyState struct {
 
 	heap  *keyHeap    // the heap that contains this key; nil if the key is not deliverable now
 	index int         // the position in heap
-	order tracker.Key // sort key of the first parked message; a lower bound until its priority is looked up
+	order tracker.Key // delivery position of the first waiting message; assumes top priority until the real one is looked up
 }
 
 // keyOwner tracks the keys that one subscription owns.
@@ -41,7 +41,7 @@ type keyOwner struct {
 	served   uint64  // value of keyTable.deliveries at the owner's last delivery
 }
 
-// keyTable records the owner and the parked messages of each key. It does not access the log.
+// keyTable records which consumer owns each message group, and which of its messages wait for delivery. It does not access the log.
 type keyTable struct {
 	keys    map[keyID]*keyState
 	held    map[uint64]*keyState // by sequence number
@@ -49,7 +49,7 @@ type keyTable struct {
 	free    keyHeap              // keys with parked messages and no owner
 	spare   []*keyState          // for reuse
 
-	busy, busyKeyless  int // number of keys with held messages; busyKeyless counts only the keyless IDs
+	busy, busyKeyless  int // number of keys with unacknowledged messages, and how many of those stand for a message without a key
 	parked             int // the number of parked messages
 	deliveries         uint64
 	keysPeak, heldPeak int
@@ -62,7 +62,7 @@ func newKeyTable() keyTable {
 	return keyTable{keys: make(map[keyID]*keyState), held: make(map[uint64]*keyState), awaited: make(map[uint64]keyID)}
 }
 
-// state returns a key's state, creating it if needed. The caller must then park or hold a message with that key, or the state leaks.
+// state returns a key's state, creating it if needed. The caller must then call park or hold with it, or an unused state leaks.
 func (t *keyTable) state(id keyID) *keyState {
 	k := t.keys[id]
 	if k != nil {
@@ -89,7 +89,7 @@ func (t *keyTable) park(k *keyState, seq uint64) {
 	}
 }
 
-// unpark removes seq from k's parked messages, if present. It may remove k from the table.
+// unpark removes seq from the messages waiting under key k, if present. If k is then unused, it is removed from the table.
 func (t *keyTable) unpark(k *keyState, seq uint64) {
 	if k.parked.Remove(seq) {
 		t.parked--
@@ -135,7 +135,7 @@ func (t *keyTable) release(seq uint64) {
 	}
 }
 
-// await blocks k until its first parked message, seq, becomes ready or leaves the queue.
+// await blocks key k until its first waiting message, seq, becomes ready or leaves the queue.
 func (t *keyTable) await(k *keyState, seq uint64) {
 	t.awaited[seq] = k.id
 	k.unlist()
@@ -151,7 +151,7 @@ func (t *keyTable) unparkAll() {
 	}
 }
 
-// place moves k to the heap that matches its state, or removes k if it is unused.
+// place puts a deliverable key in its owner's heap, or in the heap of unowned keys. It removes an unused key from the table.
 func (t *keyTable) place(k *keyState) {
 	k.unlist()
 	switch {
@@ -211,7 +211,7 @@ func (k *keyState) unlist() {
 	}
 }
 
-// keyHeap orders keys by their first parked message. It implements heap.Interface.
+// keyHeap orders keys by the delivery position of their first waiting message. It implements heap.Interface.
 type keyHeap []*keyState
 
 func (h keyHeap) Len() int           { return len(h) }

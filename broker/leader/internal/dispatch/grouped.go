@@ -59,8 +59,8 @@ func (*grouped) traits() Traits {
 	return Traits{StrictOrder: true, RefusesFilters: true, outOfOrder: true}
 }
 
-// awaitsCommit pauses deliveries until pending drops and expirations are committed. Otherwise a failover could
-// restore those messages after later messages with the same key were delivered.
+// awaitsCommit reports whether deliveries must pause because drops or expirations are uncommitted. A failover could bring those messages
+// back, and they would be out of order if later messages with the same key had already been delivered.
 func (g *grouped) awaitsCommit() bool { return g.dropping > 0 }
 
 func (g *grouped) caughtUp(c *Consumer) bool { return g.plain.caughtUp(c) && !g.q.scanLag.continues }
@@ -82,7 +82,7 @@ func (g *grouped) owner(h *tracker.Holder) *keyOwner {
 	return o
 }
 
-// taker returns the keyOwner for consumer c.
+// taker returns the record of the keys that consumer c owns.
 func (g *grouped) taker(c *Consumer) *keyOwner {
 	o := g.owner(&c.Holder)
 	o.consumer = c
@@ -110,7 +110,7 @@ func (g *grouped) keyOf(seq uint64, m *queue.Message) keyID {
 // readKey reads a message to find its key.
 func (g *grouped) readKey(it *queue.Item) (keyID, bool) {
 	m, fromDisk, err := g.q.env.Store.Message(it)
-	if err != nil { // stop the engine: order cannot be kept without the key, and the callers cannot wait for a log repair
+	if err != nil { // stop the engine: without the key, order cannot be kept, and the callers cannot wait for the log to be repaired
 		g.q.env.Store.Fail(err, "queue", g.q.id, "seq", it.Seq)
 		return 0, false
 	}
@@ -120,8 +120,8 @@ func (g *grouped) readKey(it *queue.Item) (keyID, bool) {
 	return g.keyOf(it.Seq, &m), true
 }
 
-// Claiming is called when a resuming edge reports that it holds a message, and makes the holder the owner of the message's key. It returns
-// false if the takeover has ended and another consumer now owns the key. The message then stays ready and is redelivered in order.
+// Claiming is called when a reconnecting edge reports that its consumer still holds a message, and gives that consumer the message's key.
+// If the takeover has ended and another consumer owns the key, it returns false. The message then stays ready for redelivery.
 func (g *grouped) Claiming(by *tracker.Holder, it queue.Item) bool {
 	id, ok := g.readKey(&it)
 	if !ok {
@@ -135,7 +135,7 @@ func (g *grouped) Claiming(by *tracker.Holder, it queue.Item) bool {
 	return true
 }
 
-// Returning parks a message that is being requeued, so that it blocks later messages with the same key.
+// Returning puts a message that is being requeued back in line under its key, so that later messages cannot overtake it.
 func (g *grouped) Returning(seq uint64) {
 	if k := g.held[seq]; k != nil && seq <= g.cursor { // a message past the cursor is parked when the scan reaches it
 		g.park(k, seq)
@@ -147,14 +147,14 @@ func (g *grouped) Released(seq uint64) { g.release(seq) }
 func (g *grouped) Ready(seq uint64, priority uint8) {
 	g.Returning(seq)
 	g.release(seq)
-	if g.q.filters > 0 { // filtered consumers await cancellation, but need current views in case groups are disabled first
+	if g.q.filters > 0 { // keep filtered consumers' scans current: groups may be disabled again before those consumers are canceled
 		filtered{g.plain}.Ready(seq, priority)
 	}
 }
 
-// Discarding unparks a ready message as soon as it expires or is dropped, without waiting for the commit. A parked message blocks the later
-// messages of its key. In a queue at its length limit, the key's next message may already be dropped by the time the previous drop commits,
-// so waiting for each commit could block the key forever.
+// Discarding removes an expired or dropped message from its key's waiting list right away, not when the removal commits. A message at the
+// front of that list blocks the rest. A queue at its length limit can drop each next message before the previous drop commits, so waiting
+// for the commits could block the key forever.
 func (g *grouped) Discarding(f control.Fate, it queue.Item) {
 	if f == control.Expired || f == control.Dropped {
 		g.dropping++
@@ -167,7 +167,7 @@ func (g *grouped) Discarding(f control.Fate, it queue.Item) {
 	}
 }
 
-// Committed releases the messages of a committed settlement.
+// Committed stops the messages of a committed settlement from blocking their keys.
 func (g *grouped) Committed(s *control.Settlement) {
 	if s.Fate == control.Expired || s.Fate == control.Dropped {
 		g.dropping = max(g.dropping-s.Count, 0) // clamp at 0, because g.dropping omits drops from before groups were enabled

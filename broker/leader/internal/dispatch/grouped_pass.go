@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// rankedKeys limits how many unowned keys are compared by priority, because each tracked key costs memory.
+	// rankedKeys limits the unowned keys collected while scanning ahead for the highest-priority message, because each key costs memory.
 	rankedKeys = 1 << 16
-	// minKeyTenure is the minimum time that a consumer keeps a key before a reassignment. It keeps reassignments rare, because each one
-	// pauses the key until the edge has sent the owner's acknowledgements and the queue group has committed them.
+	// minKeyTenure is how long a consumer keeps a key before the key may be reassigned. Reassignments should be rare, because each one
+	// pauses the key until the old owner's acknowledgements have arrived and are committed.
 	minKeyTenure = 200 * time.Millisecond
 )
 
@@ -21,7 +21,7 @@ func (g *grouped) serve() {
 	if q.filters > 0 {
 		g.cancelFiltered()
 	}
-	if !q.beginDelivery(false) { // unlike in plain.begin, an uncommitted requeue does not block the whole pass, only its own key
+	if !q.beginDelivery(false) { // pass false: with message groups, an uncommitted requeue blocks only its own key, not the whole queue
 		return
 	}
 	g.budget, g.now = scanBudget{scanMessages, scanBytes}, time.Now()
@@ -68,8 +68,8 @@ func (g *grouped) findTakers() {
 	g.share = g.busy / max(consumers, 1)
 }
 
-// cancelFiltered cancels filtered consumers that subscribed before message groups were enabled. A detached consumer cannot be canceled
-// until it resumes. In the meantime, checkViews limits the size of that consumer's view.
+// cancelFiltered cancels filtered consumers that subscribed before message groups were enabled. A consumer whose edge is disconnected
+// cannot be canceled until it resumes, so checkViews keeps its scan state from growing in the meantime.
 func (g *grouped) cancelFiltered() {
 	filtered{g.plain}.checkViews()
 	for _, c := range slices.Clone(g.q.consumers) {
@@ -137,8 +137,8 @@ func (g *grouped) next(takers []*keyOwner, d *Delivery) *keyOwner {
 	return nil
 }
 
-// firstKey finds the earliest parked message deliverable to a taker, and returns the message's key and recipient. An unowned key goes to
-// the idlest consumer, chosen by highest priority, then fewest keys, then round robin.
+// firstKey finds the earliest waiting message that one of the takers (consumers with credit) may receive, and returns its key and
+// recipient. An unowned key goes to the idlest taker, chosen by highest priority, then fewest keys, then round robin.
 func (g *grouped) firstKey(takers []*keyOwner) (k *keyState, to, idlest *keyOwner) {
 	idlest = takers[0]
 	for _, o := range takers {
@@ -155,7 +155,8 @@ func (g *grouped) firstKey(takers []*keyOwner) (k *keyState, to, idlest *keyOwne
 	return k, to, idlest
 }
 
-// firstParked returns k's first parked message if it can be delivered now. Otherwise it updates the key table and returns false.
+// firstParked returns key k's first waiting message if it can be delivered now. If the message is gone, delayed, expired or ranked wrongly,
+// firstParked corrects the key table and returns false.
 func (g *grouped) firstParked(k *keyState) (queue.Item, bool) {
 	q, seq := g.q, k.parked.First()
 	it, live := q.env.Store.Lookup(q.id, seq)
@@ -175,8 +176,8 @@ func (g *grouped) firstParked(k *keyState) (queue.Item, bool) {
 	return it, false
 }
 
-// scanNext reads the message after the cursor. If a taker may receive the message now, scanNext stores it in d and returns that taker. This
-// avoids a second read. Otherwise scanNext parks the message.
+// scanNext reads the message after the cursor and adds it to its key's waiting list. If one of the takers (consumers with credit) may
+// receive it right away, scanNext instead stores it in d and returns that consumer, which saves reading it again.
 func (g *grouped) scanNext(takers []*keyOwner, idlest *keyOwner, d *Delivery) *keyOwner {
 	q := g.q
 	it, ok := q.env.Store.After(q.id, g.cursor)
@@ -216,7 +217,7 @@ func (g *grouped) scanNext(takers []*keyOwner, idlest *keyOwner, d *Delivery) *k
 	return nil
 }
 
-// takerOf returns the taker that may receive a new message with key k now, or nil.
+// takerOf returns which of the takers (consumers with credit) may receive a new message with key k now, or nil.
 func takerOf(k *keyState, takers []*keyOwner, idlest *keyOwner) *keyOwner {
 	switch {
 	case !k.parked.Empty() || k.yielding:
@@ -232,8 +233,8 @@ func takerOf(k *keyState, takers []*keyOwner, idlest *keyOwner) *keyOwner {
 	return nil
 }
 
-// mustYield reports whether owner o must give up key k because the idlest consumer has too little work. Without this rule, a key with a
-// backlog would never change owners, and new consumers would get no keys.
+// mustYield reports whether owner o must hand over key k, because o has more than its share of keys while another consumer is idle. Without
+// this rule, a key with a backlog would never change owners, and new consumers would get no keys.
 func (g *grouped) mustYield(k *keyState, o, idlest *keyOwner) bool {
 	if !g.starving || k.held == 0 || idlest.consumer.Priority < o.consumer.Priority {
 		return false

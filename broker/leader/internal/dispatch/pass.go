@@ -5,8 +5,8 @@ import "slices"
 // chunkBytes is the approximate size of one event with deliveries.
 const chunkBytes = 128 << 10
 
-// Serve makes one pass over the queue, batching each consumer's deliveries into a few large events.
-// It leaves the tracker marked as stalled if ready messages cannot yet be delivered to a waiting consumer.
+// Serve makes one pass over the queue, batching each consumer's deliveries into a few large events. If a waiting consumer cannot be given
+// the ready messages yet, Serve leaves tracker.Queue.Stalled set, which protects them from length limits and short TTLs.
 func (q *Queue) Serve() {
 	q.msgs.Stalled = false
 	if q.settings.Paused {
@@ -23,8 +23,8 @@ func (q *Queue) Serve() {
 	q.env.round = q.env.round[:0]
 }
 
-// servePaused replaces the dispatcher while a queue is paused. Consumers get nothing, and basic.get finds the queue empty.
-// The queue does not count as stalled, so its messages expire and its length limits apply as if it had no consumers.
+// servePaused makes the pass over a paused queue: consumers get nothing, and basic.get finds the queue empty. TTLs and length limits apply
+// as if the queue had no consumers.
 func (q *Queue) servePaused() {
 	for _, g := range q.gets {
 		if g.c.Attached() { // a detached edge repeats its request after reattaching
@@ -34,9 +34,9 @@ func (q *Queue) servePaused() {
 	q.gets = nil
 }
 
-// beginDelivery reports whether a pass may deliver. That requires a waiting consumer or basic.get, and Host.MayDeliver. A dispatcher sets
-// blocked if it has its own reason to wait. If a client is waiting, beginDelivery marks the queue as stalled, which protects the client's
-// messages from TTLs and length limits until serveGets succeeds.
+// beginDelivery reports whether a pass may deliver: a consumer or basic.get is waiting, the dispatcher has not set blocked, and
+// Host.MayDeliver agrees. If a client is waiting, beginDelivery also sets the tracker's Stalled flag until serveGets succeeds. That keeps
+// TTLs and length limits from removing messages that the client is about to receive.
 func (q *Queue) beginDelivery(blocked bool) bool {
 	if len(q.gets) == 0 && !slices.ContainsFunc(q.consumers, (*Consumer).HasCredit) {
 		return false
@@ -45,7 +45,7 @@ func (q *Queue) beginDelivery(blocked bool) bool {
 	return !blocked && q.host.MayDeliver()
 }
 
-// reserved reports whether the committed mark (see tracker.Mark) covers seq. If not, another pass runs once the mark is raised.
+// reserved reports whether the committed delivery mark (see tracker.Mark) allows delivering seq. If not, a later pass tries again.
 func (q *Queue) reserved(seq uint64) bool {
 	q.host.Reserve(seq)
 	if !q.msgs.Mark.Covers(seq) {
@@ -55,7 +55,7 @@ func (q *Queue) reserved(seq uint64) bool {
 	return true
 }
 
-// enlist deducts d from c's credit and adds d to c's next event. It returns false if the lease was lost.
+// enlist charges c's credit for d and adds d to the next event for c's edge. It returns false if the Raft lease was lost.
 func (q *Queue) enlist(c *Consumer, d *Delivery) bool {
 	if !c.inRound {
 		c.inRound = true
@@ -94,7 +94,7 @@ type pendingGet struct {
 // Get queues a basic.get for the next pass.
 func (q *Queue) Get(c *Consumer, noAck bool) { q.gets = append(q.gets, pendingGet{c, noAck}) }
 
-// RetryGet retries a basic.get whose response was withheld. The request goes ahead of all other pending requests.
+// RetryGet retries a basic.get whose response went unsent because the Raft lease was lost. It goes ahead of all other pending gets.
 func (q *Queue) RetryGet(c *Consumer) { q.gets = slices.Insert(q.gets, 0, pendingGet{c: c}) }
 
 // serveGets responds to the pending basic.get requests. It returns false if they must keep waiting.

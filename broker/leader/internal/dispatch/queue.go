@@ -23,9 +23,9 @@ type Env struct {
 
 // Host is the engine's side of one Queue.
 type Host interface {
-	// Serving reports whether the takeover has ended. All consumers are known after the takeover.
+	// Serving reports whether this leader has finished taking over. Until then, it may not know all consumers.
 	Serving() bool
-	// MayDeliver reports whether the lease and the mark allow deliveries. If not, another pass runs when deliveries can resume.
+	// MayDeliver reports whether the Raft lease and the delivery mark allow deliveries. If not, another pass runs once they do.
 	MayDeliver() bool
 	// Reserve raises the mark (the highest deliverable sequence number) if seq is near or above it. Another pass runs after the new mark
 	// commits.
@@ -48,7 +48,7 @@ type Queue struct {
 
 	dispatcher dispatcher
 	isStream   bool // once true, stays true
-	filters    int  // the number of consumers with a view
+	filters    int  // number of consumers that have a filter
 	scanLag    scanLag
 
 	consumers []*Consumer // oldest first
@@ -86,7 +86,7 @@ func (q *Queue) Open(c, old *Consumer) error {
 		return q.openReader(c)
 	}
 	if c.Start != nil {
-		q.isStream = true // the settings may not have arrived yet, so infer the queue type: only stream consumers set Start
+		q.isStream = true // only stream consumers set Start, so this is a stream even if its settings have not arrived yet
 		q.choose()
 	}
 	return q.dispatcher.open(c, old)
@@ -121,7 +121,7 @@ func (q *Queue) Cancel(c *Consumer) {
 	}
 }
 
-// Remove removes c and its pending basic.get requests. The successor replaces a resumed consumer, and is otherwise nil.
+// Remove removes c and its pending basic.get requests. If c is being resumed, successor is its replacement, and otherwise nil.
 func (q *Queue) Remove(c, successor *Consumer) {
 	q.dispatcher.remove(c, successor)
 	if q.sole == c && successor != nil && !successor.Active {
@@ -174,7 +174,7 @@ func (q *Queue) Find(match func(*Consumer) bool) *Consumer {
 	return nil
 }
 
-// Rivals lists the consumers that conflict with c. Two consumers conflict if either is exclusive. The list omits old, c's predecessor.
+// Rivals lists the consumers that cannot coexist with c, because they or c are exclusive. It omits old, the consumer that c resumes.
 func (q *Queue) Rivals(c, old *Consumer) (list []*Consumer) {
 	for _, o := range q.consumers {
 		if c.Active && o.Active && o != old && (o.Exclusive || c.Exclusive) {

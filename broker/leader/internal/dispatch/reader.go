@@ -17,7 +17,7 @@ const (
 	feedWork = 256 << 10
 	// feedAtOnce is the maximum number of messages looked up at once under the state's lock.
 	feedAtOnce = 64
-	// skippedBytesPerStep converts a skipped message's body size to steps of work. The size matters because the body may come from disk.
+	// skippedBytesPerStep is how many body bytes of a skipped message count as one step of work. Even a skipped body may be read from disk.
 	skippedBytesPerStep = 4
 )
 
@@ -28,7 +28,7 @@ type reader struct {
 	unreported int            // work spent on skipped messages since the last position report to the edge
 }
 
-// Position returns the sequence number that a reader gets next, or 0 for other consumers.
+// Position returns the next sequence number of a stream consumer or browser, or 0 for other consumers.
 func (r *reader) Position() uint64 { return r.next }
 
 // unread counts the sequence numbers from the position of c to the end of the queue.
@@ -54,7 +54,7 @@ func (q *Queue) openReader(c *Consumer) (err error) {
 // ServeBrowsers makes one pass for the browsers. They are served even while the queue is paused.
 func (q *Queue) ServeBrowsers() { q.feed(q.browsers, &q.browserTurn) }
 
-// feed serves the readers round robin while they have credit, and reschedules q if work remains.
+// feed delivers to stream consumers or browsers, round robin, while they have credit. It reschedules q if work remains.
 func (q *Queue) feed(readers []*Consumer, turn *int) {
 	budget, unfinished := feedWork, false
 	for n := len(readers); n > 0 && budget > 0; n-- {
@@ -116,7 +116,7 @@ func (q *Queue) read(c *Consumer) (work int) {
 			}
 			work += steps
 		}
-		c.unreported = 0 // the delivery tells the edge the position
+		c.unreported = 0 // no separate position report is needed, because the edge learns the position from this delivery
 		work += c.charge(&d.Message)
 		c.Sink.Append(d, 0)
 	}
@@ -125,7 +125,7 @@ func (q *Queue) read(c *Consumer) (work int) {
 	return work
 }
 
-// skip moves c past a message without delivering it, and returns the work argument unchanged.
+// skip moves c past a message without delivering it. It adds work, the cost of examining the message, to c.unreported and returns work.
 func (c *Consumer) skip(it *queue.Item, work int) int {
 	c.next = it.Seq + 1
 	c.unreported += work

@@ -41,9 +41,9 @@ func (l *scanLag) beginPass() {
 	l.continues = false
 }
 
-// continueScan schedules another pass and marks the queue as stalled. A waiting consumer may want the unexamined messages, and the stall
-// protects them from the length limit and short TTLs. The stall lasts at most tracker.ExpiryGrace, so that a scan that never catches up
-// cannot disable the length limit.
+// continueScan schedules another pass for a scan that ran out of budget. A waiting consumer may want the unexamined messages, so it also
+// sets the tracker's Stalled flag, which protects them from the length limit and short TTLs. The protection lasts at most
+// tracker.ExpiryGrace, or a scan that never catches up would disable the length limit.
 func (q *Queue) continueScan() {
 	l, now := &q.scanLag, time.Now().UnixNano()
 	l.continues = true

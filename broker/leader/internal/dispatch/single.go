@@ -2,7 +2,7 @@ package dispatch
 
 // Subscribe adds a new consumer. With single active consumer, c is a standby if another consumer is active or a takeover is in progress.
 func (q *Queue) Subscribe(c *Consumer) {
-	q.Elect() // elect before adding c, so that an existing standby consumer gets a vacant active role first
+	q.Elect() // if no consumer is active, let an existing standby consumer take the role before c can
 	q.Add(c)
 	if q.settings.SingleActive {
 		c.standby = !q.host.Serving() || q.sole != nil

@@ -5,7 +5,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// stream treats every consumer as a reader.
+// stream is the dispatcher for streams. Each consumer reads from its own position, and nothing is removed.
 type stream struct{ plain }
 
 func (s stream) traits() Traits            { return Traits{KeepsMessages: true} }

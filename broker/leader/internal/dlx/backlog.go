@@ -12,8 +12,8 @@ import (
 // partBytes is the approximate fixed memory overhead of a part.
 const partBytes = 256
 
-// backlog is an ordered set of dead-lettered messages. It also records the targets that each message has reached. Messages with the same
-// reached targets share a part, so the backlog stores only one number per message.
+// backlog is an ordered set of dead letters that also records which targets already have each one. Dead letters are grouped into parts by
+// those targets, so only a number is stored per message.
 type backlog struct {
 	parts parts
 	by    map[string]*part // by part.key

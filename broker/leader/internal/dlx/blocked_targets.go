@@ -2,9 +2,9 @@ package dlx
 
 import "sync"
 
-// blockedTargets is the set of full or unresponsive targets. The router checks it just before each publish and skips these targets. A
-// message that skipped a target joins the target's retry queue only when its result arrives. The set counts such messages and keeps the
-// target blocked until all have joined, because later messages would otherwise overtake them.
+// blockedTargets is the set of full or unresponsive dead-letter targets, which the router skips. A message that skips a target joins that
+// target's retry queue later, when the router reports its result. The target stays blocked until all such messages have joined, or newer
+// messages could overtake them.
 type blockedTargets struct {
 	mu    sync.Mutex
 	count map[retryTarget]int // per blocked target, the number of messages that skipped it and await a result
@@ -42,7 +42,7 @@ func (d *blockedTargets) skip(to retryTarget) bool {
 	return blocked
 }
 
-// release decrements the count of each target skipped by a message. Call it when the message's result is known.
+// release records that a message that skipped the given targets has its result, so it no longer keeps them blocked.
 func (d *blockedTargets) release(left []retryTarget) {
 	if len(left) == 0 {
 		return

@@ -51,7 +51,7 @@ type Message struct {
 	Dropped func(queue.Counter)
 }
 
-// Result describes a failure caused by particular targets. It is the zero value after a success or any other failure.
+// Result identifies the full or unresponsive targets that made a send fail. It is zero after a success or any other kind of failure.
 type Result struct {
 	Full   bool // Target rejected the message; Safe lists the queues that stored it
 	Target queue.ID
@@ -96,7 +96,7 @@ type attempt struct {
 	safe    []queue.ID    // targets that already have the message
 	skipped []retryTarget // blocked targets that the last send skipped
 	silent  []retryTarget // targets whose response is overdue
-	aside   bool          // the message no longer counts as in flight because a response is overdue
+	aside   bool          // a target's response is overdue, so the message no longer counts toward the in-flight limits
 	hops    uint8
 	outcome queue.Counter // the counter to increment if the latest send succeeds
 	tries   int
@@ -220,8 +220,8 @@ func (f *Forwarder) sendLater(m *attempt) {
 	f.host.ScheduleBy(m.due)
 }
 
-// send sends m. It returns false if m cannot be read from the log. The retrying argument identifies m's retry queue, or is zero if m did
-// not come from a retry queue. If an operator is moving m, send postpones the attempt.
+// send passes m to the router, or postpones it if an operator is moving m. retrying identifies the retry queue that m came from, and is
+// zero if there is none. send returns false if m cannot be read from the log.
 func (f *Forwarder) send(m *attempt, retrying retryTarget) bool {
 	if _, moving := f.moving[m.Number]; moving {
 		if from := f.retryQueues[retrying]; from != nil {

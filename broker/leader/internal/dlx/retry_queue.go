@@ -82,8 +82,8 @@ func (f *Forwarder) sendParked() {
 	}
 }
 
-// park adds m to the retry queue of a target. safe lists the targets that already have m. When several messages
-// are rejected together, only one of them extends the backoff. Messages that skipped the target do not extend it.
+// park adds m to a target's retry queue. safe lists the targets that already have m. The queue's backoff grows once per failed round,
+// however many messages were rejected. A message that merely skipped the blocked target is not a failure.
 func (f *Forwarder) park(m *attempt, safe []queue.ID, to retryTarget) {
 	rq := f.retryQueueFor(to)
 	rq.add(m.Number, safe)
@@ -111,8 +111,8 @@ func (f *Forwarder) retryQueueFor(to retryTarget) *retryQueue {
 	return rq
 }
 
-// await records that the silent targets are late in responding to m. If a previously late target has now responded, await resumes its retry
-// queue.
+// await pauses the retry queues of the targets in silent, which are late in responding to m. If a target that was late before has now
+// responded and owes no other response, its retry queue resumes.
 func (f *Forwarder) await(m *attempt, silent []queue.ID) {
 	was := m.silent
 	m.silent = nil

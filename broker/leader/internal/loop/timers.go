@@ -56,7 +56,7 @@ func (c *Timers) Cancel(a *Timer) {
 // Due receives a value when the engine should call Fire.
 func (c *Timers) Due() <-chan time.Time { return c.timer.C }
 
-// Arm sets the timer for the earliest event.
+// Arm sets the underlying time.Timer to the earliest deadline of all timers.
 func (c *Timers) Arm() {
 	switch {
 	case len(c.set) == 0:

@@ -36,7 +36,8 @@ type Releaser struct {
 	pause  loop.Timer
 }
 
-// NewReleaser returns the Releaser of an engine. It calls wake when a queue stops waiting for a stalled restore.
+// NewReleaser returns the Releaser of an engine. A restore holds back a queue's due messages. If the restore makes no progress for
+// RestorePatience, the Releaser stops waiting and calls wake for that queue.
 func NewReleaser(l *loop.Loop, log store.Log, now func() time.Time, counts *stats.Releases, wake func(queue.ID)) *Releaser {
 	return &Releaser{loop: l, log: log, now: now, stats: counts, restores: restoreHolds{loop: l, wake: wake}}
 }
@@ -74,9 +75,9 @@ func (r *Releaser) Watch(sq *queue.Queue) {
 	r.loop.At(&t.Timer, time.Now().Add(wait))
 }
 
-// dueBy returns the latest due time that qualifies a message for release, normally the current time. The queue of a delayed message
-// exchange enforces delays itself, so its scheduled messages are all released at once and keep their due times. That queue has scheduled
-// messages only if they arrived before it was configured.
+// dueBy returns the cutoff for releasing scheduled messages, normally the current time. For the hidden queue of a delayed message exchange
+// there is no cutoff, because that queue delays messages itself, using their due times. Such a queue has scheduled messages only if they
+// arrived before it was configured.
 func dueBy(sq *queue.Queue, now time.Time) int64 {
 	if sq.Settings().Delays != "" {
 		return math.MaxInt64

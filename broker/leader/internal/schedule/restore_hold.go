@@ -26,10 +26,10 @@ type restoreHold struct {
 	loaded uint64
 }
 
-// stalledRestores maps each queue to its restore progress at the time when its hold expired.
+// stalledRestores records the restores that made no progress for RestorePatience, with the progress at which each one stalled.
 type stalledRestores map[queue.ID]uint64
 
-// holds reports whether a restore is delaying a queue's due messages. The loaded argument is the result of PartlyLoaded.
+// holds reports whether a queue's due messages must wait for an unfinished restore that has not stalled. loaded is from PartlyLoaded.
 func (s stalledRestores) holds(id queue.ID, loaded uint64) bool {
 	return loaded != 0 && s[id] != loaded
 }
@@ -87,5 +87,5 @@ func (r *Releaser) Restoring(id queue.ID, loaded uint64) bool {
 	return r.restores.stalled.holds(id, loaded)
 }
 
-// Forget ends the hold of a deleted queue.
+// Forget stops tracking the restore of a deleted queue.
 func (r *Releaser) Forget(id queue.ID) { r.restores.forget(id) }

@@ -63,7 +63,7 @@ func lookupScheduled(sq *queue.Queue, number uint64, delayed bool) (queue.Schedu
 // noNumbers is an empty range.
 var noNumbers = queue.Range{First: 1}
 
-// delayedIn lists the first messages in r, and returns the rest of r.
+// delayedIn lists up to delayedScanStep messages of a delayed exchange's queue within r, and returns the unscanned rest of r.
 func delayedIn(sq *queue.Queue, r queue.Range) (items []queue.ScheduledItem, rest queue.Range) {
 	for it, ok := sq.After(max(r.First, 1) - 1); ok && it.Seq <= r.Last; it, ok = sq.After(it.Seq) {
 		if len(items) == delayedScanStep {
@@ -149,7 +149,7 @@ func (s *Search) Run(messageID string, r queue.Range) (rest queue.Range, err err
 	return noNumbers, nil
 }
 
-// candidates does one step of the search.
+// candidates scans the first part of r for messages that may have messageID, and returns them with the unscanned rest of r.
 func (s *Search) candidates(messageID string, r queue.Range) (items []queue.ScheduledItem, rest queue.Range) {
 	rest = noNumbers
 	s.withQueue(func(sq *queue.Queue) {

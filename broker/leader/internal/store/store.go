@@ -56,14 +56,14 @@ func (r *Reader) With(id queue.ID, f func(*queue.Queue)) {
 	r.visit = nil
 }
 
-// Lookup is queue.Queue.Lookup for a caller that does not hold the state's lock.
+// Lookup locks the state and returns a queue's unsettled message with the given sequence number.
 func (r *Reader) Lookup(id queue.ID, seq uint64) (queue.Item, bool) {
 	r.queue, r.seq, r.exact = id, seq, true
 	r.log.Locked(r.locked)
 	return r.item, r.found
 }
 
-// After is queue.Queue.After for a caller that does not hold the state's lock.
+// After locks the state and returns a queue's first unsettled message with a sequence number above seq.
 func (r *Reader) After(id queue.ID, seq uint64) (queue.Item, bool) {
 	r.queue, r.seq, r.exact = id, seq, false
 	r.log.Locked(r.locked)

@@ -13,11 +13,11 @@ const (
 	expireAtOnce = 4096
 	// expireAhead limits the expired messages whose removal is not committed yet.
 	expireAhead = 64 << 10
-	// ExpiryGrace is the maximum time by which a message may outlive its TTL. It applies when a consumer is ready but the delivery is
-	// waiting for the Raft lease or a commit.
+	// ExpiryGrace is how long a message may outlive its TTL when a consumer is waiting for it, but the delivery is held up by the Raft
+	// lease or a commit.
 	ExpiryGrace = time.Second
-	// spareTTLEntries is the size threshold for pruning settled messages from the TTL heap. A larger heap is pruned when its size exceeds
-	// twice the number of messages in the queue.
+	// spareTTLEntries is the size below which the TTL heap is never pruned. Above it, the entries of settled messages are removed once the
+	// heap has more than twice as many entries as the queue has messages.
 	spareTTLEntries = 1024
 )
 
@@ -26,14 +26,14 @@ const (
 // unacknowledged at its deadline is skipped, and checked again if it is requeued.
 type expiryState struct {
 	timed   bool   // some message may have a TTL of its own
-	fresh   uint64 // lowest sequence number eligible for ExpiryGrace; consumers already had a chance at earlier messages
+	fresh   uint64 // only messages from this sequence number on get ExpiryGrace; earlier ones already had a chance to be delivered
 	scanned uint64 // sequence number up to which messages have been checked for a per-message TTL
 	own     seqs.Heap[ttlEntry]
 	aged    uint64 // sequence number up to which messages have reached the queue's TTL or were removed
 	future  futureEntries
 
-	suspended bool // expiry is paused until the settings are verified
-	revising  int  // number of in-flight settings updates removing the dead-letter exchange; see Engine.Revise
+	suspended bool // expiry is paused until this new leader has confirmed that the queue's policy is current
+	revising  int  // number of uncommitted settings changes that remove the dead-letter exchange; expiry pauses while nonzero
 
 }
 
@@ -46,7 +46,7 @@ func (q *Queue) hasTTL() bool {
 // restart forces a rescan of all messages. It is called when the queue's TTL changes or first becomes known.
 func (l *expiryState) restart() { l.scanned, l.aged, l.own = 0, 0, nil }
 
-// over reports whether a message expires now.
+// over reports whether a message must expire now: it is overdue, and expiry is not paused. wanted is true if a consumer is waiting.
 func (l *expiryState) over(seq uint64, deadline, now int64, wanted bool) bool {
 	return !l.suspended && l.revising == 0 && l.overdue(seq, deadline, now, wanted)
 }
@@ -54,7 +54,7 @@ func (l *expiryState) over(seq uint64, deadline, now int64, wanted bool) bool {
 // overdue reports whether a message has passed its deadline. ExpiryGrace extends the deadline if a consumer is waiting (wanted) and the
 // message has had no chance to be delivered yet.
 func (l *expiryState) overdue(seq uint64, deadline, now int64, wanted bool) bool {
-	if seq <= l.aged { // already found to have reached the queue's TTL; ignore a later deadline caused by a future enqueue time
+	if seq <= l.aged { // known to have reached the queue's TTL, even if an enqueue time in the future gives it a later deadline
 		deadline = min(deadline, now)
 	}
 	if wanted && seq >= l.fresh {
@@ -75,9 +75,10 @@ func Milliseconds(l queue.Limit) time.Duration {
 	return time.Duration(min(max(l.N, 0), century.Milliseconds())) * time.Millisecond
 }
 
-// Expire removes the ready messages whose TTL has passed. restoring is true while a restore may still add messages with earlier deadlines.
-// During a restore, Expire does nothing if the queue has per-message TTLs and forwards expired messages to other queues, because the
-// messages could reach those queues out of deadline order.
+// Expire removes the ready messages whose TTL has passed.
+//
+// If restoring is true, a restore may still add messages with earlier deadlines. A queue that has per-message TTLs and forwards its expired
+// messages then expires nothing, so that the messages reach their targets in deadline order.
 func (q *Queue) Expire(restoring bool) {
 	if !q.hasTTL() {
 		q.expiry.fresh, q.expiry.scanned, q.expiry.own = q.next, q.next-1, nil
@@ -100,7 +101,7 @@ func (q *Queue) Expire(restoring bool) {
 	}
 }
 
-// due marks expired messages as taken and returns them. After the last batch, it schedules the queue for the next deadline.
+// due returns a batch of expired messages and marks them as no longer ready. After the last batch, it schedules the next expiry check.
 func (q *Queue) due(now int64) (due []queue.Item, more bool) {
 	var next int64 // the next deadline, or 0
 	q.env.Store.With(q.id, func(sq *queue.Queue) {
@@ -127,7 +128,7 @@ func (q *Queue) due(now int64) (due []queue.Item, more bool) {
 	return due, false
 }
 
-// wait returns when a message with the given deadline must be checked.
+// wait returns when to check a message for expiry: at its deadline, plus ExpiryGrace if a consumer is waiting for the new message.
 func (q *Queue) wait(seq uint64, deadline int64) int64 {
 	if q.Stalled && seq >= q.expiry.fresh {
 		deadline += int64(ExpiryGrace)
@@ -160,7 +161,7 @@ func (q *Queue) scan(sq *queue.Queue) (more bool) {
 	return true
 }
 
-// dueByOwn takes the messages whose per-message TTL has passed.
+// dueByOwn appends the messages whose per-message TTL has passed to due, and marks them as no longer ready.
 func (q *Queue) dueByOwn(sq *queue.Queue, now int64, due []queue.Item) ([]queue.Item, bool) {
 	l := &q.expiry
 	for len(l.own) > 0 && l.over(l.own[0].seq, l.own[0].deadline, now, q.Stalled) {
@@ -170,13 +171,13 @@ func (q *Queue) dueByOwn(sq *queue.Queue, now int64, due []queue.Item) ([]queue.
 		seq := l.own.Pop().seq
 		if it, live := sq.Lookup(seq); live && !q.Taken(seq) {
 			due = append(due, it)
-			q.gone[seq] = false // marks the message as taken, so that it cannot expire twice
+			q.gone[seq] = false // adding the key marks the message as being removed, so that it cannot expire twice
 		}
 	}
 	return due, false
 }
 
-// dueByAge marks messages older than the queue's TTL as taken and appends them to due. It also returns the next deadline.
+// dueByAge appends the messages older than the queue's TTL to due, and marks them as no longer ready. It also returns the next deadline.
 func (q *Queue) dueByAge(sq *queue.Queue, now int64, due []queue.Item) (_ []queue.Item, next int64, more bool) {
 	ttl, limited := q.ttl()
 	if !limited {
@@ -229,7 +230,7 @@ func (q *Queue) ExpireIfDue(it *queue.Item) bool {
 // older release used a wrong clock. The queue's TTL expires messages in order, so one such message would hold up all later ones. Its age is
 // therefore measured from when this leader first sees it.
 type futureEntries struct {
-	below uint64    // the queue's next sequence number at time f.seen
+	below uint64    // all messages below this sequence number already existed at the time f.seen
 	seen  time.Time // on the monotonic clock
 }
 

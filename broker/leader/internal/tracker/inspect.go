@@ -31,9 +31,9 @@ func (q *Queue) ready(sq *queue.Queue) uint64 {
 	return seqs.Minus(sq.Messages(), q.away(sq)+uint64(len(q.retries.until)))
 }
 
-// away counts the stored messages that are unacknowledged or being settled. The state machine may remove a settled message before this
-// goroutine is notified, and that message must no longer count. away therefore subtracts the removals that the state machine has applied
-// from those that this leader has started.
+// away counts the messages that the state machine still stores but that are unacknowledged or being settled. The state machine may remove a
+// settled message before this goroutine is notified, so q.leaving can be too high. away instead computes the pending removals as those that
+// this leader has started minus those that the state machine has applied.
 func (q *Queue) away(sq *queue.Queue) uint64 {
 	settled := sq.NextSeq() - 1 - sq.Messages()
 	if q.leaving == 0 && q.pins == nil {
@@ -47,7 +47,7 @@ func (q *Queue) readyBytes(sq *queue.Queue) uint64 {
 	return seqs.Minus(sq.Bytes(), q.unackedBytes+q.leavingBytes)
 }
 
-// Usage returns the number and known size of the messages that are unacknowledged or being settled. It also counts delayed messages.
+// Usage returns the number and known size of the messages that are unacknowledged or being settled, and the number in a retry delay.
 func (q *Queue) Usage(sq *queue.Queue) (unacked, bytes, delayed uint64) {
 	return q.away(sq), q.unackedBytes + q.leavingBytes, uint64(len(q.retries.until))
 }
@@ -111,7 +111,7 @@ func (q *Queue) UnackedAfter(after uint64) []uint64 {
 	return list
 }
 
-// ReadySet identifies the ready messages when a queue is browsed. It is valid for one read.
+// ReadySet tells a queue browser which messages are ready. It is valid only for one batch of reads.
 type ReadySet struct {
 	q       *Queue
 	now     time.Time

@@ -49,8 +49,8 @@ func (q *Queue) Limited() bool {
 	return q.settings.MaxLength.Set || q.settings.MaxLengthBytes.Set
 }
 
-// overflows reports whether the queue would exceed a limit after removing the given number of messages. As in RabbitMQ, messages in a retry
-// delay count toward the limit, although only ready messages can be dropped.
+// overflows reports whether the queue would still exceed a length limit with "fewer" messages removed. As in RabbitMQ, messages in a retry
+// delay count toward the limit, although they cannot be dropped.
 func (q *Queue) overflows(sq *queue.Queue, fewer uint64) bool {
 	s := q.settings
 	ready := seqs.Minus(q.ready(sq), fewer)
@@ -58,9 +58,9 @@ func (q *Queue) overflows(sq *queue.Queue, fewer uint64) bool {
 		(s.MaxLengthBytes.Set && q.readyBytes(sq) > uint64(max(s.MaxLengthBytes.N, 0))))
 }
 
-// unackedReport holds the count and size of unacknowledged messages, as last written to the log. Only reject-publish queues write these
-// totals. Their length limit counts only ready messages, but is enforced by the state machine, which does not see deliveries. The state
-// machine subtracts the reported totals from the queue's size.
+// unackedReport holds the count and size of unacknowledged messages, as last written to the log. Only reject-publish queues need it. Their
+// length limit applies to ready messages and is enforced by the state machine, which cannot tell ready from unacknowledged because
+// deliveries are not logged. It therefore subtracts these totals from the queue's size.
 type unackedReport struct {
 	known           bool
 	messages, bytes uint64

@@ -32,13 +32,13 @@ type Mark struct {
 	// highest number without a scan of all unacknowledged messages. Its stale entries are removed lazily.
 	seen   uint64   // the highest number that a consumer has settled
 	above  []uint64 // unacknowledged numbers greater than m.seen, ascending; may have stale entries
-	behind uint64   // highestSeen at the start of this pass, or 0 if it is not needed
+	behind uint64   // highest sequence number that a consumer had seen when this pass began; 0 if not needed
 }
 
-// Covers reports whether seq is reserved.
+// Covers reports whether the committed mark allows delivering seq.
 func (m *Mark) Covers(seq uint64) bool { return seq <= m.reserved }
 
-// BeginRaise returns a new mark to propose if seq is close to the end of the reservation.
+// BeginRaise returns a higher mark to propose if seq is near or above the current one. Call EndRaise once the new mark is committed.
 func (m *Mark) BeginRaise(seq uint64) (to uint64, ok bool) {
 	if m.raising || seq+markAhead/2 <= m.reserved {
 		return 0, false
@@ -53,7 +53,8 @@ func (m *Mark) EndRaise(to uint64) { m.raising, m.reserved = false, max(m.reserv
 // Raising reports whether a higher mark is in flight.
 func (m *Mark) Raising() bool { return m.raising }
 
-// BeginLower reports whether the given mark must be proposed. If so, deliveries must stop until EndLower.
+// BeginLower starts lowering the mark, and returns false if there is nothing to change. Otherwise the caller must propose the new mark and
+// stop deliveries until EndLower.
 func (m *Mark) BeginLower(to uint64) bool {
 	if m.reserved == to && !m.raising {
 		return false
@@ -62,7 +63,7 @@ func (m *Mark) BeginLower(to uint64) bool {
 	return true
 }
 
-// EndLower records that a lower mark is committed. Further deliveries need a new reservation.
+// EndLower records that a lower mark is committed. The mark must be raised again before any message above it is delivered.
 func (m *Mark) EndLower(to uint64) {
 	m.lowering--
 	m.reserved = min(m.reserved, to)
@@ -123,9 +124,9 @@ func (m *Mark) clearUnacked() {
 
 // FinalMark returns the lowest mark that still lets the next leader flag every message that a client may have seen.
 //
-// That is normally Mark.delivered. After out-of-order delivery, that value would also flag the skipped messages below it, so FinalMark
-// covers only deliveries without a committed outcome. The others need no mark: a settled message is gone, and a requeued one is flagged by
-// its requeue count. Settlements that are not proposed yet count as committed, because they go into the same log entry as the mark.
+// That is normally the highest delivered number. After out-of-order delivery, this would also flag skipped messages, so the result covers
+// only deliveries without a committed outcome. That is enough, because a settled message is gone and a requeued one is flagged by its
+// requeue count. Settlements that are not proposed yet count as committed, because they commit together with the mark.
 func (q *Queue) FinalMark() uint64 {
 	if q.Mark.overtaken == 0 || q.Mark.overtaken < q.Mark.delivered {
 		return q.Mark.delivered

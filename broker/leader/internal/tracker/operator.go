@@ -45,7 +45,7 @@ func (q *Queue) Moving() bool { return q.aside != nil && q.aside.count > 0 }
 // BeginReplace hides a ready message from consumers. The caller then replaces the message with a copy in a separate log entry.
 func (q *Queue) BeginReplace(seq uint64) { q.gone[seq] = false }
 
-// EndReplace is called when the replacements are committed, with the number of original messages that were removed.
+// EndReplace finishes BeginReplace once the copies are committed. removed is the number of originals that the state machine removed.
 func (q *Queue) EndReplace(originals []uint64, removed uint64) {
 	for _, seq := range originals {
 		delete(q.gone, seq)

@@ -13,7 +13,7 @@ type pins struct {
 	// pending maps each pinned message to the outcome to apply if its transaction aborts, such as a requeue because its consumer has left.
 	// The outcome is 0 while the consumer still holds the message.
 	pending map[uint64]control.Fate
-	// orphans holds the pinned messages that no consumer holds.
+	// orphans holds the messages that a transaction is settling but that no longer have a consumer.
 	orphans Holder
 }
 
@@ -26,14 +26,15 @@ func (q *Queue) Pinned(seq uint64) bool {
 	return pinned
 }
 
-// postponeOutcome removes a pinned message from its holder, and defers outcome f until the transaction ends.
+// postponeOutcome handles outcome f for a message that a transaction is settling. The message leaves its holder now, but f is applied only
+// if the transaction aborts.
 func (q *Queue) postponeOutcome(by *Holder, seq uint64, f control.Fate) {
 	if q.Transfer(by, &q.pins.orphans, seq) {
 		q.pins.pending[seq] = f
 	}
 }
 
-// CheckHeld refuses a settlement unless the given edge still holds every delivery in the settlement.
+// CheckHeld refuses a transaction's settlement unless all its deliveries are still unacknowledged at the given edge.
 func (q *Queue) CheckHeld(t *queue.TxSettlement, from Edge) queue.TxRefusal {
 	for seq := range seqs.All(t.Ranges) {
 		switch h := q.unacked[seq]; {
@@ -53,8 +54,8 @@ func (q *Queue) needPins() *pins {
 	return q.pins
 }
 
-// Pin pins the deliveries in t, which must have passed CheckHeld. It also completes t with data known only to the leader: the body sizes,
-// and whether a requeue counts toward the delivery limit.
+// Pin keeps the deliveries in t unacknowledged until their transaction ends. t must have passed CheckHeld. Pin also adds to t what only the
+// leader knows: the body sizes, and whether a requeue counts toward the delivery limit.
 func (q *Queue) Pin(t *queue.TxSettlement) {
 	if t.Outcome == queue.TxRequeue && q.CountsReturns() {
 		t.Outcome = queue.TxFail
@@ -81,8 +82,8 @@ func (q *Queue) PinPrepared(t *queue.TxSettlement) {
 	q.host.UnackedChanged()
 }
 
-// Unpin unpins a settlement's deliveries. After an abort, each delivery stays with its consumer or gets its deferred
-// outcome. After a commit, the finish callback runs as if the outcomes had come from a control batch.
+// Unpin releases the deliveries in t when their transaction ends. After an abort, each delivery stays with its consumer, or gets the
+// outcome that was postponed while it was pinned. After a commit, finish receives them like ordinary committed settlements.
 func (q *Queue) Unpin(t *queue.TxSettlement, committed bool, finish func([]control.Settlement, []queue.Answer)) {
 	if q.pins == nil {
 		return

@@ -36,13 +36,13 @@ type Host interface {
 
 // Observer lets a dispatcher keep its own index of the messages up to date.
 type Observer interface {
-	// Claiming is called before Claim assigns a message to a holder. If Claiming returns false, the message stays ready.
+	// Claiming is called when a reconnecting edge reports that it still holds a message. If it returns false, the message stays ready.
 	Claiming(by *Holder, it queue.Item) bool
 	// Returning is called when a holder requeues a message, before the requeue is committed.
 	Returning(seq uint64)
 	// Released is called after Returning if no client has seen the message. Such a requeue needs no commit.
 	Released(seq uint64)
-	// Ready is called when a taken message is ready again.
+	// Ready is called when a message becomes ready again, for example after a requeue or a retry delay.
 	Ready(seq uint64, priority uint8)
 	// Discarding is called before a ready message is removed without a delivery.
 	Discarding(f control.Fate, it queue.Item)
@@ -55,14 +55,14 @@ type Observer interface {
 // Queue tracks the messages of one queue.
 type Queue struct {
 	Mark Mark
-	// Stalled is set by the dispatcher while a consumer waits for messages that cannot be delivered yet.
-	// The length limit is then suspended, and new messages get ExpiryGrace.
+	// Stalled is set by the dispatcher while a consumer waits for messages that cannot be delivered yet. To keep those messages for the
+	// consumer, the length limit is suspended, and new messages may outlive their TTL by ExpiryGrace.
 	Stalled bool
 
 	env        *Env
 	host       Host
 	observer   Observer
-	outOfOrder bool // the observer may skip ready messages
+	outOfOrder bool // the dispatcher may skip ready messages, as with message groups or filters
 	id         queue.ID
 	settings   *queue.Settings
 	next       uint64 // the queue's next sequence number as of the last Sync
@@ -85,10 +85,10 @@ func New(env *Env, host Host, sq *queue.Queue, settings *queue.Settings, seenBef
 	return q
 }
 
-// Observe replaces the observer. outOfOrder is true if the new observer uses DeliverOutOfOrder.
+// Observe sets the dispatcher that is notified of message state changes. outOfOrder is true if it uses DeliverOutOfOrder.
 func (q *Queue) Observe(o Observer, outOfOrder bool) {
 	if outOfOrder && !q.outOfOrder {
-		q.IndexLeaving() // the new observer scans below the cursor, and must skip messages that are being settled
+		q.IndexLeaving() // an out-of-order dispatcher rescans delivered messages, and must not mistake those being settled for ready
 	}
 	q.observer, q.outOfOrder = o, outOfOrder
 }
@@ -116,7 +116,7 @@ func (q *Queue) Reconfigure(before *queue.Settings) {
 	q.head = head{trimming: q.head.trimming}
 }
 
-// Close removes a deleted queue's messages from Env.Away.
+// Close subtracts a deleted queue's messages from the engine-wide count of unacknowledged messages (Env.Away).
 func (q *Queue) Close() { q.env.Away.Add(-int64(len(q.unacked) + q.leaving)) }
 
 // Next returns the queue's next sequence number as of the last Sync.

@@ -19,7 +19,7 @@ type readyIndex struct {
 	maxPriority   uint8 // the maximum priority used to compute the heap's keys
 }
 
-// Key is a position in the order of delivery: the inverted priority, followed by a 56-bit sequence number.
+// Key sorts messages in delivery order. The top byte is the inverted priority, and the low 56 bits are the sequence number.
 type Key uint64
 
 const seqBits = 56
@@ -50,8 +50,8 @@ func (q *Queue) HasPriorities() bool { return q.hasPriorities }
 const rankedAtOnce = 1 << 20
 
 // needsPriorities reports whether messages must be ordered by priority. Every quorum queue supports priorities, but sorting costs memory
-// and time. A quorum queue therefore starts sorting only when a prioritized message arrives, and stops once the sorted messages are gone.
-// If it has more than rankedAtOnce messages at that point, it keeps delivering in FIFO order until the backlog has shrunk to that size.
+// and time. A quorum queue therefore sorts only from the arrival of a prioritized message until the sorted messages are gone. Sorting does
+// not start while the queue has more than rankedAtOnce messages, so such a backlog is delivered in FIFO order.
 func (q *Queue) needsPriorities(sq *queue.Queue) bool {
 	switch {
 	case q.settings.MaxPriority == 0 || !q.settings.Quorum:
@@ -90,7 +90,7 @@ func (q *Queue) admit() {
 	}
 }
 
-// admitSome does one step of admit. It returns false if more messages are left.
+// admitSome adds up to admitAtOnce new messages to the priority heap. It returns false if more messages are left.
 func (q *Queue) admitSome(sq *queue.Queue) bool {
 	for range admitAtOnce {
 		it, ok := sq.After(q.cursor)
@@ -143,7 +143,7 @@ func (q *Queue) take(it queue.Item) {
 		q.cursor = it.Seq
 		return
 	}
-	for len(q.heap) > 0 && q.heap[0].Seq() == it.Seq { // pop duplicates too: Claim leaves a message's heap entry in place, and a requeue adds a second one
+	for len(q.heap) > 0 && q.heap[0].Seq() == it.Seq { // pop duplicates too: a message that a resuming edge held keeps its heap entry, and a requeue adds another
 		q.heap.Pop()
 	}
 }
@@ -157,8 +157,8 @@ type search struct {
 	run     func(*queue.Queue) // the search.in method, bound once to avoid allocations
 }
 
-// TakeNext finds the next ready message, expiring overdue messages along the way. If q.Mark has reserved the message's sequence number,
-// TakeNext removes the message from the index. The caller must then pass it to Deliver or PutBack.
+// TakeNext finds the next ready message, expiring overdue messages along the way. If the delivery mark (q.Mark) covers the message,
+// TakeNext also removes it from the ready messages, and the caller must pass it to Deliver or PutBack.
 func (q *Queue) TakeNext() (queue.Item, bool) {
 	f := &q.env.search
 	if f.run == nil {
@@ -212,7 +212,7 @@ func (q *Queue) makeReady(ranges []queue.Range) {
 	}
 }
 
-// makeOneReady is makeReady for one message whose priority is known.
+// makeOneReady returns one message of known priority to its original position, or expires it if its TTL has passed.
 func (q *Queue) makeOneReady(seq uint64, priority uint8) {
 	if q.hasTTL() {
 		q.makeReady([]queue.Range{{First: seq, Last: seq}})
@@ -239,7 +239,7 @@ func (q *Queue) TrimReady() {
 			return !live || q.Taken(k.Seq())
 		}
 		if uint64(len(q.heap)) > 2*sq.Messages()+SpareEntries {
-			slices.Sort(q.heap) // a sorted slice is a heap
+			slices.Sort(q.heap) // sorting keeps the heap valid, because a sorted slice is a min-heap
 			q.heap = slices.Clone(slices.DeleteFunc(slices.Compact(q.heap), obsolete))
 		}
 		for n := 0; n < admitAtOnce && len(q.heap) > 0 && obsolete(q.heap[0]); n++ {

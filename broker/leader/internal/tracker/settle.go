@@ -9,16 +9,16 @@ import (
 
 // settlements tracks a queue's "leaving" messages. Their outcome is decided, but the state machine may not have applied it yet.
 type settlements struct {
-	// gone records messages that are being settled, so that they are not mistaken for ready messages. The value is true for a requeue.
-	// In-order delivery does not revisit acknowledged messages below the cursor, so for speed they are left out until IndexLeaving.
+	// gone has a key for messages that are being settled, so that they are not mistaken for ready ones. The value is true for a requeue.
+	// For speed, acknowledged messages that in-order delivery will never revisit are left out. IndexLeaving adds them when needed.
 	gone     map[uint64]bool
 	gonePeak int // peak size of the gone map, for seqs.Shrink
 
 	leaving      int
 	leavingBytes uint64 // the sum of the known body sizes
 	returning    int    // number of leaving messages that are being requeued
-	ended        uint64 // removals started by this leader since the last reset; see Queue.away
-	settled      uint64 // the state machine's count of removed messages, excluding q.ended
+	ended        uint64 // messages that this leader has settled for removal since Queue.away last reset the count
+	settled      uint64 // messages removed before Queue.away last reset its counts, or since then by other means, such as a purge
 }
 
 // Leaving reports whether any settlement is in flight.
@@ -83,7 +83,7 @@ func (q *Queue) CountsReturns() bool {
 
 // unseen requeues a message that never reached a client. That needs no log entry.
 func (q *Queue) unseen(seq uint64, h unackedMessage) {
-	if q.hasPriorities && seq > q.Mark.overtaken { // later messages of its priority may have overtaken it, so flag it (and all earlier messages) as redelivered
+	if q.hasPriorities && seq > q.Mark.overtaken { // later messages of the same priority may have been delivered already, so flag all up to seq as redelivered
 		q.Mark.seenBefore = max(q.Mark.seenBefore, seq)
 	}
 	q.observer.Released(seq)
@@ -91,9 +91,9 @@ func (q *Queue) unseen(seq uint64, h unackedMessage) {
 	q.host.UnackedChanged()
 }
 
-// end adds the outcome of a taken message to the control batch.
+// end adds a message's outcome to the next log entry, and tracks the message as being settled until that entry is applied.
 func (q *Queue) end(f control.Fate, seq uint64, bytes int) {
-	if seq > q.cursor || q.hasTTL() || f.Returns() || q.outOfOrder { // in these cases the cursor, expiry, a resuming edge or an out-of-order scan could mistake it for a ready message
+	if seq > q.cursor || q.hasTTL() || f.Returns() || q.outOfOrder { // record it only if a later delivery scan, an expiry scan or a resuming edge could mistake it for ready
 		q.gone[seq] = f.Returns()
 	}
 	q.host.StatsChanged()
@@ -119,9 +119,9 @@ func (q *Queue) Committed(s *control.Settlement, applied uint64) {
 	q.env.Away.Add(-int64(s.Count))
 	q.leavingBytes -= s.Bytes
 	if missing := uint64(s.Count) - applied; s.Fate.Returns() {
-		q.settled += missing // the missing messages reached the delivery limit, so they were removed, not requeued
+		q.settled += missing // messages that were not requeued had reached the delivery limit and were removed instead
 	} else {
-		q.ended -= min(missing, q.ended) // the missing messages had been removed before this settlement
+		q.ended -= min(missing, q.ended) // do not count messages that were already gone when this settlement was applied
 	}
 	if len(q.gone) > 0 {
 		q.gonePeak = max(q.gonePeak, len(q.gone))
@@ -145,7 +145,8 @@ func (q *Queue) Committed(s *control.Settlement, applied uint64) {
 	}
 }
 
-// IndexLeaving makes Taken return true for every message being settled. Call it before taking messages below the cursor.
+// IndexLeaving makes Taken return true for every message being settled. Some are normally left unrecorded for speed, so call it before
+// looking for ready messages among those that in-order delivery has already passed.
 func (q *Queue) IndexLeaving() {
 	if q.leaving == 0 {
 		return
@@ -155,7 +156,7 @@ func (q *Queue) IndexLeaving() {
 	}
 }
 
-// IndexSettlement is IndexLeaving for one uncommitted settlement.
+// IndexSettlement makes Taken return true for the messages of one uncommitted settlement.
 func (q *Queue) IndexSettlement(s *control.Settlement) {
 	if s.Queue != q.id || s.Fate == control.DeadLettered {
 		return

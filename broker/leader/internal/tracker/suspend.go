@@ -11,11 +11,11 @@ import (
 // SuspendExpiry keeps messages from expiring until ResumeExpiry. Call it when the queue's settings may be outdated.
 func (q *Queue) SuspendExpiry() { q.expiry.suspended = true }
 
-// untilVerified is a sentinel due time in retries.until for messages held until the settings are verified.
+// untilVerified is the due time of a message that is past its TTL and waits until the leader has confirmed that the TTL still applies.
 const untilVerified = math.MaxInt64
 
-// holdOverdue sets a message aside if its TTL has passed under unverified settings, and reports whether it did. The message must not be
-// delivered, because the TTL may still apply, and must not expire, because a policy change may have removed the TTL.
+// holdOverdue sets a message aside if it is past its TTL while the queue's settings may be outdated, and reports whether it did. The
+// message must not be delivered, because the TTL may still apply, and must not expire, because a policy change may have removed the TTL.
 func (q *Queue) holdOverdue(it *queue.Item) bool {
 	if it.Deadline.IsZero() || !q.hasTTL() || !q.expiry.overdue(it.Seq, it.Deadline.UnixNano(), q.env.Now().UnixNano(), true) {
 		return false

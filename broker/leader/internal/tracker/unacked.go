@@ -62,8 +62,8 @@ func (q *Queue) Deliver(to *Holder, it *queue.Item, bytes int, noAck bool) bool 
 	} else {
 		q.addUnacked(it.Seq, unackedMessage{holder: to, bytes: bytes, returned: it.Returned, priority: it.Priority})
 	}
-	// Deliveries without the redelivered flag must be in queue order. If later messages have already been delivered, set the flag even
-	// though this message never reached a client.
+	// A message that never reached its client may be sent again after later messages. Flag it as redelivered in that case, because
+	// deliveries without the flag must be in queue order.
 	return m.Redelivered(it) || (it.Seq < m.behind && it.Seq > m.overtaken)
 }
 
@@ -79,11 +79,11 @@ func (q *Queue) DeliverOutOfOrder(to *Holder, it *queue.Item, bytes int, noAck b
 	return m.Redelivered(it)
 }
 
-// Claim records the deliveries reported by a resuming edge. It skips messages that have since been settled, requeued or delivered to
-// another holder.
+// Claim marks messages as unacknowledged again when a reconnecting edge reports that it still holds them. It skips messages that have since
+// been settled, requeued or delivered to another holder.
 func (q *Queue) Claim(by *Holder, span Span) {
 	for _, it := range q.env.Store.Live(q.id, []queue.Range{{First: span.First, Last: span.Last}}) {
-		if it.Returned > span.Returned || q.Taken(it.Seq) { // a higher count means a later requeue; a lower one is accepted, as the group may have lost the tail of its log
+		if it.Returned > span.Returned || q.Taken(it.Seq) { // skip if requeued since this delivery; not "!=", because losing the log's tail can lower the stored count
 			continue
 		}
 		if q.observer.Claiming(by, it) {

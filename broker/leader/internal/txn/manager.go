@@ -61,7 +61,7 @@ type Manager struct {
 	recovery recovery
 }
 
-// part is this log's share of a transaction. Its deliveries are pinned.
+// part is this log's share of a transaction. The deliveries that it settles stay unacknowledged until the transaction ends.
 type part struct {
 	settlements []queue.TxSettlement
 	queues      []*tracker.Queue // one for each settlement; nil if the queue is deleted
@@ -75,9 +75,9 @@ func (m *Manager) KeepPrepared(id queue.TxID) {
 	}
 }
 
-// Step proposes a step after the transaction's earlier steps. Even if the engine refuses the step, it reports the refusal only after
-// committing it to the log. An immediate refusal could be wrong: this node may have lost leadership without noticing, and a new leader may
-// have committed the transaction.
+// Step proposes one step of a transaction, after its earlier steps have been applied. Even a refusal goes through the log before it is
+// reported. An immediate refusal could be wrong: this node may have lost leadership without noticing, and a new leader may have committed
+// the transaction.
 func (m *Manager) Step(r Request, done func(queue.TxResult, error)) {
 	id := r.Command.ID
 	if steps, busy := m.queued[id]; busy {
@@ -116,7 +116,7 @@ func (m *Manager) entry(r Request) ([]byte, error) {
 		return queue.EncodeMixed(messages, c), err
 	case c.Step != queue.TxCommit && c.Step != queue.TxPrepare:
 		return queue.EncodeCommands(c), nil
-	case m.parts[c.ID] != nil: // already prepared: propose TxForget instead, which leaves the part unchanged and returns its state
+	case m.parts[c.ID] != nil: // a retry for a part that is already prepared; TxForget returns the part's state without changing it
 		c.Step, c.Settlements = queue.TxForget, nil
 		return queue.EncodeCommands(c), nil
 	}

@@ -14,7 +14,7 @@ import (
 
 // These durations affect only how soon a transaction ends, not its atomicity, because a single log (the primary) decides the outcome.
 const (
-	// resolveAfter is the timeout for a silent coordinator. When it expires, a participant asks the primary for the outcome.
+	// resolveAfter is how long a participant waits for a silent coordinator before it asks the deciding (primary) log for the outcome.
 	resolveAfter = 2 * time.Second
 	// finishAfter is the time allowed for the coordinator to send a decision to the participants. After that, the primary sends it.
 	finishAfter = 5 * time.Second
@@ -127,8 +127,8 @@ func (m *Manager) finish(ctx context.Context, id queue.TxID, participants []queu
 	return queue.Tx{Step: queue.TxForget, ID: id, Finished: []uint64{id.Number}}, err
 }
 
-// forgetOldResults deletes the transaction results that already existed at the previous call. A coordinator deletes its old results only as
-// part of a later step, so the results of its last transactions would otherwise stay forever.
+// forgetOldResults deletes the transaction results that already existed at the previous call. A coordinator normally deletes its old
+// results during its next transaction, so the results of its final transactions would otherwise stay forever.
 func (m *Manager) forgetOldResults(records map[queue.Session]queue.Range) {
 	r := &m.recovery
 	for coordinator, old := range r.seen {

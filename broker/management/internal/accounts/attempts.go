@@ -54,7 +54,7 @@ func describeAttempts(counted []auth.SourceTally, sources bool) (list []attempts
 	return list
 }
 
-// Local lists or resets this node's counters in response to a node query.
+// Local lists or resets this node's login attempt counters, on behalf of the node that received the HTTP request.
 func (s *Attempts) Local(kind nodequery.Kind) [][]byte {
 	switch kind {
 	case nodequery.Attempts:
@@ -67,7 +67,7 @@ func (s *Attempts) Local(kind nodequery.Kind) [][]byte {
 	return nil
 }
 
-// listAttempts serves a node's counters by protocol or by source.
+// listAttempts serves a node's login attempt counters, either by protocol or by client address and user.
 func (s *Attempts) listAttempts(kind nodequery.Kind) api.Handler {
 	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
 		if !slices.Contains(s.Nodes.Names(), p["node"]) {

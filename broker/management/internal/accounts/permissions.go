@@ -97,7 +97,7 @@ func (s *Permissions) List(_ context.Context, p api.Params) []PermissionJSON {
 	return list
 }
 
-// ListTopic is like List, but returns topic permissions. It also filters by the exchange in the URL path.
+// ListTopic returns the topic permissions that match the virtual host, user and exchange in the URL path.
 func (s *Permissions) ListTopic(_ context.Context, p api.Params) []TopicPermissionJSON {
 	list := []TopicPermissionJSON{}
 	for _, x := range s.Access.TopicPermissions() {

@@ -95,7 +95,8 @@ func (s *Users) getUser(w http.ResponseWriter, _ *http.Request, p api.Params) er
 	return api.Reply(w, s.user(u))
 }
 
-// isProtected reports whether a tag protects the user from changes over HTTP. The control socket and imports are exempt.
+// isProtected reports whether the user has the "protected" tag, which forbids changes over HTTP. The control socket and imports can still
+// change the user.
 func (s *Users) isProtected(r *http.Request, name string) bool {
 	u, _ := s.Access.User(name)
 	return !api.CallerOf(r.Context()).Operator && slices.Contains(u.Tags, "protected")

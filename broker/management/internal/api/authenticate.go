@@ -23,7 +23,7 @@ func (s *Gate) Authenticate(w http.ResponseWriter, r *http.Request) (*Caller, er
 	case errors.Is(err, auth.ErrLoopbackOnly):
 		s.RefuseLogin(w, r, err)
 		return nil, NotAuthorized("User can only log in via localhost")
-	case err != nil && !s.MetadataLoaded(): // the user may exist but not be loaded yet, as in a new cluster, so ask the client to retry instead of refusing it
+	case err != nil && !s.MetadataLoaded(): // this node has not loaded all users yet, so the login may be valid; ask the client to retry
 		return nil, Unavailable(errors.New("this node is starting and has not loaded all users yet; try again shortly"))
 	case err != nil:
 		s.RefuseLogin(w, r, err)
@@ -53,7 +53,8 @@ func (s *Gate) Identify(r *http.Request) (*Caller, error) {
 	return &Caller{From: r.RemoteAddr, Identity: id, Tags: id.Tags()}, nil
 }
 
-// CountAttempt records a login attempt if the request has credentials. As in RabbitMQ, an unauthorized request counts as a failed login.
+// CountAttempt records a login attempt if the request has credentials. As in RabbitMQ, valid credentials with insufficient permissions
+// count as a failed login.
 func (s *Gate) CountAttempt(r *http.Request, ok bool) {
 	if user, _, given := credentials(r); given {
 		s.Counters.Count(httpProtocol, peer(r), user, ok)

@@ -27,7 +27,7 @@ type Caller struct {
 	Operator bool
 	// configured is set if the change comes from the node's own configuration. It implies Operator.
 	configured bool
-	// Watching is set on an event stream's polling requests. They do not count as logins, and Refuse does not log them.
+	// Watching marks the internal requests by which an event stream polls the API. They are not counted as logins or logged if denied.
 	Watching bool
 }
 
@@ -105,7 +105,8 @@ func (c *Caller) CanAccess(vhost string) bool {
 // CanSeeVHost reports whether the caller may know that a virtual host exists.
 func (c *Caller) CanSeeVHost(vhost string) bool { return c.CanMonitor() || c.CanAccess(vhost) }
 
-// CanActOn reports whether the caller may apply an HTTP method to a user's objects, such as connections.
+// CanActOn reports whether the caller may apply an HTTP method to a user's objects, such as connections. That user and administrators may
+// do anything, and the monitoring tag allows everything but DELETE.
 func (c *Caller) CanActOn(user, method string) bool {
 	if c.is(user) || c.IsAdministrator() {
 		return true
@@ -113,7 +114,7 @@ func (c *Caller) CanActOn(user, method string) bool {
 	return method != http.MethodDelete && c.CanMonitor()
 }
 
-// CheckAccess checks one permission. Routes need it only if they bypass package core.
+// CheckAccess checks the caller's permission for a queue or exchange. Routes that go through package core get this check there.
 func CheckAccess(r *http.Request, a auth.Access, on auth.Resource) error {
 	return CheckInVHost(r, on.VHost, func(id *auth.Identity) error { return id.CheckAccess(a, on) })
 }

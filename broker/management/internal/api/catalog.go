@@ -52,8 +52,8 @@ func InScope(p Params, vhost, user string) bool {
 	return (!oneVHost || v == vhost) && (!oneUser || u == user)
 }
 
-// Visible returns the virtual hosts to include in a listing. By default, these are all virtual hosts accessible to the caller. If the URL
-// path names a virtual host, Visible returns just that one without an access check, because the Gate has already made the check.
+// Visible returns the virtual hosts to include in a listing: the one named in the URL path, or else all that the caller may access. Access
+// to a virtual host in the path is not checked here, because the Gate has already checked it.
 func (s Catalog) Visible(ctx context.Context, p Params) (vhosts []string) {
 	if vhost, one := p["vhost"]; one {
 		return []string{vhost}
@@ -78,7 +78,7 @@ func (s Catalog) FindQueue(p Params) (q topology.Queue, err error) {
 	return q, err
 }
 
-// BodyIn is like Body, but first checks that the virtual host in the URL path exists.
+// BodyIn checks that the virtual host in the URL path exists, and then parses the body as a JSON object with the required keys.
 func (s Catalog) BodyIn(r *http.Request, p Params, keys ...string) (spec.Object, error) {
 	if !s.HasVHost(p["vhost"]) {
 		return nil, NotFound("vhost_not_found")

@@ -27,13 +27,13 @@ type Problem struct {
 	Reason string `json:"reason"`
 }
 
-// DetailedProblem is a Problem with an extra detail. RabbitMQ shows this detail only in its command-line tools.
+// DetailedProblem is an error response body with an extra explanation, which RabbitMQ gives only in its command-line tools.
 type DetailedProblem struct {
 	Problem
 	Detail string `json:"detail,omitempty"`
 }
 
-// MemberProblem is the body of a BadField error.
+// MemberProblem is the body of a 400 response about one field of the request. See BadField.
 type MemberProblem struct {
 	Error  string    `json:"error"`
 	Reason [2]string `json:"reason"`

@@ -138,7 +138,7 @@ func (s *Gate) admit(x *Route, w http.ResponseWriter, r *http.Request, p Params)
 		}
 		r = r.WithContext(WithCaller(r.Context(), c))
 	}
-	invalid := s.checkNames(r, c, p) // check the names first: checkNames may rewrite them, and the permission checks use them
+	invalid := s.checkNames(r, c, p) // must precede the permission checks, because it may replace names in p with their stored spelling
 	refusal := x.refusal(s.Defs, c, r.Method, p)
 	if login {
 		s.CountAttempt(r, refusal == "")

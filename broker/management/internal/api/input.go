@@ -20,8 +20,8 @@ import (
 // harmlessParameters are accepted on every route, because some clients always send them. They cannot change which objects are affected.
 var harmlessParameters = strings.Fields("columns sort sort_reverse disable_stats enable_queue_totals auth _ " + Sampling)
 
-// checkInput rejects a request that the handler would misinterpret. Mutating routes accept only their declared parameters. In
-// the returned request, only array parameters can have multiple values.
+// checkInput rejects a request that the handler would misinterpret, such as a change with a query parameter that its route does not
+// declare. It returns the request with a normalized query, in which only array parameters have multiple values.
 func (x *Endpoint) checkInput(rt *router, r *http.Request) (*http.Request, error) {
 	query, reason := x.readQuery(r.URL.RawQuery)
 	reason = cmp.Or(checkLastSegment(rt, r), reason)
@@ -74,8 +74,8 @@ func (x *Endpoint) readQuery(raw string) (query url.Values, reason string) {
 }
 
 // readParameter validates a query parameter and returns its value in canonical form. GET routes accept unknown and empty parameters,
-// because RabbitMQ's tools send them. Only the GET route that lists a queue's messages rejects unknown ones. Operators use it to preview a
-// filtered deletion, and if it ignored a misspelled filter, the preview would show the wrong messages.
+// because RabbitMQ's tools send them. The exception is the route that lists a queue's messages, which rejects unknown ones. Operators use
+// it to see what a filtered deletion would remove, and an ignored, misspelled filter would show the wrong messages.
 func (x *Endpoint) readParameter(name, value string) (standard, reason string) {
 	if (x.Method == get && x.Query != Browsing) || x.Tag == LoggingIn || slices.Contains(harmlessParameters, name) {
 		return value, ""
@@ -96,13 +96,13 @@ func (x *Endpoint) readParameter(name, value string) (standard, reason string) {
 	return value, ""
 }
 
-// narrowingFields are body fields that restrict an operation's scope. A route that does not support one must reject it: ignoring "dry_run",
-// for example, would really perform the operation. RabbitMQ-compatible routes ignore all other unknown fields, because RabbitMQ's
-// management UI sends extra fields.
+// narrowingFields are body fields that restrict an operation's scope. RabbitMQ-compatible routes normally ignore unknown fields, because
+// RabbitMQ's management UI sends extra ones. These fields are rejected instead if a route does not support them: ignoring "dry_run", for
+// example, would really perform the operation.
 var narrowingFields = []string{"dry_run", "dry-run", "dryRun", "filter", "numbers"}
 
-// checkBody validates the request body if the method is DELETE or Route.Selects is set. The handler can still read the body, and is
-// responsible for reporting invalid JSON and missing fields.
+// checkBody validates the fields of a DELETE body, or of a body that selects an operation's targets (Route.Selects). The handler can still
+// read the body, and is responsible for reporting invalid JSON and missing fields.
 func (x *Endpoint) checkBody(r *http.Request) (reason string) {
 	if !x.Selects && x.Method != del {
 		return ""
@@ -121,7 +121,7 @@ func (x *Endpoint) checkBody(r *http.Request) (reason string) {
 	if err := checkUniqueFields(d); err != nil {
 		return err.Error()
 	}
-	if x.Method != del && x.Body == "" { // the route declares no fields; its handler rejects unknown fields
+	if x.Method != del && x.Body == "" { // there are no declared fields to check against, so the handler must reject unknown fields itself
 		return ""
 	}
 	return x.checkFields(f)
@@ -136,7 +136,7 @@ func (x *Endpoint) checkFields(f spec.Object) (reason string) {
 	strict := strings.HasPrefix(x.Pattern, "/api/warren/") || strings.Contains(x.Pattern, "/scheduled/") // Warren-only routes
 	for _, name := range slices.Sorted(maps.Keys(f)) {
 		kind, known := kinds[name]
-		empty := f[name] == nil || (f[name] == "" && name != "state") // "" is a valid value for "state", because warrenctl uses it to select ready messages
+		empty := f[name] == nil || (f[name] == "" && name != "state") // an empty "state" is allowed, because warrenctl sends it to select ready messages
 		switch {
 		case !known && (strict || slices.Contains(narrowingFields, name)):
 			return fmt.Sprintf("unknown field %q; this route takes %s", spec.Truncate(name), cmp.Or(strings.Join(slices.Sorted(maps.Keys(kinds)), ", "), "none"))

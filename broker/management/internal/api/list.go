@@ -87,7 +87,7 @@ func Sorted[T, K any](list []T, key func(T) K, compare func(a, b K) int) []T {
 	return SortedByKeys(list, keys, compare)
 }
 
-// SortedByKeys is like Sorted, with keys[i] as the key of list[i].
+// SortedByKeys returns a copy of list, stably sorted with keys[i] as the key of list[i].
 func SortedByKeys[T, K any](list []T, keys []K, compare func(a, b K) int) []T {
 	order := make([]int, len(list))
 	for i := range order {
@@ -102,7 +102,7 @@ func SortedByKeys[T, K any](list []T, keys []K, compare func(a, b K) int) []T {
 }
 
 // NameFilter returns a case-insensitive matcher for a substring or regular expression, or nil if name is empty. A regular expression can be
-// slow, so its matcher gives up once ctx is done. Do not call the matcher inside View, where it would block changes to the definitions.
+// slow, so it matches nothing once ctx is done. Do not match inside Definitions.View, which would block changes meanwhile.
 func NameFilter(ctx context.Context, name string, expression bool) (func(string) bool, error) {
 	if name == "" {
 		return nil, nil

@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// After a process pause or a partition, a node's users and definitions are stale until it catches up, but the node can already submit
-// changes. An administrator whose access was revoked in the meantime could still log in there and, for example, create a new administrator.
-// To prevent that, the node runs a read barrier and checks the caller again before it makes a change.
+// After a process pause or a partition, a node can submit changes before its own copy of the users has caught up. An administrator whose
+// access was revoked in the meantime could log in there and, for example, create a new administrator. To prevent that, the node runs a read
+// barrier and checks the caller again before it makes a change.
 
-// changesDefinitions reports whether a route needs a majority of the cluster. That is true for most mutating routes. Routes for nodes,
-// clients and messages are exempt, because operators need them most when there is no majority.
+// changesDefinitions reports whether a route must run a read barrier, which needs a majority of the cluster. Most mutating routes must.
+// Routes for nodes, clients and messages are exempt, because operators need them most when there is no majority.
 func changesDefinitions(method, pattern string) bool {
 	begins := func(s string) bool { return strings.HasPrefix(pattern, s) }
 	ends := func(s string) bool { return strings.HasSuffix(pattern, s) }
@@ -37,8 +37,8 @@ const CatchUpTime = 4 * time.Second
 func (s *Gate) readBarrier(e *Endpoint, w http.ResponseWriter, r *http.Request, p Params) (*http.Request, error) {
 	c := CallerOf(r.Context())
 	exports := e.Method == get && slices.Contains(exportPaths, e.Pattern)
-	// Event streams skip the barrier, because a later poll corrects a stale result. Changes via the control socket skip it, because access
-	// to that socket does not depend on stored users and so cannot have been revoked.
+	// Two callers skip the barrier. An event stream corrects a stale result with a later poll. A change via the control socket needs no
+	// second authorization, because access to that socket does not depend on stored users.
 	if c.Watching || (!exports && (c.Operator || !changesDefinitions(e.Method, e.Pattern))) {
 		return r, nil
 	}

@@ -24,7 +24,7 @@ type Route struct {
 	Body     string // fields of the JSON body as name:type; required fields end in !
 	Selects  bool   // the body selects the operation's targets and must be validated strictly
 	Form     string // media type of the request body, if it is not JSON
-	Response any    // any value with the Go type of the 200 response body, or nil for no body
+	Response any    // an example value whose Go type describes the 200 response body; nil if there is no body
 	Media    string // media type of the response, if it is not JSON
 	Async    bool   // the operation continues after the response
 }
@@ -65,7 +65,7 @@ const (
 	VHostAccess    vhostCheck = iota + 1 // the caller needs access to the virtual host
 	VHostOrMonitor                       // the caller needs access or the monitoring tag
 	VHostOrEmpty                         // a caller without access gets an empty list, as in RabbitMQ's shovel listing
-	AnyVHost                             // no check, because the route without {vhost} gives the caller the same data
+	AnyVHost                             // no check, because the caller can get the same data from the variant of the route that covers all vhosts
 )
 
 func (e *Endpoint) validate() error {
@@ -81,8 +81,8 @@ func (e *Endpoint) validate() error {
 	return nil
 }
 
-// refusal returns the reason why an authenticated caller may not use the route, or "". A nonexistent virtual host passes this
-// check, so that the response is 404.
+// refusal returns the reason why an authenticated caller may not use the route, or "". A nonexistent virtual host is not a reason, so that
+// the caller gets 404 instead of 401.
 func (x *Route) refusal(defs Catalog, c *Caller, method string, p Params) string {
 	vhost, named := p["vhost"]
 	exempt := x.VHost == AnyVHost || x.VHost == VHostOrEmpty || (x.VHost == VHostOrMonitor && c.CanMonitor())

@@ -12,12 +12,12 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Names must be valid UTF-8. Otherwise AMQP clients cannot address them and JSON cannot represent them. Warren's first release could store
-// invalid names, so requests may still use such a name to read or delete an existing object. A request may give either the exact bytes or
-// the form shown in listings, which has U+FFFD for each invalid byte.
+// Names must be valid UTF-8, or AMQP clients cannot address them and JSON cannot represent them. Warren's first release could store invalid
+// names, so a request may still use one to read or delete an existing object. It may give either the exact bytes or the form shown in
+// listings, which has U+FFFD for each invalid byte.
 
-// checkNames returns "" if the path and query are valid UTF-8, and a rejection reason otherwise. If a name in p uses U+FFFD in place of
-// invalid bytes, checkNames replaces it with the stored name.
+// checkNames returns a reason to reject invalid UTF-8 in the path or query, or "". Listings show a stored name's invalid bytes as U+FFFD.
+// If a name in p has that form, checkNames replaces it with the stored name.
 func (s *Gate) checkNames(r *http.Request, c *Caller, p Params) (reason string) {
 	if !validValues(r.URL.Query()) {
 		return "the query string is not valid UTF-8; percent-encode its values as UTF-8"

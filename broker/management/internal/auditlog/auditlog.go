@@ -106,7 +106,7 @@ func (s *Log) Finish(w http.ResponseWriter, r *http.Request, err error, created 
 	return api.Done(w, created)
 }
 
-// RecordAs is like Record for a change outside a request.
+// RecordAs writes an audit event for a change that c made outside an HTTP request.
 func (s *Log) RecordAs(c *api.Caller, what string, attrs ...any) {
 	s.changes.add(s.line(s.Logger, c.Name(), c.From, what, attrs))
 }
@@ -135,7 +135,7 @@ func (s *Log) line(log *slog.Logger, who, from, what string, attrs []any) AuditL
 	return l
 }
 
-// has reports whether any field contains text. It also removes nonmatching entries from l.Changes.
+// has reports whether the audit line contains text. If only some entries of l.Changes contain it, has removes the others.
 func (l *AuditLine) has(text string) bool {
 	if strings.Contains(l.Who, text) || strings.Contains(l.From, text) || strings.Contains(l.What, text) {
 		return true
@@ -170,8 +170,8 @@ func (s *Log) listAudit(w http.ResponseWriter, r *http.Request, _ api.Params) er
 	}))
 }
 
-// Apply applies a command to the definitions. The change may be stored even if Apply returns an error. For example, a queue may be declared
-// but not ready yet.
+// Apply applies a command to the definitions. The change may be stored even if Apply returns an error, for example if a queue was created
+// but is not ready yet.
 func (s *Log) Apply(r *http.Request, c topology.Command) (topology.Result, error) {
 	result, err := s.Defs.Apply(r.Context(), c)
 	if errors.Is(err, policy.ErrPending) { // the change is stored despite this error; audit it here, because the caller audits only on success

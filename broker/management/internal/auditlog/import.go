@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
-// In the in-memory audit list, an import gets one line per change until it has used importLines lines. Later changes are packed into shared
-// lines of about sharedBytes each, so that one import cannot evict all other lines.
+// These limits keep one import from evicting everything else from the in-memory audit list. Its first importLines changes get a line each.
+// Later changes are packed into shared lines of about sharedBytes each.
 const (
 	importLines = 200
 	sharedBytes = 4 << 10
@@ -50,7 +50,7 @@ func (a *importAudit) Add(what string, attrs ...any) {
 	}
 }
 
-// Flush adds the unfinished shared lines to the audit list.
+// Flush adds the import's remaining changes to the audit list. They are still buffered in lines that combine several changes.
 func (a *importAudit) Flush() {
 	for _, what := range api.SortedKeys(a.shared) {
 		a.log.changes.add(*a.shared[what])

@@ -128,7 +128,7 @@ func (s between) one(p api.Params) *topology.Binding {
 	return nil
 }
 
-// canonical normalizes a properties key. Some clients escape the key twice.
+// canonical normalizes the escaping of a binding's properties key (its ID in URLs), because some clients escape the key twice.
 func canonical(props string) string {
 	key, hash, hashed := strings.Cut(props, "~")
 	if plain, err := url.QueryUnescape(key); err == nil {
@@ -141,7 +141,7 @@ func canonical(props string) string {
 	return key
 }
 
-// escapedKey escapes a routing key for use in a properties key. It also escapes "~", the properties key's separator.
+// escapedKey escapes a routing key for use in a binding's properties key. That includes "~", which separates it from the argument hash.
 func escapedKey(key string) string { return strings.ReplaceAll(url.QueryEscape(key), "~", "%7E") }
 
 func (s between) get(w http.ResponseWriter, _ *http.Request, p api.Params) error {
@@ -178,7 +178,7 @@ func (s between) del(w http.ResponseWriter, r *http.Request, p api.Params) error
 	return s.Operations.Perform(w, r, b.VHost, func(session *core.Session) (bool, error) { return false, session.Unbind(r.Context(), *b) })
 }
 
-// ofExchange lists the outgoing bindings of the exchange in the URL path. If "from" is false, it lists the incoming bindings.
+// ofExchange lists the bindings whose source (if from is true) or destination (if false) is the exchange in the URL path.
 func (s *API) ofExchange(from bool) func(context.Context, api.Params) []bindingJSON {
 	return func(_ context.Context, p api.Params) []bindingJSON {
 		list, name := []bindingJSON{}, spec.ExchangeName(p["exchange"])

@@ -72,7 +72,7 @@ func (s *API) listDownFederationLinks(w http.ResponseWriter, r *http.Request, p 
 	}))
 }
 
-// restartFederationLink ignores the node in the path, because the link may have moved since the caller listed it.
+// restartFederationLink restarts a link wherever it runs. It ignores the node in the path, because the link may have moved.
 func (s *API) restartFederationLink(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	for _, status := range s.workerStatuses(r.Context(), worker.Federation, []string{p["vhost"]}) {
 		if status.Info["id"] == p["id"] {

@@ -98,7 +98,7 @@ var pausedBy = map[topology.Pause]string{
 	topology.PausedByOperator: "operator", topology.PausedByImport: "import", topology.PausedByUpgrade: "upgrade",
 }
 
-// links lists the shovels and federation links, and the upstreams that have no link.
+// links lists the shovels and federation links. It also lists each federation upstream that no link uses.
 func (s *API) links(ctx context.Context, p api.Params) []linkJSON {
 	vhosts := s.Defs.Visible(ctx, p)
 	list := []linkJSON{}
@@ -140,8 +140,8 @@ func (s *API) pauseLink(component string, paused bool, event string) api.Handler
 		if !known {
 			return api.ErrMissing
 		}
-		// Only an administrator may pause or resume a link paused by an upgrade. The older version stored the link without checking its
-		// author's access to the vhosts in the URIs, so running it could give the author access to other vhosts.
+		// An upgrade pauses links that an older version stored without checking the author's access to the vhosts in their URIs. Running
+		// such a link could give the author access to other vhosts, so only an administrator may change its pause state.
 		if c := api.CallerOf(r.Context()); link.Pause == topology.PausedByUpgrade && !c.IsAdministrator() {
 			return api.Refuse(c, "Not administrator user")
 		}
@@ -181,7 +181,7 @@ func (s *API) LocalReports() []worker.Report {
 	return nil
 }
 
-// workerStatuses returns the statuses of the workers in vhosts, across all nodes. It filters by kind unless kind is "".
+// workerStatuses returns the statuses of the shovels and federation links in vhosts, across all nodes. An empty kind selects both.
 func (s *API) workerStatuses(ctx context.Context, kind worker.Kind, vhosts []string) []worker.Status {
 	supervisor := s.supervisor()
 	if supervisor == nil {
@@ -198,7 +198,7 @@ func (s *API) workerStatuses(ctx context.Context, kind worker.Kind, vhosts []str
 		})
 }
 
-// restartWorker restarts a worker on whichever node runs it, and responds to the request.
+// restartWorker restarts a shovel or federation link on whichever node runs it, and responds to the request.
 func (s *API) restartWorker(w http.ResponseWriter, r *http.Request, key worker.Key) error {
 	supervisor := s.supervisor()
 	if supervisor == nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/worker"
 )
 
-// ofShovel adapts a runtime parameter handler to a shovel route. Shovel paths lack the {component} segment.
+// ofShovel lets a runtime parameter handler serve a shovel route, by supplying the {component} that shovel paths lack.
 func ofShovel(h api.Handler) api.Handler {
 	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
 		return h(w, r, api.Params{"component": topology.ShovelComponent, "vhost": p["vhost"], "name": p["name"]})

@@ -220,7 +220,7 @@ func next(n uint64) *uint64 {
 	return &n
 }
 
-// operateTime is the time limit for a filter search. On timeout, the operation applies to the messages found so far.
+// operateTime limits the search for messages to move or delete by filter. On timeout, only the messages found so far are affected.
 const operateTime = 3 * time.Second
 
 // operateMessages deletes, moves or requeues messages. The request selects them by number or by filter.
@@ -278,8 +278,8 @@ type operatedJSON struct {
 	Next   *uint64 `json:"next"` // cursor (a message number) for continuing the search; null at the end
 }
 
-// checkMove checks that the caller may publish to the destination. The messages' own routing keys are not checked, so if topic permissions
-// restrict the caller, a move to a topic exchange must specify a routing key that the caller may use.
+// checkMove checks that the caller may publish to the destination of a move. It cannot check each message's own routing key. A caller with
+// topic permissions on the destination exchange must therefore specify one permitted routing key for all messages.
 func (s *Browser) checkMove(r *http.Request, vhost string, to *leader.Destination) error {
 	exchange := auth.Resource{VHost: vhost, Name: to.Exchange, Exchange: true}
 	if err := checkAccess(r, auth.Write, exchange); err != nil {
@@ -306,8 +306,8 @@ func (s *Browser) checkMove(r *http.Request, vhost string, to *leader.Destinatio
 	return nil
 }
 
-// requeueTarget returns the destination of requeued messages. Delayed messages are routed immediately. Pending
-// dead-lettered messages return to q. Other messages return to the queue that dead-lettered them.
+// requeueTarget returns where an operator's "requeue" sends the messages of q. A delayed exchange's messages are routed immediately.
+// Pending dead letters return to q. Other messages return to the queue that dead-lettered them.
 func requeueTarget(q *topology.Queue, deadLettered bool) *leader.Destination {
 	switch {
 	case q.Delays != "":

@@ -22,8 +22,8 @@ const (
 	filterText   = "text"        // the payload contains the value
 )
 
-// filterEmptyKey is the condition for an empty routing key in filters sent between nodes. Earlier releases would misread an empty
-// routing_key condition as "any key" and select every message. A separate name makes them reject the filter as unknown instead.
+// filterEmptyKey is how a filter sent to another node selects an empty routing key. Earlier releases would read an empty routing_key as
+// "any key" and select every message. They do not know this name, so they reject the filter instead.
 const filterEmptyKey = "empty_routing_key"
 
 // encodeFilter validates the filter of a request, and encodes it for Match.
@@ -59,7 +59,7 @@ func filterInQuery(query url.Values) (encoded, reason string) {
 	return encodeFilter(filter)
 }
 
-// Match decodes a filter that another node has sent.
+// Match decodes a message filter from encodeFilter, possibly sent by another node, into a function that tests a message.
 func Match(filter string) (func(*queue.Message) bool, error) {
 	words, err := url.ParseQuery(filter)
 	if err != nil {

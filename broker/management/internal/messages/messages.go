@@ -58,7 +58,7 @@ func (s *Client) withChannel(w http.ResponseWriter, r *http.Request, vhost strin
 		return brokerError(w, r, err)
 	}
 	response, err := f(c)
-	c.Close() // requeues unacknowledged messages before the response is sent
+	c.Close() // close now, so that unacknowledged messages are back in the queue before the response is sent
 	if err != nil {
 		return refuse(w, r, err)
 	}
@@ -85,7 +85,7 @@ func brokerError(_ http.ResponseWriter, r *http.Request, err error) error {
 	}
 }
 
-// publishError is like brokerError, but maps most errors to 400, as RabbitMQ does for a publish.
+// publishError converts the AMQP error of a publish to an HTTP error. As in RabbitMQ, most errors become 400.
 func publishError(w http.ResponseWriter, r *http.Request, err error) error {
 	closed, ok := errors.AsType[*direct.Closed](err)
 	switch {
@@ -182,7 +182,7 @@ func take(c *direct.Client, queue string, count int64, mode ackMode, show func(*
 		size += len(g.Payload)
 		list, tags = append(list, g), append(tags, m.Tag)
 	}
-	if mode.reject { // reject only at the end, or each basic.get would return the same requeued message
+	if mode.reject { // reject only after all gets, or each basic.get would fetch the message that was just requeued
 		for _, tag := range tags {
 			if err := c.Reject(tag, mode.requeue); err != nil {
 				return nil, err

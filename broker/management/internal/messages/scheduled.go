@@ -32,7 +32,7 @@ type scheduledPage struct {
 	Next     *string            `json:"next"` // the "after" parameter for the next page; null on the last page
 }
 
-// scheduleQueue is like messageQueue, but also requires cluster level 3. Older versions cannot serve scheduling requests.
+// scheduleQueue returns the queue for a request about scheduled messages (see messageQueue). It fails below cluster level 3.
 func (s *Browser) scheduleQueue(r *http.Request, p api.Params) (q topology.Queue, err error) {
 	if q, err = s.messageQueue(r, p); err != nil {
 		return q, err

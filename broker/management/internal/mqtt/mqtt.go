@@ -56,7 +56,7 @@ func (s *API) Routes() []api.Route {
 const (
 	// RetainedPreviewBytes is the number of payload bytes shown for each retained message in a listing.
 	RetainedPreviewBytes = 256
-	// SessionsPerLock is the number of sessions copied each time the store's lock is acquired.
+	// SessionsPerLock is the batch size for listing MQTT sessions. The store's lock is released between batches.
 	SessionsPerLock = 1024
 )
 
@@ -131,7 +131,7 @@ func (s *API) listRetained(w http.ResponseWriter, r *http.Request, p api.Params)
 	unrestricted := c.Operator || c.Identity.AnyTopic(exchange)
 	list := []retainedJSON{}
 	for m := range mqttstate.MatchRetained(s.Store, p["vhost"], filter, s.Now()) {
-		if err := r.Context().Err(); err != nil { // stop once the request has ended, because each further permission check may call an authorization server
+		if err := r.Context().Err(); err != nil { // stop if the request has ended: checking permissions for more topics may call an authorization server
 			return err
 		}
 		if unrestricted || c.Identity.CheckTopicAccess(auth.Read, exchange, s.RoutingKey(m.Topic)) == nil {
@@ -178,7 +178,7 @@ func (s *API) deleteRetained(w http.ResponseWriter, r *http.Request, p api.Param
 	return api.Done(w, false)
 }
 
-// remove applies a command. It returns api.ErrMissing if the command removed nothing.
+// remove applies a command that deletes an MQTT session or retained message. It returns api.ErrMissing if nothing was deleted.
 func (s *API) remove(r *http.Request, c mqttstate.Command) error {
 	switch result, err := s.Store.Apply(r.Context(), c); {
 	case result.Removed && err == nil:
@@ -228,13 +228,13 @@ func showMQTTSession(s *mqttstate.Session, c *api.Caller) mqttSessionJSON {
 	return j
 }
 
-// deleteMQTTSession needs the same permission as deleting the session's queue.
+// deleteMQTTSession deletes a stored MQTT session. The caller needs permission to delete the session's queue.
 func (s *API) deleteMQTTSession(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	key := mqttstate.Key{VHost: p["vhost"], ClientID: p["client_id"]}
 	if err := api.CheckAccess(r, auth.Configure, auth.Resource{VHost: key.VHost, Name: mqttstate.QueueName(key.ClientID)}); err != nil {
 		return err
 	}
-	// mqttstate.Remove deletes the session's queue even if the session does not exist. Check first, so that a 404 has no side effects.
+	// Check that the session exists first. mqttstate.Remove would delete its queue even if not, and a 404 must have no side effects.
 	var exists bool
 	s.Store.Read(func(state *mqttstate.State) { exists = state.Has(key) })
 	if !exists {

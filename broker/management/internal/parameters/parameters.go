@@ -143,7 +143,7 @@ var (
 	adminGlobals    = []string{clusterName, clusterTags, clusterID, "imported_definition_hash_value"}
 )
 
-// checkReserved requires an administrator if name is reserved.
+// checkReserved refuses the request if name is in the reserved list and the caller is not an administrator.
 func checkReserved(r *http.Request, name string, reserved []string) error {
 	c := api.CallerOf(r.Context())
 	if !slices.Contains(reserved, name) || c.IsAdministrator() {
@@ -171,8 +171,8 @@ func (s *Runtime) Delete(w http.ResponseWriter, r *http.Request, p api.Params) e
 	return s.Audit.Finish(w, r, err, false, "parameter.cleared", "vhost", p["vhost"], "component", p["component"], "name", p["name"])
 }
 
-// checkShovelAccess returns "" if the caller may set x, and a rejection reason otherwise. A URI without a host connects to this cluster
-// without credentials. The caller must have access to that URI's virtual host, or a shovel would let the caller reach any virtual host.
+// checkShovelAccess returns a reason why the caller may not define shovel x, or "". A URI without a host connects to this cluster without
+// credentials, so the caller must have access to that URI's virtual host. Otherwise a shovel would open up any virtual host.
 func (s *Runtime) checkShovelAccess(c *api.Caller, x topology.Parameter) (reason string) {
 	if x.Component != topology.ShovelComponent || c.Operator {
 		return ""
@@ -189,7 +189,7 @@ func (s *Runtime) checkShovelAccess(c *api.Caller, x topology.Parameter) (reason
 	return ""
 }
 
-// checkUpstreamAccess is like checkShovelAccess, but for a federation upstream.
+// checkUpstreamAccess refuses a federation upstream with a local URI for a vhost that the caller cannot access. See checkShovelAccess.
 func checkUpstreamAccess(c *api.Caller, x topology.Parameter) (reason string) {
 	if x.Component != federation.UpstreamComponent || c.Operator {
 		return ""

@@ -14,8 +14,8 @@ import (
 // of the embedded struct. docs/operate/definitions.md describes the additional fields.
 type exactDefinitions struct {
 	DefinitionsJSON
-	// Exact is present only in exact exports. It lists exclusive queues and their bindings. These are never imported, but a restore needs
-	// them to detect side effects, such as a restored policy that would also apply to an exclusive queue.
+	// Exact is present only in exact exports. It lists exclusive queues and their bindings, which are never imported. A restore uses them
+	// to detect side effects, such as a restored policy that would also apply to an exclusive queue.
 	Exact struct {
 		Queues   []any `json:"exclusive_queues,omitempty"`
 		Bindings []any `json:"exclusive_bindings,omitempty"`
@@ -60,7 +60,7 @@ func (b bindingDefinition) exact() any {
 	}{b, exactArguments{Typed: definitions.TypedArguments(b.stored.Arguments)}}
 }
 
-// Exact converts an export to the exact format. It needs no lock, because stored topology values are immutable.
+// Exact adds the state that RabbitMQ's format cannot express to an export. It needs no lock, because topology values are immutable.
 func (d DefinitionsJSON) Exact() exactDefinitions {
 	bindings := slices.Clone(d.Bindings)
 	slices.SortStableFunc(bindings, func(a, b bindingDefinition) int {
@@ -98,7 +98,7 @@ func exactList[T any](list *[]T) []any {
 	return entries
 }
 
-// withEscapedNames applies definitions.EscapeNames to a struct if any of the given fields needs escaping.
+// withEscapedNames returns entry, with percent-encoded copies added for any fields that are not valid UTF-8 (definitions.EscapeNames).
 func withEscapedNames(entry any, fields []reflect.StructField) any {
 	v := reflect.ValueOf(entry)
 	if !slices.ContainsFunc(fields, func(f reflect.StructField) bool {

@@ -77,7 +77,7 @@ type vhostDefinition struct {
 type vhostAbout struct {
 	Description string         `json:"description"`
 	Metadata    map[string]any `json:"metadata"`
-	// Limits are also exported as a parameter.
+	// Limits duplicates the vhost-limits runtime parameter, which the export also contains.
 	Limits map[string]int64 `json:"limits"`
 }
 
@@ -162,7 +162,7 @@ func (s *Export) emptyDefinitions() DefinitionsJSON {
 	}
 }
 
-// ClusterDefinitions exports all definitions. The inspect callback sees the same topology state as the export.
+// ClusterDefinitions exports all definitions. It also calls inspect with the exact topology state that it exported.
 func (s *Export) ClusterDefinitions(ctx context.Context, inspect func(*topology.Topology)) DefinitionsJSON {
 	d := s.emptyDefinitions()
 	d.Format, d.ClusterName = "cluster", s.Globals.ClusterName()

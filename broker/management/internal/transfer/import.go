@@ -110,7 +110,7 @@ type importProblem struct {
 	definitions.ImportReport
 }
 
-// addImportWarnings converts an import report to Warning headers. It is used when the response has no body.
+// addImportWarnings reports an import's notes in Warning headers, for a response that has no body to carry them.
 func addImportWarnings(w http.ResponseWriter, r *definitions.ImportReport) {
 	size := 0
 	for n, note := range slices.Concat(r.Skipped, r.Warnings) {
@@ -131,7 +131,7 @@ func (s *Import) Limit(r *http.Request) int64 {
 	return s.MaxBodyBytes
 }
 
-// As imports a file on behalf of caller c, and audits the import. The method fills in cfg's dependencies, so set only the options.
+// As imports a definitions file on behalf of caller c, and audits the import. Set only the options in cfg. As adds the dependencies.
 func (s *Import) As(ctx context.Context, c *api.Caller, cfg definitions.Config, file []byte) (definitions.ImportReport, error) {
 	changes := s.Audit.BeginImport(c)
 	cfg.Topology, cfg.Users, cfg.Passwords = s.Defs.Definitions, s.Access, s.Passwords

@@ -49,7 +49,7 @@ const (
 	restoreIdleTime = time.Minute
 )
 
-// restoreStep serves an operation that takes a list of queues.
+// restoreStep returns a handler that decodes a restore.Request, waits for current definitions, runs step and responds with its report.
 func (s *Restore) restoreStep(step func(*http.Request, restore.Request) (restore.Report, error)) api.Handler {
 	return func(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 		var request restore.Request
@@ -148,7 +148,7 @@ func (b idleLimitedBody) Read(p []byte) (int, error) {
 		return 0, err
 	}
 	n, err := b.body.Read(p)
-	// Clear the deadline between reads. Otherwise it could expire and cancel the request during a wait for the cluster.
+	// Clear the deadline after each read. The restore may now wait for the cluster, and an expiring deadline would cancel the request.
 	if clearErr := b.connection.SetReadDeadline(time.Time{}); err == nil && !errors.Is(clearErr, http.ErrNotSupported) {
 		err = clearErr
 	}

@@ -52,7 +52,7 @@ const (
 	writeTimeout      = 10 * time.Second // disconnects a client that stops reading
 )
 
-// watched is a path that a stream polls.
+// watched is an API path that an event stream polls.
 type watched struct {
 	path     string
 	next     string // the last response's rel="next" link, if any
@@ -138,7 +138,7 @@ func (s *API) watcher(r *http.Request) *api.Caller {
 		ctx, cancel := context.WithTimeout(r.Context(), s.Timeout)
 		defer cancel()
 		now, err := s.Gate.Identify(r.WithContext(ctx))
-		if err != nil || !now.CanManage() { // end the stream without a reason; the client gets the login error when it reconnects
+		if err != nil || !now.CanManage() { // just end the stream; the client learns why from the login error when it reconnects
 			return nil
 		}
 		c = *now
@@ -147,8 +147,8 @@ func (s *API) watcher(r *http.Request) *api.Caller {
 	return &c
 }
 
-// poll requests a path from this API on behalf of the client. It returns the data of an update, or nil if nothing
-// changed.
+// poll requests a watched API path on behalf of the client. It returns the data for an update event, or nil if the response is the same as
+// last time.
 func (s *API) poll(r *http.Request, c *api.Caller, at *watched) []byte {
 	ctx, cancel := context.WithTimeout(api.WithCaller(r.Context(), c), s.Timeout)
 	defer cancel()

@@ -1,7 +1,7 @@
 package level1
 
-// A node tries to match at the given offset and calls the continuation with the end offset. If the continuation returns false, the node
-// backtracks to its next alternative. The result reports whether any alternative succeeded.
+// A node tries to match at the given offset, and passes the end offset to a callback that matches the rest of the expression. If the
+// callback returns false, the node backtracks to its next alternative. The result reports whether any alternative succeeded.
 type node func(m *matcher, at int, then func(end int) bool) bool
 
 // matcher holds the state of one bytewise match.

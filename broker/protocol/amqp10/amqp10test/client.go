@@ -92,7 +92,7 @@ func (c *Client) Send(channel uint16, p wire10.Performative, payload ...[]byte) 
 
 // Read returns the next frame, even if it is a heartbeat. It returns an error if no frame arrives within the limit.
 func (c *Client) Read(limit time.Duration) (Frame, error) {
-	_ = c.Conn.SetReadDeadline(time.Now().Add(limit)) // on a closed connection, the read reports the error
+	_ = c.Conn.SetReadDeadline(time.Now().Add(limit)) // ignore the error: if the connection is closed, the read below fails too
 	if _, err := c.in.Peek(1); err != nil {
 		return Frame{}, err
 	}
@@ -155,7 +155,7 @@ func (c *Client) Header(header string) string {
 	c.t.Helper()
 	c.Write([]byte(header))
 	got := make([]byte, len(wire10.HeaderAMQP))
-	_ = c.Conn.SetReadDeadline(time.Now().Add(timeout)) // on a closed connection, the read reports the error
+	_ = c.Conn.SetReadDeadline(time.Now().Add(timeout)) // ignore the error: if the connection is closed, the read below fails too
 	if _, err := io.ReadFull(c.in, got); err != nil {
 		c.t.Fatalf("read protocol header: %v", err)
 	}

@@ -25,7 +25,7 @@ func ManagementRequest(method, path string, body any) []byte {
 	return wire10.AppendValue(wire10.AppendDescriptor(p.Append(nil), wire10.CodeValue), body)
 }
 
-// Management is a management link pair.
+// Management is a pair of links to the server's management address: one for requests and one for responses.
 type Management struct {
 	c                   *Client
 	requests, responses uint32 // link handles

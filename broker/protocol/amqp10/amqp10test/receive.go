@@ -55,14 +55,14 @@ func (c *Client) Settle(first, last uint32, state wire10.DeliveryState) {
 	c.Send(c.Channel, &wire10.Disposition{Role: wire10.Receiver, First: first, Last: wire10.Some(last), Settled: true, State: state})
 }
 
-// LinkFlow returns the flow that Credit would send.
+// LinkFlow returns a flow frame that sets the credit of a receiving link. It does not send the frame.
 func (c *Client) LinkFlow(handle, deliveryCount, credit uint32) *wire10.Flow {
 	f := c.Flow()
 	f.Handle, f.DeliveryCount, f.LinkCredit = wire10.Some(handle), wire10.Some(deliveryCount), wire10.Some(credit)
 	return f
 }
 
-// Drain is like Credit, but also sets the drain flag.
+// Drain sets the credit of a receiving link, and asks the server to use up or return all of that credit.
 func (c *Client) Drain(handle, deliveryCount, credit uint32) {
 	c.t.Helper()
 	f := c.LinkFlow(handle, deliveryCount, credit)

@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// Address is the address of both links of a pair.
+// Address is the address to which a client attaches both its request link and its response link.
 const Address = "/management"
 
 // MaxRequestBytes is the size limit of a request.
@@ -146,7 +146,7 @@ func (r *request) setToken(context.Context, string) (int, any, error) {
 	return statusNoContent, nil, nil
 }
 
-// refusal is a failure that is sent as a response.
+// refusal is an error that is sent to the client as a response with an HTTP status.
 type refusal struct {
 	status int
 	text   string
@@ -195,7 +195,7 @@ func checkShortString(what, text string) error {
 	return nil
 }
 
-// checkName rejects line breaks. The core would strip them, and the request could then affect a different object.
+// checkName rejects a name with line breaks. The core would strip them, so the request could affect an object with a different name.
 func checkName(name string) error {
 	if strings.ContainsAny(name, "\r\n") {
 		return refuse(statusBadRequest, "Bad name '%s': line feed and carriage return characters not allowed", name)

@@ -37,7 +37,7 @@ func (r *request) declareQueue(ctx context.Context, segment string) (_ int, _ an
 	switch {
 	case spec.Name == "":
 		return 0, nil, refuse(statusBadRequest, "declare queue with empty name not allowed")
-	case strings.HasPrefix(spec.Name, "amq."): // checked here, because the core accepts reply queue names for AMQP 0-9-1 clients
+	case strings.HasPrefix(spec.Name, "amq."): // the core does not reject every such name: it lets AMQP 0-9-1 clients declare reply queues
 		return 0, nil, refuse(statusForbidden, "queue '%s' starts with reserved prefix 'amq.'", spec.Name)
 	}
 	info, err := r.session.DeclareQueue(ctx, spec)

@@ -18,7 +18,7 @@ const (
 	headerCorrelation = "x-correlation-id"
 
 	maxShortString = 255
-	// maxHeaderBytes keeps the AMQP properties within a frame of the default size.
+	// maxHeaderBytes limits the size of the AMQP headers, so that the properties fit in a frame of the default size.
 	maxHeaderBytes = 100 << 10
 	// maxTTL is the longest expiration that AMQP 0-9-1 accepts.
 	maxTTL = 10 * 365 * 24 * time.Hour

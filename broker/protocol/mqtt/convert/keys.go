@@ -12,8 +12,8 @@ func (c Converter) RoutingKey(topic string) string {
 	return translate(c.escapeSparkplug(topic), "/+", ".*")
 }
 
-// BindingKey is like RoutingKey, but also turns "." into "/". Each topic level thus maps to exactly one word, even if the level contains
-// dots. Filters are bound with this key. A topic with dots is routed with both its BindingKey and its RoutingKey.
+// BindingKey returns the key with which a topic filter is bound. It swaps "/" and ".", and turns "+" into "*". Each topic level thus maps
+// to exactly one word, even if the level contains dots. A topic with dots is routed with both its BindingKey and its RoutingKey.
 func (c Converter) BindingKey(topic string) string {
 	return translate(c.escapeSparkplug(topic), "/+.", ".*/")
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Readdress returns a message's extensions with Direct.Queue set to the given ID. If Direct is not set, the extensions are returned
-// unchanged. The input must be valid and is never modified.
+// Readdress updates the extensions of a message that was copied directly into a session's queue (see Direct), so that they name the given
+// queue. For any other message, it returns e unchanged. The input must be valid and is never modified.
 func (Converter) Readdress(e queue.Extensions, to queue.ID) (changed queue.Extensions) {
 	var m Message
 	original, _ := e.Get(queue.ExtensionMQTT)

@@ -23,8 +23,8 @@ const (
 	retryInterval = time.Second
 	// pieceSize is the number of will messages read each time the store is locked.
 	pieceSize = 256
-	// maxRejections is the number of rejections after which a will message is dropped. It is not 1, because a publish reports only one
-	// error: a rejection by one queue can hide a temporary failure of another queue, which a retry would fix.
+	// maxRejections is the number of rejections after which a will message is dropped. A rejection is worth retrying, because a publish to
+	// several queues reports only one error, so one queue's rejection can hide another queue's temporary failure.
 	maxRejections = 10
 )
 
@@ -35,11 +35,11 @@ var ErrUnpublishable = errors.New("the will cannot be published")
 type Store interface {
 	Submit(c mqttstate.Command, done func(mqttstate.Result, error))
 	Read(read func(*mqttstate.State))
-	// Await returns when the local copy meets a condition.
+	// Await blocks until this node's copy of the state meets the condition.
 	Await(ctx context.Context, condition func(*mqttstate.State) bool) error
 }
 
-// Will is a pending will with its stamp.
+// Will is a will message that is due to be published, together with the stamp that lets queues discard duplicates of it.
 type Will struct {
 	*mqttstate.PendingWill
 	Stamp queue.Stamp
@@ -160,7 +160,7 @@ func (j *Janitor) Confirmed(ids []uint64, err error) {
 	if len(finished) == 0 {
 		return
 	}
-	// A failed removal is harmless: the messages are republished, and the queues drop the duplicates.
+	// Remove the finished wills from the replicated state. If that fails, they are republished and the queues drop the duplicates.
 	j.cfg.Store.Submit(mqttstate.WillsPublished{IDs: finished}, func(mqttstate.Result, error) {
 		j.mu.Lock()
 		defer j.mu.Unlock()

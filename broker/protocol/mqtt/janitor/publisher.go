@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 )
 
-// Publisher publishes will messages through the core. It rechecks an internal user's permissions first. Other auth backends need the
-// disconnected client's credentials for that, so for their users Publisher relies on the last check made during the connection.
+// Publisher publishes will messages through the core. For a user in the internal database, it first rechecks the permissions. Other auth
+// backends cannot be asked without the client's credentials, so for their users the last check made during the connection stands.
 type Publisher struct {
 	Broker    *core.Broker
 	Users     *auth.Checker
@@ -44,7 +44,7 @@ func (p Publisher) Publish(ctx context.Context, vhost string, wills []Will, outc
 	}
 }
 
-// publish publishes one will message. If it returns nil, the session reports the outcome.
+// publish publishes one will message. If it returns nil, the outcome arrives later as a confirm from the core session.
 func (p Publisher) publish(ctx context.Context, session *core.Session, w Will) error {
 	if err := p.checkPermissions(w); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnpublishable, err)

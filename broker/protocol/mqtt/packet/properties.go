@@ -52,7 +52,7 @@ const (
 	kindPair
 )
 
-// Sets of packet types, one bit for each.
+// Bit sets of the packet types in which a property may appear.
 const (
 	inMessage   = 1<<PUBLISH | 1<<will
 	inHandshake = 1<<CONNECT | 1<<CONNACK

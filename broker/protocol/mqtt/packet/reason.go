@@ -76,7 +76,7 @@ func (r Reason) In(t Type) Reason {
 // returnCodes maps MQTT 3 CONNACK return codes to reason codes.
 var returnCodes = [...]Reason{Success, UnsupportedProtocolVersion, ClientIdentifierNotValid, ServerUnavailable, BadUserNameOrPassword, NotAuthorized}
 
-// returnCode translates r for a CONNACK of MQTT 3.
+// returnCode converts r to the equivalent MQTT 3 CONNACK return code.
 func (r Reason) returnCode() byte {
 	if r == QuotaExceeded {
 		r = NotAuthorized // RabbitMQ uses this code when a connection limit is reached

@@ -63,7 +63,7 @@ type Reader struct {
 	readErr error // deferred error from a read that also returned data
 	err     error // permanent parse error, of type *Error
 
-	// The progress in the current frame.
+	// The parser's position in the current frame.
 	phase      phase
 	parsed     int // bytes of complete lines
 	searched   int // number of bytes already searched for the next delimiter

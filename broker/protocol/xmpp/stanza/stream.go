@@ -36,7 +36,7 @@ func (e *StreamError) Error() string {
 	return fmt.Sprintf("invalid input from the XMPP server (%s): %s", e.Condition, e.Text)
 }
 
-// Element returns the error as it is sent.
+// Element returns the XML element that reports this stream error to the peer.
 func (e *StreamError) Element() *Element {
 	return New("", "stream:error").Add(New(NSStreamErrors, e.Condition), NewText(NSStreamErrors, "text", e.Text))
 }
@@ -60,7 +60,7 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Condition + ": " + e.Text }
 
-// Element returns the child of the error response.
+// Element returns the <error> element to include in an error response.
 func (e *Error) Element() *Element {
 	return New("", "error", "type", e.Type).Add(New(NSStanzaErrors, e.Condition), NewText(NSStanzaErrors, "text", e.Text))
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/selector"
 )
 
-// Dialect holds the rules that differ between the languages.
+// Dialect holds the parsing rules that differ between JMS selectors and AMQP 1.0 SQL filters.
 type Dialect interface {
 	// Scan returns the first token of a nonempty text and the token's size in bytes. On failure, problem describes the error.
 	Scan(text string) (t Token, size int, problem string)
@@ -30,7 +30,7 @@ type Parser struct {
 	Dialect    Dialect
 	MaxDepth   int
 	CheckTypes bool // whether to report static type errors
-	// Both are used in error messages. Negatable lists the operators allowed after NOT. Quotes describes how strings are quoted.
+	// Texts for error messages: Negatable lists the operators allowed after NOT, and Quotes describes how strings are quoted.
 	Negatable, Quotes string
 
 	Next  Token // lookahead token; after an error, always the end-of-text token
@@ -77,7 +77,7 @@ func (p *Parser) Enclosed() Operand {
 	return Operand{o.Expr, o.Type, at}
 }
 
-// As returns o's expression, which must have the type want.
+// As returns o's expression. If CheckTypes is set and o is known to have a different type than the wanted one, it records an error.
 func (p *Parser) As(want Type, o Operand) selector.Expr {
 	if !p.CheckTypes || o.Type == Unknown || o.Type == want {
 		return o.Expr
@@ -163,8 +163,8 @@ func (p *Parser) predicate() Operand {
 	return Operand{e, Condition, left.At}
 }
 
-// between expands BETWEEN to two comparisons, as JMS specifies, so the operand o is evaluated twice. Nested BETWEENs would double the cost
-// at each level, but cannot occur, because o must be numeric.
+// between expands BETWEEN to two comparisons, as JMS specifies, so the operand o is evaluated twice. This cannot make the cost exponential:
+// o must be numeric, so it cannot contain another BETWEEN.
 func (p *Parser) between(o Operand, negated bool) selector.Expr {
 	low := p.Sum()
 	p.Expect("AND")

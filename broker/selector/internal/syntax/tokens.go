@@ -66,7 +66,7 @@ func (p *Parser) Accept(symbol string) bool {
 	return true
 }
 
-// Expect takes the given symbol, or fails.
+// Expect consumes the given symbol, or records an error if the next token is something else.
 func (p *Parser) Expect(symbol string) {
 	if !p.Accept(symbol) {
 		p.Expected(symbol)

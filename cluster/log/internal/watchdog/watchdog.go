@@ -30,7 +30,7 @@ func (p *Pulse) Progress() (n uint64, pending bool) {
 	return n, n%2 == 1
 }
 
-// Each runs operations in order and stops at the first error.
+// Each runs the functions in order, tracking each as one disk operation. It stops at the first error.
 func (p *Pulse) Each(operations ...func() error) error {
 	for _, do := range operations {
 		p.Begin()
@@ -50,7 +50,7 @@ type Watch struct {
 	ticks int
 }
 
-// On returns a watch on p.
+// On returns a Watch that detects stalls in the operations tracked by p.
 func On(p *Pulse) *Watch { return &Watch{pulse: p} }
 
 // Stalled reports whether the current operation has taken too long. It must be called at every tick.

@@ -28,7 +28,7 @@ type Config struct {
 	RabbitMQ bool // false for Warren
 	Counted  bool // whether the queue adds a delivery count to requeued messages
 	Rotates  bool // whether the queue puts a requeued message behind previously requeued messages
-	Resumed  bool // whether an interrupted pass may have requeued only some of its previewed messages
+	Resumed  bool // whether an earlier pass was interrupted, and may have requeued only some of the messages it had read ahead
 }
 
 func (c *Config) dial10(ctx context.Context, offset any, prefetch int) (*amqpclient.Receiver, error) {
@@ -40,7 +40,7 @@ func (c *Config) dial10(ctx context.Context, offset any, prefetch int) (*amqpcli
 	return r, nil
 }
 
-// dial091 consumes over a dedicated AMQP 0-9-1 connection. Use it if a read may make RabbitMQ close the connection.
+// dial091 consumes over its own AMQP 0-9-1 connection. Use it for reads that can make RabbitMQ close the whole connection.
 func (c *Config) dial091(ctx context.Context, arguments wire.Table, prefetch int) (forward.Source, error) {
 	conn, err := amqpclient.Dial(ctx, c.URI, c.Client)
 	if err != nil {
@@ -64,7 +64,7 @@ func (s dialedSource) Close(ctx context.Context) error {
 	return s.Source.Close(ctx)
 }
 
-// errSessionFailed means that the source ended the session. One possible cause is a message that RabbitMQ cannot convert.
+// errSessionFailed means that the source broker ended the session, for example because it could not convert a message between protocols.
 var errSessionFailed = errors.New("the source ended the session")
 
 func mark091(err error) error {
@@ -122,7 +122,7 @@ func (c *consumer091) read(ctx context.Context, each func(delivery) error) error
 	}
 }
 
-// consumer10 reads over AMQP 1.0. It grants credit incrementally, until next() returns 0 or the queue is empty.
+// consumer10 reads over AMQP 1.0. It calls next to get the size of each credit grant, and stops when next returns 0 or the queue is empty.
 type consumer10 struct {
 	*amqpclient.Receiver
 	next func() int

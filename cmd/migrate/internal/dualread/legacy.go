@@ -13,7 +13,7 @@ import (
 
 const legacyPrefix = "x-amqp-1.0-"
 
-// Legacy wraps an AMQP 0-9-1 source for RabbitMQ 3. The wrapper reassembles AMQP 1.0 messages from their headers.
+// Legacy wraps an AMQP 0-9-1 source for RabbitMQ 3, which stores AMQP 1.0 sections in headers. The wrapper rebuilds the AMQP 1.0 messages.
 func Legacy(open forward.OpenSource) forward.OpenSource {
 	return func(ctx context.Context, prefetch int, noAck bool) (forward.Source, error) {
 		source, err := open(ctx, prefetch, noAck)

@@ -31,7 +31,7 @@ const encodedBodyType = "amqp-1.0"
 // and the footer.
 type delivery struct {
 	forward.Message
-	fingerprint uint32 // hash for matching a message across protocols; invalid if origin is native; 0 if unknown
+	fingerprint uint32 // hash to recognize the message over either protocol; 0 if unknown; invalid for native AMQP 1.0 messages
 	requeues    int64
 
 	only091 bool // the message cannot be converted to AMQP 1.0; set only by AMQP 0-9-1 reads
@@ -92,11 +92,11 @@ func parse10(tag uint64, payload []byte) delivery {
 	return d
 }
 
-// parse091 parses an AMQP 0-9-1 delivery and reads the requeue count from its headers. If the source added the header table only because
-// the preview requeued the message, parse091 removes the table. counted is Config.Counted.
+// parse091 parses an AMQP 0-9-1 delivery. If counted is set, the source adds a delivery count header to requeued messages, and parse091
+// reads the count. If the message has no other headers, parse091 removes the header table, which the source added.
 func parse091(m forward.Message, counted bool) delivery {
 	d := delivery{Message: m, fingerprint: fingerprint(m.RoutingKey, m.Body)}
-	d.Redelivered = m.Redelivered && counted // if false, any x-delivery-count header came from the publisher
+	d.Redelivered = m.Redelivered && counted // from here on, Redelivered means that x-delivery-count was set by the source broker, not by the publisher
 	p, err := wire.ParseProperties(m.Properties)
 	d.only091 = err != nil || only091(&p, m.Body)
 	if err != nil || !d.Redelivered {
@@ -139,13 +139,13 @@ func withData(head, content []byte) []byte {
 	return wire10.AppendBinary(wire10.AppendDescriptor(slices.Clip(head), wire10.CodeData), content)
 }
 
-// resolveDoubt handles a message m that was read over AMQP 0-9-1 but may have been published over AMQP 1.0. head holds its AMQP 1.0
-// sections before the body. If Warren's conversion of head to 0-9-1 reproduces m's properties, storing the AMQP 1.0 form loses nothing for
-// consumers of either protocol, so m is wrapped as an AMQP 1.0 message. Otherwise m stays unchanged.
+// resolveDoubt chooses the format of a message m that was read over AMQP 0-9-1 but may have been published over AMQP 1.0. head holds the
+// message's AMQP 1.0 sections that precede the body. If converting head to 0-9-1 reproduces m's properties, the AMQP 1.0 form is lossless
+// for consumers of both protocols, so resolveDoubt switches m to that form. If the properties differ, m stays unchanged.
 func resolveDoubt(m *forward.Message, head []byte, offset int64) error {
 	var stored queue.Message
 	if new(format10.Incoming).Read(withData(head, nil), &stored) != nil {
-		return nil // Warren can store m only as a 0-9-1 message
+		return nil // Warren would reject the AMQP 1.0 form, so keep m as a 0-9-1 message
 	}
 	var forms [2]wire.Properties
 	for i, encoded := range [][]byte{m.Properties, format10.Properties091(&stored)} {

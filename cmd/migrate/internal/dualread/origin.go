@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// origin ranks the evidence that a message was published over AMQP 1.0. Each field of the message's AMQP 1.0 form is ranked separately, and
-// the message gets the highest rank.
+// origin says how likely it is that a message was published over AMQP 1.0. Each field of the message's AMQP 1.0 form is rated separately,
+// and the highest rating applies to the message.
 type origin uint8
 
 const (
@@ -47,7 +47,7 @@ func originOf(s *wire10.Sections) origin {
 		text, _ := field.Text()
 		o = max(o, native.when(len(text) > maxShortString))
 	}
-	if address, ok := p.ReplyTo.Text(); ok { // no /queues/ prefix only suggests AMQP 1.0: MQTT, and 0-9-1 before RabbitMQ 4.2, omit the prefix too
+	if address, ok := p.ReplyTo.Text(); ok { // a reply-to without /queues/ does not prove AMQP 1.0: it can also come from MQTT, or from 0-9-1 before RabbitMQ 4.2
 		o = max(o, doubtful.when(!bytes.HasPrefix(address, []byte("/queues/")) || len(address) > maxShortString))
 	}
 	for key, value := range entries(wire10.SectionValue(s.ApplicationProperties)) {
@@ -88,7 +88,7 @@ func valueOrigin(v wire10.Raw) (o origin) {
 	case wire10.TypeTimestamp:
 		t, _ := v.Timestamp()
 		return native.when(t%1000 != 0 && -maxTime < t && t < maxTime)
-	case wire10.TypeBinary, wire10.TypeString: // conversion from 0-9-1 picks the type by content, so a type that does not fit suggests AMQP 1.0
+	case wire10.TypeBinary, wire10.TypeString: // conversion from 0-9-1 makes valid text a string and other bytes a binary, so a mismatch suggests an AMQP 1.0 publisher
 		b, _ := v.Bytes()
 		isText := utf8.Valid(b) && bytes.IndexByte(b, 0) < 0
 		return doubtful.when(isText != (v.Type() == wire10.TypeString))

@@ -11,9 +11,9 @@ import (
 
 const (
 	pollInterval = 100 * time.Millisecond
-	// maxPlanBytes limits the plan's memory when a preview reads more than one batch. Each entry counts as entryBytes + len(head).
+	// maxPlanBytes limits the plan's memory when the planner reads more than one batch ahead. An entry counts as entryBytes + len(head).
 	maxPlanBytes, entryBytes = 64 << 20, 64
-	// maxFruitless limits the number of consecutive previews without a forwarded message.
+	// maxFruitless limits how many times in a row the planner may read and requeue messages without forwarding any.
 	maxFruitless = 5
 )
 
@@ -26,12 +26,12 @@ const (
 	postponed // the message is requeued once more, so that the messages behind it can be read
 )
 
-// entry is a message that was previewed and requeued.
+// entry describes a message that the planner has inspected and requeued. It records the protocol over which to consume the message.
 type entry struct {
 	via         protocol
 	fingerprint uint32
 	requeues    int64  // requeue count before the preview
-	head        []byte // the sections before the body; set only if the origin is doubtful
+	head        []byte // the AMQP 1.0 sections before the body; set only if the publisher's protocol is uncertain
 }
 
 // entryFor returns the plan entry for a message that was read over AMQP 1.0.
@@ -82,8 +82,8 @@ func (p *planner) run(ctx context.Context) error {
 	return errors.New("its messages keep changing between two reads; stop its clients and migrate again, or pass --no-amqp10")
 }
 
-// undoRotation rearranges the plan to restore the original message order after an interruption. The messages that were in flight belong at
-// the front, but the source requeued them behind the other requeued messages. They are recognized by their higher requeue count.
+// undoRotation rearranges the plan to restore the original message order after an interrupted pass. The source requeued that pass's
+// in-flight messages behind the other requeued messages, although they should come first. A higher requeue count identifies them.
 func undoRotation(plan []entry) []entry {
 	postpone := func(n int) []entry { return slices.Repeat([]entry{{via: postponed}}, n) }
 	for start := 1; start < len(plan); start++ {
@@ -99,8 +99,8 @@ func undoRotation(plan []entry) []entry {
 	return plan
 }
 
-// preview reads n messages over AMQP 1.0, or one batch if n is 0. It requeues the messages and returns a plan entry for each. Set first if
-// no earlier message is still waiting to be forwarded. preview can then forward leading native AMQP 1.0 messages right away.
+// preview reads n messages (one batch if n is 0) over AMQP 1.0, requeues them and returns a plan entry for each. Set first if all earlier
+// messages have been forwarded. Native AMQP 1.0 messages at the start of the batch are then forwarded instead of requeued.
 func (p *planner) preview(ctx context.Context, n int, first bool) (plan []entry, err error) {
 	seen, planBytes, redelivered := 0, 0, p.q.cfg.Rotates
 	credit := func() int {
@@ -134,7 +134,7 @@ func (p *planner) runLength() (n int) {
 	return n
 }
 
-// takeRun forwards the leading messages of the plan, as counted by runLength. It discards the plan if the queue has changed.
+// takeRun forwards the next planned messages that need the same protocol. If the queue no longer matches the plan, it discards the plan.
 func (p *planner) takeRun(ctx context.Context) error {
 	n := p.runLength()
 	if p.plan[0].via == postponed {
@@ -161,7 +161,7 @@ func (p *planner) takeRun(ctx context.Context) error {
 		if changed = changed || skipped < 0 || (d.AMQP10 && d.origin != native); changed {
 			return false, nil
 		}
-		done += skipped + 1 // if a planned message did not arrive, it has expired
+		done += skipped + 1 // also skip the planned messages before this one, which did not arrive because they have expired
 		if head := p.plan[done-1].head; head != nil {
 			return true, resolveDoubt(&d.Message, head, -1)
 		}

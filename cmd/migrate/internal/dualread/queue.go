@@ -15,12 +15,12 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/wait"
 )
 
-// maxHeldBytes limits the buffer that holds messages back until a consumer has read its whole batch.
+// maxHeldBytes limits the messages buffered while a batch is being read. Above the limit, they are forwarded before the batch is complete.
 const maxHeldBytes = 16 << 20
 
-// Queue is a forward.Source for a classic or quorum queue. The caller must acknowledge promptly, because Queue attaches the next consumer
-// only after all earlier messages are acknowledged. Queue also requeues messages. If the source queue has a delivery limit, the limit must
-// allow for these requeues, or messages can be dropped.
+// Queue is a forward.Source for a classic or quorum queue. It uses a new consumer for each batch, and starts a batch only after all earlier
+// messages are acknowledged, so the caller must acknowledge promptly. Queue inspects messages by reading and requeuing them. The source can
+// drop messages if its delivery limit does not allow for these requeues.
 type Queue struct {
 	cfg      Config
 	out      chan []forward.Message // closed when reading ends; err holds the reason
@@ -57,8 +57,8 @@ func (q *Queue) Open(ctx context.Context, prefetch int, _ bool) (forward.Source,
 	return q, nil
 }
 
-// Idle reports whether the last read found no message. The source's ready count alone does not show that the queue is drained, because the
-// count can also be 0 while a preview holds the messages unacknowledged.
+// Idle reports whether the last read found no message. A ready count of 0 at the source does not prove that the queue is drained, because
+// Queue may be inspecting messages that it is about to requeue.
 func (q *Queue) Idle() bool { return q.idle.Load() }
 
 // Receive implements forward.Source.
@@ -97,8 +97,8 @@ func (q *Queue) Close(ctx context.Context) error {
 	return q.detach(ctx)
 }
 
-// visit reads one batch from a consumer. It forwards a message if the take callback returns true, and then waits until the source has
-// requeued the other messages. After Cancel, it returns io.EOF.
+// visit attaches a consumer, reads one batch, and forwards the messages for which take returns true. It then closes the consumer and waits
+// until the source has requeued the other messages. After Cancel, visit returns io.EOF.
 func (q *Queue) visit(ctx context.Context, attach func(ready int) (consumer, error), take func(*delivery) (bool, error)) error {
 	select {
 	case <-q.canceled:
@@ -134,7 +134,7 @@ func (q *Queue) visit(ctx context.Context, attach func(ready int) (consumer, err
 	})
 	if readErr != nil {
 		if !errors.Is(readErr, errSessionFailed) || q.sent > 0 {
-			return fmt.Errorf("cannot read its next messages: %v", readErr) // do not use %w, because the planner would retry on errSessionFailed
+			return fmt.Errorf("cannot read its next messages: %v", readErr) // this failure is final; use %v, because the planner would retry if the error wrapped errSessionFailed
 		}
 		_ = c.Close(ctx) // ignore the error, which would only repeat readErr
 		q.current, held, requeued = nil, nil, true
@@ -203,7 +203,7 @@ func (q *Queue) detach(ctx context.Context) error {
 	return cmp.Or(c.Ack(tags), c.Close(ctx))
 }
 
-// awaitReady waits until the source has requeued a closed consumer's messages. The source confirms the close before it requeues them.
+// awaitReady waits until the source has requeued a closed consumer's messages, which happens only after the source has confirmed the close.
 func (q *Queue) awaitReady(ctx context.Context, want int) error {
 	for deadline, delay := time.Now().Add(patience), time.Millisecond; ; delay *= 2 {
 		if ready, err := q.cfg.countReady(ctx); err != nil || ready >= want || time.Now().After(deadline) {

@@ -70,8 +70,8 @@ func (s *streamSource) complete(ctx context.Context, d *delivery) error {
 			}
 			return nil
 		}
-		// An internal error means that RabbitMQ cannot convert a later message to AMQP 0-9-1. Continue over AMQP 1.0 only. Nothing is lost,
-		// because RabbitMQ's streams store messages in AMQP 1.0 format.
+		// RabbitMQ ends the AMQP 0-9-1 consumer with INTERNAL_ERROR if it cannot convert a later message. After that error, read over AMQP
+		// 1.0 only. Nothing is lost, because RabbitMQ's streams store messages in AMQP 1.0 format.
 		s.only10 = s.cfg.RabbitMQ && amqpclient.HasCode(err, wire.InternalError)
 		if !s.only10 {
 			return err

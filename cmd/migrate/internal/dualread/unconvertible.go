@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// previewAround plans a batch after an unconvertible message in that batch made the AMQP 1.0 session fail.
+// previewAround chooses a protocol for each message of a batch, after the source failed to convert one of the messages to AMQP 1.0.
 func (p *planner) previewAround(ctx context.Context) error {
 	ready, err := p.q.cfg.countReady(ctx)
 	if err != nil {
@@ -17,8 +17,8 @@ func (p *planner) previewAround(ctx context.Context) error {
 	} else if err != nil || !p.q.cfg.Rotates {
 		return err
 	}
-	// This queue puts a requeued message behind previously requeued messages, so previewing only part of the batch would reorder it.
-	// Preview the entire batch again, reading each message over a protocol that can deliver it.
+	// This queue puts a requeued message behind previously requeued messages, so reading and requeuing only part of the batch would reorder
+	// it. Read and requeue the entire batch again, each message over a protocol that can deliver it.
 	var decided []entry
 	for err == nil && len(p.plan) > 0 {
 		preview, n := p.preview, p.runLength()
@@ -33,7 +33,7 @@ func (p *planner) previewAround(ctx context.Context) error {
 	return err
 }
 
-// preview091 is like preview, but reads over AMQP 0-9-1. It finds the messages that AMQP 1.0 cannot deliver.
+// preview091 reads messages ahead over AMQP 0-9-1 and returns their plan entries. It finds the messages that AMQP 1.0 cannot deliver.
 func (p *planner) preview091(ctx context.Context, n int, first bool) (plan []entry, err error) {
 	attach := func(int) (consumer, error) {
 		source, err := p.q.cfg.dial091(ctx, nil, n)
@@ -67,7 +67,7 @@ func (p *planner) previewSingly(ctx context.Context, n int) error {
 		}
 		p.plan = append(p.plan, entry{via: amqp091})
 		if !p.q.cfg.Rotates {
-			break // the message is requeued at the front, so it blocks the messages behind it
+			break // this queue requeues the unconvertible message at the front, so AMQP 1.0 cannot read past it
 		}
 	}
 	return nil

@@ -64,11 +64,12 @@ func Guess(value any) (typed any, certain bool) {
 	return all[0].value, value != "undefined" && !slices.ContainsFunc(all, isDecimal) && (n < 1e9 || n > 4e9) // 1e9 to 4e9 could be a timestamp (years 2001 to 2096)
 }
 
-// search is a depth-first search over the possible types. Its methods call a callback with each candidate's hash, and stop if it returns
-// true.
+// search is a depth-first search over the possible AMQP types of the arguments. Each method passes every candidate's hash to a callback,
+// and stops when the callback returns true.
 type search struct{ steps int }
 
-// table tries every order of a table's keys, unless the keys are known to be sorted. RabbitMQ sorts only the outermost table.
+// table searches the possible types of a table's values. The hash also depends on the key order, so table tries every order unless sorted
+// is set. RabbitMQ sorts the keys of the outermost table only.
 func (s *search) table(h hash, from map[string]any, names []string, sorted bool, into wire.Table, next func(hash) bool) bool {
 	if len(names) == 0 {
 		return next(h.endList())

@@ -27,7 +27,7 @@ func (l Limits) UserConnections(user string) (limit int64, set bool) {
 	return limit, set && limit >= 0
 }
 
-// Admission implements core.Admission over the roster.
+// Admission adapts package roster to the core.Admission interface.
 type Admission struct {
 	Roster *roster.Roster
 	Meta   *meta.Meta
@@ -42,11 +42,11 @@ func (a Admission) MaxChannels(user string) (limit int, limited bool) {
 	return int(most), set && most >= 0
 }
 
-// loginLeaseWait is how long a login waits for the metadata lease.
+// loginLeaseWait is how long a login waits for the metadata lease, which shows that this node's user data is up to date.
 const loginLeaseWait = time.Second
 
-// LeasedLogins delays logins until the node's metadata is current, which matters after a pause or a partition. If the node cannot catch up,
-// the login proceeds with possibly stale user data, so that operators can still log in. AMQP operations check the metadata lease again.
+// LeasedLogins delays a login until the node holds the metadata lease, because user data can be stale after a pause or a partition. If the
+// wait times out, the login proceeds anyway, so that operators can still log in. Later AMQP operations check the lease again.
 type LeasedLogins struct {
 	*auth.Checker
 	Meta   *meta.Meta
@@ -77,7 +77,7 @@ func (l LeasedLogins) awaitLease(ctx context.Context) {
 	select {
 	case <-l.Meta.Ready():
 	default:
-		return // the node is starting and cannot have a lease yet
+		return // do not wait: a node that is still starting cannot get the metadata lease
 	}
 	lease, now := l.Meta.Lease(), time.Now()
 	if lease.Covers(now) {

@@ -24,7 +24,7 @@ type Queues struct {
 
 func (q Queues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink core.Deliveries) (core.Subscription, error) {
 	s, err := q.Edge.Subscribe(ctx, id, c, sink)
-	for tries := 0; errors.Is(err, leader.ErrDying) && tries < 100; tries++ { // retry for 3 s, which outlasts any pending queue deletion
+	for tries := 0; errors.Is(err, leader.ErrDying) && tries < 100; tries++ { // a deletion of the queue is pending; retry for up to 3 s, which is enough for it to be resolved
 		select {
 		case <-ctx.Done():
 			return nil, err
@@ -33,7 +33,7 @@ func (q Queues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, s
 		}
 	}
 	if errors.Is(err, leader.ErrNoQueue) {
-		if _, cerr := q.Definitions.Counts(ctx, id); cerr != nil { // as a side effect, Counts creates a defined queue that is missing from its group
+		if _, cerr := q.Definitions.Counts(ctx, id); cerr != nil { // Counts is called for its side effect: it creates the queue in its group if only the definition exists
 			return nil, cerr
 		}
 		s, err = q.Edge.Subscribe(ctx, id, c, sink)

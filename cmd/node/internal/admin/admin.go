@@ -23,7 +23,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/reset"
 )
 
-// standAloneTimeout limits how long a node searches for its peers before it continues without them.
+// standAloneTimeout limits how long a node searches for its peers before it reconfigures itself as a single-node cluster.
 const standAloneTimeout = 30 * time.Second
 
 // adminBodyMax limits the request body of an admin command.

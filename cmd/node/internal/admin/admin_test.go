@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A caller that gets no response might retry its stop command on another node.
+// The node must respond to a stop command before it shuts down. Without a response, the caller might retry and stop another node.
 func TestStopCommandRespondsBeforeShutdown(t *testing.T) {
 	response, responded := httptest.NewRecorder(), false
 	s := New(Config{

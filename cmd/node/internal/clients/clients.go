@@ -77,7 +77,7 @@ func (c *Clients) Connections(name string, second int64, r *stats.Ranges) (list 
 	return list
 }
 
-// Owners describes the open connections with these ids.
+// Owners describes the open connections with the given IDs, in the form that the HTTP API uses for the owner of an exclusive queue.
 func (c *Clients) Owners(ids []string) (list []management.Owner) {
 	clients := c.Broker.Load()
 	if clients == nil {

@@ -40,7 +40,7 @@ func New(seeds []string, expect int, path string, dir *datadir.Dir) (p Plan, err
 	p.Cluster, p.Joining = dir.Plan().Cluster, dir.Plan().Cluster != ""
 	switch {
 	case dir.Plan().Alone:
-		p.Expect, p.Seeded, p.Cluster = 1, false, strings.Repeat(dir.Incarnation(), 2) // a made-up cluster ID, so no cluster adds this node
+		p.Expect, p.Seeded, p.Cluster = 1, false, strings.Repeat(dir.Incarnation(), 2) // announce a made-up cluster ID, so that no existing cluster adds this node as a member
 	case len(p.Saved) > 0:
 		p.Expect, p.Seeded, p.Seeds = 0, true, append(slices.Clone(seeds), "file:"+filepath.Join(path, datadir.SeedsFile))
 	}

@@ -18,8 +18,8 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 )
 
-// snapshotStallThreshold is higher than the default stall threshold. Syncing a large snapshot can take seconds even on a healthy disk, and
-// a slow snapshot does not delay publisher confirms.
+// snapshotStallThreshold is how long a snapshot write may take before the disk counts as stalled. It exceeds the default threshold, because
+// syncing a large snapshot can take seconds even on a healthy disk and does not delay publisher confirms.
 const snapshotStallThreshold = 10 * time.Second
 
 // ErrStalled reports a disk stall.
@@ -40,7 +40,7 @@ type Config struct {
 
 // Watcher watches the progress of a node's disk operations.
 type Watcher struct {
-	Stable, Snapshots stall.Tracker // trackers for writes to the Raft stores
+	Stable, Snapshots stall.Tracker // detect stalled writes to the Raft hard state and to snapshots
 
 	cfg     Config
 	monitor stall.Monitor

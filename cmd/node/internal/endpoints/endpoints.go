@@ -64,7 +64,7 @@ func (e *Set) OpenAMQP(plain, secure string) (err error) {
 	return nil
 }
 
-// CloseAMQP closes the AMQP listeners. Call it if the server never started. A started server closes the listeners itself.
+// CloseAMQP closes the AMQP listeners. It is needed only if the AMQP server never started, because the server closes them when it stops.
 func (e *Set) CloseAMQP() {
 	if e.amqp != nil {
 		e.amqp.Close()
@@ -112,7 +112,7 @@ func (e *Set) Resume() error {
 	return err
 }
 
-// Listeners describes the node's listeners under RabbitMQ's names.
+// Listeners describes the node's listeners, using RabbitMQ's protocol names.
 func (e *Set) Listeners() (list []management.Listener) {
 	add := func(protocol, addr string, files *tlsfiles.Files, sockets listener.SocketOptions) {
 		host, port, err := net.SplitHostPort(addr)

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 )
 
-// Cluster implements xmpp.Cluster. Nodes are ranked by ServerID.
+// Cluster implements xmpp.Cluster. When nodes compete to connect to the XMPP server, the lowest ServerID has priority.
 type Cluster struct {
 	Enabled    bool
 	View       *view.View
@@ -20,7 +20,7 @@ type Cluster struct {
 	Ineligible *nodestate.Ineligibility
 }
 
-// Standing compares this node with its reachable peers.
+// Standing returns the facts that decide whether this node should connect to the XMPP server, such as its rank among reachable peers.
 func (c Cluster) Standing() xmpp.Standing {
 	s := xmpp.Standing{Eligible: !c.Ineligible.Is(nodestate.Maintenance | nodestate.ShuttingDown), Majority: c.Meta.Leader() != ""}
 	for _, m := range c.View.Members() {

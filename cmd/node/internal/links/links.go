@@ -77,8 +77,8 @@ func (l *Links) Collect(f *metrics.Families) {
 // workerDrainWait is the time limit for moving shovels and federation links off a draining node.
 const workerDrainWait = 3 * time.Second
 
-// AwaitMoved waits for a drained node's shovels and federation links to finish their in-flight messages. Call it before closing their local
-// connections, or those messages would be forwarded again.
+// AwaitMoved waits for a drained node's shovels and federation links to finish forwarding their in-flight messages. Call it before closing
+// the links' connections to this node, or the in-flight messages would be forwarded twice.
 func (l *Links) AwaitMoved(ctx context.Context) {
 	if workers := l.Supervisor(); workers != nil {
 		ctx, cancel := context.WithTimeout(ctx, workerDrainWait)

@@ -67,7 +67,7 @@ func (d *Drainer) Drain(ctx context.Context) error {
 func (d *Drainer) Revive(ctx context.Context) error {
 	d.cfg.Logger.Info("this node is being revived from maintenance (drain) mode")
 	d.cfg.Ineligible.Set(nodestate.Maintenance, false)
-	if d.importPending.Load() { // run the deferred import after the node becomes able to host queues, but before clients can connect
+	if d.importPending.Load() { // run the deferred definitions import: first let the node host queues again, then import, and only then accept clients
 		if err := d.cfg.Meta.Maintain(ctx, false); err != nil {
 			return err
 		}
@@ -79,8 +79,8 @@ func (d *Drainer) Revive(ctx context.Context) error {
 	return errors.Join(d.cfg.Endpoints.Resume(), d.cfg.Meta.Maintain(ctx, false))
 }
 
-// StayInMaintenance puts a node back into maintenance mode after a reset, so that the earlier stop_app stays in effect. The definitions
-// import is deferred until Revive, because only an empty node can join a cluster.
+// StayInMaintenance puts a node back into maintenance mode after a reset, so that the operator's earlier stop_app stays in effect. It
+// defers the definitions import until Revive, because imported definitions would keep the node from joining a cluster.
 func (d *Drainer) StayInMaintenance(ctx context.Context) error {
 	d.importPending.Store(true)
 	if err := d.cfg.Meta.Maintain(ctx, true); err != nil {
@@ -104,8 +104,9 @@ func (d *Drainer) withdraw(ctx context.Context) {
 	d.TransferLeadership(ctx).Report(d.cfg.Logger, slog.LevelWarn)
 }
 
-// Run periodically removes clients and leaderships from a drained node, and leaderships from a node with a disk alarm. It repeats because a
-// client may finish its handshake late, the node may win an election, or a peer may become able to take over.
+// Run periodically moves leadership off this node while it is drained or has a disk alarm. While the node is drained, Run also closes
+// client connections. One attempt is not enough: a client may finish its handshake late, the node may win another election, or a peer may
+// become able to take over only later.
 func (d *Drainer) Run(ctx context.Context) error {
 	for {
 		select {

@@ -17,8 +17,8 @@ type Untransferred struct {
 	meta   error
 }
 
-// TransferLeadership transfers all leaderships to other nodes, unless this is the only node. During a disk stall, Raft would not respond,
-// so TransferLeadership returns immediately and leaves the transfers to package diskwatch.
+// TransferLeadership moves all groups that this node leads to other leaders, unless this is the only node. If the disk is stalled, it
+// returns immediately, because Raft would not respond. Package diskwatch moves leadership in that case.
 func (d *Drainer) TransferLeadership(ctx context.Context) Untransferred {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
@@ -40,8 +40,8 @@ func (d *Drainer) TransferLeadership(ctx context.Context) Untransferred {
 	return Untransferred{}
 }
 
-// TransferFailureLevel returns the log level for failed leadership transfers at shutdown, normally Warn. The level is lower if all other
-// nodes are down or stopping, because failures are then expected.
+// TransferFailureLevel returns the log level for leadership transfers that fail at shutdown. It is normally Warn. It is Info if all other
+// nodes are down or stopping, because no node can take over.
 func (d *Drainer) TransferFailureLevel() slog.Level {
 	for _, m := range d.cfg.View.Members() {
 		if m.ID != d.cfg.View.Self().Node && m.Alive && !d.cfg.View.Announced(m.ID, nodestate.FlagShuttingDown) {

@@ -18,7 +18,7 @@ const (
 
 // Flags announces this node's state flags and records the flags announced by peers.
 type Flags struct {
-	XMPPConnected atomic.Bool // call Announce after changing either field
+	XMPPConnected atomic.Bool // call Announce after changing this field
 
 	send  func(uint32)
 	disk  func() stall.State

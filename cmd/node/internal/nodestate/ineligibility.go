@@ -22,11 +22,11 @@ type Ineligibility struct {
 	reasons Reason
 }
 
-// NewIneligibility returns an empty set of reasons. Every call to Set invokes the callback, passing true if at least
-// one reason still applies.
+// NewIneligibility returns an Ineligibility with no reasons set. Every call to Set invokes yield, with true if the node is now ineligible
+// to lead.
 func NewIneligibility(yield func(bool)) *Ineligibility { return &Ineligibility{yield: yield} }
 
-// Set adds or removes a reason.
+// Set adds or removes a reason why this node must not lead queue groups.
 func (i *Ineligibility) Set(r Reason, applies bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -2,7 +2,7 @@ package nodestate
 
 import "testing"
 
-func TestIneligibilityReasonsAreIndependent(t *testing.T) {
+func TestNodeStaysIneligibleForLeadershipUntilEveryCauseIsCleared(t *testing.T) {
 	var yields bool
 	r := NewIneligibility(func(yes bool) { yields = yes })
 	for i, step := range []struct {

@@ -17,7 +17,7 @@ type Balancer struct {
 	View *view.View
 }
 
-// SpreadLeaders lets the meta group assign the leaders.
+// SpreadLeaders asks the meta group to balance leaders across the eligible nodes. It returns the chosen node names by group ID.
 func (b Balancer) SpreadLeaders(ctx context.Context, loads map[uint64]management.GroupLoad) (map[uint64]string, error) {
 	byID := make(map[uint64]meta.GroupLoad, len(loads))
 	for group, load := range loads {

@@ -80,7 +80,7 @@ func read(name string) uint64 {
 	return s[0].Value.Uint64()
 }
 
-// Sample is like Node, but returns only the statistics.
+// Sample returns this node's current statistics in the order of observe.NodeSchema.
 func (p *Process) Sample() []uint64 { return machineRow(p.Alarms.Status(), p.Clients.Count()) }
 
 // machineRow returns the process's statistics in the order of observe.NodeSchema.
@@ -98,6 +98,6 @@ func machineRow(s alarm.Status, clients int) []uint64 {
 	}
 }
 
-// processors is the number of CPUs available to the process. It is read once at startup, because the server lowers GOMAXPROCS under light
-// load.
+// processors is the number of CPUs available to the process. It is read from GOMAXPROCS at startup, because later values can be too low:
+// the server reduces GOMAXPROCS under light load.
 var processors = runtime.GOMAXPROCS(0)

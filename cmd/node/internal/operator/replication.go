@@ -75,9 +75,9 @@ func (r *Replication) Sight() management.Sight {
 // silence is the time without a response after which an idle follower is reported as silent.
 const silence = 3 * time.Second
 
-// silentSince returns the time of a silent follower's last response, or the election time if the follower never responded. For a responsive
-// follower it returns 0, because that time changes with every heartbeat and would cause constant updates for clients watching an idle
-// cluster.
+// silentSince returns when an unresponsive follower last responded, or when the leader was elected if the follower never responded. It
+// returns 0 for a responsive follower. Reporting that follower's last response would send watching clients an update on every heartbeat,
+// even in an idle cluster.
 func silentSince(heard, ledSince time.Time) int64 {
 	if heard.IsZero() {
 		heard = ledSince
@@ -98,5 +98,5 @@ func sinceEpoch(t time.Time) int64 {
 	return t.UnixMilli()
 }
 
-// Rebalance transfers each of this node's leaderships to the group's preferred leader.
+// Rebalance transfers the leadership of each group that this node leads to the group's preferred leader.
 func (r *Replication) Rebalance() { r.Host.Rebalance() }

@@ -14,7 +14,7 @@ import (
 // Status returns the same status as the control socket.
 func (r *Replication) Status() any { return r.Outline() }
 
-// Outline returns the status without the queue list, so its cost does not depend on the number of queues.
+// Outline returns this node's view of the cluster. It omits the queue list, so its cost does not depend on the number of queues.
 func (r *Replication) Outline() control.Status {
 	m := r.Meta.Status()
 	s := control.Status{

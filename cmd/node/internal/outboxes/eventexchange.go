@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// eventExchangeWait is the maximum wait for the event exchange when the plugin is enabled. A new cluster must raise its cluster level
-	// before it can declare the exchange.
+	// eventExchangeWait limits how long enabling the plugin waits for the event exchange to be declared. The declaration can be delayed in
+	// a new cluster, which must first raise its cluster level.
 	eventExchangeWait  = 3 * time.Second
 	eventExchangePoll  = 50 * time.Millisecond
 	eventExchangeRetry = 5 * time.Second
@@ -54,7 +54,7 @@ func (e *EventExchange) Watch() {
 			wait.Signal(e.check)
 		}
 	})
-	e.cfg.Meta.WatchGroups(func([]meta.GroupInfo) { wait.Signal(e.check) }) // also fires when the cluster level rises
+	e.cfg.Meta.WatchGroups(func([]meta.GroupInfo) { wait.Signal(e.check) }) // also fires when the cluster level rises, which may allow the exchange to be declared
 }
 
 // PluginsChanged turns events on or off. When turning them on, it waits up to eventExchangeWait for the exchange to be declared.

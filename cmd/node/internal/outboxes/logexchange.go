@@ -50,7 +50,7 @@ func (l LogExchange) Run(ctx context.Context) error {
 	}
 }
 
-// declare declares the exchange if it is missing. That happens if the virtual host is created late, or is deleted and re-created.
+// declare declares the log exchange if it is missing, as it is after its virtual host has been created late or re-created.
 func (l LogExchange) declare(ctx context.Context) {
 	missing := false
 	l.Meta.View(func(t *topology.Topology) {

@@ -37,7 +37,7 @@ const (
 	// importWait is how long a node in a new cluster waits for the meta leader to import the definitions. One import is enough, because all
 	// nodes start with the same files.
 	importWait = 15 * time.Second
-	// importPoll is the polling interval during that wait.
+	// importPoll is how often a waiting node checks whether the meta leader has imported the definitions.
 	importPoll = 100 * time.Millisecond
 )
 
@@ -68,7 +68,7 @@ func (i *Importer) Import(ctx context.Context) error {
 	if err := i.ensureVHost(ctx, files); err != nil {
 		return err
 	}
-	again := i.Meta.Imported() != "" // false until an import completes, so an interrupted import is repeated in full
+	again := i.Meta.Imported() != "" // whether an earlier import completed; an interrupted import does not count, so it is repeated in full
 	err = importFiles(i.Logger, files, func(f File) error { return i.ImportFile(ctx, f.Name, f.Text, again) })
 	if err != nil {
 		return err
@@ -131,8 +131,9 @@ func Decode(files []File) ([]File, error) {
 	return decoded, nil
 }
 
-// importFiles imports the files in order. Failed entries are normally only logged. They stop the node if every entry failed. With several
-// files, a failed access restriction also stops the node, because another file might grant the access that it was meant to limit.
+// importFiles imports the files in order. Normally, it only logs a failed entry. It returns an error, which stops the node, if all entries
+// fail. It also does so if an entry that restricts access fails and there are several files, because another file might grant the access
+// without the restriction.
 func importFiles(logger *slog.Logger, files []File, importFile func(File) error) error {
 	var unusable []error
 	for _, f := range files {

@@ -40,7 +40,7 @@ func New(m *meta.Meta, cfg usage.Config) *Quotas {
 func (q *Quotas) followVHosts(changes []topology.Change) {
 	for _, c := range changes {
 		switch c.Kind {
-		case topology.Reset: // a reset does not list the deleted virtual hosts, so reload all virtual hosts
+		case topology.Reset: // the whole topology was replaced without listing deleted virtual hosts, so reload every known virtual host
 			for _, t := range q.Limiter.Tenants() {
 				if !t.User {
 					q.loadVHost(t.Name)

@@ -45,7 +45,7 @@ func (r *Recorder) Observe(s *queue.Settings, c queue.Counter, n uint64) {
 		return
 	case s.Ageless: // the queue behind an x-recent-history exchange holds only copies, so nothing is lost
 		return
-	case delayed && (c == queue.DeadLetteredExpired || c == queue.DeadLetterConfirmed): // a delayed message was released, not lost
+	case delayed && (c == queue.DeadLetteredExpired || c == queue.DeadLetterConfirmed): // these counters record the normal release of a delayed message, which is not a loss
 		return
 	case delayed && c == queue.DeadLetterNoTarget:
 		r.delayedUnroutable.Add(n)

@@ -18,8 +18,8 @@ const (
 	maxSubjects = 100
 )
 
-// warningFor returns the warning text for a discarded message, or "" if the user probably intended the discard. A discard counts as
-// intended if its cause is a TTL, a length limit, a rejection or a purge.
+// warningFor returns the warning to log for messages discarded for reason c. It returns "" for discards that the user probably intended:
+// those caused by a TTL, a length limit, a rejection or a purge.
 func warningFor(s *queue.Settings, c queue.Counter) string {
 	switch c {
 	case queue.DiscardedDeliveryLimit:

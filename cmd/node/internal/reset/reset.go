@@ -20,7 +20,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 )
 
-// The reasons for refusing a command.
+// Errors for refusing a reset or join command.
 var (
 	ErrServing  = errors.New("the node is not in maintenance mode")
 	ErrNotEmpty = errors.New("the node is not empty")
@@ -60,13 +60,13 @@ type pendingReset struct {
 // New returns a Resetter.
 func New(cfg Config) *Resetter { return &Resetter{cfg: cfg} }
 
-// Pending reports whether a command has been accepted.
+// Pending reports whether a reset or join command has been accepted and is waiting for the node to stop.
 func (r *Resetter) Pending() bool { return r.pending.Load() != nil }
 
-// Reset schedules a reset. If no reset is needed, notNeeded gives the reason. A cluster member leaves its cluster first. If force is set,
-// Reset proceeds even if a single-node cluster has data or the member cannot leave its cluster.
+// Reset schedules a reset, after making the node leave its cluster. If no reset is needed, notNeeded gives the reason. With force, Reset
+// proceeds even if the node cannot leave its cluster, or if it is the only node and has user data.
 func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err error) {
-	cutOff := force && r.cfg.Meta.Leader() == "" && len(r.cfg.Meta.Status().Voters) != 1 // without a majority, stop_app cannot succeed, so a forced reset does not require it
+	cutOff := force && r.cfg.Meta.Leader() == "" && len(r.cfg.Meta.Status().Voters) != 1 // a node cut off from the majority cannot complete stop_app, so a forced reset skips that prerequisite
 	switch seeded := len(r.cfg.Seeds) > 0; {
 	case !cutOff && !r.cfg.Ineligible.Is(nodestate.Maintenance):
 		return "", ErrServing
@@ -155,8 +155,8 @@ func (r *Resetter) reach(ctx context.Context, addr string) error {
 	return conn.Close()
 }
 
-// alone reports whether this is the cluster's only node. It checks the Raft configuration as well as the node list. The node list may be
-// incomplete, because a node without a majority cannot apply its log.
+// alone reports whether this is the cluster's only node. It checks the Raft configuration as well as the meta group's node list, because
+// the list can be incomplete: a node without a majority cannot apply the log entries that add other nodes.
 func (r *Resetter) alone() bool {
 	s := r.cfg.Meta.Status()
 	return len(r.cfg.Meta.Nodes()) <= 1 && len(s.Voters)+len(s.NonVoters) <= 1
@@ -206,13 +206,14 @@ func (r *Resetter) Schedule(then datadir.Plan, ifEmpty bool) error {
 	return nil
 }
 
-// Finish must be called after the node has stopped and before the data directory is unlocked.
+// Finish handles a pending reset that is allowed only on an empty node. It checks that the node is still empty, and then marks the data
+// directory for the reset. Call it after the node has stopped and before the directory is unlocked.
 func (r *Resetter) Finish() error {
 	p := r.pending.Load()
 	switch {
 	case p == nil || !p.ifEmpty:
 		return nil
-	case r.userData() != "" || !r.alone(), !r.cfg.Serving() && r.cfg.Meta.ClusterID() != "": // a node that has a cluster ID but is not serving has completed a timed-out join after all
+	case r.userData() != "" || !r.alone(), !r.cfg.Serving() && r.cfg.Meta.ClusterID() != "": // the last condition detects a join that timed out but then succeeded, giving the node a cluster ID
 		r.cfg.Logger.Warn("reset or join canceled and data kept, because definitions or cluster membership changed while the node was stopping")
 		return nil
 	}

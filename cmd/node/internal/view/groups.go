@@ -32,8 +32,8 @@ func (v *View) CanRebuild(id uint64) bool {
 	return v.c.Host.Spares(id, v.Alive)
 }
 
-// LeaderHere returns a group's leader according to the local replica. If hosted is false, the caller must query other nodes. That is the
-// case if there is no local replica, or if the replica cannot hear from the leader because it was removed or has not joined yet.
+// LeaderHere returns a group's leader according to the local replica. hosted is false if there is no local replica, or if the replica has
+// been removed from the group or has not joined it yet. The caller must then ask other nodes for the leader.
 func (v *View) LeaderHere(id uint64) (serverID string, hosted bool) {
 	g, _ := v.c.Meta.Group(id)
 	if !g.Hosts(v.c.Self.Node) {
@@ -67,8 +67,8 @@ func (v *View) StoredAt(id queue.ID) (leader string, replicas []string, ok bool)
 	return v.leaderOf(group), g.Replicas, true
 }
 
-// leaderOf returns the presumed leader of a group. Without a local replica, it assumes that the preferred leader leads, which is almost
-// always true. It returns "" instead if the preferred leader is known to be ineligible.
+// leaderOf returns the presumed leader of a group. If this node has no replica of the group, leaderOf guesses the preferred leader, which
+// is almost always right. If it would have to guess a node known to be ineligible, it returns "".
 func (v *View) leaderOf(group uint64) string {
 	if id, hosted := v.LeaderHere(group); hosted {
 		return id

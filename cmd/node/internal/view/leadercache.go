@@ -8,7 +8,7 @@ import (
 // leaderCacheTime is the minimum time for which a result of RemoteLeaders is cached.
 const leaderCacheTime = 100 * time.Millisecond
 
-// LeaderCache finds the leader of any group. It caches remote lookups, because a listing does one lookup per queue.
+// LeaderCache finds the leader of any group. It caches the responses of other nodes, because listing queues needs one lookup per queue.
 type LeaderCache struct {
 	View   *View
 	latest atomic.Pointer[cachedLeaders]

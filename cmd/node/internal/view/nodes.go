@@ -36,8 +36,8 @@ func (v *View) Names() (names []string) {
 // Others returns the ServerIDs of the other running nodes.
 func (v *View) Others() []string { return v.withoutSelf(v.c.Liveness.Edges()) }
 
-// QuotaPeers lists the other nodes that may be accepting publishes. Gossip alone is not enough for this. After a partition heals, a node
-// may confirm messages for several seconds before gossip rediscovers the node.
+// QuotaPeers lists the other nodes that may be accepting publishes, even if gossip considers them down. After a partition heals, a node can
+// confirm messages for several seconds before gossip rediscovers it.
 func (v *View) QuotaPeers() []string { return v.withoutSelf(v.c.Liveness.Holders()) }
 
 func (v *View) withoutSelf(edges []leader.EdgeID) (ids []string) {
@@ -78,8 +78,8 @@ func (v *View) MetaMembers() []meta.Member {
 	return list
 }
 
-// HomeAlive reports whether the process hosting a transient queue counts as running. The result becomes false only after two things: the
-// process is known to have exited, and its queue definitions have been deleted.
+// HomeAlive reports whether the process that hosts a transient queue counts as running. A process that is known to have exited still counts
+// as running until the definitions of all its queues have been deleted.
 func (v *View) HomeAlive(home leader.EdgeID) (alive bool) {
 	if !v.c.Liveness.Gone(home) {
 		return true

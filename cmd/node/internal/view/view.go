@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 )
 
-// Components holds a node's cluster components. They call each other through a View, so the View must be created first. The fields are then
-// set one by one, before any component runs.
+// Components holds a node's cluster components. The components call each other through a View, so create the View first, from an empty
+// Components. Then fill in the fields before any component runs.
 type Components struct {
 	Self       leader.EdgeID
 	Members    *membership.Membership
