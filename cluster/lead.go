@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/cluster/edge"
 	"github.com/warrenmq/warren/cluster/internal/wait"
@@ -35,6 +36,7 @@ type Leading struct {
 
 	DroppedAnnotations *atomic.Uint64       // as in leader.Config
 	Ledger             queue.LedgerObserver // as in leader.Config
+	Memory             *quota.Memory        // as in leader.Config
 
 	inFlight leader.Underway
 
@@ -67,6 +69,7 @@ func settled(ctx context.Context, log leader.Log) {
 func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.Log) error {
 	cfg := leader.Config{
 		Log:        log,
+		Memory:     l.Memory,
 		Term:       term,
 		Clock:      l.Clock,
 		EdgeGone:   l.Liveness.Exited,

@@ -209,6 +209,7 @@ type RaftBeatAnswers struct {
 	Answers       []*RaftBeatAnswer      `protobuf:"bytes,2,rep,name=answers,proto3" json:"answers,omitempty"`
 	WallTime      int64                  `protobuf:"fixed64,3,opt,name=wall_time,json=wallTime,proto3" json:"wall_time,omitempty"`          // the responder's wall clock in Unix nanoseconds; 0 from an older release
 	ClusterTime   int64                  `protobuf:"fixed64,4,opt,name=cluster_time,json=clusterTime,proto3" json:"cluster_time,omitempty"` // its cluster time; 0 until it has synchronized
+	Delays        *RaftDelays            `protobuf:"bytes,5,opt,name=delays,proto3" json:"delays,omitempty"`                                // absent from an older release
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -271,6 +272,74 @@ func (x *RaftBeatAnswers) GetClusterTime() int64 {
 	return 0
 }
 
+func (x *RaftBeatAnswers) GetDelays() *RaftDelays {
+	if x != nil {
+		return x.Delays
+	}
+	return nil
+}
+
+// RaftDelays describes how long a node has recently waited for each resource. 0 means unknown.
+type RaftDelays struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	CpuNanos      int64                  `protobuf:"varint,1,opt,name=cpu_nanos,json=cpuNanos,proto3" json:"cpu_nanos,omitempty"`
+	DiskNanos     int64                  `protobuf:"varint,2,opt,name=disk_nanos,json=diskNanos,proto3" json:"disk_nanos,omitempty"`
+	NetworkNanos  int64                  `protobuf:"varint,3,opt,name=network_nanos,json=networkNanos,proto3" json:"network_nanos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RaftDelays) Reset() {
+	*x = RaftDelays{}
+	mi := &file_raft_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RaftDelays) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RaftDelays) ProtoMessage() {}
+
+func (x *RaftDelays) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RaftDelays.ProtoReflect.Descriptor instead.
+func (*RaftDelays) Descriptor() ([]byte, []int) {
+	return file_raft_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *RaftDelays) GetCpuNanos() int64 {
+	if x != nil {
+		return x.CpuNanos
+	}
+	return 0
+}
+
+func (x *RaftDelays) GetDiskNanos() int64 {
+	if x != nil {
+		return x.DiskNanos
+	}
+	return 0
+}
+
+func (x *RaftDelays) GetNetworkNanos() int64 {
+	if x != nil {
+		return x.NetworkNanos
+	}
+	return 0
+}
+
 type RaftEntry struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
@@ -285,7 +354,7 @@ type RaftEntry struct {
 
 func (x *RaftEntry) Reset() {
 	*x = RaftEntry{}
-	mi := &file_raft_proto_msgTypes[4]
+	mi := &file_raft_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -297,7 +366,7 @@ func (x *RaftEntry) String() string {
 func (*RaftEntry) ProtoMessage() {}
 
 func (x *RaftEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_proto_msgTypes[4]
+	mi := &file_raft_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -310,7 +379,7 @@ func (x *RaftEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftEntry.ProtoReflect.Descriptor instead.
 func (*RaftEntry) Descriptor() ([]byte, []int) {
-	return file_raft_proto_rawDescGZIP(), []int{4}
+	return file_raft_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RaftEntry) GetIndex() uint64 {
@@ -368,7 +437,7 @@ type RaftAppendRequest struct {
 
 func (x *RaftAppendRequest) Reset() {
 	*x = RaftAppendRequest{}
-	mi := &file_raft_proto_msgTypes[5]
+	mi := &file_raft_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -380,7 +449,7 @@ func (x *RaftAppendRequest) String() string {
 func (*RaftAppendRequest) ProtoMessage() {}
 
 func (x *RaftAppendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_proto_msgTypes[5]
+	mi := &file_raft_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -393,7 +462,7 @@ func (x *RaftAppendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftAppendRequest.ProtoReflect.Descriptor instead.
 func (*RaftAppendRequest) Descriptor() ([]byte, []int) {
-	return file_raft_proto_rawDescGZIP(), []int{5}
+	return file_raft_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RaftAppendRequest) GetTerm() uint64 {
@@ -441,7 +510,7 @@ type RaftAppendChunk struct {
 
 func (x *RaftAppendChunk) Reset() {
 	*x = RaftAppendChunk{}
-	mi := &file_raft_proto_msgTypes[6]
+	mi := &file_raft_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -453,7 +522,7 @@ func (x *RaftAppendChunk) String() string {
 func (*RaftAppendChunk) ProtoMessage() {}
 
 func (x *RaftAppendChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_proto_msgTypes[6]
+	mi := &file_raft_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -466,7 +535,7 @@ func (x *RaftAppendChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftAppendChunk.ProtoReflect.Descriptor instead.
 func (*RaftAppendChunk) Descriptor() ([]byte, []int) {
-	return file_raft_proto_rawDescGZIP(), []int{6}
+	return file_raft_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RaftAppendChunk) GetData() []byte {
@@ -496,7 +565,7 @@ type RaftAppendAnswer struct {
 
 func (x *RaftAppendAnswer) Reset() {
 	*x = RaftAppendAnswer{}
-	mi := &file_raft_proto_msgTypes[7]
+	mi := &file_raft_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -508,7 +577,7 @@ func (x *RaftAppendAnswer) String() string {
 func (*RaftAppendAnswer) ProtoMessage() {}
 
 func (x *RaftAppendAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_proto_msgTypes[7]
+	mi := &file_raft_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -521,7 +590,7 @@ func (x *RaftAppendAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftAppendAnswer.ProtoReflect.Descriptor instead.
 func (*RaftAppendAnswer) Descriptor() ([]byte, []int) {
-	return file_raft_proto_rawDescGZIP(), []int{7}
+	return file_raft_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RaftAppendAnswer) GetTerm() uint64 {
@@ -573,7 +642,7 @@ type RaftVoteRequest struct {
 
 func (x *RaftVoteRequest) Reset() {
 	*x = RaftVoteRequest{}
-	mi := &file_raft_proto_msgTypes[8]
+	mi := &file_raft_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -585,7 +654,7 @@ func (x *RaftVoteRequest) String() string {
 func (*RaftVoteRequest) ProtoMessage() {}
 
 func (x *RaftVoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_proto_msgTypes[8]
+	mi := &file_raft_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -598,7 +667,7 @@ func (x *RaftVoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftVoteRequest.ProtoReflect.Descriptor instead.
 func (*RaftVoteRequest) Descriptor() ([]byte, []int) {
-	return file_raft_proto_rawDescGZIP(), []int{8}
+	return file_raft_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RaftVoteRequest) GetGroup() uint64 {
@@ -655,7 +724,7 @@ type RaftVoteAnswer struct {
 
 func (x *RaftVoteAnswer) Reset() {
 	*x = RaftVoteAnswer{}
-	mi := &file_raft_proto_msgTypes[9]
+	mi := &file_raft_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -667,7 +736,7 @@ func (x *RaftVoteAnswer) String() string {
 func (*RaftVoteAnswer) ProtoMessage() {}
 
 func (x *RaftVoteAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_proto_msgTypes[9]
+	mi := &file_raft_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -680,7 +749,7 @@ func (x *RaftVoteAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftVoteAnswer.ProtoReflect.Descriptor instead.
 func (*RaftVoteAnswer) Descriptor() ([]byte, []int) {
-	return file_raft_proto_rawDescGZIP(), []int{9}
+	return file_raft_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RaftVoteAnswer) GetTerm() uint64 {
@@ -713,7 +782,7 @@ type RaftTimeoutNowRequest struct {
 
 func (x *RaftTimeoutNowRequest) Reset() {
 	*x = RaftTimeoutNowRequest{}
-	mi := &file_raft_proto_msgTypes[10]
+	mi := &file_raft_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -725,7 +794,7 @@ func (x *RaftTimeoutNowRequest) String() string {
 func (*RaftTimeoutNowRequest) ProtoMessage() {}
 
 func (x *RaftTimeoutNowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_proto_msgTypes[10]
+	mi := &file_raft_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -738,7 +807,7 @@ func (x *RaftTimeoutNowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftTimeoutNowRequest.ProtoReflect.Descriptor instead.
 func (*RaftTimeoutNowRequest) Descriptor() ([]byte, []int) {
-	return file_raft_proto_rawDescGZIP(), []int{10}
+	return file_raft_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RaftTimeoutNowRequest) GetGroup() uint64 {
@@ -756,7 +825,7 @@ type RaftTimeoutNowAnswer struct {
 
 func (x *RaftTimeoutNowAnswer) Reset() {
 	*x = RaftTimeoutNowAnswer{}
-	mi := &file_raft_proto_msgTypes[11]
+	mi := &file_raft_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -768,7 +837,7 @@ func (x *RaftTimeoutNowAnswer) String() string {
 func (*RaftTimeoutNowAnswer) ProtoMessage() {}
 
 func (x *RaftTimeoutNowAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_proto_msgTypes[11]
+	mi := &file_raft_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -781,7 +850,7 @@ func (x *RaftTimeoutNowAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftTimeoutNowAnswer.ProtoReflect.Descriptor instead.
 func (*RaftTimeoutNowAnswer) Descriptor() ([]byte, []int) {
-	return file_raft_proto_rawDescGZIP(), []int{11}
+	return file_raft_proto_rawDescGZIP(), []int{12}
 }
 
 type RaftSnapshotHead struct {
@@ -800,7 +869,7 @@ type RaftSnapshotHead struct {
 
 func (x *RaftSnapshotHead) Reset() {
 	*x = RaftSnapshotHead{}
-	mi := &file_raft_proto_msgTypes[12]
+	mi := &file_raft_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -812,7 +881,7 @@ func (x *RaftSnapshotHead) String() string {
 func (*RaftSnapshotHead) ProtoMessage() {}
 
 func (x *RaftSnapshotHead) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_proto_msgTypes[12]
+	mi := &file_raft_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -825,7 +894,7 @@ func (x *RaftSnapshotHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftSnapshotHead.ProtoReflect.Descriptor instead.
 func (*RaftSnapshotHead) Descriptor() ([]byte, []int) {
-	return file_raft_proto_rawDescGZIP(), []int{12}
+	return file_raft_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RaftSnapshotHead) GetGroup() uint64 {
@@ -898,7 +967,7 @@ type RaftSnapshotBody struct {
 
 func (x *RaftSnapshotBody) Reset() {
 	*x = RaftSnapshotBody{}
-	mi := &file_raft_proto_msgTypes[13]
+	mi := &file_raft_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -910,7 +979,7 @@ func (x *RaftSnapshotBody) String() string {
 func (*RaftSnapshotBody) ProtoMessage() {}
 
 func (x *RaftSnapshotBody) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_proto_msgTypes[13]
+	mi := &file_raft_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -923,7 +992,7 @@ func (x *RaftSnapshotBody) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftSnapshotBody.ProtoReflect.Descriptor instead.
 func (*RaftSnapshotBody) Descriptor() ([]byte, []int) {
-	return file_raft_proto_rawDescGZIP(), []int{13}
+	return file_raft_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RaftSnapshotBody) GetIndex() uint64 {
@@ -965,7 +1034,7 @@ type RaftSnapshotSettled struct {
 
 func (x *RaftSnapshotSettled) Reset() {
 	*x = RaftSnapshotSettled{}
-	mi := &file_raft_proto_msgTypes[14]
+	mi := &file_raft_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -977,7 +1046,7 @@ func (x *RaftSnapshotSettled) String() string {
 func (*RaftSnapshotSettled) ProtoMessage() {}
 
 func (x *RaftSnapshotSettled) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_proto_msgTypes[14]
+	mi := &file_raft_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -990,7 +1059,7 @@ func (x *RaftSnapshotSettled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftSnapshotSettled.ProtoReflect.Descriptor instead.
 func (*RaftSnapshotSettled) Descriptor() ([]byte, []int) {
-	return file_raft_proto_rawDescGZIP(), []int{14}
+	return file_raft_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RaftSnapshotSettled) GetBy() uint64 {
@@ -1012,7 +1081,7 @@ type RaftSnapshotChunk struct {
 
 func (x *RaftSnapshotChunk) Reset() {
 	*x = RaftSnapshotChunk{}
-	mi := &file_raft_proto_msgTypes[15]
+	mi := &file_raft_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1024,7 +1093,7 @@ func (x *RaftSnapshotChunk) String() string {
 func (*RaftSnapshotChunk) ProtoMessage() {}
 
 func (x *RaftSnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_proto_msgTypes[15]
+	mi := &file_raft_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1037,7 +1106,7 @@ func (x *RaftSnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftSnapshotChunk.ProtoReflect.Descriptor instead.
 func (*RaftSnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_raft_proto_rawDescGZIP(), []int{15}
+	return file_raft_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RaftSnapshotChunk) GetHead() *RaftSnapshotHead {
@@ -1079,7 +1148,7 @@ type RaftSnapshotAnswer struct {
 
 func (x *RaftSnapshotAnswer) Reset() {
 	*x = RaftSnapshotAnswer{}
-	mi := &file_raft_proto_msgTypes[16]
+	mi := &file_raft_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1091,7 +1160,7 @@ func (x *RaftSnapshotAnswer) String() string {
 func (*RaftSnapshotAnswer) ProtoMessage() {}
 
 func (x *RaftSnapshotAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_proto_msgTypes[16]
+	mi := &file_raft_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1104,7 +1173,7 @@ func (x *RaftSnapshotAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftSnapshotAnswer.ProtoReflect.Descriptor instead.
 func (*RaftSnapshotAnswer) Descriptor() ([]byte, []int) {
-	return file_raft_proto_rawDescGZIP(), []int{16}
+	return file_raft_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RaftSnapshotAnswer) GetTerm() uint64 {
@@ -1137,7 +1206,7 @@ type RaftExpelRequest struct {
 
 func (x *RaftExpelRequest) Reset() {
 	*x = RaftExpelRequest{}
-	mi := &file_raft_proto_msgTypes[17]
+	mi := &file_raft_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1149,7 +1218,7 @@ func (x *RaftExpelRequest) String() string {
 func (*RaftExpelRequest) ProtoMessage() {}
 
 func (x *RaftExpelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_proto_msgTypes[17]
+	mi := &file_raft_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1162,7 +1231,7 @@ func (x *RaftExpelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftExpelRequest.ProtoReflect.Descriptor instead.
 func (*RaftExpelRequest) Descriptor() ([]byte, []int) {
-	return file_raft_proto_rawDescGZIP(), []int{17}
+	return file_raft_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RaftExpelRequest) GetGroup() uint64 {
@@ -1182,7 +1251,7 @@ type RaftExpelAnswer struct {
 
 func (x *RaftExpelAnswer) Reset() {
 	*x = RaftExpelAnswer{}
-	mi := &file_raft_proto_msgTypes[18]
+	mi := &file_raft_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1194,7 +1263,7 @@ func (x *RaftExpelAnswer) String() string {
 func (*RaftExpelAnswer) ProtoMessage() {}
 
 func (x *RaftExpelAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_proto_msgTypes[18]
+	mi := &file_raft_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1207,7 +1276,7 @@ func (x *RaftExpelAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftExpelAnswer.ProtoReflect.Descriptor instead.
 func (*RaftExpelAnswer) Descriptor() ([]byte, []int) {
-	return file_raft_proto_rawDescGZIP(), []int{18}
+	return file_raft_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RaftExpelAnswer) GetExpelled() bool {
@@ -1233,7 +1302,7 @@ type RaftPositionRequest struct {
 
 func (x *RaftPositionRequest) Reset() {
 	*x = RaftPositionRequest{}
-	mi := &file_raft_proto_msgTypes[19]
+	mi := &file_raft_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1245,7 +1314,7 @@ func (x *RaftPositionRequest) String() string {
 func (*RaftPositionRequest) ProtoMessage() {}
 
 func (x *RaftPositionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_proto_msgTypes[19]
+	mi := &file_raft_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1258,7 +1327,7 @@ func (x *RaftPositionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftPositionRequest.ProtoReflect.Descriptor instead.
 func (*RaftPositionRequest) Descriptor() ([]byte, []int) {
-	return file_raft_proto_rawDescGZIP(), []int{19}
+	return file_raft_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RaftPositionRequest) GetGroup() uint64 {
@@ -1285,7 +1354,7 @@ type RaftPositionAnswer struct {
 
 func (x *RaftPositionAnswer) Reset() {
 	*x = RaftPositionAnswer{}
-	mi := &file_raft_proto_msgTypes[20]
+	mi := &file_raft_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1297,7 +1366,7 @@ func (x *RaftPositionAnswer) String() string {
 func (*RaftPositionAnswer) ProtoMessage() {}
 
 func (x *RaftPositionAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_proto_msgTypes[20]
+	mi := &file_raft_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1310,7 +1379,7 @@ func (x *RaftPositionAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftPositionAnswer.ProtoReflect.Descriptor instead.
 func (*RaftPositionAnswer) Descriptor() ([]byte, []int) {
-	return file_raft_proto_rawDescGZIP(), []int{20}
+	return file_raft_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RaftPositionAnswer) GetLastLogTerm() uint64 {
@@ -1386,12 +1455,19 @@ const file_raft_proto_rawDesc = "" +
 	"\x05known\x18\x01 \x01(\bR\x05known\x12\x18\n" +
 	"\asuccess\x18\x02 \x01(\bR\asuccess\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x19\n" +
-	"\blast_log\x18\x04 \x01(\x04R\alastLog\"\x9e\x01\n" +
+	"\blast_log\x18\x04 \x01(\x04R\alastLog\"\xcd\x01\n" +
 	"\x0fRaftBeatAnswers\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x123\n" +
 	"\aanswers\x18\x02 \x03(\v2\x19.warren.v1.RaftBeatAnswerR\aanswers\x12\x1b\n" +
 	"\twall_time\x18\x03 \x01(\x10R\bwallTime\x12!\n" +
-	"\fcluster_time\x18\x04 \x01(\x10R\vclusterTime\"\x9e\x01\n" +
+	"\fcluster_time\x18\x04 \x01(\x10R\vclusterTime\x12-\n" +
+	"\x06delays\x18\x05 \x01(\v2\x15.warren.v1.RaftDelaysR\x06delays\"m\n" +
+	"\n" +
+	"RaftDelays\x12\x1b\n" +
+	"\tcpu_nanos\x18\x01 \x01(\x03R\bcpuNanos\x12\x1d\n" +
+	"\n" +
+	"disk_nanos\x18\x02 \x01(\x03R\tdiskNanos\x12#\n" +
+	"\rnetwork_nanos\x18\x03 \x01(\x03R\fnetworkNanos\"\x9e\x01\n" +
 	"\tRaftEntry\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x12\n" +
@@ -1495,56 +1571,58 @@ func file_raft_proto_rawDescGZIP() []byte {
 	return file_raft_proto_rawDescData
 }
 
-var file_raft_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_raft_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_raft_proto_goTypes = []any{
 	(*RaftBeat)(nil),              // 0: warren.v1.RaftBeat
 	(*RaftBeats)(nil),             // 1: warren.v1.RaftBeats
 	(*RaftBeatAnswer)(nil),        // 2: warren.v1.RaftBeatAnswer
 	(*RaftBeatAnswers)(nil),       // 3: warren.v1.RaftBeatAnswers
-	(*RaftEntry)(nil),             // 4: warren.v1.RaftEntry
-	(*RaftAppendRequest)(nil),     // 5: warren.v1.RaftAppendRequest
-	(*RaftAppendChunk)(nil),       // 6: warren.v1.RaftAppendChunk
-	(*RaftAppendAnswer)(nil),      // 7: warren.v1.RaftAppendAnswer
-	(*RaftVoteRequest)(nil),       // 8: warren.v1.RaftVoteRequest
-	(*RaftVoteAnswer)(nil),        // 9: warren.v1.RaftVoteAnswer
-	(*RaftTimeoutNowRequest)(nil), // 10: warren.v1.RaftTimeoutNowRequest
-	(*RaftTimeoutNowAnswer)(nil),  // 11: warren.v1.RaftTimeoutNowAnswer
-	(*RaftSnapshotHead)(nil),      // 12: warren.v1.RaftSnapshotHead
-	(*RaftSnapshotBody)(nil),      // 13: warren.v1.RaftSnapshotBody
-	(*RaftSnapshotSettled)(nil),   // 14: warren.v1.RaftSnapshotSettled
-	(*RaftSnapshotChunk)(nil),     // 15: warren.v1.RaftSnapshotChunk
-	(*RaftSnapshotAnswer)(nil),    // 16: warren.v1.RaftSnapshotAnswer
-	(*RaftExpelRequest)(nil),      // 17: warren.v1.RaftExpelRequest
-	(*RaftExpelAnswer)(nil),       // 18: warren.v1.RaftExpelAnswer
-	(*RaftPositionRequest)(nil),   // 19: warren.v1.RaftPositionRequest
-	(*RaftPositionAnswer)(nil),    // 20: warren.v1.RaftPositionAnswer
+	(*RaftDelays)(nil),            // 4: warren.v1.RaftDelays
+	(*RaftEntry)(nil),             // 5: warren.v1.RaftEntry
+	(*RaftAppendRequest)(nil),     // 6: warren.v1.RaftAppendRequest
+	(*RaftAppendChunk)(nil),       // 7: warren.v1.RaftAppendChunk
+	(*RaftAppendAnswer)(nil),      // 8: warren.v1.RaftAppendAnswer
+	(*RaftVoteRequest)(nil),       // 9: warren.v1.RaftVoteRequest
+	(*RaftVoteAnswer)(nil),        // 10: warren.v1.RaftVoteAnswer
+	(*RaftTimeoutNowRequest)(nil), // 11: warren.v1.RaftTimeoutNowRequest
+	(*RaftTimeoutNowAnswer)(nil),  // 12: warren.v1.RaftTimeoutNowAnswer
+	(*RaftSnapshotHead)(nil),      // 13: warren.v1.RaftSnapshotHead
+	(*RaftSnapshotBody)(nil),      // 14: warren.v1.RaftSnapshotBody
+	(*RaftSnapshotSettled)(nil),   // 15: warren.v1.RaftSnapshotSettled
+	(*RaftSnapshotChunk)(nil),     // 16: warren.v1.RaftSnapshotChunk
+	(*RaftSnapshotAnswer)(nil),    // 17: warren.v1.RaftSnapshotAnswer
+	(*RaftExpelRequest)(nil),      // 18: warren.v1.RaftExpelRequest
+	(*RaftExpelAnswer)(nil),       // 19: warren.v1.RaftExpelAnswer
+	(*RaftPositionRequest)(nil),   // 20: warren.v1.RaftPositionRequest
+	(*RaftPositionAnswer)(nil),    // 21: warren.v1.RaftPositionAnswer
 }
 var file_raft_proto_depIdxs = []int32{
 	0,  // 0: warren.v1.RaftBeats.beats:type_name -> warren.v1.RaftBeat
 	2,  // 1: warren.v1.RaftBeatAnswers.answers:type_name -> warren.v1.RaftBeatAnswer
-	4,  // 2: warren.v1.RaftAppendRequest.entries:type_name -> warren.v1.RaftEntry
-	12, // 3: warren.v1.RaftSnapshotChunk.head:type_name -> warren.v1.RaftSnapshotHead
-	13, // 4: warren.v1.RaftSnapshotChunk.bodies:type_name -> warren.v1.RaftSnapshotBody
-	14, // 5: warren.v1.RaftSnapshotChunk.settled:type_name -> warren.v1.RaftSnapshotSettled
-	1,  // 6: warren.v1.Raft.Link:input_type -> warren.v1.RaftBeats
-	6,  // 7: warren.v1.Raft.Append:input_type -> warren.v1.RaftAppendChunk
-	8,  // 8: warren.v1.Raft.Vote:input_type -> warren.v1.RaftVoteRequest
-	10, // 9: warren.v1.Raft.TimeoutNow:input_type -> warren.v1.RaftTimeoutNowRequest
-	15, // 10: warren.v1.Raft.InstallSnapshot:input_type -> warren.v1.RaftSnapshotChunk
-	17, // 11: warren.v1.Raft.Expel:input_type -> warren.v1.RaftExpelRequest
-	19, // 12: warren.v1.Raft.Position:input_type -> warren.v1.RaftPositionRequest
-	3,  // 13: warren.v1.Raft.Link:output_type -> warren.v1.RaftBeatAnswers
-	7,  // 14: warren.v1.Raft.Append:output_type -> warren.v1.RaftAppendAnswer
-	9,  // 15: warren.v1.Raft.Vote:output_type -> warren.v1.RaftVoteAnswer
-	11, // 16: warren.v1.Raft.TimeoutNow:output_type -> warren.v1.RaftTimeoutNowAnswer
-	16, // 17: warren.v1.Raft.InstallSnapshot:output_type -> warren.v1.RaftSnapshotAnswer
-	18, // 18: warren.v1.Raft.Expel:output_type -> warren.v1.RaftExpelAnswer
-	20, // 19: warren.v1.Raft.Position:output_type -> warren.v1.RaftPositionAnswer
-	13, // [13:20] is the sub-list for method output_type
-	6,  // [6:13] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	4,  // 2: warren.v1.RaftBeatAnswers.delays:type_name -> warren.v1.RaftDelays
+	5,  // 3: warren.v1.RaftAppendRequest.entries:type_name -> warren.v1.RaftEntry
+	13, // 4: warren.v1.RaftSnapshotChunk.head:type_name -> warren.v1.RaftSnapshotHead
+	14, // 5: warren.v1.RaftSnapshotChunk.bodies:type_name -> warren.v1.RaftSnapshotBody
+	15, // 6: warren.v1.RaftSnapshotChunk.settled:type_name -> warren.v1.RaftSnapshotSettled
+	1,  // 7: warren.v1.Raft.Link:input_type -> warren.v1.RaftBeats
+	7,  // 8: warren.v1.Raft.Append:input_type -> warren.v1.RaftAppendChunk
+	9,  // 9: warren.v1.Raft.Vote:input_type -> warren.v1.RaftVoteRequest
+	11, // 10: warren.v1.Raft.TimeoutNow:input_type -> warren.v1.RaftTimeoutNowRequest
+	16, // 11: warren.v1.Raft.InstallSnapshot:input_type -> warren.v1.RaftSnapshotChunk
+	18, // 12: warren.v1.Raft.Expel:input_type -> warren.v1.RaftExpelRequest
+	20, // 13: warren.v1.Raft.Position:input_type -> warren.v1.RaftPositionRequest
+	3,  // 14: warren.v1.Raft.Link:output_type -> warren.v1.RaftBeatAnswers
+	8,  // 15: warren.v1.Raft.Append:output_type -> warren.v1.RaftAppendAnswer
+	10, // 16: warren.v1.Raft.Vote:output_type -> warren.v1.RaftVoteAnswer
+	12, // 17: warren.v1.Raft.TimeoutNow:output_type -> warren.v1.RaftTimeoutNowAnswer
+	17, // 18: warren.v1.Raft.InstallSnapshot:output_type -> warren.v1.RaftSnapshotAnswer
+	19, // 19: warren.v1.Raft.Expel:output_type -> warren.v1.RaftExpelAnswer
+	21, // 20: warren.v1.Raft.Position:output_type -> warren.v1.RaftPositionAnswer
+	14, // [14:21] is the sub-list for method output_type
+	7,  // [7:14] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_raft_proto_init() }
@@ -1558,7 +1636,7 @@ func file_raft_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_proto_rawDesc), len(file_raft_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

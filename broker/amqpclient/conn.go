@@ -35,7 +35,8 @@ type Conn struct {
 	frames *wire.Reader
 
 	out        *outbox
-	backlog    atomic.Int64  // bytes of deliveries that have arrived but that no consumer has taken yet
+	memory     *inboxMemory
+	backlog    atomic.Int64  // bytes of the deliveries in all inboxes
 	readerWake chan struct{} // signaled when the backlog shrinks or c.closing is set
 	closing    atomic.Bool
 	running    sync.WaitGroup
@@ -167,6 +168,7 @@ var errCloseConfirmed = fmt.Errorf("connection %w", ErrClosed)
 // has read all frames. Deliveries that arrive in the meantime are dropped.
 func (c *Conn) Close() error {
 	c.closing.Store(true)
+	c.memory.close()
 	wait.Signal(c.readerWake)
 	c.out.end(&wire.ConnectionClose{ReplyCode: wire.ReplySuccess, ReplyText: "OK"})
 	timeout := time.AfterFunc(closeTimeout, func() { c.fail(fmt.Errorf("no reply to connection.close within %v", closeTimeout)) })
@@ -203,5 +205,6 @@ func (c *Conn) end(err error) {
 	for _, ch := range channels {
 		ch.end(err)
 	}
+	c.memory.close()
 	close(c.done)
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -47,7 +48,10 @@ type Config struct {
 	MessageSizeMax int         // the largest body that the server may send; 0: wire.BodySizeMax
 	// UncheckedProperties allows 0-9-1 deliveries with malformed properties. By default, they fail the connection.
 	UncheckedProperties bool
-	TLS                 *tls.Config // default settings for amqps; URI parameters override them
+	TLS                 *tls.Config // defaults for amqps, which the URI's parameters override
+	// Memory, if set, is the budget that deliveries wait for before they are read. They count for the local virtual host MemoryVHost.
+	Memory      *budget.Budget
+	MemoryVHost string
 }
 
 const (
@@ -68,6 +72,7 @@ func Dial(ctx context.Context, u URI, cfg Config) (*Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot connect to %v: %w", u, cmp.Or(context.Cause(ctx), err))
 	}
+	c.memory = newInboxMemory(cfg)
 	c.running.Go(func() { c.fail(c.read()) })
 	c.running.Go(func() {
 		defer close(c.writerDone)

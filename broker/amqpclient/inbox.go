@@ -58,6 +58,7 @@ func (b *Inbox[T]) put(item T, bytes int) {
 	b.items = append(b.items, item)
 	b.bytes += int64(bytes)
 	b.conn.backlog.Add(int64(bytes))
+	b.conn.memory.add(bytes)
 	wait.Signal(b.ready)
 }
 
@@ -85,6 +86,7 @@ func (b *Inbox[T]) clear() {
 
 func (b *Inbox[T]) releaseBacklog() {
 	b.conn.backlog.Add(-b.bytes)
+	b.conn.memory.add(-int(b.bytes))
 	b.bytes = 0
 	wait.Signal(b.conn.readerWake)
 }

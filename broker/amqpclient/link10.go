@@ -35,10 +35,12 @@ type link struct {
 	readTimeout    time.Duration
 	remoteHandle   uint32
 	hasStreams     bool
+	memory         *inboxMemory // nil for a Sender
 
 	// Used only by the reader.
-	frames  *wire10.Reader
-	decoder wire10.Decoder
+	frames   *wire10.Reader
+	decoder  wire10.Decoder
+	reserved int // memory of the message whose frames are arriving
 
 	wake    chan struct{} // wakes the writer
 	done    chan struct{} // closed when err is set
@@ -174,7 +176,7 @@ func (l *link) startReader(handle func(wire10.Performative, []byte) error) {
 		for {
 			p, payload, err := l.next()
 			if err == nil {
-				err = l.dispatch(p, payload, handle)
+				err = l.dispatchWithMemory(p, payload, handle)
 			}
 			if err != nil {
 				l.fail(err)
@@ -182,6 +184,25 @@ func (l *link) startReader(handle func(wire10.Performative, []byte) error) {
 			}
 		}
 	})
+}
+
+// dispatchWithMemory waits for a message's memory before its first frame. Waiting in the middle of a message could deadlock
+// with other links that do the same.
+func (l *link) dispatchWithMemory(p wire10.Performative, payload []byte, handle func(wire10.Performative, []byte) error) error {
+	t, ok := p.(*wire10.Transfer)
+	if ok && l.reserved == 0 {
+		l.reserved = len(payload)
+		if t.More {
+			l.reserved = min(assumedMessageBytes, l.messageSizeMax)
+		}
+		l.memory.reserve(l.reserved)
+	}
+	err := l.dispatch(p, payload, handle)
+	if ok && (!t.More || t.Aborted) {
+		l.memory.add(-l.reserved)
+		l.reserved = 0
+	}
+	return err
 }
 
 func (l *link) dispatch(p wire10.Performative, payload []byte, handle func(wire10.Performative, []byte) error) error {
@@ -247,6 +268,7 @@ func (l *link) fail(err error) {
 	l.mu.Lock()
 	if l.err == nil {
 		l.err = err
+		l.memory.close()
 		close(l.done)
 		l.notifyLocked()
 	}
@@ -266,6 +288,7 @@ func (l *link) Close(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.detaching = true
+	l.memory.close()
 	l.sendLocked(&wire10.Detach{Handle: mainHandle, Closed: true})
 	l.notifyLocked()
 	err := l.waitLocked(ctx, func() bool { return false }) // wait until the server's close frame ends the connection

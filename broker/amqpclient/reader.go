@@ -121,7 +121,13 @@ type incoming struct {
 	method    wire.Method // nil between messages
 	hasHeader bool
 	size      int
+	memory    *inboxMemory // set for a delivery, which reserves size bytes at its header
 	Message
+}
+
+func (in *incoming) reset() {
+	in.memory.add(-in.size)
+	*in = incoming{}
 }
 
 // bodyReserveMax is the maximum memory preallocated for a message body.
@@ -139,6 +145,7 @@ func (in *incoming) add(f wire.Frame, sizeMax int, uncheckedProperties bool) (co
 			return false, fmt.Errorf("the server sent a message of %d bytes, which exceeds the limit of %d", h.BodySize, sizeMax)
 		}
 		in.hasHeader, in.size = true, int(h.BodySize)
+		in.memory.reserve(in.size)
 		n := len(h.Properties)
 		buf := append(make([]byte, 0, n+min(in.size, bodyReserveMax)), h.Properties...)
 		in.Properties, in.Body = buf[:n:n], buf[n:]
@@ -161,7 +168,7 @@ func (ch *Channel) handle(f wire.Frame) error {
 			return err
 		}
 		in := ch.in
-		ch.in = incoming{}
+		defer ch.in.reset()
 		return ch.handleMethod(in.method, in.Message)
 	}
 	m, err := parseMethod(f)
@@ -170,6 +177,7 @@ func (ch *Channel) handle(f wire.Frame) error {
 	}
 	switch m := m.(type) {
 	case *wire.ChannelClose:
+		ch.in.reset()
 		return ch.closedByServer(m)
 	case *wire.ChannelCloseOk:
 		if ch.Err() == nil {
@@ -182,7 +190,10 @@ func (ch *Channel) handle(f wire.Frame) error {
 		return protocolError("%s in the middle of a message", m.Name())
 	}
 	switch m.(type) {
-	case *wire.BasicDeliver, *wire.BasicReturn, *wire.BasicGetOk:
+	case *wire.BasicDeliver:
+		ch.in.method, ch.in.memory = m, ch.conn.memory
+		return nil
+	case *wire.BasicReturn, *wire.BasicGetOk:
 		ch.in.method = m
 		return nil
 	}

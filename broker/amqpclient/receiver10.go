@@ -66,6 +66,9 @@ func DialReceiverAt(ctx context.Context, u URI, cfg Config, address string, star
 	}
 	r := &Receiver{link: l, prefetch: uint32(prefetch), noAck: noAck, properties: reply.Properties, unsettled: make(map[uint32]bool)}
 	l.mu.Lock()
+	if l.err == nil {
+		l.memory = newInboxMemory(cfg)
+	}
 	l.deliveryCount = reply.InitialDeliveryCount.Value
 	r.grantLocked()
 	l.mu.Unlock()
@@ -160,6 +163,7 @@ func (r *Receiver) transfer(t *wire10.Transfer, payload []byte) error {
 	if !t.More {
 		r.inbox, r.partial = append(r.inbox, *d), nil
 		r.backlog += len(d.Payload)
+		r.memory.add(len(d.Payload))
 	}
 	return nil
 }
@@ -181,6 +185,7 @@ func (r *Receiver) Receive(ctx context.Context) ([]Transfer, error) {
 		return nil, ErrCanceled
 	}
 	transfers := r.inbox
+	r.memory.add(-r.backlog)
 	r.inbox, r.backlog = nil, 0
 	r.notifyLocked()
 	if r.noAck {

@@ -9,8 +9,9 @@ import (
 // Wait tracks how long a publisher has been blocked by backpressure from a queue's leader. It travels in the context and is looked up only
 // when a publish blocks, so it adds no cost to other publishes.
 type Wait struct {
-	First func()                    // called on the publisher's goroutine before it blocks; may be nil
-	since atomic.Pointer[time.Time] // nil while not blocked
+	First  func()                    // called on the publisher's goroutine before it blocks; may be nil
+	Memory *Wait                     // tracks the same publisher's waits for the node's memory budget; may be nil
+	since  atomic.Pointer[time.Time] // nil while not blocked
 
 	// Totals for the waits that have ended since the last Take.
 	waits, nanoseconds atomic.Int64

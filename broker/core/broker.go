@@ -1,14 +1,17 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -17,8 +20,8 @@ import (
 type Broker struct {
 	cfg Config
 
-	open     atomic.Int64 // number of open connections
-	buffered atomic.Int64 // approximate bytes in partial messages and open transactions
+	open     atomic.Int64   // number of open connections
+	buffers  *budget.Budget // Config.Memory, or a budget that enforces only Config.AssemblyTotal
 	dirty    dirtySet
 	flows    flowMonitor
 	channels channelCounts
@@ -43,7 +46,10 @@ func New(cfg Config) (*Broker, error) {
 	}
 	cfg = cfg.withDefaults()
 	cfg.Logger = cfg.Logger.With("category", "connection")
+	buffers := cmp.Or(cfg.Memory, budget.New(math.MaxInt64))
+	buffers.LimitBuffers(int64(cfg.AssemblyTotal))
 	return &Broker{
+		buffers:  buffers,
 		cfg:      cfg,
 		flows:    flowMonitor{wake: make(chan struct{}, 1)},
 		channels: channelCounts{byUser: make(map[string]int)},

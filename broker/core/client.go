@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -68,6 +69,7 @@ type Client struct {
 	settling      []*Consumer // consumers with buffered settlements
 	buffer        bufferUse
 	quotas        clientQuotas
+	footprint     *budget.Account // the memory of the idle connection, its sessions and its consumers
 
 	annotationBytes int // annotation bytes sent since limitAnnotations last waited; used only by the client's goroutine
 
@@ -103,7 +105,8 @@ func (b *Broker) NewClient(conn Conn, info Info) *Client {
 	}
 	c := &Client{Info: info, b: b, cfg: &b.cfg, conn: conn, receivedAt: now, wake: make(chan struct{}, 1)}
 	c.flow.queue.First = c.flushSettlements // send acks before blocking: they may free the space that the publish needs
-	c.flow.metadata.First = c.flow.queue.First
+	c.flow.metadata.First, c.flow.memory.First = c.flow.queue.First, c.flow.queue.First
+	c.flow.queue.Memory = &c.flow.memory
 	return c
 }
 
@@ -150,7 +153,11 @@ func (c *Client) Open(ctx context.Context, vhost string) error {
 		}
 		c.release = release
 	}
-	return c.identity.VHostAccess(vhost)
+	err := c.identity.VHostAccess(vhost)
+	if err == nil {
+		c.footprint, err = openFootprint(c.cfg.Memory, &c.Info)
+	}
+	return err
 }
 
 // Start makes an open client visible to operators. All later calls must use the returned context, or one derived from it.
@@ -269,7 +276,7 @@ func (c *Client) Close() {
 	}
 	c.DeleteExclusiveQueues()
 	c.stopExpiry()
-	c.b.buffered.Add(-c.buffer.reported)
+	c.buffer.close()
 	if c.started.Load() && !c.Info.Internal {
 		c.cfg.Stats.AddChurn(stats.ConnectionClosed, 1)
 		c.protocolStats.Connections.Add(-1)
@@ -282,6 +289,7 @@ func (c *Client) Close() {
 			c.cfg.Events.ConnectionClosed(c.withProperties())
 		}
 	}
+	c.footprint.Close()
 	if c.release != nil {
 		c.release()
 	}

@@ -33,6 +33,7 @@ type Config struct {
 	Lease     Lease          // nil: Definitions are always current
 	Alarms    Alarms         // nil: there are no alarms
 	Quotas    *quota.Limiter // nil: there are no quotas
+	Memory    *quota.Memory  // nil: memory is unlimited
 	Admission Admission      // nil: virtual hosts and users have no limits
 	Cleanup   Cleanup        // nil: declares do not wait for pending removals
 	Events    Events         // nil: there are no events
@@ -70,8 +71,8 @@ type Config struct {
 	MaxPropertyBytes int    // size limit for encoded properties, which must fit one AMQP frame; default 131,052
 	// AssemblyBytes limits the partial messages and open transactions of one connection (default 4 * MaxMessageBytes).
 	AssemblyBytes uint64
-	// AssemblyTotal limits the partial messages and open transactions of all connections together (default 1 GiB). While it is exceeded, no
-	// connection can grow beyond an equal share of it.
+	// AssemblyTotal is the same limit for all connections together (default 1 GiB). Above it, connections wait
+	// and take turns to finish their messages and transactions.
 	AssemblyTotal uint64
 	// DeliveryWindow is the byte credit per consumer (default 1 MiB). DeliveryBudget is the total credit per connection (default 16 MiB).
 	// Once that total is used up, further consumers get only a small amount of credit.

@@ -19,13 +19,16 @@ const (
 	flowLogAfter = time.Second
 	// flowLogEvery is the minimum interval between "flow" log messages with the same cause.
 	flowLogEvery = 10 * time.Second
+	// waitCauses is the length of an array that is indexed by stats.WaitCause.
+	waitCauses = stats.WaitMemory + 1
 )
 
 // flowReasons explain the state "flow" to operators.
-var flowReasons = [stats.WaitCauses]string{
+var flowReasons = [waitCauses]string{
 	stats.WaitQueue:    "a queue has no leader or accepts messages too slowly",
 	stats.WaitMetadata: "the node cannot confirm its definitions with a majority of the cluster",
 	stats.WaitClient:   "the client is not reading from its socket",
+	stats.WaitMemory:   "the node's memory budget for incoming messages is used up",
 }
 
 // flow exposes a publisher's backpressure state to other goroutines.
@@ -34,6 +37,7 @@ type flow struct {
 	queue    confirm.Wait           // waiting for space in a queue's publish buffer
 	commit   confirm.Wait           // waiting for a transaction's messages; short waits are normal
 	metadata confirm.Wait           // waiting for the metadata lease
+	memory   confirm.Wait           // waiting for the node's memory budget
 	quota    quotaFlow
 	watched  atomic.Bool   // the flow monitor will sample the connection again
 	sampled  atomic.Uint32 // the stats.WaitCause that the flow monitor inferred from its samples, such as an overdue confirm
@@ -41,7 +45,7 @@ type flow struct {
 
 // blocking reports whether the connection's reader is waiting for buffer space, a commit, the metadata lease or a throttling quota.
 func (f *flow) blocking() bool {
-	return f.queue.Long(0) || f.commit.Long(0) || f.metadata.Long(0) || f.quota.throttled.Long(0)
+	return f.queue.Long(0) || f.commit.Long(0) || f.metadata.Long(0) || f.memory.Long(0) || f.quota.throttled.Long(0)
 }
 
 // cause returns why the connection's publishes wait.
@@ -53,6 +57,8 @@ func (f *flow) cause() stats.WaitCause {
 		return stats.WaitStorageQuota
 	case f.quota.throttled.Long(flowAfter):
 		return f.quota.throttleCause()
+	case f.memory.Long(flowAfter):
+		return stats.WaitMemory
 	case f.metadata.Long(flowAfter):
 		return stats.WaitMetadata
 	case f.queue.Long(flowAfter), f.commit.Long(flowAfter):
@@ -93,7 +99,7 @@ type flowMonitor struct {
 
 	// Used only by run.
 	states map[*Client]*flowState
-	logged [stats.WaitCauses]time.Time
+	logged [waitCauses]time.Time
 }
 
 // flowState is the monitor's last sample of a connection.
@@ -153,12 +159,15 @@ func (m *flowMonitor) sampleAll(interval time.Duration) {
 // sample updates the connection's state and the metrics.
 func (s *flowState) sample(c *Client, interval time.Duration) {
 	queue, metadata, throttled := c.flow.queue.Take(), c.flow.metadata.Take(), c.flow.quota.throttled.Take()
+	memory := c.flow.memory.Take()
 	unconfirmed, unread := s.stalls(c)
 	sampled := stats.NotWaiting
 	switch {
 	case unread:
 		sampled = stats.WaitClient
-	case unconfirmed, queue.Waits > 1 && queue.Time >= interval/2: // a confirm is overdue, or short waits filled half the interval
+	case memory.Waits > 1 && memory.Time >= interval/2:
+		sampled = stats.WaitMemory
+	case unconfirmed, queue.Waits > 1 && queue.Time >= interval/2: // or short waits filled half the interval
 		sampled = stats.WaitQueue
 	case metadata.Waits > 1 && metadata.Time >= interval/2:
 		sampled = stats.WaitMetadata
@@ -168,15 +177,16 @@ func (s *flowState) sample(c *Client, interval time.Duration) {
 	c.flow.sampled.Store(uint32(sampled))
 	s.change(c, c.flow.cause())
 
-	var waited [stats.WaitCauses]time.Duration
+	var waited [waitCauses]time.Duration
 	waited[stats.WaitQueue], waited[stats.WaitMetadata] = min(queue.Time, interval), min(metadata.Time, interval)
+	waited[stats.WaitMemory] = min(memory.Time, interval)
 	if throttled.Waits > 0 {
 		waited[c.flow.quota.throttleCause()] = min(throttled.Time, interval)
 	}
 	waited[s.cause] = interval // a wait still in progress counts for the whole interval
-	for cause := stats.WaitAlarm; cause < stats.WaitCauses; cause++ {
+	for cause := stats.WaitAlarm; cause < waitCauses; cause++ {
 		if waited[cause] > 0 {
-			c.cfg.Stats.Waits[cause].Nanoseconds.Add(int64(waited[cause]))
+			c.cfg.Stats.WaitsFor(cause).Nanoseconds.Add(int64(waited[cause]))
 		}
 	}
 }
@@ -206,10 +216,10 @@ func (s *flowState) change(c *Client, cause stats.WaitCause) {
 		return
 	}
 	if s.cause != stats.NotWaiting {
-		c.cfg.Stats.Waits[s.cause].Connections.Add(-1)
+		c.cfg.Stats.WaitsFor(s.cause).Connections.Add(-1)
 	}
 	if cause != stats.NotWaiting {
-		c.cfg.Stats.Waits[cause].Connections.Add(1)
+		c.cfg.Stats.WaitsFor(cause).Connections.Add(1)
 	}
 	if s.logged {
 		c.Logger().Info("publisher flow control ended", "user", c.Info.User, "cause", s.cause.String(), "duration", time.Since(s.since).Round(time.Millisecond))
@@ -225,5 +235,5 @@ func (m *flowMonitor) log(c *Client, s *flowState) {
 	}
 	s.logged, m.logged[s.cause] = true, time.Now()
 	c.Logger().Info("publisher under flow control", "user", c.Info.User, "cause", s.cause.String(), "reason", reason,
-		"connections_waiting", c.cfg.Stats.Waits[s.cause].Connections.Load())
+		"connections_waiting", c.cfg.Stats.WaitsFor(s.cause).Connections.Load())
 }

@@ -57,6 +57,9 @@ type Session struct {
 
 // NewSession opens a session, unless a channel limit is reached.
 func (c *Client) NewSession(ctx context.Context, o SessionOptions) (*Session, error) {
+	if err := c.footprint.CheckFit(sessionBytes); err != nil {
+		return nil, errorf(NotAllowed, "cannot open the channel or session: %v", err)
+	}
 	if o.Channel != 0 {
 		if err := c.addChannel(ctx); err != nil {
 			return nil, err
@@ -65,6 +68,7 @@ func (c *Client) NewSession(ctx context.Context, o SessionOptions) (*Session, er
 			c.cfg.Events.ChannelOpened(&c.Info, o.Channel)
 		}
 	}
+	c.footprint.Charge(sessionBytes)
 	s := &Session{c: c, options: o, openedAt: time.Now(), routes: routing.NewCache(c.cfg.Routes, c.Info.VHost)}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -108,6 +112,7 @@ func (s *Session) Close() {
 	c.mu.Lock()
 	c.sessions = without(c.sessions, s)
 	c.mu.Unlock()
+	c.footprint.Release(sessionBytes)
 	if s.options.Channel != 0 {
 		c.removeChannel()
 		if c.reportsEvents() {

@@ -126,6 +126,9 @@ func (s *Session) NewSubscriber(ctx context.Context, name string, o ConsumeOptio
 		return nil, err
 	}
 	c := s.c
+	if err := c.footprint.CheckFit(consumerBytes); err != nil {
+		return nil, errorf(PreconditionFailed, "cannot add the consumer: %v", err)
+	}
 	k := &Subscriber{ConsumeOptions: o, session: s, Replies: name == topology.ReplyTo}
 	var q *topology.Queue
 	var err error
@@ -183,6 +186,7 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 		c.subscribers = make(map[*Subscriber]struct{})
 	}
 	k.sub, c.subscribers[k] = sub, struct{}{}
+	c.footprint.Charge(consumerBytes)
 	c.protocolStats.Consumers.Add(1)
 	if !k.Replies && c.reportsEvents() {
 		c.cfg.Events.ConsumerAdded(&c.Info, k.session.options.Channel, k)
@@ -197,6 +201,7 @@ func (k *Subscriber) Unlist() {
 	defer c.mu.Unlock()
 	if _, listed := c.subscribers[k]; listed {
 		delete(c.subscribers, k)
+		c.footprint.Release(consumerBytes)
 		c.protocolStats.Consumers.Add(-1)
 		if !k.Replies && c.reportsEvents() {
 			c.cfg.Events.ConsumerRemoved(&c.Info, k.session.options.Channel, k)

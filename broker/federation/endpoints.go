@@ -59,7 +59,9 @@ func (e *endpoints) dialUpstream(ctx context.Context) error {
 
 // dial opens a connection to the upstream.
 func (e *endpoints) dial(ctx context.Context) (*amqpclient.Conn, error) {
-	return amqpclient.Dial(ctx, e.uri.WithDefaultVHost(e.link.VHost), e.client)
+	client := e.client
+	client.MemoryVHost = e.link.VHost
+	return amqpclient.Dial(ctx, e.uri.WithDefaultVHost(e.link.VHost), client)
 }
 
 // dialLocal connects to the link's vhost in this cluster.
@@ -83,7 +85,7 @@ func (e *endpoints) forward(ctx context.Context, from forward.OpenSource, to for
 	u := &e.link.Upstream
 	_, err := forward.Run(ctx, from, to, forward.Config{
 		AckMode: u.AckMode, Prefetch: int(u.Prefetch), MessageRate: u.MaxMessageRate, ByteRate: u.MaxByteRate,
-		KeepUnroutable: e.link.Type == QueueLink, Rewrite: rewrite,
+		KeepUnroutable: e.link.Type == QueueLink, Rewrite: rewrite, Memory: e.client.Memory, MemoryVHost: e.link.VHost,
 		ReconnectDelay: u.ReconnectDelay, StopTimeout: stopTimeout, Report: e.report,
 	})
 	e.mu.Lock()

@@ -18,6 +18,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/warrenmq/warren/broker/internal/budget"
 )
 
 // Message is a message in the encoding of AMQP 0-9-1, unless AMQP10 is set.
@@ -103,6 +105,10 @@ type Config struct {
 	AckMode  AckMode
 	Prefetch int // 0 means DefaultPrefetch; Limit and the rate limits can lower the value
 	MaxBytes int // Run stops receiving while it holds this much; 0 means 64 MiB
+
+	// Memory, if set, is the budget that counts the unconfirmed messages, for the local virtual host MemoryVHost.
+	Memory      *budget.Budget
+	MemoryVHost string
 
 	// Limit is the number of messages to move; 0 means no limit. With NoAck, the messages that are delivered
 	// beyond the limit are forwarded too, because they cannot be requeued.

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/internal/wait"
 )
 
@@ -33,12 +34,14 @@ const (
 // cannot finish the in-flight messages, it returns an error, and those messages may be duplicated.
 func Run(ctx context.Context, from OpenSource, to OpenDestination, cfg Config) (Stats, error) {
 	f := &forwarder{
-		cfg: cfg, open: to, prefetch: cfg.prefetch(),
+		cfg: cfg, open: to, prefetch: cfg.prefetch(), maxBytes: cfg.maxBytes(),
+		memory:         cfg.Memory.Account(budget.Publishing, cfg.MemoryVHost),
 		window:         window{inFlight: make(map[uint64]*entry)},
 		pacer:          pacer{messageRate: cfg.MessageRate, byteRate: cfg.ByteRate},
 		retryDelay:     backoff{first: firstRetryDelay, limit: maxRetryDelay},
 		reconnectDelay: backoff{first: cfg.ReconnectDelay, limit: maxReconnectDelay},
 	}
+	defer f.memory.Close()
 	destination, err := to(ctx)
 	if err != nil {
 		if ctx.Err() != nil {
@@ -66,7 +69,7 @@ func Run(ctx context.Context, from OpenSource, to OpenDestination, cfg Config) (
 		f.closeDestination(ctx)
 		return Stats{}, fmt.Errorf("source: %w", err)
 	}
-	f.deliveries = pump(work, &wg, f.source.Receive)
+	f.deliveries = pump(work, &wg, f.receiveCharged)
 	err = f.loop(ctx, work, &wg)
 	f.closeDestination(ctx)
 	f.acknowledge()
@@ -85,6 +88,9 @@ type forwarder struct {
 	prefetch int
 	window   window
 	pacer    pacer
+	maxBytes int
+	memory   *budget.Account
+	charged  int // bytes in the memory account that belong to the window
 
 	stats, reported Stats
 	started         bool // Report has been called
@@ -125,8 +131,9 @@ func (f *forwarder) loop(ctx, work context.Context, wg *sync.WaitGroup) error {
 		if f.sourceErr != nil {
 			f.window.abandon(f.probe)
 		}
+		f.releaseMemory()
 		deliveries := f.deliveries
-		if f.window.len() > f.prefetch || f.window.bytes >= cmp.Or(f.cfg.MaxBytes, defaultMaxBytes) {
+		if f.window.len() > f.prefetch || f.window.bytes >= f.maxBytes {
 			deliveries = nil
 		}
 		// When stopping, do not wait for refused (held) messages, because the destination may never accept them.
@@ -215,6 +222,7 @@ func (f *forwarder) loseSource(err error) {
 }
 
 func (f *forwarder) receive(b batch[Message]) error {
+	f.charged += totalSize(b.items)
 	for _, m := range b.items {
 		if f.limitReached() && f.cfg.AckMode != NoAck {
 			break // closing the source requeues the rest

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -13,6 +14,8 @@ import (
 // Config holds an engine's dependencies and options.
 type Config struct {
 	Log Log
+	// Memory is the node's memory budget, or nil for no limit.
+	Memory *budget.Budget
 	// Term is the Raft term of this leader, or 0 if the log is not replicated.
 	Term uint64
 	// Edges lists the edges that may hold deliveries from an earlier leader. The engine calls Announce for each. The func may be nil.

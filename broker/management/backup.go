@@ -26,6 +26,7 @@ type backupAPI struct {
 	defs      api.Catalog
 	audit     *auditlog.Log
 	mqttStore mqttstate.Store
+	mqttFlows mqttstate.FlowStore
 	capture   CaptureFunc
 	cut       CutFunc
 	restore   *restore.Service
@@ -168,18 +169,22 @@ func (s *backupAPI) startBackup(ctx context.Context, scope backupScope) (*starte
 	}
 	var d transfer.DefinitionsJSON
 	paused := s.pauses(scope)
-	if !paused { // clients keep running, so read the checkpoints before capturing the queues; newer ones would skip messages
-		b.progress = s.readProgress(b, scope)
+	if !paused { // progress must not be newer than the capture, and without a pause, view runs after it
+		b.progress, err = s.readProgress(ctx, b, scope)
+		if err != nil {
+			return nil, err
+		}
 	}
 	view := func(ctx context.Context) ([]*topology.Queue, error) {
 		if err := s.awaitDefinitions(ctx); err != nil {
 			return nil, err
 		}
 		d = s.exporter.ClusterDefinitions(ctx, list)
+		var err error
 		if paused {
-			b.progress = s.readProgress(b, scope)
+			b.progress, err = s.readProgress(ctx, b, scope)
 		}
-		return b.queues, nil
+		return b.queues, err
 	}
 	b.capture, err = s.cutFunc(scope)(ctx, b.queues, view)
 	if err != nil {

@@ -1,7 +1,11 @@
 package management
 
 import (
+	"context"
+	"fmt"
+
 	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/management/internal/mqtt"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
@@ -23,10 +27,10 @@ type sessionProgress struct {
 	exchanges *mqttstate.Exchanges
 }
 
-func (s *backupAPI) readProgress(b *startedBackup, scope backupScope) (p backupProgress) {
+func (s *backupAPI) readProgress(ctx context.Context, b *startedBackup, scope backupScope) (p backupProgress, err error) {
 	p.format = backup.VersionFor(b.header.Level)
 	if p.format < backup.Version2 {
-		return p
+		return p, nil
 	}
 	if s.restore != nil && s.restore.Links != nil && scope.queue == "" {
 		p.checkpoints = s.restore.Links.Checkpoints(scope.vhost)
@@ -42,22 +46,36 @@ func (s *backupAPI) readProgress(b *startedBackup, scope backupScope) (p backupP
 		}
 	})
 	if s.mqttStore != nil {
-		p.readSessions(s.mqttStore, b.vhosts)
+		p.sessions, err = s.readSessions(ctx, b.vhosts, scope.queue)
 	}
-	return p
+	return p, err
 }
 
-func (p *backupProgress) readSessions(store mqttstate.Store, vhosts []string) {
-	p.sessions = make(map[queue.ProducerID]sessionProgress)
-	store.Read(func(state *mqttstate.State) {
+// readSessions returns the MQTT sessions that have unfinished flows. If onlyQueue is set, only the session of that queue is
+// read from a queue group, so that the backup does not depend on unrelated groups.
+func (s *backupAPI) readSessions(ctx context.Context, vhosts []string, onlyQueue string) (map[queue.ProducerID]sessionProgress, error) {
+	sessions, groups := make(map[queue.ProducerID]sessionProgress), make(map[uint64]bool)
+	s.mqttStore.Read(func(state *mqttstate.State) {
 		for _, vhost := range vhosts {
-			for s := range state.Sessions(mqttstate.Key{VHost: vhost}) {
-				if x := s.Exchanges(); x != nil {
-					p.sessions[s.Producer] = sessionProgress{s.Key, x}
+			for session := range state.Sessions(mqttstate.Key{VHost: vhost}) {
+				if x := session.Exchanges(); x != nil {
+					sessions[session.Producer] = sessionProgress{session.Key, x}
+				}
+				if session.Flows.Group != 0 && (onlyQueue == "" || onlyQueue == mqttstate.QueueName(session.ClientID)) {
+					groups[session.Flows.Group] = true
 				}
 			}
 		}
 	})
+	for _, g := range mqtt.ReadFlows(ctx, s.mqttStore, s.mqttFlows, groups) {
+		if g.Err != nil {
+			return nil, fmt.Errorf("cannot read the MQTT sessions for a backup: %w", g.Err)
+		}
+		for _, session := range g.Sessions {
+			sessions[session.Producer] = sessionProgress{session.Key, session.Exchanges()}
+		}
+	}
+	return sessions, nil
 }
 
 // matchQueues prepares the MQTT sessions for the backup file. It drops the outbound QoS flows of deleted queues, and fills p.inbound.

@@ -14,7 +14,7 @@ import (
 )
 
 func testMQTT() MQTT {
-	return MQTT{memstore.New(nil).Node("n1@0123"), "amq.topic", func(topic string) string { return strings.ReplaceAll(topic, "/", ".") }}
+	return MQTT{Store: memstore.New(nil).Node("n1@0123"), Exchange: "amq.topic", RoutingKey: func(topic string) string { return strings.ReplaceAll(topic, "/", ".") }}
 }
 
 func (w *world) applyMQTT(c mqttstate.Command) mqttstate.Result {

@@ -122,6 +122,8 @@ type Node struct {
 	Contexts       []Context `json:"contexts"`
 	ClusterLinks   []any     `json:"cluster_links"`
 
+	MemoryBudget *MemoryBudget `json:"memory_budget,omitempty"` // nil if the node is down or runs an earlier release
+
 	More statsMap `json:"-"` // sampled statistics, encoded as top-level fields
 }
 

@@ -88,11 +88,11 @@ func (s *Server) wire() error {
 		globals.Routes(),
 		s.links.Routes(),
 		(&bindings.API{Defs: defs, Operations: operations}).Routes(),
-		(&messages.Client{Defs: defs, Dial: cfg.Dialer.Open}).Routes(),
+		(&messages.Client{Defs: defs, Dial: cfg.Dialer.Open, MaxBodyBytes: cfg.MaxBodyBytes, Memory: cfg.Core.Memory}).Routes(),
 		(&messages.Browser{Defs: defs, Audit: s.audit, Store: cfg.Messages, Now: cfg.Core.Clock.Now}).Routes(),
 		(&mqtt.API{
 			Defs: defs, Audit: s.audit, Store: cfg.MQTT.Store, Exchange: cfg.MQTT.Exchange,
-			RoutingKey: cfg.MQTT.RoutingKey, Now: cfg.Core.Clock.Now,
+			RoutingKey: cfg.MQTT.RoutingKey, Flows: cfg.MQTT.Flows, Now: cfg.Core.Clock.Now,
 		}).Routes(),
 		exporter.Routes(),
 		s.importer.Routes(),
@@ -100,7 +100,7 @@ func (s *Server) wire() error {
 		(&features.API{Defs: defs, RabbitMQVersion: cfg.RabbitMQVersion}).Routes(),
 		(&watch.API{Timeout: cfg.Timeout, Logger: cfg.Logger, Gate: s.gate}).Routes(),
 		(&backupAPI{
-			defs: defs, audit: s.audit, mqttStore: cfg.MQTT.Store, capture: cfg.Capture, cut: cfg.Cut,
+			defs: defs, audit: s.audit, mqttStore: cfg.MQTT.Store, mqttFlows: cfg.MQTT.Flows, capture: cfg.Capture, cut: cfg.Cut,
 			restore: cfg.Restore, now: cfg.Core.Clock.Now, version: cfg.Version, timeout: cfg.Timeout,
 			exporter: exporter,
 		}).routes(),

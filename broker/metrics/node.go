@@ -101,8 +101,8 @@ func (f *Families) totals(n *Node, s *stats.Node) {
 	f.Gauge("rabbitmq_connections", "Open connections.", float64(n.Connections))
 	f.Gauge("warren_connections_blocked", "Connections that are blocked because a queue that they publish to is affected by a memory or disk alarm.",
 		float64(s.Blocked.Load()))
-	for cause := stats.WaitAlarm; cause < stats.WaitCauses; cause++ {
-		waits := &s.Waits[cause]
+	for cause := stats.WaitAlarm; cause <= stats.WaitMemory; cause++ {
+		waits := s.WaitsFor(cause)
 		f.Gauge("warren_publishers_waiting", "Connections in the blocked or flow state, by cause.", float64(waits.Connections.Load()), "cause", cause.String())
 		f.Seconds("warren_publisher_wait_seconds_total", "Time that publishing connections have waited, by cause.",
 			time.Duration(waits.Nanoseconds.Load()).Seconds(), "cause", cause.String())

@@ -21,6 +21,8 @@ const (
 	kindRestoreRetained
 	kindRestoreSession
 	kindRestoreExchanges // a RestoreSession with Exchanges
+
+	kindMoveFlows uint8 = 24
 )
 
 // AppendHeader appends an encoded batch header to buf. The encoded commands must follow the header directly.
@@ -59,6 +61,8 @@ func kindOf(command Command) uint8 {
 		return kindOpen
 	case Update:
 		return kindUpdate
+	case MoveFlows:
+		return kindMoveFlows
 	case Close:
 		return kindClose
 	case Abort:
@@ -104,6 +108,12 @@ func (c *coder) command(kind uint8, in Command) Command {
 	case kindUpdate:
 		v, _ := in.(Update)
 		c.update(&v)
+		return v
+	case kindMoveFlows:
+		v, _ := in.(MoveFlows)
+		c.key(&v.Key)
+		number(c, &v.Generation)
+		c.flowLocation(&v.To)
 		return v
 	case kindClose:
 		v, _ := in.(Close)

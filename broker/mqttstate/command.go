@@ -10,6 +10,7 @@ import (
 type Batch struct {
 	Header
 	Commands []Command
+	Level    uint64 // the cluster level at which the batch is applied; not encoded
 }
 
 // Header holds the fields that all commands of a Batch share.
@@ -89,9 +90,10 @@ type Retain struct {
 	Generation uint64
 }
 
-// Claim decides which session gets a QoS 2 message of a shared subscription. The first claim wins, and later ones return the same Handover.
-// The caller publishes the message to the winner's queue with the Handover's deduplication stamp, so that a repeat is dropped. It then
-// acknowledges the message in the shared queue, and submits Unclaim once that ack is committed.
+// Claim assigns a QoS 2 message of a shared subscription to a session. The first claim wins, and later ones return
+// the same Handover. The caller publishes the message to the winner's queue with the Handover's stamp, acknowledges
+// it in the shared queue, and submits Unclaim when that acknowledgement is committed. From cluster level 4, a message
+// without an earlier claim fails with ErrClaimMoved.
 type Claim struct {
 	Key
 	Generation   uint64

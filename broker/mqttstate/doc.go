@@ -14,6 +14,11 @@
 // session or a shared subscription ends, Effects names its queue, and the meta group deletes the queue in the same
 // log entry. A reconnect therefore finds both the session and its queue, or neither.
 //
+// # Unfinished QoS flows
+//
+// A session's record holds its unfinished QoS 1 and 2 flows only until MoveFlows names the queue group that stores them.
+// FlowStore gives access to those groups, which fence old owners with the same generations.
+//
 // # Wills
 //
 // A will is released when it becomes due: it moves from its session to the list of pending wills, and is retained

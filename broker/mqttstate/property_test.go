@@ -97,7 +97,7 @@ func indexes(s *State) string {
 	for key, sh := range s.shares {
 		members[key] = sh.members
 	}
-	return fmt.Sprint(s.Stats(), s.willBytes, s.pendingWills, timers, members, len(s.owned), len(s.retained))
+	return fmt.Sprint(s.Stats(), s.willBytes, s.sessionBytes, s.pendingWills, timers, members, len(s.owned), len(s.retained))
 }
 
 // One replica receives commands directly. The other replica receives encoded commands and is restarted from snapshots.

@@ -30,6 +30,7 @@ func (o Open) apply(c *change) (Result, error) {
 	if !resumed {
 		s = &Session{Key: o.Key, Producer: c.newProducer(), NextNumber: 1}
 		c.sessions.ReplaceOrInsert(s)
+		c.addSessionBytes(s.VHost, recordBytes(s.Key))
 	}
 	c.modify(s, func() {
 		s.Generation, s.Owner, s.User = c.nextSerial(), owner, o.User
@@ -174,6 +175,7 @@ func (c *change) end(s *Session) {
 	}
 	c.unindex(s)
 	c.sessions.Delete(s)
+	c.addSessionBytes(s.VHost, -recordBytes(s.Key))
 	c.deleteQueue(s.VHost, QueueName(s.ClientID))
 }
 
@@ -190,7 +192,7 @@ func (s *State) modify(session *Session, edit func()) {
 
 func (s *State) index(session *Session) {
 	if session.Will != nil {
-		s.willBytes += int64(session.Will.Size())
+		s.addWillBytes(session.VHost, session.Will.Size())
 	}
 	if t, ok := sessionTimer(session); ok {
 		s.timers.ReplaceOrInsert(t)
@@ -205,7 +207,7 @@ func (s *State) index(session *Session) {
 
 func (s *State) unindex(session *Session) {
 	if session.Will != nil {
-		s.willBytes -= int64(session.Will.Size())
+		s.addWillBytes(session.VHost, -session.Will.Size())
 	}
 	if t, ok := sessionTimer(session); ok {
 		s.timers.Delete(t)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
@@ -74,14 +75,32 @@ func (cl Claim) apply(c *change) (Result, error) {
 		return Result{}, fmt.Errorf("%w: shared subscription %.300q with filter %.300q has no members", ErrInvalid, cl.Name, cl.Filter)
 	}
 	i := sh.find(cl.Delivery)
+	if i < 0 && c.level >= level.Fourth {
+		return Result{}, ErrClaimMoved
+	}
 	if i < 0 {
 		stamp := c.nextStamp(sh)
 		sh.claims = append(sh.claims[max(0, len(sh.claims)+1-maxClaims):], claim{cl.Delivery, s.ClientID, s.Producer, stamp})
 		i = len(sh.claims) - 1
 	}
 	won := sh.claims[i]
-	winner := c.find(Key{cl.VHost, won.clientID})
-	return Result{Handover: Handover{won.clientID, won.stamp, winner == nil || winner.Producer != won.session}}, nil
+	handover, err := c.HandoverFor(cl.Key, cl.Generation, &queue.Claim{ClientID: won.clientID, Session: won.session, Stamp: won.stamp})
+	return Result{Handover: handover}, err
+}
+
+// HandoverFor describes the winning claim to a member's connection. It fails if that connection has lost its session.
+func (s *State) HandoverFor(member Key, generation uint64, won *queue.Claim) (Handover, error) {
+	if _, err := s.fenced(member, generation); err != nil {
+		return Handover{}, err
+	}
+	winner := s.find(Key{member.VHost, won.ClientID})
+	return Handover{won.ClientID, won.Stamp, winner == nil || winner.Producer != won.Session}, nil
+}
+
+// HasClaim reports whether the meta group has a claim on a message of a shared subscription.
+func (s *State) HasClaim(vhost, name, filter string, d Delivery) bool {
+	sh := s.shares[shareKey{vhost, name, filter}]
+	return sh != nil && sh.find(d) >= 0
 }
 
 // nextStamp returns the deduplication stamp for a new claim (see Claim). Queues discard a producer's messages numbered below the stamp's

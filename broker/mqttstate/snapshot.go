@@ -74,6 +74,7 @@ func Restore(buf []byte) (*State, error) {
 		if _, duplicate := s.sessions.ReplaceOrInsert(session); duplicate {
 			return nil, errEncoding
 		}
+		s.addSessionBytes(session.VHost, recordBytes(session.Key))
 		s.index(session)
 		for _, sub := range session.Shares {
 			s.join(session.VHost, sub)
@@ -118,7 +119,7 @@ func (c *coder) session(v *Session) {
 	number(c, &v.Expiry)
 	c.time(&v.Disconnected)
 	optional(c, &v.Will, (*coder).will)
-	c.flag(&v.HasQueue)
+	c.sessionFlags(v)
 	number(c, &v.NextNumber)
 	list(c, &v.Inbound, (*coder).inbound)
 	list(c, &v.Released, (*coder).delivery)

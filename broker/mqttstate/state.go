@@ -28,6 +28,7 @@ type State struct {
 	owned         map[Process]map[*Session]struct{}
 	timers        *btree.BTreeG[timer]
 	pendingWills  map[Key]int
+	sessionBytes  map[string]int64 // by virtual host
 	willBytes     int64
 	retainedCount int64
 	retainedBytes int64
@@ -42,6 +43,7 @@ func New() *State {
 		retained:     make(map[string]*topicfilter.Topics[*Retained]),
 		owned:        make(map[Process]map[*Session]struct{}),
 		timers:       btree.NewG(treeDegree, timer.less),
+		sessionBytes: make(map[string]int64),
 		pendingWills: make(map[Key]int),
 	}
 }
@@ -50,13 +52,14 @@ func New() *State {
 type change struct {
 	*State
 	Header
+	level    uint64
 	hasVHost func(string) bool
 	effects  Effects
 }
 
 // Apply applies a batch and returns one outcome for each command. hasVHost reports whether a virtual host exists.
 func (s *State) Apply(b *Batch, hasVHost func(string) bool) ([]Outcome, Effects) {
-	c := change{State: s, Header: b.Header, hasVHost: hasVHost}
+	c := change{State: s, Header: b.Header, level: b.Level, hasVHost: hasVHost}
 	outcomes := make([]Outcome, len(b.Commands))
 	for i, command := range b.Commands {
 		outcomes[i].Result, outcomes[i].Err = command.apply(&c)
@@ -105,13 +108,12 @@ func (s *State) DeleteVHost(name string) []Eviction {
 // Recover advances all counters after a forced recovery. Queues may still remember numbers issued by the lost log entries. If a new message
 // reused one of these numbers, it would be dropped as a duplicate.
 func (s *State) Recover() {
-	const jump = 1 << 40
 	if s.serial == 0 {
 		return
 	}
-	s.serial += jump
+	s.serial += recoveryJump
 	s.sessions.Ascend(func(session *Session) bool {
-		session.NextNumber += jump
+		session.NextNumber += recoveryJump
 		return true
 	})
 }

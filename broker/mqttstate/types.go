@@ -183,6 +183,9 @@ type Session struct {
 	Released     []Delivery // sorted list of outbound QoS 2 messages acknowledged with PUBREC
 	Pinned       []Pinned   // sorted
 	Shares       []Share    // sorted by name and filter
+
+	// Flows is set once a queue group stores the flows. NextNumber, Inbound, Released and Pinned then need LoadFlows.
+	Flows FlowLocation
 }
 
 // Connected reports whether a connection owns the session.

@@ -47,7 +47,7 @@ func (p WillsPublished) apply(c *change) (Result, error) {
 func (s *State) addWill(w *PendingWill) {
 	s.wills.ReplaceOrInsert(w)
 	s.pendingWills[w.Key]++
-	s.willBytes += int64(w.Will.Size())
+	s.addWillBytes(w.VHost, w.Will.Size())
 }
 
 func (s *State) removeWill(id uint64) {
@@ -55,7 +55,7 @@ func (s *State) removeWill(id uint64) {
 	if !ok {
 		return
 	}
-	s.willBytes -= int64(w.Will.Size())
+	s.addWillBytes(w.VHost, -w.Will.Size())
 	s.pendingWills[w.Key]--
 	if s.pendingWills[w.Key] == 0 {
 		delete(s.pendingWills, w.Key)

@@ -31,6 +31,7 @@ import (
 //	drop dead letters 19, queue u64, counter u8, ranges
 //	interrupt 20, queue u64, ranges
 //	restore deduplication 21, queue u64, see restore_deduplication.go
+//	change flows 24, see flow_encoding.go
 //
 // Ranges are a count u32, then gap u16 and extent u16 for each range. The gap is First minus the previous Last, and the
 // extent is Last minus First. A range that does not fit is written as a gap of 0xffff, First u64, Last u64.
@@ -56,6 +57,8 @@ const (
 	tagDropDeadLetters
 	tagInterrupt
 	tagRestoreDeduplication
+
+	tagChangeFlows = 24
 
 	commandBytes = 1 + 8 // minimum encoded size
 	rangeBytes   = 4
@@ -117,6 +120,8 @@ func appendCommand(dst []byte, c Command) []byte {
 		return c.appendKind(appendTag(dst, tagSchedule, c.queue()))
 	case TrimWindows:
 		return binary.LittleEndian.AppendUint64(appendTag(dst, tagTrimWindows, c.Queue), c.Exchange)
+	case ChangeFlows:
+		return c.append(dst)
 	case Tx:
 		return c.append(dst)
 	case Restore:
@@ -277,6 +282,8 @@ func (r *reader) command() (Command, error) {
 		c = r.scheduleCommand(q)
 	case tagTrimWindows:
 		c = TrimWindows{Queue: q, Exchange: r.u64()}
+	case tagChangeFlows:
+		c = r.changeFlows(uint64(q))
 	case tagTx:
 		c = r.tx(uint64(q))
 	case tagRestore:

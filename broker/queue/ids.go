@@ -149,6 +149,8 @@ type Answer struct {
 	Count uint64
 	// Tx is the state of the transaction after a Tx command.
 	Tx TxResult
+	// Flows has the results of a ChangeFlows command.
+	Flows []FlowResult
 }
 
 // Item is an unsettled message of a queue, without its body.

@@ -42,6 +42,9 @@ func (s *State) appendLevel(dst []byte) []byte {
 	if s.level >= level.Third {
 		dst = s.txs.append(dst)
 	}
+	if s.level >= level.Fourth {
+		dst = s.appendFlows(dst)
+	}
 	if s.level >= level.Trial {
 		dst = s.trial.append(dst)
 	}
@@ -60,6 +63,9 @@ func (s *State) restoreLevel(r *reader) error {
 	s.accounting.enabled = s.level >= level.Fourth
 	if s.level >= level.Third {
 		s.restoreTransactions(r)
+	}
+	if s.level >= level.Fourth {
+		s.restoreFlows(r)
 	}
 	if s.level >= level.Trial {
 		s.trial.restore(r)

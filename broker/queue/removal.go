@@ -41,6 +41,7 @@ func (q *Queue) removeDeadLetters(m moment, ranges []Range, as Counter) uint64 {
 func (s *State) forget(m moment, q *Queue) uint64 {
 	s.touch(q)
 	delete(s.queues, q.id)
+	delete(s.claims, q.id)
 	s.holding.remove(q)
 	held := q.messages + q.Scheduled()
 	q.account(m, DiscardedWithQueue, held)

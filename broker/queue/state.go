@@ -25,6 +25,9 @@ type State struct {
 
 	accounting accounting
 
+	flows  flowRecords
+	claims claims
+
 	snapshot *Frozen // the snapshot that is being encoded, or nil
 
 	applies uint64 // number of Apply calls, used to list each touched queue only once per call; not replicated
@@ -78,7 +81,7 @@ func (p *progress) advance(seq uint64, ordinals []uint32, sealed []ID) {
 
 // NewState returns the state of a group before its first entry.
 func NewState() *State {
-	return &State{queues: make(map[ID]*Queue), sessions: make(map[uint64]progress), level: level.First}
+	return &State{queues: make(map[ID]*Queue), sessions: make(map[uint64]progress), claims: make(claims), level: level.First}
 }
 
 // Apply applies one log entry. It is a pure function of the state and the entry. Its only clock is the entry's timestamp, and it does not
@@ -146,6 +149,8 @@ func (s *State) apply(m moment, c Command) Answer {
 		return s.restoreDeduplication(m, c)
 	case Renew:
 		return s.enterEpoch(c)
+	case ChangeFlows:
+		return s.changeFlows(c)
 	case Mark:
 		return s.on(c.Queue, func(q *Queue) uint64 { q.markTo(m, c); return 0 })
 	default:

@@ -114,7 +114,7 @@ func (a *attempt) forward(ctx context.Context, from subscribe) error {
 	cfg := forward.Config{
 		AckMode: a.ackMode, Prefetch: a.prefetch, MessageRate: a.messageRate, ByteRate: a.byteRate, KeepUnroutable: a.keepUnroutable,
 		ReconnectDelay: a.reconnectDelay, UrgentCauses: []error{worker.ErrFenced, worker.ErrShutdown},
-		Rewrite: a.rewrite, Report: a.report,
+		Rewrite: a.rewrite, Report: a.report, Memory: a.provider.Client.Memory, MemoryVHost: a.key.VHost,
 	}
 	a.handle.Observe(a.observe)
 	return a.progress.run(ctx, from, to, cfg)
@@ -124,7 +124,7 @@ func (a *attempt) forward(ctx context.Context, from subscribe) error {
 func dial[C any](ctx context.Context, a *attempt, e *end, connected *string,
 	connect func(context.Context, amqpclient.URI, amqpclient.Config) (*C, error)) (*C, error) {
 	cfg := a.provider.Client
-	cfg.Name = "Shovel " + a.key.Name
+	cfg.Name, cfg.MemoryVHost = "Shovel "+a.key.Name, a.key.VHost
 	var failures []string
 	for _, i := range rand.Perm(len(e.uris)) {
 		uri := e.uris[i]

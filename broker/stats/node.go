@@ -31,14 +31,16 @@ type Node struct {
 	churn       [churns]atomic.Uint64
 	deadLetters [queueTypes][strategies][reasons]atomic.Uint64
 
-	Blocked   atomic.Int64  // connections blocked by a resource alarm
-	Crowded   atomic.Uint64 // connections rejected by the per-address handshake limit
-	Waits     [WaitCauses]Waits
-	Exchanges Exchanges
-	VHosts    VHosts
-	Filters   Filters
-	Releases  Releases
-	Unsent    Unsent
+	Blocked atomic.Int64  // connections blocked by a resource alarm
+	Crowded atomic.Uint64 // connections rejected by the per-address handshake limit
+	Waits   [WaitCauses]Waits
+
+	memoryWaits Waits
+	Exchanges   Exchanges
+	VHosts      VHosts
+	Filters     Filters
+	Releases    Releases
+	Unsent      Unsent
 
 	DroppedAnnotations atomic.Uint64 // AMQP 1.0 "modified" outcomes whose annotations exceeded the queue's limit
 }

@@ -13,13 +13,23 @@ const (
 	WaitClient                 // the client is not reading from its connection
 	WaitRateQuota              // a quota on the rate of messages or bytes
 	WaitStorageQuota           // a quota on stored bytes
-	// WaitCauses is the length of an array that is indexed by WaitCause.
-	WaitCauses
+	WaitMemory                 // the node's memory budget is used up
+
+	// WaitCauses is the length of Node.Waits, which has the causes before WaitMemory. Node.WaitsFor accepts all causes.
+	WaitCauses = WaitMemory
 )
 
 // String returns the name of the cause in metrics and logs.
 func (c WaitCause) String() string {
-	return [WaitCauses]string{"none", "alarm", "queue", "metadata", "client", "rate_quota", "storage_quota"}[c]
+	return [...]string{"none", "alarm", "queue", "metadata", "client", "rate_quota", "storage_quota", "memory"}[c]
+}
+
+// WaitsFor returns the statistics of one cause.
+func (n *Node) WaitsFor(cause WaitCause) *Waits {
+	if cause == WaitMemory {
+		return &n.memoryWaits
+	}
+	return &n.Waits[cause]
 }
 
 // Waits holds the statistics of blocked publishers for one WaitCause.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/confirm"
@@ -16,6 +17,7 @@ type budget struct {
 	used    int
 	limit   int
 	waiters []*waiter
+	scarce  atomic.Bool // the node's memory budget had no room for the latest batch
 }
 
 // waiter is a publish that is blocked by the session's limit on unconfirmed bytes.
@@ -28,7 +30,9 @@ type waiter struct {
 }
 
 // fits reports whether n more bytes can be admitted. The caller holds mu.
-func (b *budget) fits(n int) bool { return b.used == 0 || b.used+n <= b.limit }
+func (b *budget) fits(n int) bool {
+	return b.used == 0 || (b.used+n <= b.limit && (b.used+n <= scarceBytes || !b.scarce.Load()))
+}
 
 // take acquires n bytes if that is possible without waiting. The caller holds mu.
 func (b *budget) take(n int) bool {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/tick"
 )
@@ -48,6 +49,7 @@ type Config struct {
 	Session queue.Session // identifies this process as a publisher
 	Local   Local
 	Conns   Conns
+	Memory  *quota.Memory // nil: memory is unlimited
 	// Locate returns the target that serves a queue, or false if the queue is unknown.
 	Locate func(queue.ID) (Target, bool)
 	// Replicas lists the ServerIDs of a group's replicas.
@@ -83,10 +85,11 @@ func (c Config) withDefaults() Config {
 
 // Edge gives this node access to all queues of the cluster. It works only while its Run method is active.
 type Edge struct {
-	cfg    Config
-	logger *slog.Logger
-	stats  publishStats
-	txs    coordinator
+	cfg        Config
+	logger     *slog.Logger
+	stats      publishStats
+	txs        coordinator
+	publishing publishMemory
 
 	mu          sync.RWMutex
 	targets     map[queue.ID]Target
@@ -106,6 +109,7 @@ type Edge struct {
 func New(cfg Config) *Edge {
 	cfg = cfg.withDefaults()
 	return &Edge{
+		publishing:  newPublishMemory(cfg.Memory),
 		cfg:         cfg,
 		logger:      cfg.Logger,
 		targets:     make(map[queue.ID]Target),

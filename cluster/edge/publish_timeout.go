@@ -85,6 +85,8 @@ func (s *session) drop(before time.Time, failed []confirm.Receipt) (_ []confirm.
 			var freed int
 			failed, freed = f.removeFailable(failed)
 			bytes += freed
+			s.e.publishing.release(reservation{freed, f.memory.endTurn})
+			f.memory = reservation{bytes: f.bytes}
 		}
 		if len(f.receipts) > 0 {
 			s.seq++
@@ -116,6 +118,9 @@ func (f *flight) removeFailable(failed []confirm.Receipt) (_ []confirm.Receipt, 
 	})
 	if err != nil {
 		panic("edge: cannot decode own batch: " + err.Error())
+	}
+	if len(receipts) == 0 {
+		bytes = f.bytes
 	}
 	f.receipts, f.bytes = receipts, f.bytes-bytes
 	if len(receipts) > 0 {

@@ -25,6 +25,7 @@ type Server struct {
 func (e *Edge) Register(r grpc.ServiceRegistrar) {
 	pb.RegisterEdgeServer(r, &Server{edge: e})
 	pb.RegisterTransactionsServer(r, &txServer{edge: e})
+	pb.RegisterFlowsServer(r, &flowServer{edge: e})
 }
 
 func notLeading(group uint64) error {
@@ -67,7 +68,11 @@ func (s *Server) batches(stream grpc.BidiStreamingServer[pb.PublishRequest, pb.P
 		if err := queue.Verify(r.Batch); err != nil {
 			return status.Errorf(codes.InvalidArgument, "publish batch: %v", err)
 		}
+		// The sender's budget limits these batches. If they waited here too, two nodes could wait for each other.
+		memory := reservation{bytes: len(r.Batch)}
+		s.edge.publishing.charge(memory.bytes)
 		engine.Publish(r.Batch, func(a queue.Answer, err error) {
+			s.edge.publishing.release(memory)
 			if err != nil {
 				fail()
 				return

@@ -29,10 +29,11 @@ type flight struct {
 	seq      uint64
 	batch    []byte
 	receipts []confirm.Receipt
-	bytes    int       // taken from the budget
-	arrival  []int     // maps a message's position in the batch to its index in receipts; nil means the same order
-	begun    time.Time // arrival time of the first message
-	sent     time.Time // time of the first send
+	bytes    int         // taken from the budget
+	memory   reservation // taken from the node's memory budget
+	arrival  []int       // maps a message's position in the batch to its index in receipts; nil if they are equal
+	begun    time.Time   // when its first message came
+	sent     time.Time   // when it was first sent
 }
 
 // session batches this node's publishes to one Target, and keeps each batch until the leader responds.
@@ -48,7 +49,8 @@ type session struct {
 	over           bool // set once the node that hosted the target's transient queues is gone; nothing more is sent
 	builder        queue.Builder
 	receipts       []confirm.Receipt // receipts of the open batch, in arrival order
-	bytes          int               // bytes that the open batch counts toward the limit on unconfirmed data
+	bytes          int               // budget used by the open batch
+	memory         reservation       // memory of the large message that ends the open batch
 	begun          time.Time         // when the first message of the open batch arrived
 	sealed         []*flight         // closed, not sent yet
 	flights        []*flight         // batches awaiting a response, in send order
@@ -100,9 +102,19 @@ func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r co
 	} else if err != nil {
 		return err
 	}
+	var memory reservation // smaller messages are counted when their batch is sealed
+	if size > scarceBytes {
+		var err error
+		memory, err = s.e.publishing.reserveMessage(ctx, size)
+		if err != nil {
+			s.budget.release(size)
+			return err
+		}
+	}
 	s.mu.Lock()
 	if s.over {
 		s.mu.Unlock()
+		s.e.publishing.release(memory)
 		s.budget.release(size)
 		s.e.deletions.completeUnstored(r)
 		return nil
@@ -114,6 +126,7 @@ func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r co
 	s.receipts = append(s.receipts, r)
 	s.bytes += size
 	if s.builder.Bytes() >= batchBytes {
+		s.memory = memory
 		s.seal()
 	}
 	send := s.ready()
@@ -134,11 +147,20 @@ func (s *session) seal() {
 	}
 	s.seq++
 	f := &flight{seq: s.seq, receipts: s.receipts, bytes: s.bytes, begun: s.begun}
+	fits := s.e.publishing.charge(s.bytes - s.memory.bytes)
+	s.budget.scarce.Store(!fits || s.memory.endTurn != nil)
+	f.memory, s.memory = reservation{s.bytes, s.memory.endTurn}, reservation{}
 	f.batch = s.builder.Seal(s.id, s.seq)
 	f.arrival = arrivals(&s.builder, n)
 	s.receipts = make([]confirm.Receipt, 0, min(n+n/4, 1024))
 	s.bytes = 0
 	s.sealed = append(s.sealed, f)
+}
+
+// release returns the memory of a batch that is no longer needed.
+func (s *session) release(f *flight) {
+	s.e.publishing.release(f.memory)
+	s.budget.release(f.bytes)
 }
 
 // ready reports whether there is something to send now. The caller holds mu.
@@ -309,7 +331,7 @@ func (s *session) handleResponse(link *publishLink, a queue.Answer, seq uint64, 
 		s.signal()
 	}
 	link.stats.record(f)
-	s.budget.release(f.bytes)
+	s.release(f)
 	refused := f.refused(a.Refused)
 	if len(a.Sealed) > 0 {
 		s.e.awaitDeletion(f, a.Sealed, refused)
@@ -384,11 +406,11 @@ func (s *session) abandon() {
 	s.flights, s.sealed = nil, nil
 	s.mu.Unlock()
 	for _, f := range lost {
-		s.budget.release(f.bytes)
+		s.release(f)
 		complete(f.receipts, nil, ErrLost)
 	}
 	for _, f := range nowhere {
-		s.budget.release(f.bytes)
+		s.release(f)
 		for _, r := range f.receipts {
 			s.e.deletions.completeUnstored(r)
 		}

@@ -31,7 +31,7 @@ type Settlement struct {
 
 // Commit coordinates a transaction and returns nil once it is fully applied. Otherwise it returns a *leader.TxAbortedError,
 // leader.ErrTxUnknown or leader.ErrTxUnfinished. After an abort, the subscriptions still hold their deliveries. Commit takes
-// at most Config.PublishTimeout plus the time to abort. It needs level 3.
+// at most Config.PublishTimeout plus the time to wait for memory and to abort. It needs level 3.
 func (e *Edge) Commit(ctx context.Context, tx Transaction) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -40,6 +40,11 @@ func (e *Edge) Commit(ctx context.Context, tx Transaction) error {
 		defer context.AfterFunc(e.ctx, cancel)()
 	}
 	e.mu.RUnlock()
+	memory, err := e.publishing.reserve(ctx, e.commitBytes(tx))
+	if err != nil {
+		return errors.Join(aborted(queue.TxTimedOut, 0), err)
+	}
+	defer e.publishing.release(memory)
 	if e.cfg.PublishTimeout > 0 {
 		ctx, cancel = context.WithTimeout(ctx, e.cfg.PublishTimeout)
 		defer cancel()

@@ -50,13 +50,8 @@ func (e *Edge) step(ctx context.Context, t Target, r leader.TxRequest) (queue.Tx
 // stepAt sends a step to one node. There is no timeout, because a large transaction or a slow disk can take a long time. To avoid waiting
 // forever for a failed node, the call is canceled when another node becomes leader.
 func (e *Edge) stepAt(ctx context.Context, t Target, node string, r leader.TxRequest) (queue.TxResult, error) {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := e.whileLeader(ctx, t, node)
 	defer cancel()
-	defer repeat(ctx, followEvery, func() {
-		if now, err := e.leaderOf(ctx, t); errors.Is(err, errHomeGone) || (err == nil && now != node) {
-			cancel()
-		}
-	})()
 	if node == e.cfg.Self.Node {
 		engine, _, ok := e.cfg.Local.Engine(t.Group)
 		if !ok {
@@ -77,7 +72,18 @@ func (e *Edge) sendStep(ctx context.Context, node string, r *pb.TransactionStepR
 	return pb.NewTransactionsClient(conn).Step(ctx, r)
 }
 
-// repeat calls f periodically until ctx is done. stop only cancels the timer for the first call, so the caller must also cancel ctx.
+// whileLeader returns a context that is canceled when the given node no longer serves t.
+func (e *Edge) whileLeader(ctx context.Context, t Target, node string) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	stop := repeat(ctx, followEvery, func() {
+		if now, err := e.leaderOf(ctx, t); errors.Is(err, errHomeGone) || (err == nil && now != node) {
+			cancel()
+		}
+	})
+	return ctx, func() { stop(); cancel() }
+}
+
+// repeat calls f periodically until ctx is done. The returned function cancels it, but only before the first call of f.
 func repeat(ctx context.Context, interval time.Duration, f func()) (stop func() bool) {
 	return time.AfterFunc(interval, func() {
 		ticker := time.NewTicker(interval)
@@ -168,6 +174,8 @@ func (s *txServer) Step(ctx context.Context, r *pb.TransactionStepRequest) (*pb.
 		engine.KeepPrepared(c.ID)
 		return &pb.TransactionStepReply{}, nil
 	}
+	s.edge.publishing.charge(len(r.Messages))
+	defer s.edge.publishing.release(reservation{bytes: len(r.Messages)})
 	result, err := engine.Transact(ctx, leader.TxRequest{Command: c, Messages: r.Messages, From: caller})
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())

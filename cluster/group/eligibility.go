@@ -3,6 +3,7 @@ package group
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,8 +26,37 @@ func (h *Host) Yield(yes bool) {
 	}
 }
 
-// HandOver transfers the leadership of all groups to other nodes. It returns the number of groups still led by this node. It gives up when
-// ctx is done, or when none of those groups has another healthy replica.
+// avoids reports whether a node should lead only if no other replica can.
+func (h *Host) avoids(serverID string) bool { return h.cfg.Slow(serverID) || h.cfg.Flapping(serverID) }
+
+// healthyFollowers returns the other voters that are responsive, and neither slow nor flapping.
+func (g *Group) healthyFollowers() []string {
+	return slices.DeleteFunc(g.Status().Replicas, func(id string) bool {
+		return id == g.host.cfg.Self || g.host.avoids(id) || !g.responsive(id)
+	})
+}
+
+// TransferToHealthy makes one attempt to move the leadership of each group to a follower that is neither slow nor flapping.
+func (h *Host) TransferToHealthy(ctx context.Context) {
+	var transferring sync.WaitGroup
+	defer transferring.Wait()
+	for i, g := range slices.DeleteFunc(h.Groups(), func(g *Group) bool { return g.raft.State() != raft.Leader }) {
+		followers := g.healthyFollowers()
+		if len(followers) == 0 {
+			continue
+		}
+		slices.Sort(followers)
+		first := i % len(followers) // spreads the groups over the followers
+		transferring.Go(func() {
+			if err := g.transfer(ctx, slices.Concat(followers[first:], followers[:first])...); err != nil {
+				g.logger.Debug("leadership transfer failed", "error", err)
+			}
+		})
+	}
+}
+
+// HandOver transfers the leadership of all groups to other nodes, and returns how many groups this node still leads. It gives
+// up when ctx is done or no remaining group has another healthy replica.
 func (h *Host) HandOver(ctx context.Context) (left int) {
 	for {
 		left = 0

@@ -386,5 +386,5 @@ func (g *Group) transferToAnyVoter(ctx context.Context) error {
 	if len(voters) < 2 {
 		return nil
 	}
-	return g.transfer(ctx, voters...)
+	return g.transfer(ctx, append(g.healthyFollowers(), voters...)...)
 }

@@ -101,6 +101,9 @@ type Config struct {
 	Preferred func(group uint64) string
 	// Yields reports whether a node is known to be ineligible for leadership. Nil means that all nodes are eligible.
 	Yields func(serverID string) bool
+	// Slow reports whether a node, which may be this one, is much slower than its peers. Flapping reports whether a peer has
+	// failed repeatedly. Both kinds of node are the last choice for a leadership transfer. Nil means that no node is affected.
+	Slow, Flapping func(serverID string) bool
 
 	SnapshotLimits   SnapshotLimits
 	HeartbeatTimeout time.Duration // default 1 s; failover from a silent leader takes up to two timeouts plus an election
@@ -172,6 +175,12 @@ func NewHost(cfg Config) (*Host, error) {
 	}
 	if cfg.Yields == nil {
 		cfg.Yields = func(string) bool { return false }
+	}
+	if cfg.Slow == nil {
+		cfg.Slow = func(string) bool { return false }
+	}
+	if cfg.Flapping == nil {
+		cfg.Flapping = func(string) bool { return false }
 	}
 	if cfg.Replicas == nil || cfg.Expel == nil {
 		cfg.Replicas = func(uint64) []string { return nil }

@@ -34,29 +34,36 @@ const (
 func (g *Group) rebalance(ctx context.Context) {
 	timer := time.NewTimer(settleTime)
 	defer timer.Stop()
+	var blocked string // the target of a transfer that waits for another group's transfer
 	for {
-		var requested string
+		var target string
 		select {
 		case <-ctx.Done():
 			return
 		case <-g.host.ctx.Done():
 			return // no need to rebalance, since a stopping host transfers the leadership of all its groups
 		case <-timer.C:
-		case requested = <-g.transferRequests:
+			if preferred := g.host.cfg.Preferred(g.id); !g.host.avoids(preferred) {
+				target = preferred
+			}
+			target = cmp.Or(blocked, target)
+		case requested := <-g.transferRequests: // an operator's request overrides the backoff of a flapping node
+			target = cmp.Or(requested, g.host.cfg.Preferred(g.id))
 		}
 		timer.Reset(tick.Until(rebalanceInterval))
-		preferred := cmp.Or(requested, g.host.cfg.Preferred(g.id))
-		if preferred == "" || preferred == g.host.cfg.Self || !g.isVoter(preferred) || !g.follows(preferred) {
+		blocked = ""
+		if target == "" || target == g.host.cfg.Self || !g.isVoter(target) || !g.follows(target) {
 			continue
 		}
 		if !g.host.moving.TryLock() {
+			blocked = target
 			timer.Reset(movingPause)
 			continue
 		}
-		err := g.transfer(ctx, g.transferCandidates(preferred)...)
+		err := g.transfer(ctx, g.transferCandidates(target)...)
 		g.host.moving.Unlock()
 		if err != nil && ctx.Err() == nil {
-			g.logger.Debug("leadership transfer to the preferred node failed", "to", preferred, "error", err)
+			g.logger.Debug("leadership transfer to the preferred node failed", "to", target, "error", err)
 		}
 	}
 }
@@ -92,7 +99,7 @@ func (g *Group) transferCandidates(preferred string) []string {
 	if g.transfers.mayTry(term, preferred) || g.transfers.refused(term, preferred) {
 		return []string{preferred}
 	}
-	return slices.DeleteFunc(g.Status().Replicas, func(id string) bool { return !g.follows(id) })
+	return slices.DeleteFunc(g.Status().Replicas, func(id string) bool { return !g.follows(id) || g.host.avoids(id) })
 }
 
 // follows reports whether a follower is responsive and caught up.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/cluster/internal/wait"
@@ -17,7 +18,8 @@ const (
 	compactDelay    = 500 * time.Millisecond
 	compactRecheck  = 10 * time.Second
 	livenessShare   = 50              // the compactor spends about 1/50 of its time computing liveness
-	compactMaxPause = 2 * time.Second // longest pause between compactor passes; overrides livenessShare, so that compaction keeps up with writes
+	hurriedShare    = 5               // replaces livenessShare when the writer fills a segment during the pause
+	compactMaxPause = 2 * time.Second // caps the pause that livenessShare imposes, so that compaction keeps up with writes
 
 	// A segment is normally compacted once its live fraction is below mostlyDead and has stopped falling. A fraction that is still falling
 	// often reaches zero, which leaves nothing to copy. If less than half of the entire log is live, freeing space is more urgent, so any
@@ -45,6 +47,9 @@ type compactor struct {
 // wakeCompactor signals that there may be something to compact.
 func (l *Log) wakeCompactor() { wait.Signal(l.compactWake) }
 
+// hurryCompactor ends the compactor's pause. With fixed pauses, the amount of dead data would grow with the write rate.
+func (l *Log) hurryCompactor() { wait.Signal(l.rotated) }
+
 // run compacts segments until ctx is canceled. Any error is fatal.
 func (r *compactor) run(ctx context.Context) error {
 	defer func() {
@@ -56,6 +61,7 @@ func (r *compactor) run(ctx context.Context) error {
 		return err
 	}
 	var again <-chan time.Time
+	var pauseEnd time.Time
 	for {
 		select {
 		case <-ctx.Done():
@@ -65,15 +71,18 @@ func (r *compactor) run(ctx context.Context) error {
 		case <-again:
 			again = nil
 		}
-		if !wait.Sleep(ctx, compactDelay) {
+		select {
+		case <-ctx.Done():
 			return nil
+		case <-time.After(max(0, time.Until(pauseEnd)) + compactDelay):
+		case <-r.l.rotated:
 		}
 		select {
 		case <-r.l.compactWake: // discard any wakeup that arrived during the delay, because the coming pass covers its change too
 			again = time.After(compactRecheck)
 		default:
 		}
-		r.pace = pace{ctx: ctx, rate: r.l.cfg.ReclaimBytes}
+		r.pace = pace{ctx: ctx, rate: r.l.cfg.ReclaimBytes, appended: &r.l.stats.bytes, credited: r.l.stats.bytes.Load()}
 		began := time.Now()
 		livenessTime, err := r.pass(ctx)
 		if err != nil && ctx.Err() == nil {
@@ -89,7 +98,8 @@ func (r *compactor) run(ctx context.Context) error {
 		case again == nil && len(r.l.used) > 0:
 			again = time.After(compactRecheck)
 		}
-		if !wait.Sleep(ctx, min(compactMaxPause, livenessTime*livenessShare)-time.Since(began)) {
+		pauseEnd = began.Add(min(compactMaxPause, livenessTime*livenessShare))
+		if !wait.Sleep(ctx, min(compactMaxPause, livenessTime*hurriedShare)-time.Since(began)) {
 			return nil
 		}
 	}
@@ -100,10 +110,18 @@ type pace struct {
 	ctx   context.Context
 	rate  int64 // bytes per second
 	bytes int64
+
+	// If appended is set, each byte that the writer appends allows one more byte, so that compaction keeps up.
+	appended *atomic.Uint64
+	credited uint64 // the value of appended that is already deducted from bytes
 }
 
 func (p *pace) add(bytes int64) {
 	p.bytes += bytes
+	if p.appended != nil {
+		total := p.appended.Load()
+		p.bytes, p.credited = p.bytes-int64(total-p.credited), total
+	}
 	if p.rate > 0 && p.bytes >= 1<<20 {
 		wait.Sleep(p.ctx, time.Duration(float64(p.bytes)/float64(p.rate)*float64(time.Second)))
 		p.bytes = 0

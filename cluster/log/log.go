@@ -22,10 +22,10 @@ type Config struct {
 	SegmentBytes   int64         // preallocated size of a segment; default 32 MiB
 	CacheBytes     int64         // memory for recent and read-ahead entries; default 48 MiB
 	ReadAheadBytes int           // read size for sequential readers; default 1 MiB
-	OpenFiles      int           // maximum number of sealed segments kept open for reading; default 128
-	StallTimeout   time.Duration // time limit for a write or sync, after which Run fails; default 60 s
-	ReclaimBytes   int64         // approximate bytes per second that compaction reads and writes; default 64 MiB
-	ScrubBytes     int64         // approximate scrubber read rate in bytes/s; default 4 MiB; negative disables scrubbing
+	OpenFiles      int           // sealed segments kept open for reading; default 128
+	StallTimeout   time.Duration // Run fails if a write or sync takes longer; default 60 s
+	ReclaimBytes   int64         // approximate bytes per second that compaction reads and writes, beyond the rate of appends; 64 MiB
+	ScrubBytes     int64         // approximate bytes per second that the scrubber reads; default 4 MiB; negative: off
 	Logger         *slog.Logger
 
 	// Thin compacts a batch down to the messages with the given ordinals. The ordinals are in ascending order, and each retained message
@@ -128,6 +128,7 @@ type Log struct {
 	sealing     chan *segment // carries full segments to the preallocator for sealing
 	used        chan used     // carries the files of removed segments to the preallocator for reuse
 	compactWake chan struct{} // signals that there may be something to compact
+	rotated     chan struct{} // signals to the compactor that the writer has started a new segment
 	running     atomic.Bool
 	warned      atomic.Int64 // time of the last warning about file descriptors
 
@@ -161,6 +162,7 @@ func Open(fs FS, dir string, cfg Config) (*Log, error) {
 		sealing:     make(chan *segment, sealingMax),
 		used:        make(chan used, usedMax),
 		compactWake: make(chan struct{}, 1),
+		rotated:     make(chan struct{}, 1),
 	}
 	began := time.Now()
 	if err := l.recover(); err != nil {

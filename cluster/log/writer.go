@@ -274,6 +274,7 @@ func (w *writer) enter(ctx context.Context, next *segment, file File) error {
 	next.end = next.size
 	next.mu.Unlock()
 	w.l.addSegment(next)
+	w.l.hurryCompactor()
 	w.seg, w.file = next, file
 	w.pos, w.synced, w.start, w.filled = blockBytes, blockBytes, blockBytes, blockBytes
 	w.put(begin)

@@ -25,6 +25,9 @@ func (m *Meta) Apply(ctx context.Context, c topology.Command) (topology.Result, 
 
 // Propose is like Apply, but waits only for this node to apply the command. It also returns the log index.
 func (m *Meta) Propose(ctx context.Context, c topology.Command) (topology.Result, uint64, error) {
+	if err := m.cfg.guard().CheckDefinition(c); err != nil {
+		return topology.Result{}, 0, err
+	}
 	out := m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Topology{Topology: topology.EncodeCommand(m.cfg.Limits.Attach(c))}})
 	return out.result, out.index, out.err
 }

@@ -81,6 +81,7 @@ type Config struct {
 
 	Limits     topology.Limits  // limits for definitions created through this node; the same on all nodes
 	MQTTLimits mqttstate.Limits // limits for the MQTT commands that this node proposes; the same on all nodes
+	Guard      Guard            // may be nil
 
 	GroupsPerNode int // queue groups per node, counting only groups with the default replica count; default 4
 	Replicas      int // replicas per queue group; default 3
@@ -106,6 +107,9 @@ type Config struct {
 	// ClockReady is closed once Clock can be trusted. Until then no MQTT state expires, because a wrong clock could expire it early. If
 	// ClockReady is nil, Clock is always trusted.
 	ClockReady <-chan struct{}
+
+	// Slow, if set, reports whether a node, which may be this one, is much slower than its peers.
+	Slow func(serverID string) bool
 }
 
 // Validate reports the first missing or invalid field.

@@ -34,13 +34,14 @@ const (
 //
 // The lease is renewed only while it is in use, so an idle node sends nothing.
 type Lease struct {
-	origin  time.Time
-	until   atomic.Int64 // expiry time of the lease, relative to the origin field
-	used    atomic.Bool  // whether the lease was used since the last renewal
-	waiters atomic.Int32
-	failing atomic.Bool // the last renewal failed
-	wake    chan struct{}
-	visible func(context.Context) error
+	origin   time.Time
+	until    atomic.Int64 // the end of the lease, as a duration since origin
+	used     atomic.Bool  // the lease was used since the last renewal
+	waiters  atomic.Int32
+	failing  atomic.Bool // the last renewal failed
+	declined atomic.Bool // the last read barrier requested no lease; see Meta.declinesLease
+	wake     chan struct{}
+	visible  func(context.Context) error
 
 	mu          sync.Mutex
 	unreachable time.Duration // time spent on failed requests since the meta leader last responded
@@ -98,11 +99,14 @@ func (l *Lease) await(ctx context.Context, t time.Time, unlessOffline bool) erro
 	}
 }
 
-// extend extends the lease after a successful read barrier. sent is the time at which the barrier was sent.
-func (l *Lease) extend(sent time.Time) {
+// extend records a completed read barrier that was sent at the given time.
+func (l *Lease) extend(sent time.Time) { l.coverUntil(sent.Add(leaseTerm)) }
+
+// coverUntil makes Covers true for all times before end.
+func (l *Lease) coverUntil(end time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.until.Store(max(l.until.Load(), int64(sent.Sub(l.origin)+leaseTerm)))
+	l.until.Store(max(l.until.Load(), int64(end.Sub(l.origin))))
 	l.signal()
 }
 
@@ -162,5 +166,12 @@ func (l *Lease) run(ctx context.Context, barrier func(context.Context) error, lo
 			log.Info("metadata lease renewed")
 		}
 		wait.Sleep(ctx, time.Duration(l.until.Load())-leaseTerm+leaseRenewal-time.Since(l.origin))
+		if l.declined.Load() && l.waiters.Load() == 0 { // there is no lease to renew, so wait for the next request
+			select {
+			case <-l.wake:
+			case <-time.After(leaseRenewal):
+			case <-ctx.Done():
+			}
+		}
 	}
 }

@@ -39,6 +39,7 @@ func (s *state) applyMQTT(origin *session, c *pb.MetaCommand, eff *effects) (r t
 	if s.level < level.Fourth && batch.RestoresExchanges() {
 		return r, nil, level.Require("restoring unfinished MQTT exchanges", level.Fourth, s.level)
 	}
+	batch.Level = s.level
 	outcomes, effects := s.mqtt.Apply(batch, func(name string) bool { return s.topology.VHost(name) != nil })
 	eff.evictions = append(eff.evictions, effects.Evictions...)
 	for _, ref := range effects.Delete {

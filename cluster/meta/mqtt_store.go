@@ -31,6 +31,11 @@ func (s *MQTTStore) Apply(ctx context.Context, c mqttstate.Command) (mqttstate.R
 	var decided atomic.Bool // set when the result arrives or ctx ends, whichever comes first
 	done := make(chan mqttstate.Outcome, 1)
 	open, isOpen := c.(mqttstate.Open)
+	if isOpen {
+		if err := s.m.cfg.guard().CheckSession(open); err != nil {
+			return mqttstate.Result{}, err
+		}
+	}
 	s.Submit(c, func(r mqttstate.Result, err error) {
 		if !decided.Swap(true) {
 			done <- mqttstate.Outcome{Result: r, Err: err}

@@ -20,8 +20,9 @@ const barrierEvery = 5 * time.Millisecond
 // barriers batches read barriers, which make reads linearizable. Callers that arrive while a barrier is in flight all share the next one.
 // They cannot use the one in flight, because it may miss a change made just before their call.
 type barriers struct {
-	wake  chan struct{}
-	index uint64 // commit index in the leader's latest response; owned by run
+	wake      chan struct{}
+	index     uint64    // commit index in the leader's latest response; owned by run
+	changedAt time.Time // when index last changed; owned by run
 
 	mu   sync.Mutex
 	next *barrier // the next barrier to send, shared by new callers; nil if there are no such callers
@@ -91,6 +92,10 @@ func (m *Meta) catchUp(ctx context.Context) error {
 	var err error
 	for ctx.Err() == nil {
 		holder, sent := m.leaseHolder(), time.Now()
+		declined := m.declinesLease()
+		if declined {
+			holder = ""
+		}
 		var index uint64
 		if index, err = m.requestReadIndex(ctx, holder); err != nil {
 			wait.Sleep(ctx, retryPause)
@@ -98,13 +103,18 @@ func (m *Meta) catchUp(ctx context.Context) error {
 			continue
 		}
 		m.lease.leaderResponded()
-		m.barriers.index = index
+		if index != m.barriers.index {
+			m.barriers.index, m.barriers.changedAt = index, time.Now()
+		}
 		if m.fsm.progress.await(ctx, index) < index {
 			break
 		}
 		if holder != "" && m.registered() {
 			m.lease.extend(sent)
+		} else if declined && m.registered() {
+			m.lease.coverUntil(sent) // a barrier without a lease still covers the requests that arrived before it
 		}
+		m.lease.declined.Store(declined)
 		return nil
 	}
 	switch {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/log/stall"
 )
 
@@ -18,6 +19,7 @@ type stallDetector struct {
 	limit  time.Duration
 	failed chan error // buffered
 	writes stall.Tracker
+	times  log.Times
 
 	mu    sync.Mutex
 	last  uint64
@@ -44,7 +46,9 @@ func (g *stallDetector) do(write func() error) error {
 	g.ticks[id] = 0
 	g.mu.Unlock()
 	g.writes.Begin()
+	began := time.Now()
 	err := write()
+	g.times.Add(time.Since(began))
 	g.writes.End()
 	g.mu.Lock()
 	delete(g.ticks, id)

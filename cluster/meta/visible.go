@@ -73,9 +73,9 @@ func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
 			continue
 		}
 		// Wait for a responsive node even if it has no lease, so that listings served by that node show the change. Wait for
-		// an unresponsive node only until its lease expires.
+		// an unresponsive or slow node only until its lease expires.
 		deadline := expired
-		if silent || !running[id] {
+		if silent || !running[id] || m.slow(id) {
 			if e, err := expiries(); err == nil { // on error, wait for the full timeout, which is always safe
 				deadline = e.of(id)
 			}

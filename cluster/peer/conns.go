@@ -63,7 +63,8 @@ type Conns struct {
 	cfg       ConnsConfig
 	notices   *notices
 	fence     fence
-	admission atomic.Pointer[admission] // shared with this node's server; nil until serve is called
+	admission atomic.Pointer[admission]     // shared with this node's server; nil before serve
+	delays    atomic.Pointer[pb.RaftDelays] // set by ReportDelays
 
 	mu     sync.Mutex
 	peers  map[string]*conn

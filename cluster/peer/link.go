@@ -49,7 +49,10 @@ type link struct {
 	number   uint64
 	inFlight []beatBatch // batches awaiting a response, oldest first
 	slow     *time.Timer // fires when the oldest batch in flight is overdue
-	failing  time.Time   // time at which the link went down or became slow; zero while the link is healthy
+	failing  time.Time   // when the link went down or became slow; zero while it is healthy
+
+	roundTrip  time.Duration  // of the latest batch that got a response
+	peerDelays *pb.RaftDelays // from the latest response; may be nil
 }
 
 // beat is a heartbeat of one group.
@@ -324,6 +327,7 @@ func (l *link) answered(answers *pb.RaftBeatAnswers) (beatBatch, error) {
 		return beatBatch{}, fmt.Errorf("unexpected response to heartbeat batch %d", answers.Number)
 	}
 	batch := l.inFlight[0]
+	l.roundTrip, l.peerDelays = time.Since(batch.sent), answers.Delays
 	l.inFlight[0] = beatBatch{}
 	l.inFlight = l.inFlight[1:]
 	l.checkHealth()

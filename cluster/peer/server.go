@@ -27,7 +27,10 @@ const (
 	connWindow       = 16 << 20
 	writeBufferBytes = 256 << 10 // gRPC borrows the buffer from a pool only while writing
 	keepaliveTime    = 10 * time.Second
-	keepaliveTimeout = 3 * time.Second
+	// gRPC also sets keepaliveTimeout as TCP_USER_TIMEOUT, so the kernel closes a busy connection once sent data has been
+	// unacknowledged for this long, without waiting for keepaliveTime. The value equals linkTimeout, after which a node
+	// closes the connection to a silent peer anyway. A shorter value would close connections that still count as working.
+	keepaliveTimeout = linkTimeout
 )
 
 // readBufferBytes returns the size of gRPC's read buffer. TLS has its own buffers, so with TLS a gRPC buffer would only add a copy.

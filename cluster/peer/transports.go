@@ -164,6 +164,7 @@ func (ts *Transports) Link(stream pb.Raft_LinkServer) error {
 		}
 		ts.cfg.Alarms(caller.ServerID, msg.Alarms)
 		answers := &pb.RaftBeatAnswers{Number: msg.Number, Answers: make([]*pb.RaftBeatAnswer, len(msg.Beats))}
+		answers.Delays = ts.cfg.Conns.delays.Load()
 		for i, b := range msg.Beats {
 			answers.Answers[i] = ts.beat(caller.ServerID, b)
 		}

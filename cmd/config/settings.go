@@ -314,8 +314,8 @@ func (s *Settings) resources() []Setting {
 		{Flag: "transient-bytes", Default: "0", Value: size(&c.TransientBytes),
 			Meaning: "Memory limit for messages in non-durable and exclusive queues. When half of it is used, the oldest messages are moved to disk. " +
 				"0 uses 1/8 of the node's memory, up to 64 MiB."},
-		{Flag: "log-cache", Default: "48MiB", Value: size(&c.CacheBytes),
-			Meaning: "Size of the memory cache for recently written messages and for messages read ahead from disk."},
+		{Flag: "log-cache", Default: "0", Value: size(&c.CacheBytes),
+			Meaning: "Size of the memory cache for recently written messages and for messages read ahead from disk. 0 uses 1/16 of the node's memory, up to 48 MiB."},
 		{Flag: "unconfirmed-bytes", Default: "16MiB", Value: size(&c.UnconfirmedBytes),
 			Meaning: "Maximum size of the published messages in flight from this node to the leader of one queue group. Publishers wait when the limit is reached."},
 		{Flag: "partial-message-buffer", OldFlag: "unfinished-bytes", Default: "0", Value: size(&c.UnfinishedBytes),
@@ -323,7 +323,7 @@ func (s *Settings) resources() []Setting {
 				"0 uses 1/32 of the node's memory, up to 256 MiB, but at least 4 times max_message_size."},
 		{Flag: "partial-message-buffer-total", OldFlag: "unfinished-total", Default: "0", Value: size(&c.UnfinishedTotal),
 			Meaning: "Memory limit across all connections for partially received messages and uncommitted transactions. " +
-				"When the limit is exceeded, the node closes connections that use more than an equal share of this memory and keep sending. " +
+				"At this limit, or earlier if the memory budget is short, publishers wait and take turns to finish. " +
 				"0 uses 1/4 of the node's memory."},
 		{Flag: "delivery-window", Default: "1MiB", Value: size(&c.DeliveryWindow),
 			Meaning: "Maximum size of the messages in flight to one consumer. A message is in flight until it is written to the socket."},

@@ -86,6 +86,8 @@ type nodeJSON struct {
 	DiskFreeAlarm  bool       `json:"disk_free_alarm"`
 	Listeners      []listener `json:"listeners"`
 	EnabledPlugins []string   `json:"enabled_plugins"`
+
+	MemoryBudget *memoryBudget `json:"memory_budget"`
 }
 
 // maintenance returns the maintenance status in rabbitmqctl's wording.

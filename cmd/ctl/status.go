@@ -131,6 +131,7 @@ func (s *nodeStatus) text(unit string) string {
 		}
 		fmt.Fprintf(&b, "%s: %s (%s %%)\n", part.name, in(part.bytes, unit), decimal(part.percent, 2))
 	}
+	b.WriteString(n.MemoryBudget.text(unit))
 	fmt.Fprintf(&b, "\nFile Descriptors\n\nTotal: %d, limit: %d\n", n.FDUsed, n.FDTotal)
 	fmt.Fprintf(&b, "\nFree Disk Space\n\nLow free disk space watermark: %s\nFree disk space: %s\n", in(n.DiskFreeLimit, unit), in(n.DiskFree, unit))
 	fmt.Fprintf(&b, "\nTotals\n\nConnection count: %d\nQueue count: %d\nVirtual host count: %d\n", s.Totals.Connections, s.Totals.Queues, s.vhosts)
@@ -158,6 +159,9 @@ func (s *nodeStatus) document() map[string]any {
 		"totals":                         map[string]any{"virtual_host_count": s.vhosts, "connection_count": s.Totals.Connections, "queue_count": s.Totals.Queues},
 		"uptime":                         n.Uptime / 1000,
 		"vm_memory_calculation_strategy": "rss", "vm_memory_high_watermark_limit": n.MemLimit, "vm_memory_high_watermark_setting": n.MemWatermark,
+	}
+	if n.MemoryBudget != nil {
+		d["memory_budget"] = n.MemoryBudget
 	}
 	if s.control != nil {
 		d["level"], d["known_level"] = s.control.Level, s.control.Known

@@ -32,11 +32,14 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/discovery"
 	"github.com/warrenmq/warren/cmd/node/internal/diskwatch"
 	"github.com/warrenmq/warren/cmd/node/internal/links"
+	"github.com/warrenmq/warren/cmd/node/internal/memory"
+	"github.com/warrenmq/warren/cmd/node/internal/mqttflows"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/outboxes"
 	"github.com/warrenmq/warren/cmd/node/internal/provision"
 	"github.com/warrenmq/warren/cmd/node/internal/quotas"
 	"github.com/warrenmq/warren/cmd/node/internal/removals"
+	"github.com/warrenmq/warren/cmd/node/internal/slownode"
 	"github.com/warrenmq/warren/cmd/node/internal/spilling"
 )
 
@@ -55,10 +58,13 @@ type builder struct {
 	discovery discovery.Plan
 	stores    datadir.Stores
 	clock     *cluster.Clock
+	memory    *memory.Monitor
 	conns     *peer.Conns
 	server    *peer.Server
+	slowNodes *slownode.Watcher
 
 	edge        *edge.Edge
+	mqttFlows   *mqttflows.Store
 	definitions *cluster.Definitions
 	leading     *cluster.Leading
 	routes      *routing.Table
@@ -83,6 +89,7 @@ type builder struct {
 func (b *builder) assemble(keys *security.Keys, incarnation string) error {
 	peerAddr := b.endpoints.Peers.Addr().String()
 	b.clock = cluster.NewClock(b.cfg.World.WallClock, b.cfg.Logger)
+	b.memory = b.newMemory()
 	b.outboxes = outboxes.New(b.cfg.Name, b.cfg.eventVHost(), b.cfg.amqp091().MaxPropertyBytes())
 	b.outboxes.Events.AMQP10 = b.cfg.Events.AMQP10
 	b.ineligible = nodestate.NewIneligibility(func(yield bool) { b.cluster.Host.Yield(yield) })
@@ -119,6 +126,7 @@ func (b *builder) assemble(keys *security.Keys, incarnation string) error {
 		b.routes.Apply(changes)
 		b.definitions.Changed(changes)
 		b.cluster.Engines.Changed(changes)
+		b.memory.Definitions.Changed(changes)
 		collect.ForgetCounters(&b.stats, changes)
 	})
 	b.cluster.Meta.WatchGroups(func([]meta.GroupInfo) { b.cluster.Engines.Raised() })
@@ -197,8 +205,10 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 		Transport: b.cluster.Transports.Transport(metaGroup),
 		Conns:     b.conns,
 		Members:   b.view.MetaMembers,
+		Slow:      b.view.Slow,
 		Replica:   b.cluster.Transports.Replica,
 		Limits:    b.cfg.ClusterLimits,
+		Guard:     b.memory.Definitions,
 
 		ClockReady: b.clock.Ready(),
 		Clock:      b.clock.Now,
@@ -222,6 +232,7 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 	}
 	b.cluster.Meta = m
 	m.Register(b.server)
+	b.slowNodes = slownode.New(slownode.Config{Self: b.cluster.Self.Node, Log: b.log, Meta: m, Conns: b.conns, Flags: b.cluster.Flags, Logger: b.cfg.Logger})
 	return nil
 }
 
@@ -235,7 +246,7 @@ func (b *builder) assembleAlarms() (err error) {
 	b.cluster.Alarms, err = alarm.New(alarm.Config{
 		Self: b.cluster.Self.Node, Resources: b.cfg.resources(),
 		Watermark: b.cfg.Watermark, DiskFreeLimit: b.cfg.DiskFreeLimit,
-		DiskNeeded: uint64(b.log.NeedsFor(int64(b.cfg.MaxMessageBytes))), MemoryLimit: b.cfg.MemoryLimit,
+		DiskNeeded: uint64(b.log.NeedsFor(int64(b.cfg.MaxMessageBytes))), MemoryLimit: b.followWatermark,
 		Tell: b.announceAlarms, Locate: b.view.StoredAt, Logger: b.cfg.Logger,
 	})
 	return err

@@ -25,7 +25,7 @@ func (b *builder) startCore(p *parts) (*core.Broker, error) {
 	cfg.Authenticator, cfg.ChannelsElsewhere = b.logins, b.roster.ChannelsElsewhere
 	cfg.Admission = adapt.Admission{Roster: b.roster, Meta: b.cluster.Meta}
 	cfg.Alarms, cfg.Stats, cfg.Changed, cfg.Logger = b.cluster.Alarms, &b.stats, b.management.ClientChanged, b.cfg.Logger
-	cfg.Quotas, cfg.Clock = b.quotas.Limiter, b.clock.Now
+	cfg.Quotas, cfg.Memory, cfg.Clock = b.quotas.Limiter, b.memory.Budget, b.clock.Now
 	cfg.Replicas = operator.NewQueues(b.queues(), b.view).Replicas
 	cfg.ClusterID = b.view.ClusterID
 	cfg.Events = outbox.ClientEvents{Publisher: b.outboxes.Events, Node: b.cfg.Name}
@@ -91,7 +91,7 @@ func (b *builder) serveClients(p *parts) error {
 	}
 	// Start shovels and federation links after the front ends that they connect to. Shutdown runs in reverse, so the links stop first.
 	supervisor := b.links.Open(links.Config{
-		ClusterName: b.cfg.ClusterName, PredeclaredShovels: b.cfg.PredeclaredShovels, Dial: b.cfg.World.Dial, Local: local,
+		ClusterName: b.cfg.ClusterName, PredeclaredShovels: b.cfg.PredeclaredShovels, Dial: b.cfg.World.Dial, Local: local, Memory: b.memory.Budget,
 		Meta: b.cluster.Meta, View: b.view, Edge: b.edge, Clock: b.clock, Events: b.outboxes.Events, Logger: b.cfg.Logger,
 	})
 	p.start("shovels and federation links", supervisor.Run)

@@ -132,7 +132,7 @@ type Config struct {
 	// as leader of its groups after a stall of 1 s.
 	StallTimeout time.Duration
 
-	// CacheBytes is the size of the log's memory cache. Default: 48 MiB.
+	// CacheBytes is the size of the log's memory cache. Default: 1/16 of the node's memory, up to 48 MiB.
 	CacheBytes int64
 
 	// UnconfirmedBytes limits the bytes in flight from this node to the leader of one queue group. Publishers wait at
@@ -142,7 +142,7 @@ type Config struct {
 	// UnfinishedBytes limits one connection's memory for partial messages and open transactions. A client is disconnected if it exceeds the
 	// limit. The default depends on the node's memory.
 	UnfinishedBytes uint64
-	// UnfinishedTotal limits all connections' memory for partial messages and open transactions. Default: a quarter of the node's memory.
+	// UnfinishedTotal is the limit for all connections together, at which publishers wait. Default: a quarter of the node's memory.
 	UnfinishedTotal uint64
 
 	// DeliveryWindow limits the bytes assigned to a consumer but not yet written to its socket. Default: 1 MiB. DeliveryBudget limits the

@@ -108,7 +108,7 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 		Clients: b.clients, Replication: b.replication,
 		Commands: &operator.Commands{Alarms: b.cluster.Alarms, Endpoints: b.endpoints, Ineligible: b.ineligible, EmptyCaches: b.log.EmptyCaches, Logs: c.Log},
 		Process: &operator.Process{
-			Name: c.Name, Version: c.Version, DataDir: c.DataDir, ConfigFiles: c.ConfigFiles, Started: b.started,
+			Name: c.Name, Version: c.Version, DataDir: c.DataDir, ConfigFiles: c.ConfigFiles, Started: b.started, Budget: b.memory.Budget,
 			Alarms: b.cluster.Alarms, Clients: b.clients, Endpoints: b.endpoints, Ineligible: b.ineligible, Logs: c.Log,
 		},
 	}
@@ -129,7 +129,7 @@ func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
 		Balancer: operator.Balancer{Meta: b.cluster.Meta, Host: b.cluster.Host, View: b.view},
 		Core: core.Config{
 			Clock: b.clock.Now, Queues: b.queues(), Cleanup: b.definitions, Lease: b.cluster.Meta.Lease(),
-			Stats: &b.stats, Quotas: b.quotas.Limiter, RelaxedRedeclare: c.RelaxedRedeclare,
+			Stats: &b.stats, Quotas: b.quotas.Limiter, Memory: b.memory.Budget, RelaxedRedeclare: c.RelaxedRedeclare,
 		},
 		Definitions: b.importer.VHosts, Access: b.cluster.Meta, Clients: b.roster, Dialer: b.clients, Messages: b.edge, Health: b.health.Health,
 		Authenticator: logins, Penalty: httpserver.Penalize, Login: login, Restrictions: m.Restrictions, Attempts: &b.attempts,

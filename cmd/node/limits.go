@@ -73,7 +73,15 @@ func (c *Config) transientBytes() uint64 {
 	return min(c.usableMemory()/8, 64<<20)
 }
 
-// coreLimits returns a core.Config with the settings filled in and the dependencies unset.
+// cacheBytes returns the size of the log's cache.
+func (c *Config) cacheBytes() int64 {
+	if c.CacheBytes != 0 {
+		return c.CacheBytes
+	}
+	return int64(min(c.usableMemory()/16, 48<<20))
+}
+
+// coreLimits returns the settings of the core, without its dependencies.
 func (c *Config) coreLimits() core.Config {
 	cfg := core.Config{
 		Node: c.Name, PublishTimeout: c.PublishTimeout, ConsumerTimeout: c.ConsumerTimeout,

@@ -21,8 +21,10 @@ func (b *builder) startMetrics(p *parts) error {
 	collectors := []func(*metrics.Families){ // metrics are written in this order
 		replication.Add,
 		b.disk.Collect,
+		b.slowNodes.Collect,
 		b.clock.AddMetrics,
 		b.spiller.Collect,
+		b.memory.Collect,
 		collect.Transactions{Edge: b.edge, Engines: b.cluster.Engines}.Collect,
 		collect.MQTT{Meta: b.cluster.Meta}.Collect,
 		b.xmppCluster().Collect,

@@ -15,7 +15,7 @@ import (
 // outlive the listeners.
 func (b *builder) startMQTT(p *parts, broker *core.Broker) (listener.Handler, error) {
 	settings := validOr(b.cfg.Protocols.MQTTSettings, mqtt.DefaultConfig())
-	server, err := mqtt.New(broker, mqtt.Cluster{Store: b.cluster.Meta.MQTT(), TakeOver: b.roster.TakeOver, CertName: b.cfg.Auth.CertLogin}, settings)
+	server, err := mqtt.New(broker, mqtt.Cluster{Store: b.cluster.Meta.MQTT(), Flows: b.mqttFlows, TakeOver: b.roster.TakeOver, CertName: b.cfg.Auth.CertLogin}, settings)
 	if err != nil {
 		return nil, err
 	}
@@ -48,5 +48,5 @@ func (b *builder) mqttJanitor(broker *core.Broker) *janitor.Janitor {
 
 func (b *builder) mqttManagement() management.MQTT {
 	converter := b.mqttConverter()
-	return management.MQTT{Store: b.cluster.Meta.MQTT(), Exchange: converter.Exchange, RoutingKey: converter.RoutingKey}
+	return management.MQTT{Store: b.cluster.Meta.MQTT(), Flows: b.mqttFlows, Exchange: converter.Exchange, RoutingKey: converter.RoutingKey}
 }

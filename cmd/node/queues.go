@@ -21,6 +21,7 @@ import (
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cluster/membership"
 	"github.com/warrenmq/warren/cmd/node/internal/adapt"
+	"github.com/warrenmq/warren/cmd/node/internal/mqttflows"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/removals"
 	"github.com/warrenmq/warren/cmd/node/internal/spilling"
@@ -62,7 +63,7 @@ func (b *builder) assembleQueues(incarnation string) (err error) {
 	b.removals = removals.New(&b.stats, queueLogger)
 	b.leading = &cluster.Leading{
 		Self: b.cluster.Self, Meta: b.cluster.Meta, Edge: b.edge, Engines: b.cluster.Engines, Liveness: b.cluster.Liveness, Clock: b.clock.Now,
-		Unused: b.definitions.Unused, Expired: b.definitions.Expired, DeadLetter: b.deadLetters.DeadLetter, Ledger: b.removals.Observe,
+		Unused: b.definitions.Unused, Expired: b.definitions.Expired, DeadLetter: b.deadLetters.DeadLetter, Ledger: b.removals.Observe, Memory: b.memory.Budget,
 		CountReturns: b.cfg.CountReturns, VHosts: &b.stats.VHosts, Filters: &b.stats.Filters, Releases: &b.stats.Releases, Logger: queueLogger,
 		DroppedAnnotations: &b.stats.DroppedAnnotations, Stopping: func() bool { return b.ineligible.Is(nodestate.ShuttingDown) },
 	}
@@ -100,6 +101,8 @@ func (b *builder) assembleHost() (err error) {
 		Forgot:         b.stores.MayHaveLost,
 		Preferred:      b.view.Preferred,
 		Yields:         b.view.CannotLead,
+		Slow:           b.view.Slow,
+		Flapping:       b.slowNodes.Flapping,
 		Clock:          b.clock.Now,
 		SnapshotLimits: b.cfg.World.SnapshotLimits,
 		Logger:         b.cfg.Logger,
@@ -121,6 +124,7 @@ func (b *builder) assembleEdge(hexIncarnation string) error {
 		Session:   queue.Session{Incarnation: incarnation, Epoch: b.cluster.Self.Epoch},
 		Local:     b.cluster.Engines,
 		Conns:     b.conns,
+		Memory:    b.memory.Budget,
 		Locate:    func(id queue.ID) (edge.Target, bool) { return cluster.Locate(b.cluster.Meta, id) },
 		Replicas:  b.view.Replicas,
 		HomeAlive: b.view.HomeAlive,
@@ -131,6 +135,7 @@ func (b *builder) assembleEdge(hexIncarnation string) error {
 
 		UnconfirmedBytes: b.cfg.UnconfirmedBytes, PublishTimeout: b.cfg.PublishTimeout,
 	})
+	b.mqttFlows = &mqttflows.Store{Flows: edge.NewFlows(b.edge), Meta: b.cluster.Meta, Engines: b.cluster.Engines, Logger: b.cfg.Logger}
 	b.edge.Register(b.server)
 	return nil
 }

@@ -30,6 +30,7 @@ func (b *builder) start(ctx context.Context, p *parts, afterReset bool) error {
 	p.start("cluster listener", func(ctx context.Context) error { return b.server.Run(ctx, b.endpoints.Peers) })
 	p.start("raft transports", b.cluster.Transports.Run)
 	p.start("alarms", b.cluster.Alarms.Run)
+	p.start("memory budget", b.memory.Run)
 	p.start("statistics", b.recorder.Run)
 	p.start("meta group", b.cluster.Meta.Run)
 	if err := b.awaitCluster(ctx, p); err != nil || ctx.Err() != nil {
@@ -83,6 +84,7 @@ func (b *builder) startQueues(p *parts) {
 	p.start("spilling of transient messages", b.spiller.Run)
 	p.start("discard warnings", b.removals.Run)
 	p.start("dead-lettering", b.deadLetters.Run)
+	p.start("slow node detection", b.slowNodes.Run)
 	p.start("queue groups", b.cluster.Host.Run)
 	p.start("edge", b.edge.Run)
 	p.start("definitions", b.definitions.Run)
@@ -92,6 +94,7 @@ func (b *builder) startQueues(p *parts) {
 	p.start("events", func(ctx context.Context) error { return b.outboxes.Events.Run(ctx, forEvents) })
 	p.start("firehose", func(ctx context.Context) error { return b.outboxes.Firehose.Run(ctx, forTraces) })
 	p.start("event exchange", b.eventExchange.Run)
+	p.start("MQTT flow cleanup", b.mqttFlows.Run)
 	p.start("quotas", b.quotas.Run)
 	p.start("transient queues", func(ctx context.Context) error {
 		b.leading.Lead(ctx, cluster.TransientGroup, b.cluster.Self.Epoch, b.transient)

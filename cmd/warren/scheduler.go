@@ -13,28 +13,39 @@ import (
 	"github.com/warrenmq/warren/cluster/tick"
 )
 
-// A node runs with GOMAXPROCS=1 until it needs more CPU. A message passes through about ten goroutines on each node, and with idle CPUs
-// available, Go wakes a thread at almost every handoff. Under moderate load, these wakeups cost more than the work itself. Even with
-// GOMAXPROCS=1, blocking system calls get their own threads.
+// A message passes through about ten goroutines on each node. If other CPUs are idle, Go wakes a thread at almost
+// every handoff, and under moderate load these wakeups cost more than the work itself. A node therefore runs with
+// the lowest GOMAXPROCS that meets its demand for CPU time. Blocking system calls still get their own threads.
 const (
 	loadInterval  = 200 * time.Millisecond // matches the disk stall monitor's interval, so one wakeup serves both
-	busyLoad      = 0.6                    // share of one CPU above which the node uses all CPUs
-	calmIntervals = 3                      // consecutive intervals at or below busyLoad before returning to one CPU
+	busyLoad      = 0.8                    // demand per CPU above which the node doubles its CPUs
+	calmLoad      = 0.6                    // the node halves its CPUs if the demand per remaining CPU would be at most this
+	calmIntervals = 3                      // consecutive calm intervals before the node halves its CPUs
 )
 
-// parallelism decides whether the process needs more than one CPU. Initially, the process uses all CPUs.
-type parallelism struct{ calm int }
-
-// observe records the last interval's load, in CPUs, and whether the process read from disk. An interval with disk reads counts as busy
-// even at low load, because with GOMAXPROCS=1 a blocked read would delay all other goroutines.
-func (p *parallelism) observe(load float64, diskReads bool) {
-	p.calm = min(p.calm+1, calmIntervals)
-	if load > busyLoad || diskReads {
-		p.calm = 0
-	}
+// parallelism decides how many CPUs the process uses.
+type parallelism struct {
+	cpus, limit int
+	calm        int // consecutive intervals in which half of the CPUs would have been enough
 }
 
-func (p *parallelism) single() bool { return p.calm == calmIntervals }
+// observe records the last interval's demand, in CPUs, and whether the process read from disk. Disk reads count as one
+// more CPU although they use no CPU time, because on a single CPU they would delay all other goroutines.
+func (p *parallelism) observe(demand float64, diskReads bool) {
+	if diskReads {
+		demand++
+	}
+	half := (p.cpus + 1) / 2
+	p.calm++
+	switch {
+	case demand > busyLoad*float64(p.cpus):
+		p.cpus, p.calm = min(2*p.cpus, p.limit), 0
+	case demand > calmLoad*float64(half):
+		p.calm = 0
+	case p.calm == calmIntervals:
+		p.cpus, p.calm = half, 0
+	}
+}
 
 // tuneScheduler adapts Go's scheduler to the load until ctx ends. Setting the GOMAXPROCS environment variable disables the tuning.
 func tuneScheduler(ctx context.Context, running *sync.WaitGroup, logger *slog.Logger) {
@@ -53,7 +64,8 @@ func tuneScheduler(ctx context.Context, running *sync.WaitGroup, logger *slog.Lo
 
 func adaptParallelism(ctx context.Context) error {
 	defer runtime.SetDefaultGOMAXPROCS()
-	var p parallelism
+	p := parallelism{cpus: runtime.GOMAXPROCS(0), limit: runtime.GOMAXPROCS(0)}
+	meter := demandMeter{tasks: os.DirFS("/proc/self/task")}
 	used, err := readUsage()
 	for at := time.Now(); err == nil; {
 		select {
@@ -61,14 +73,18 @@ func adaptParallelism(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		usedBefore, before, wasSingle := used, at, p.single()
+		if p.cpus == p.limit { // Go's default is in effect, and follows changes of the cgroup's CPU limit
+			p.limit = runtime.GOMAXPROCS(0)
+			p.cpus = p.limit
+		}
+		usedBefore, before, cpusBefore := used, at, p.cpus
 		used, err = readUsage()
 		at = time.Now()
-		p.observe(float64(used.cpu-usedBefore.cpu)/float64(at.Sub(before)), used.blocksRead > usedBefore.blocksRead)
+		p.observe(meter.demand(used.cpu-usedBefore.cpu, at.Sub(before)), used.blocksRead > usedBefore.blocksRead)
 		switch {
-		case p.single() == wasSingle:
-		case p.single():
-			runtime.GOMAXPROCS(1)
+		case p.cpus == cpusBefore:
+		case p.cpus < p.limit:
+			runtime.GOMAXPROCS(p.cpus)
 		default:
 			runtime.SetDefaultGOMAXPROCS()
 		}

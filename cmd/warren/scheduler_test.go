@@ -1,37 +1,52 @@
 package main
 
-import "testing"
+import (
+	"testing"
+	"testing/fstest"
+	"time"
+)
 
-func TestSchedulerUsesOneCPUAtLowLoadAndAllCPUsAtHighLoad(t *testing.T) {
-	var p parallelism
+func TestParallelismFollowsTheDemandInSteps(t *testing.T) {
+	p := parallelism{cpus: 6, limit: 6}
 	for i, step := range []struct {
-		load      float64
-		intervals int
-		single    bool
+		demand          float64
+		intervals, cpus int
 	}{
-		{0, 0, false},
-		{0.1, calmIntervals - 1, false},
-		{0.1, 1, true},
-		{busyLoad, 100, true},
-		{0.9, 1, false}, // one busy interval switches back to all CPUs
-		{0.1, calmIntervals - 1, false},
-		{3, 1, false},
-		{0.1, calmIntervals - 1, false},
-		{0, 1, true},
+		{0.1, calmIntervals - 1, 6},
+		{0.1, 1, 3},
+		{0.1, 2 * calmIntervals, 1},
+		{0.7, 100, 1},
+		{0.9, 1, 2},   // one busy interval switches back to all CPUs
+		{0.7, 100, 2}, // a demand between the two thresholds changes nothing
+		{0.1, calmIntervals - 1, 2},
+		{2, 100, 4},
+		{9, 100, 6},
 	} {
 		for range step.intervals {
-			p.observe(step.load, false)
+			p.observe(step.demand, false)
 		}
-		if p.single() != step.single {
-			t.Fatalf("step %d: single is %v after %d intervals at load %v", i, p.single(), step.intervals, step.load)
+		if p.cpus != step.cpus {
+			t.Fatalf("step %d: %d CPUs after %d intervals at demand %v, want %d", i, p.cpus, step.intervals, step.demand, step.cpus)
 		}
 	}
 }
 
-func TestDiskReadsUseAllCPUs(t *testing.T) {
-	p := parallelism{calm: calmIntervals}
+func TestDiskReadsAddACPU(t *testing.T) {
+	p := parallelism{cpus: 1, limit: 8}
 	p.observe(0.1, true)
-	if p.single() {
-		t.Error("a node that reads from disk stays on one CPU")
+	if p.cpus != 2 {
+		t.Errorf("a node that reads from disk uses %d CPUs, want 2", p.cpus)
+	}
+}
+
+func TestDemandIncludesTheTimeSpentWaitingForACPU(t *testing.T) {
+	thread := &fstest.MapFile{Data: []byte("1 9000000000 1\n")}
+	m := demandMeter{tasks: fstest.MapFS{"7/schedstat": thread}}
+	if got := m.demand(time.Second/4, time.Second); got != 0.25 {
+		t.Errorf("the demand without an earlier reading is %v, want 0.25", got)
+	}
+	thread.Data = []byte("1 9750000000 1\n")
+	if got := m.demand(time.Second/4, time.Second); got != 1 {
+		t.Errorf("the demand is %v, want 1", got)
 	}
 }

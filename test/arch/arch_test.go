@@ -37,7 +37,7 @@ var mayImport = map[string][]string{
 	"broker/filter":   {"broker/format10", "broker/queue", "broker/selector", "broker/wire", "broker/wire10"},
 	"broker/leader":   {"broker/filter", "broker/message", "broker/queue", "broker/stats"},
 	"broker/mqttstate": {
-		"broker/mqttstate", "broker/queue", "broker/topicfilter",
+		"broker/level", "broker/mqttstate", "broker/queue", "broker/topicfilter",
 	},
 	"broker/topicfilter": {},
 	"broker/workerstate": {"broker/topology"},
@@ -149,12 +149,12 @@ func checkFile(t *testing.T, rel, path string) {
 }
 
 // rule returns the allowed imports of pkg: the mayImport entry with the longest matching prefix, that prefix's
-// internal packages, and the wait package in pkg's top-level directory.
+// internal packages, the memory budget, and the wait package in pkg's top-level directory.
 func rule(pkg string) (allowed []string, ok bool) {
 	for p := pkg; p != "."; p = filepath.Dir(p) {
 		if allowed, ok = mayImport[p]; ok {
 			top, _, _ := strings.Cut(p, "/")
-			return slices.Concat(allowed, []string{p + "/internal", top + "/internal/wait"}), true
+			return slices.Concat(allowed, []string{p + "/internal", top + "/internal/wait", "broker/internal/budget"}), true
 		}
 	}
 	return nil, false

@@ -27,6 +27,11 @@ func (n *Node) FreeMemory(ctx context.Context) error {
 	return n.call(ctx, http.MethodPost, "/api/warren/nodes/"+url.PathEscape(n.Name)+"/collection", "", nil)
 }
 
+// Rebalance spreads the queue leaders over the nodes, including nodes that have failed repeatedly.
+func (n *Node) Rebalance(ctx context.Context) error {
+	return n.call(ctx, http.MethodPost, "/api/rebalance/queues", "", nil)
+}
+
 // LimitVHost sets one limit of a virtual host.
 func (n *Node) LimitVHost(ctx context.Context, vhost, name string, value int64) error {
 	return n.call(ctx, http.MethodPut, "/api/vhost-limits/"+url.PathEscape(vhost)+"/"+name, fmt.Sprintf(`{"value":%d}`, value), nil)

@@ -920,6 +920,11 @@ await test("what_a_node_does_is_drawn", async () => {
   await page.locator(".chart", { hasText: "CPU" }).getByText(/[1-9]\S*%$/).waitFor();
 });
 
+await test("node_page_shows_the_memory_budget", async () => {
+  await goto("nodes/n1");
+  await page.getByRole("row", { name: /^definitions / }).getByText(/^[1-9]\S* [kKM]B$/).waitFor();
+});
+
 await test("a_log_is_followed", async () => {
   await goto("nodes/n1");
   await page.getByRole("link", { name: "Log", exact: true }).click();

@@ -48,6 +48,7 @@ func proofs() []proof {
 		{"garbage", "random bytes, mutated frames and wrong fields against a live node", 5 * time.Minute, garbage},
 		{"connections", "10,000 idle clients with and without TLS: memory for each, all back at once; 1,000 clients that never log in", 10 * time.Minute, connections},
 		{"flood", "publishers and consumers that never read or acknowledge: each node's memory stays within its budgets", 15 * time.Minute, flood},
+		{"overload", "ten times the load that fits in 512 MiB, over each protocol: no node exceeds its memory, nothing is lost, other clients keep working (-phase)", 30 * time.Minute, overloadPhases},
 		{"elastic", "3 to 5 to 3 nodes, a replaced disk and rolling restarts under 2,000 confirmed msg/s: nothing lost, no gap above 2 s", 30 * time.Minute, elastic},
 		{"stranger", "a wrong secret, a node of another cluster, a second node of one name: refused, with a line on both sides", 5 * time.Minute, stranger},
 	}
@@ -55,10 +56,11 @@ func proofs() []proof {
 
 // run holds the options and the output of a proof.
 type run struct {
-	short bool // the -short flag: run a reduced version, as `make test-full` does
-	times int  // the -n flag; 0 selects the default
-	keep  bool // keep the directories of failed clusters
-	out   io.Writer
+	short  bool     // run the short form, as make test-full does
+	times  int      // the -n flag; 0 selects the default
+	keep   bool     // keep the directories of failed clusters
+	phases []string // the -phase flags
+	out    io.Writer
 }
 
 // printf prints one line of results.
@@ -95,6 +97,10 @@ func command(ctx context.Context, args []string, out io.Writer) error {
 	flags.BoolVar(&r.short, "short", false, "the short form that make test-full runs")
 	flags.IntVar(&r.times, "n", 0, "how many times to repeat, or how much, as the list says (default: the proof's own)")
 	flags.BoolVar(&r.keep, "keep", false, "leave logs and data of a cluster behind after a failure")
+	flags.Func("phase", "run only these phases of the overload proof, such as stalled-mqtt, stalled or mqtt (comma separated)", func(list string) error {
+		r.phases = append(r.phases, strings.Split(list, ",")...)
+		return nil
+	})
 	var names []string
 	for rest := args; ; { // flags may come before or after the proof name
 		if err := flags.Parse(rest); err != nil {

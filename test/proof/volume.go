@@ -52,7 +52,8 @@ func runVolume(ctx context.Context, r *run, name string, v workload.Volume, queu
 			return v.Messages - left
 		}, v.Messages)
 		final := history.Event{Type: history.Checkpoint, Since: rec.Now(), Final: true}
-		stalled = errors.Join(stalled, limited(ctx, stallLimit, w.AwaitHome)) // let leaders settle first; a change during the drain could repeat a delivery
+		// A later leader change could repeat a delivery, so return the leadership to the killed nodes now, despite their backoff.
+		stalled = errors.Join(stalled, w.Nodes[0].Rebalance(ctx), limited(ctx, stallLimit, w.AwaitHome))
 		clients.Drain()
 		for len(rec.Overdue(final)) > 0 && rec.Now() < final.Since+drainLimit && ctx.Err() == nil {
 			time.Sleep(time.Second)

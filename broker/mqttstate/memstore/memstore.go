@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/rand"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/mqttstate"
@@ -15,6 +16,9 @@ import (
 type Cluster struct {
 	Limits      mqttstate.Limits // set it before the first command
 	deleteQueue func(vhost, name string)
+
+	// Level is the cluster level at which commands are applied.
+	Level atomic.Uint64
 
 	mu       sync.Mutex
 	state    *mqttstate.State
@@ -65,6 +69,7 @@ func (s *Store) Apply(_ context.Context, command mqttstate.Command) (mqttstate.R
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	batch.Level = c.Level.Load()
 	outcomes, effects := c.state.Apply(batch, func(string) bool { return true })
 	for _, q := range effects.Delete {
 		if c.deleteQueue != nil {

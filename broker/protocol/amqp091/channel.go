@@ -171,7 +171,7 @@ func (ch *channel) closingFrame(f wire.Frame) error {
 // shutDown stops the channel's output and releases its subscriptions. Releasing a subscription requeues its unacknowledged messages.
 func (ch *channel) shutDown() (released []core.Subscription) {
 	ch.session.Stop()
-	ch.c.client.Unreserve(ch.content.reserved)
+	ch.c.client.ReleasePartial(&ch.content.reserved)
 	if ch.tx != nil {
 		ch.tx.messages.Rollback()
 	}

@@ -3,6 +3,7 @@ package amqp091
 import (
 	"context"
 
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -12,8 +13,9 @@ type content struct {
 	publish  wire.BasicPublish
 	header   wire.ContentHeader // points into the raw field
 	raw      []byte
-	body     []byte // the body received so far, if it spans several frames
-	reserved uint64 // bytes of the raw and body buffers that count against the limit on partial messages (AssemblyBytes)
+	body     []byte       // the body received so far, if it spans several frames
+	capacity int          // bytes reserved for body
+	reserved core.Partial // the memory of raw and body
 }
 
 type contentState uint8
@@ -25,7 +27,6 @@ const (
 )
 
 const (
-	bodyFirst  = 256 << 10 // largest buffer allocated up front for a body, however large its announced size
 	bodyKept   = 256 << 10 // largest body buffer that a connection keeps for reuse
 	headerKept = 4 << 10   // largest header buffer that a channel keeps for reuse
 )
@@ -76,9 +77,7 @@ func (ch *channel) header(ctx context.Context, payload []byte) error {
 		return ch.complete(ctx, nil)
 	}
 	c.state = contentBody
-	c.reserved = uint64(len(payload))
-	if err := ch.c.client.Reserve(c.reserved); err != nil {
-		c.reserved = 0
+	if err := ch.c.client.ReservePartial(&c.reserved, len(c.raw), len(c.raw)); err != nil {
 		return causedBy(basicPublish, err)
 	}
 	return nil
@@ -97,32 +96,41 @@ func (ch *channel) body(ctx context.Context, part []byte) error {
 	case size == missing && len(c.body) == 0:
 		return ch.complete(ctx, part)
 	}
-	if err := ch.keep(part); err != nil {
+	if err := ch.reserveBody(ctx, len(c.body)+len(part)); err != nil {
 		return causedBy(basicPublish, err)
 	}
+	if c.state != contentBody {
+		return nil // the channel was closed during the wait for memory
+	}
+	ch.keep(part)
 	if uint64(len(c.body)) < c.header.BodySize {
 		return nil
 	}
 	return ch.complete(ctx, c.body)
 }
 
-// keep appends part to the body. The buffer grows with the bytes received, so announcing a huge body does not cause a huge allocation.
-func (ch *channel) keep(part []byte) error {
-	c := &ch.content
-	if err := ch.c.client.Reserve(uint64(len(part))); err != nil {
+// reserveBody waits until the node has memory for at least the first size bytes of the body.
+func (ch *channel) reserveBody(ctx context.Context, size int) error {
+	c, client := &ch.content, ch.c.client
+	if size > c.capacity {
+		c.capacity = client.PartialCapacity(size, int(c.header.BodySize))
+	}
+	if err := client.ReservePartial(&c.reserved, len(c.raw)+size, len(c.raw)+c.capacity); err != nil {
 		return err
 	}
-	c.reserved += uint64(len(part))
+	return client.AwaitMemory(ctx)
+}
+
+// keep appends part to the body.
+func (ch *channel) keep(part []byte) {
+	c := &ch.content
 	if c.body == nil {
 		c.body, ch.c.spareBody = ch.c.spareBody[:0], nil
 	}
-	if need := len(c.body) + len(part); need > cap(c.body) {
-		grown := make([]byte, len(c.body), max(need, min(int(c.header.BodySize), max(2*cap(c.body), bodyFirst))))
-		copy(grown, c.body)
-		c.body = grown
+	if len(c.body)+len(part) > cap(c.body) {
+		c.body = append(make([]byte, 0, c.capacity), c.body...)
 	}
 	c.body = append(c.body, part...)
-	return nil
 }
 
 // complete publishes the message and prepares for the next one.
@@ -131,8 +139,8 @@ func (ch *channel) complete(ctx context.Context, body []byte) error {
 	c.state = contentNone
 	err := ch.publish(ctx, body)
 	ch.c.publication.Message.Body = nil
-	ch.c.client.Unreserve(c.reserved)
-	c.reserved = 0
+	ch.c.client.ReleasePartial(&c.reserved)
+	c.capacity = 0
 	if cap(c.body) <= bodyKept && cap(c.body) > cap(ch.c.spareBody) {
 		ch.c.spareBody = c.body
 	}

@@ -131,31 +131,7 @@ func TestA9PartialMessageBufferIsBounded(t *testing.T) {
 		b = wire.AppendFrame(b, wire.FrameHeader, channel+1, []byte{0, 60, 0, 0, 0, 0, 0, 0, 0, 1, 0x86, 0xA0, 0, 0})
 		c.Write(wire.AppendFrame(b, wire.FrameBody, channel+1, part))
 	}
-	c.ExpectClose(506, "RESOURCE_ERROR - more than 150000 bytes of unfinished messages on one connection")
-}
-
-// The total size of partially received messages is limited across all connections. Closing a connection frees its share.
-func TestPartialMessagesAreBoundedAcrossConnections(t *testing.T) {
-	_, address := start(t, func(c *amqptest.Config) {
-		c.MaxMessageBytes, c.AssemblyBytes, c.AssemblyTotal = 100_000, 100_000, 200_000
-	})
-	half := func() *amqptest.Client {
-		c := amqptest.Open(t, address)
-		c.Channel(1)
-		b := wire.AppendMethodFrame(nil, 1, &wire.BasicPublish{RoutingKey: "q"})
-		b = wire.AppendFrame(b, wire.FrameHeader, 1, []byte{0, 60, 0, 0, 0, 0, 0, 0, 0, 1, 0x86, 0xA0, 0, 0})
-		c.Write(wire.AppendFrame(b, wire.FrameBody, 1, make([]byte, 90_000)))
-		return c
-	}
-	first, second := half(), half()
-	for _, c := range []*amqptest.Client{first, second} {
-		c.Channel(2) // a round trip, to ensure that the broker has read the partial message
-	}
-	half().ExpectClose(506, "RESOURCE_ERROR - more than 200000 bytes of unfinished messages on all connections")
-	first.Send(0, &wire.ConnectionClose{ReplyCode: 200})
-	amqptest.Expect[*wire.ConnectionCloseOk](first, 0)
-	first.ExpectEOF()
-	half().Channel(2)
+	c.ExpectClose(506, "RESOURCE_ERROR - more than 150000 bytes of unfinished messages on one connection; use smaller transactions or raise partial_message_buffer")
 }
 
 // Properties and bodies of any size are delivered unchanged (compatibility row G5).

@@ -28,6 +28,8 @@ func (s source) Read(p []byte) (int, error) {
 	if (c.closing.Load() != 0 && !c.ended) || c.client.Woken() {
 		return 0, os.ErrDeadlineExceeded // Interrupt works by expiring the deadline; the call above may have undone that, so fail the read here
 	}
+	c.client.SetReading(true)
+	defer c.client.SetReading(false)
 	n, err := c.nc.Read(p)
 	if c.shouldRecheck(err) {
 		n, err = c.nc.Read(p)
@@ -114,6 +116,9 @@ func (c *conn) read(ctx context.Context) error {
 // dispatch handles a frame, and reports whether the client has closed the connection.
 func (c *conn) dispatch(ctx context.Context, f wire.Frame) (closed bool) {
 	closed, err := c.frame(ctx, f)
+	if !closed && err == nil {
+		err = c.client.AwaitMemory(ctx)
+	}
 	switch {
 	case closed:
 		return true

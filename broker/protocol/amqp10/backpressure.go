@@ -55,7 +55,9 @@ func (b *nodeBacklog) exceeds(limit uint64) (relief <-chan struct{}, exceeded bo
 // hold buffers a message that backpressure has blocked, until publisher.resume can publish it.
 func (p *publisher) hold(d *incoming) {
 	kept := *d
-	kept.payload, kept.tag = bytes.Clone(d.payload), bytes.Clone(d.tag)
+	if !d.owned {
+		kept.payload, kept.tag = bytes.Clone(d.payload), bytes.Clone(d.tag)
+	}
 	p.held = append(p.held, kept)
 	if len(p.held) == 1 {
 		p.link.setPaused(true)
@@ -145,6 +147,7 @@ func (p *publisher) close(context.Context, ending) {
 // addHeld adjusts the count of bytes buffered under backpressure. While that count is too high, session windows are not renewed.
 func (c *conn) addHeld(bytes int64) {
 	c.backlog.bytes += bytes
+	c.client.AddBlocked(bytes)
 	c.server.held.add(bytes, c.limits.AssemblyTotal)
 	congested := uint64(c.backlog.bytes) > c.limits.AssemblyBytes/8
 	if c.congested.Swap(congested) && !congested {

@@ -136,6 +136,9 @@ func (c *conn) read(ctx context.Context) error {
 		}
 		c.writer.AwaitRoom(ctx)
 		c.awaitBacklog(ctx)
+		if err := c.client.AwaitMemory(ctx); err != nil {
+			return endReason(ctx)
+		}
 	}
 }
 

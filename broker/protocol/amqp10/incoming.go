@@ -1,8 +1,10 @@
 package amqp10
 
 import (
+	"bytes"
 	"context"
 
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
@@ -10,10 +12,22 @@ import (
 type incoming struct {
 	id      uint32
 	settled bool
+	owned   bool                 // the payload does not point into the read buffer
 	state   wire10.DeliveryState // the transactional state, or nil outside a transaction
 	tag     []byte
 	payload []byte
 }
+
+// partialDelivery is a delivery whose last transfer has not arrived. Its size is unknown, so its payload is kept in chunks.
+type partialDelivery struct {
+	incoming // without the payload
+	chunks   [][]byte
+	size     int // total length of the chunks
+	reserved core.Partial
+}
+
+// chunkBytes is the size up to which small transfers are appended to the same chunk.
+const chunkBytes = 16 << 10
 
 func (s *session) transfer(ctx context.Context, t *wire10.Transfer, payload []byte) error {
 	l, err := s.link(t.Handle)
@@ -87,8 +101,11 @@ func (l *link) transfer(ctx context.Context, t *wire10.Transfer, payload []byte)
 		if err := l.addPart(d); err != nil || t.More {
 			return err
 		}
-		*d = *l.partial
-		l.dropPartial()
+		p := l.partial
+		*d = p.incoming
+		d.payload, d.owned = bytes.Join(p.chunks, nil), true
+		l.partial, p.chunks = nil, nil
+		defer c.client.ReleasePartial(&p.reserved)
 	}
 	switch mode := l.attach.SenderSettleMode; {
 	case mode == wire10.SenderSettled && !d.settled:
@@ -121,7 +138,7 @@ func (l *link) checkTransfer(t *wire10.Transfer, size int) error {
 	case t.ReceiverSettleMode.Or(wire10.ReceiverFirst) == wire10.ReceiverSecond && !t.Settled:
 		return linkErrorf(wire10.NotImplemented, "rcv-settle-mode second is not supported")
 	case p != nil:
-		size += len(p.payload)
+		size += p.size
 	}
 	if limit := l.s.c.limits.MaxMessageBytes; uint64(size) > limit {
 		return sessionErrorf(wire10.MessageSizeExceeded, "message size (%d bytes) > maximum message size (%d bytes)", size, limit)
@@ -135,16 +152,22 @@ const (
 	maxTxnIDBytes       = 32
 )
 
-// addPart buffers a frame, which counts against the limit on partial messages.
+// addPart buffers a frame. The reader waits for the frame's memory before it reads the next one.
 func (l *link) addPart(d *incoming) error {
-	if err := l.s.c.client.Reserve(uint64(len(d.payload))); err != nil {
-		return err
-	}
 	if l.partial == nil {
-		l.partial = &incoming{id: d.id, tag: append([]byte(nil), d.tag...)}
+		l.partial = &partialDelivery{incoming: incoming{id: d.id, tag: append([]byte(nil), d.tag...)}}
 	}
 	p := l.partial
-	p.payload, p.settled = append(p.payload, d.payload...), p.settled || d.settled
+	p.size += len(d.payload)
+	if err := l.s.c.client.ReservePartial(&p.reserved, p.size, p.size); err != nil {
+		return err
+	}
+	if last := len(p.chunks) - 1; last >= 0 && len(p.chunks[last]) < chunkBytes {
+		p.chunks[last] = append(p.chunks[last], d.payload...)
+	} else {
+		p.chunks = append(p.chunks, bytes.Clone(d.payload))
+	}
+	p.settled = p.settled || d.settled
 	if d.state != nil {
 		p.state = d.state
 	}
@@ -153,7 +176,7 @@ func (l *link) addPart(d *incoming) error {
 
 func (l *link) dropPartial() {
 	if l.partial != nil {
-		l.s.c.client.Unreserve(uint64(len(l.partial.payload)))
+		l.s.c.client.ReleasePartial(&l.partial.reserved)
 		l.partial = nil
 	}
 }

@@ -22,8 +22,8 @@ type link struct {
 	sender   sender
 
 	// For a link on which the client sends.
-	creditWindow uint32    // credit granted at a time; guarded by session.mu once the opener returns
-	partial      *incoming // incompletely received delivery; used only by the reader goroutine
+	creditWindow uint32           // credit granted at a time; guarded by session.mu once the opener returns
+	partial      *partialDelivery // the delivery whose last frame has not arrived; used only by the reader
 
 	// Guarded by session.mu. If the client is the receiving end, link.sender maintains deliveryCount and credit.
 	deliveryCount, credit uint32

@@ -39,6 +39,12 @@ type publishScratch struct {
 	names       wire.Interner
 }
 
+// dropPayload removes the references to the last message, which may be in a large buffer.
+func (s *publishScratch) dropPayload() {
+	s.publication.Message.Body, s.publication.View = nil, message.View{}
+	s.message.To, s.message.Subject = nil, nil
+}
+
 func newPublisher(l *link, to address) *publisher { return &publisher{link: l, to: to} }
 
 // openPublisher opens a plain publishing link. It accepts every link from a sending client, so it must be last in receiverOpeners.
@@ -102,7 +108,7 @@ func (p *publisher) attempt(ctx context.Context, d *incoming) error {
 		c.scratch = new(publishScratch)
 	}
 	pub := &c.scratch.publication
-	defer func() { pub.Message.Body = nil }() // Body may point into a large buffer, which must not be kept alive
+	defer c.scratch.dropPayload()
 	if err := p.prepare(ctx, d, c.scratch); err != nil {
 		return p.reject(d, err)
 	}

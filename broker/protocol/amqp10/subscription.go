@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/filter"
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire10"
 )
@@ -290,6 +291,12 @@ func (sub *subscription) checkReplacement(ctx context.Context, old *topology.Que
 	})
 	if err != nil {
 		return err
+	}
+	const replacementBytes = 64 << 10 // generous, to leave room for concurrent declarations
+	definitions := c.limits.Memory.Account(budget.Definitions, old.VHost)
+	defer definitions.Close()
+	if err := definitions.CheckFit(replacementBytes); err != nil {
+		return linkErrorf(wire10.ResourceLimitExceeded, "cannot replace the subscription: %v", err)
 	}
 	return sub.s.core.CheckConsume(ctx, sub.queue, options)
 }

@@ -29,7 +29,8 @@ type acks struct {
 
 	unreleased map[uint16]exchange // by packet ID
 	nextNumber uint64
-	unstaged   uint64 // QoS 2 messages numbered below this have already left conn.batch
+	unstaged   uint64 // exchanges with a lower number are not in the connection's batches
+	staleBelow uint64 // exchanges with a lower number date from before a forced recovery
 }
 
 type pendingAck struct {
@@ -55,11 +56,11 @@ type receipt struct {
 }
 
 // restore loads the unfinished QoS 2 exchanges from a session record.
-func (a *acks) restore(record *mqttstate.Session) {
+func (a *acks) restore(record *mqttstate.Session, staleBelow uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.nextNumber = max(a.nextNumber, record.NextNumber)
-	a.unstaged = a.nextNumber
+	a.unstaged, a.staleBelow = a.nextNumber, staleBelow
 	for _, in := range record.Inbound {
 		a.setExchange(in.PacketID, exchange{number: in.Number})
 	}
@@ -79,9 +80,8 @@ func (a *acks) expect(qos uint8, id uint16, dup bool) (r receipt, err error) {
 	ack := pendingAck{kind: packet.PUBACK, id: id}
 	if qos == 2 {
 		e, known := a.unreleased[id]
-		// A session restored from a backup may list a QoS 2 handshake that the client has since completed. A PUBLISH with that packet ID
-		// and without DUP is therefore a new message, and must not be dropped as a duplicate.
-		if !dup && !e.current && mqttstate.IsRestored(e.number) {
+		// A restore or a forced recovery can bring back a finished exchange, whose ID the client now uses for a new message.
+		if !dup && !e.current && (mqttstate.IsRestored(e.number) || e.number < a.staleBelow) {
 			known = false
 		}
 		if !known {
@@ -139,11 +139,19 @@ func (a *acks) isStaged(id uint16) bool {
 	return known && e.number >= a.unstaged
 }
 
-// unstage records that the messages in conn.batch are being published. It returns the lowest publish number that may still be resent.
-func (a *acks) unstage() (floor uint64) {
+// peekNumber returns the number that the next new exchange will get.
+func (a *acks) peekNumber() uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.unstaged, floor = a.nextNumber, a.nextNumber
+	return a.nextNumber
+}
+
+// unstage notes that the messages with a number below next are being published. It returns the lowest number that the client
+// may still resend.
+func (a *acks) unstage(next uint64) (floor uint64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.unstaged, floor = next, next
 	for _, e := range a.unreleased {
 		floor = min(floor, e.number)
 	}
@@ -190,10 +198,8 @@ func (a *acks) fail(tag uint64, err error) {
 		a.refuse(tag, reason)
 		return
 	}
-	// The client may reuse the packet ID after a negative PUBREC. Remove the ID from the session record first, or a resumed session could
-	// mistake the next message with that ID for a resend.
-	forget := mqttstate.Update{Key: c.key, Generation: c.session.generation, Forget: []uint16{ack.id}}
-	c.server.cluster.Store.Submit(forget, func(_ mqttstate.Result, err error) {
+	// The client reuses the packet ID after a negative PUBREC, so remove the ID from the session record first.
+	c.flows.submit(mqttstate.Update{Forget: []uint16{ack.id}}, func(err error) {
 		if err != nil {
 			c.stop(err)
 			return

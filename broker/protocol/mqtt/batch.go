@@ -3,19 +3,30 @@ package mqtt
 import (
 	"bytes"
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// batch holds the packets waiting for a meta group commit. It is committed before the next socket read, so packets that
-// arrive together share a commit. Once a message is in the batch, later messages are added too, to keep order.
+// batch holds packets that share a commit (commit.go). While a message waits in a batch, later messages are batched too, to
+// keep their order.
 type batch struct {
 	messages []staged
 	update   mqttstate.Update
+
+	kept      int // the number of messages that were copied out of the read buffer
+	keptBytes int
+	memory    *budget.Account // holds keptBytes
+
+	// Set when the commit starts.
+	nextNumber uint64          // the publish numbers of later batches start here
+	outcome    chan error      // nil if the batch has no QoS 2 steps
+	pending    context.Context // canceled when the outcome has arrived
 }
 
 type staged struct {
@@ -26,6 +37,9 @@ type staged struct {
 var batches = sync.Pool{New: func() any { return new(batch) }}
 
 func (b *batch) hasMessages() bool { return b != nil && len(b.messages) > 0 }
+
+// hasPubrel reports whether the batch has a PUBREL for the packet ID.
+func (b *batch) hasPubrel(id uint16) bool { return b != nil && slices.Contains(b.update.Forget, id) }
 
 func (c *conn) openBatch() *batch {
 	if c.batch == nil {
@@ -50,32 +64,7 @@ func (c *conn) stage(ctx context.Context, in *incoming) error {
 	return nil
 }
 
-// commit stores the batch's retained messages, records its QoS 2 packet IDs, and then publishes, in that order. Storing precedes
-// publishing, or a client that subscribed in between would get the message neither live nor retained. Storing also precedes recording: a
-// resent message whose packet ID is recorded is not stored again, so a failure between the two steps would lose the retained message.
-func (c *conn) commit(ctx context.Context) error {
-	b := c.batch
-	if b == nil {
-		return nil
-	}
-	c.batch = nil
-	c.client.Flush()
-	if err := c.storeRetained(ctx, b.messages); err != nil {
-		return err
-	}
-	if err := c.commitPacketIDs(ctx, b); err != nil {
-		return err
-	}
-	if err := c.publishStaged(ctx, b.messages); err != nil {
-		return err
-	}
-	clear(b.messages)
-	*b = batch{messages: b.messages[:0]} // do not reuse the slices of b.update, because the Store may retain them
-	batches.Put(b)
-	return nil
-}
-
-// storeRetained stores each message that has the retain flag. A message that exceeds a limit is reported as failed.
+// storeRetained stores the messages that have the retain flag, and fails those that exceed a limit.
 func (c *conn) storeRetained(ctx context.Context, messages []staged) error {
 	type outcome struct {
 		m   *staged
@@ -121,36 +110,13 @@ func (c *conn) storeRetained(ctx context.Context, messages []staged) error {
 	return nil
 }
 
-// commitPacketIDs saves the progress of inbound and outbound QoS 2 handshakes in the session record, and then sends PUBREL and PUBCOMP.
-func (c *conn) commitPacketIDs(ctx context.Context, b *batch) error {
-	u := &b.update
+func (c *conn) publishStaged(ctx context.Context, b *batch) error {
+	if len(b.messages) == 0 {
+		return nil
+	}
+	floor := c.acks.unstage(b.nextNumber)
 	for i := range b.messages {
-		if m := &b.messages[i]; m.QoS == 2 && c.session.durable && !m.resent && !m.refused {
-			u.Receive = append(u.Receive, mqttstate.Inbound{PacketID: m.id, Number: m.number})
-		}
-	}
-	if len(u.Receive)+len(u.Forget)+len(u.Release) == 0 {
-		return nil
-	}
-	if err := c.update(ctx, *u); err != nil {
-		return err
-	}
-	c.box.released(u.Release)
-	for _, id := range u.Forget {
-		if err := c.acks.release(id); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (c *conn) publishStaged(ctx context.Context, messages []staged) error {
-	if len(messages) == 0 {
-		return nil
-	}
-	floor := c.acks.unstage()
-	for i := range messages {
-		m := &messages[i]
+		m := &b.messages[i]
 		var stamp *queue.Stamp
 		if m.QoS == 2 && c.session.durable {
 			stamp = &c.publisher.stamp

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,11 +40,14 @@ type conn struct {
 	admitted     *atomic.Int64 // connection counter that includes this connection
 
 	// Used only by the connection's goroutine.
-	in        input
-	publisher *publisher // nil until the first PUBLISH
-	batch     *batch     // nil until the first packet that needs a commit in the meta group
+	in         input
+	publisher  *publisher // nil until the first PUBLISH
+	batch      *batch     // nil until the first packet that needs a commit
+	committing *batch     // the previous batch, until its commit has finished
+	readsAhead bool       // the current read ends with that commit, so a stop lets the received packets finish
 
 	session session
+	flows   flowWriter
 	out     output
 	acks    acks
 	box     outbox
@@ -63,6 +67,7 @@ func newConn(s *Server, nc *listener.Conn) *conn {
 	c.in.Reader = socket.Reader{Conn: nc.Conn, Client: c.client, Deadline: nc.AcceptedAt.Add(s.cfg.LoginTimeout)}
 	c.in.limit = s.cfg.MaxPacketSizeUnauthenticated
 	c.out.conn, c.out.maxPacketSize, c.acks.conn, c.box.conn = c, packet.MaxSize, c, c
+	c.flows.conn = c
 	c.out.Init(nc.Conn, c.client, &c.out, s.node.WriteTimeout, &s.queues)
 	return c
 }
@@ -107,32 +112,51 @@ func onOwnStack(f func() error) error {
 	return err
 }
 
-// run handles packets until the connection ends, and returns the cause.
-func (c *conn) run(ctx context.Context) error {
-	for {
-		err := c.handleReceived(ctx)
-		// Commit even after an error, so that the packets before an invalid one still take effect.
-		if commitErr := c.commit(ctx); err == nil {
-			err = commitErr
+// run handles packets until the connection ends, and returns why it did.
+func (c *conn) run(ctx context.Context) (err error) {
+	defer c.discardBatches()
+	for err == nil {
+		err = c.handleReceived(ctx)
+		if err == nil {
+			err = c.commitInBackground(ctx)
 		}
-		if err != nil {
-			return err
-		}
-		c.publisher.release()
-		c.out.AwaitRoom(ctx)
-		if c.stopReason() != nil {
-			if !c.in.Deadline.IsZero() {
-				return c.stopReason()
-			}
-			c.client.TakeWake()
-			c.in.Deadline = time.Now().Add(lastReadTimeout)
-		}
-		if err := c.in.fill(ctx); errors.Is(err, socket.ErrIdle) {
-			return packet.Errorf(packet.KeepAliveTimeout, "no packet within 1.5 times the keep alive interval of %v", c.client.Info.Heartbeat)
-		} else if err != nil {
-			return err
+		if err == nil {
+			err = c.awaitInputOrCommit(ctx)
 		}
 	}
+	// The packets before an invalid one, or before the end of the input, still take effect.
+	return cmp.Or(err, c.commit(ctx))
+}
+
+// awaitInputOrCommit waits until more data arrives, or until the commit in progress has an outcome.
+func (c *conn) awaitInputOrCommit(ctx context.Context) error {
+	if c.committing == nil {
+		return c.awaitInput(ctx)
+	}
+	c.readsAhead = true
+	err := c.awaitInput(c.committing.pending)
+	c.readsAhead = false
+	if errors.Is(err, context.Canceled) && ctx.Err() == nil {
+		return nil
+	}
+	return err
+}
+
+func (c *conn) awaitInput(ctx context.Context) error {
+	c.publisher.release()
+	c.out.AwaitRoom(ctx)
+	if c.stopReason() != nil {
+		if !c.in.Deadline.IsZero() {
+			return c.stopReason()
+		}
+		c.client.TakeWake()
+		c.in.Deadline = time.Now().Add(lastReadTimeout)
+	}
+	err := c.in.fill(ctx)
+	if errors.Is(err, socket.ErrIdle) {
+		return packet.Errorf(packet.KeepAliveTimeout, "no packet within 1.5 times the keep alive interval of %v", c.client.Info.Heartbeat)
+	}
+	return err
 }
 
 // handleReceived handles the complete packets in the input buffer.
@@ -205,7 +229,13 @@ func (c *conn) stop(reason error) {
 	}
 }
 
-// abort interrupts any call in which the connection's goroutine is blocked.
+func (c *conn) stopOnError(err error) {
+	if err != nil {
+		c.stop(err)
+	}
+}
+
+// abort ends whatever the connection's goroutine waits for.
 func (c *conn) abort() {
 	c.cancel()
 	c.client.Wake()
@@ -226,7 +256,7 @@ func (c *conn) Attend(_ context.Context, permissionsChanged bool) {
 			c.stop(err)
 		}
 	}
-	if c.stopReason() != nil {
+	if c.stopReason() != nil && !c.readsAhead {
 		c.cancel()
 	}
 }

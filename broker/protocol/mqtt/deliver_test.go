@@ -109,8 +109,8 @@ func TestClientReceiveMaximumLimitsInFlightDeliveries(t *testing.T) {
 	})
 }
 
-func TestResumedSessionCompletesUnfinishedQoS1AndQoS2Deliveries(t *testing.T) {
-	run(t, func(t *testing.T, r *rig) {
+func TestResumedSessionContinuesDeliveriesFromEveryAckStage(t *testing.T) {
+	runWithBothStores(t, func(t *testing.T, r *rig) {
 		c := r.subscriber(v3, mc.Persistent("c"), "a", 2)
 		r.publish(mc.Publish(1, "a", "1", 2), mc.Publish(1, "a", "2", 2), mc.Publish(1, "a", "3", 2), mc.Publish(1, "a", "4", 1))
 		c.expect("PUBLISH #1 a=1 q2", "PUBLISH #2 a=2 q2", "PUBLISH #3 a=3 q2", "PUBLISH #4 a=4 q1")
@@ -134,7 +134,7 @@ func TestResumedSessionCompletesUnfinishedQoS1AndQoS2Deliveries(t *testing.T) {
 func TestMessageInFlightOutlivesItsSubscription(t *testing.T) {
 	for name, change := range map[string]mc.Encodable{"unsubscribe": mc.Unsubscribe("a"), "downgrade": mc.Subscribe("a", 0)} {
 		t.Run(name, func(t *testing.T) {
-			run(t, func(t *testing.T, r *rig) {
+			runWithBothStores(t, func(t *testing.T, r *rig) {
 				c := r.subscriber(v3, mc.Persistent("c"), "a", 2)
 				r.publish(mc.Publish(1, "a", "x", 2))
 				c.expect("PUBLISH #1 a=x q2")
@@ -201,7 +201,7 @@ func TestClientResumesItsSessionFromImportedRabbitMQQueues(t *testing.T) {
 }
 
 func TestSharedSubscription(t *testing.T) {
-	run(t, func(t *testing.T, r *rig) {
+	runWithBothStores(t, func(t *testing.T, r *rig) {
 		a, b := r.subscriber(v3, mc.Clean("a"), "$share/g/t", 1), r.subscriber(v5, mc.Persistent("b"), "$share/g/t", 2)
 		r.publish(mc.Publish(1, "t", "1", 1), mc.Publish(1, "t", "2", 2))
 		a.expectOnly("PUBLISH #49153 t=1 q1")

@@ -8,7 +8,8 @@
 //   - A clean session lives in its connection. Its QoS 0 subscriptions share the node's feed, and the others use an
 //     exclusive queue. It has a record only for a will or a shared subscription.
 //
-// QoS 2 in a durable session is exactly once, whichever node fails:
+// QoS 2 in a durable session is exactly once, whichever node fails. Its steps are recorded in a queue group, or in the meta
+// group below cluster level 4 (flows.go):
 //
 //   - Inbound, the record maps the packet ID to a number before the message is published. The number is the
 //     message's stamp, which each queue stores once, so a resend through any node is harmless (inbound.go).
@@ -19,5 +20,5 @@
 //     state of their own (retained.go, handover.go).
 //
 // A connection has one goroutine, which reads packets and makes all blocking calls for them. Locks are taken in
-// this order: feed.mu, outbox.mu or acks.mu, the writer's lock.
+// this order: feed.mu, outbox.mu, flowWriter.mu, acks.mu, the writer's lock.
 package mqtt

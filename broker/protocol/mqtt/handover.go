@@ -15,9 +15,9 @@ import (
 )
 
 // A QoS 2 exchange must stay with one session, but a shared queue gives a message to another member when a node fails.
-// A member with a durable session therefore moves each QoS 2 message to its own queue, in a handover:
+// A durable member therefore moves each QoS 2 message to its own queue, in a handover:
 //
-//  1. It claims the message in the meta group. The first claim wins, and comes with a deduplication stamp.
+//  1. It claims the message (claims.go). The first claim wins, and comes with a stamp.
 //  2. It publishes the message to the winner's queue with that stamp, so the queue stores it once.
 //  3. It acknowledges the message in the shared queue, and removes the claim when that is committed.
 //
@@ -41,7 +41,8 @@ type transfer struct {
 	message  convert.Message
 	keep     bool // this session wants to move the message into its own queue
 	claim    mqttstate.Handover
-	outcome  leader.Answer // how to settle the message in the shared queue; 0 means send it directly to the client instead
+	inGroup  bool          // the claim is in the shared queue's group, and not in the meta group
+	outcome  leader.Answer // settlement in the shared queue; 0 means send the message straight to the client
 }
 
 // keeps reports whether a message from a shared subscription must move to the session's own queue. The message's delivery options are in g.
@@ -128,31 +129,8 @@ func (s *source) handOver(ctx context.Context, share *subscription, transfers []
 	return nil
 }
 
-func (s *source) claim(ctx context.Context, share *subscription, transfers []*transfer) error {
-	c := s.box.conn
-	outcomes := make(chan error, len(transfers))
-	for _, t := range transfers {
-		claim := mqttstate.Claim{Key: c.key, Generation: c.session.generation, Name: share.share, Filter: share.filter, Delivery: s.claimKey(t)}
-		c.server.cluster.Store.Submit(claim, func(r mqttstate.Result, err error) {
-			t.claim = r.Handover
-			outcomes <- err
-		})
-	}
-	return awaitAll(ctx, outcomes, len(transfers))
-}
-
-func (s *source) claimKey(t *transfer) mqttstate.Delivery {
-	return mqttstate.Delivery{Queue: s.subscriber.Queue.ID, Seq: t.delivery.Seq}
-}
-
-// unclaim asynchronously removes a session's claim on a shared message. Leftover claims are harmless, and the meta group caps them.
-func (s *source) unclaim(share *subscription, t *transfer) {
-	c := s.box.conn
-	c.server.cluster.Store.Submit(mqttstate.Unclaim{VHost: c.key.VHost, Name: share.share, Filter: share.filter, Delivery: s.claimKey(t)}, nil)
-}
-
-// address prepares a shared message for the queue of the session that claimed it. If that session or queue is gone, it returns false and
-// any member may take the message. The claiming session may already have received it, but a duplicate is better than a loss.
+// address prepares a message for the queue of the session that has claimed it. It returns false if that session or its
+// queue is gone. The message then goes to any member, because a duplicate is better than a loss.
 func (s *source) address(t *transfer, share *subscription, own bool) bool {
 	c := s.box.conn
 	q := c.durableQueue(mqttstate.QueueName(t.claim.ClientID))

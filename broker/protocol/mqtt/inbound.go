@@ -2,7 +2,6 @@ package mqtt
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -44,7 +43,7 @@ func (c *conn) handlePublish(ctx context.Context, flags uint8, body []byte) erro
 	if err != nil {
 		return err
 	}
-	if p.QoS == 2 && c.batch != nil && slices.Contains(c.batch.update.Forget, p.ID) { // the client reused the packet ID before PUBCOMP, so finish the old handshake first
+	if p.QoS == 2 && (c.batch.hasPubrel(p.ID) || c.committing.hasPubrel(p.ID)) { // the client reused the packet ID before PUBCOMP, so finish the old exchange first
 		if err := c.commit(ctx); err != nil {
 			return err
 		}
@@ -54,7 +53,7 @@ func (c *conn) handlePublish(ctx context.Context, flags uint8, body []byte) erro
 			return err
 		}
 	}
-	if p.Retain || (p.QoS == 2 && c.session.durable) || c.batch.hasMessages() {
+	if p.Retain || (p.QoS == 2 && c.session.durable) || c.batch.hasMessages() || c.committing.hasMessages() {
 		return c.stage(ctx, &in)
 	}
 	return c.publish(ctx, &in, nil)

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 )
@@ -30,7 +31,7 @@ type input struct {
 	want     int    // the size of the incomplete packet at the start of data, or 0 if that is not known
 	busy     bool   // the last read filled the buffer
 	large    *[largeBuffer]byte
-	reserved int // the size of a buffer that was allocated for one oversized packet
+	reserved core.Partial // the memory of a buffer that was allocated for one oversized packet
 	small    [smallBuffer]byte
 }
 
@@ -56,7 +57,7 @@ func (in *input) next() (h packet.Header, body []byte, ok bool, err error) {
 
 // fill waits for more data.
 func (in *input) fill(ctx context.Context) error {
-	if err := in.makeRoom(); err != nil {
+	if err := in.makeRoom(ctx); err != nil {
 		return err
 	}
 	if in.large != nil && len(in.data) == 0 && in.Deadline.IsZero() {
@@ -83,17 +84,17 @@ func (in *input) read(ctx context.Context) error {
 		return packet.Errorf(packet.KeepAliveTimeout, "a packet is incomplete, and fewer than %d bytes of it have arrived in %v",
 			socket.PacketProgress, socket.PacketTimeout)
 	}
-	if err != nil && !errors.Is(err, socket.ErrIdle) && ctx.Err() == nil {
+	if err != nil && !errors.Is(err, socket.ErrIdle) && !errors.Is(err, context.Cause(ctx)) {
 		return fmt.Errorf("%w: %w", errSocket, err)
 	}
 	return err
 }
 
 // makeRoom moves the unconsumed data to the start of a buffer that has room for more.
-func (in *input) makeRoom() error {
+func (in *input) makeRoom(ctx context.Context) error {
 	switch {
 	case in.want > largeBuffer && len(in.data) >= largeBuffer:
-		return in.grow()
+		return in.grow(ctx)
 	case in.large == nil && !in.busy && in.want <= smallBuffer:
 		in.data = append(in.small[:0], in.data...)
 		return nil
@@ -101,31 +102,26 @@ func (in *input) makeRoom() error {
 		in.large = largeBuffers.Get().(*[largeBuffer]byte)
 	}
 	in.data = append(in.large[:0], in.data...)
-	in.unreserve()
+	in.Client.ReleasePartial(&in.reserved)
 	return nil
 }
 
-// grow enlarges the buffer for an oversized packet as data arrives, so that a client cannot force a large allocation just by
-// announcing a large length.
-func (in *input) grow() error {
-	if len(in.data) < cap(in.data) {
-		return nil
-	}
-	size := min(in.want, 4*len(in.data))
-	in.unreserve()
-	if err := in.Client.Reserve(uint64(size)); err != nil {
+// grow waits for the memory of a whole oversized packet and allocates its buffer. It is called only after the packet has
+// filled the large buffer, so that a client cannot reserve memory just by announcing a length.
+func (in *input) grow(ctx context.Context) error {
+	if err := in.Client.ReservePartial(&in.reserved, len(in.data), in.want); err != nil {
 		return packet.Errorf(packet.QuotaExceeded, "%v", err)
 	}
-	in.data, in.reserved = append(make([]byte, 0, size), in.data...), size
+	if err := in.Client.AwaitMemory(ctx); err != nil {
+		return context.Cause(ctx)
+	}
+	if cap(in.data) < in.want {
+		in.data = append(make([]byte, 0, in.want), in.data...)
+	}
 	return nil
 }
 
-func (in *input) unreserve() {
-	in.Client.Unreserve(uint64(in.reserved))
-	in.reserved = 0
-}
-
-// release discards the data and switches back to the small buffer.
+// release discards the data and returns to the small buffer.
 func (in *input) release() {
 	if in.large != nil {
 		largeBuffers.Put(in.large)

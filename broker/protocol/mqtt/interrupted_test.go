@@ -18,7 +18,7 @@ import (
 )
 
 func TestPendingRedeliveriesOutliveTheirSubscription(t *testing.T) {
-	run(t, func(t *testing.T, r *rig) {
+	runWithBothStores(t, func(t *testing.T, r *rig) {
 		c := r.subscriber(v5, mc.Persistent("c"), "a", 2)
 		for i := 1; i <= 3; i++ {
 			r.publish(mc.Publish(1, "a", fmt.Sprint(i), 2))

@@ -46,7 +46,7 @@ func TestPubackAndPubrecAreSentInOrderAfterTheirMessagesAreConfirmed(t *testing.
 }
 
 func TestPublishFailureReturnsAReasonCodeOrDisconnects(t *testing.T) {
-	run(t, func(t *testing.T, r *rig) {
+	runWithBothStores(t, func(t *testing.T, r *rig) {
 		r.bindQueue("a")
 		r.Refuse(confirm.ErrRefused)
 		r.connect(v3, mc.Clean("")).send(mc.Publish(1, "a", "", 1)).expect(closed)
@@ -60,8 +60,8 @@ func TestPublishFailureReturnsAReasonCodeOrDisconnects(t *testing.T) {
 	})
 }
 
-func TestResentQoS2MessageKeepsItsProducerSequenceNumber(t *testing.T) {
-	run(t, func(t *testing.T, r *rig) {
+func TestResentQoS2MessageKeepsItsStamp(t *testing.T) {
+	runWithBothStores(t, func(t *testing.T, r *rig) {
 		var stamps []string
 		r.OnPublish = func(_ context.Context, m *queue.Message) error {
 			if record := r.record("c"); m.Stamp.Producer != record.Producer || len(record.Inbound) == 0 {
@@ -83,8 +83,8 @@ func TestResentQoS2MessageKeepsItsProducerSequenceNumber(t *testing.T) {
 	})
 }
 
-func TestClientCanReuseAPacketIDImmediatelyAfterPubrel(t *testing.T) {
-	run(t, func(t *testing.T, r *rig) {
+func TestPacketIDReusedRightAfterPubrelIsANewMessage(t *testing.T) {
+	runWithBothStores(t, func(t *testing.T, r *rig) {
 		r.bindQueue("t")
 		c := r.connect(v3, mc.Persistent("c"))
 		c.send(mc.Publish(1, "t", "a", 2)).expect("PUBREC #1")

@@ -90,7 +90,7 @@ func (r *rig) start() {
 
 func (r *rig) record(clientID string) (record *mqttstate.Session) {
 	r.cluster.Store.Read(func(s *mqttstate.State) { record, _ = s.Session(mqttstate.Key{VHost: "/", ClientID: clientID}) })
-	return record
+	return r.addFlows(record)
 }
 
 // stored counts the ready and the unacknowledged messages of a queue.

@@ -23,6 +23,8 @@ type Cluster struct {
 	TakeOver func(ctx context.Context, vhost, clientID string, rank uint64) bool
 	// CertName selects the user name from a client's certificate. That name is looked up in the mqtt_default_vhosts parameter.
 	CertName auth.CertLogin
+	// Flows stores QoS 2 steps in the queue groups. It is required if Store can reach cluster level 4.
+	Flows mqttstate.FlowStore
 }
 
 // Server serves the MQTT clients of one node, over any transport.

@@ -150,10 +150,12 @@ func (c *conn) claimRecord(ctx context.Context, stored bool, will *mqttstate.Wil
 func (c *conn) openRecord(ctx context.Context, open mqttstate.Open) (mqttstate.Result, error) {
 	open.Key, open.Connection, open.User = c.key, c.client.Info.ID, c.client.Info.User
 	result, err := c.server.cluster.Store.Apply(ctx, open)
-	if err == nil {
-		c.session.generation, c.session.producer = result.Session.Generation, result.Session.Producer
-		c.acks.restore(result.Session)
+	if err != nil {
+		return result, err
 	}
+	c.session.generation, c.session.producer = result.Session.Generation, result.Session.Producer
+	staleBelow, err := c.flows.resume(ctx, result.Session)
+	c.acks.restore(result.Session, staleBelow)
 	return result, err
 }
 
@@ -187,7 +189,7 @@ func (c *conn) resume(ctx context.Context, record *mqttstate.Session, imported *
 	return c.checkSubscriptions()
 }
 
-// update changes the session's record.
+// update changes the session's record. Changes to QoS flows must use c.flows instead.
 func (c *conn) update(ctx context.Context, u mqttstate.Update) error {
 	u.Key, u.Generation = c.key, c.session.generation
 	_, err := c.server.cluster.Store.Apply(ctx, u)
@@ -197,11 +199,7 @@ func (c *conn) update(ctx context.Context, u mqttstate.Update) error {
 // submit updates the session record without waiting for the commit. A failure closes the connection.
 func (c *conn) submit(u mqttstate.Update) {
 	u.Key, u.Generation = c.key, c.session.generation
-	c.server.cluster.Store.Submit(u, func(_ mqttstate.Result, err error) {
-		if err != nil {
-			c.stop(err)
-		}
-	})
+	c.server.cluster.Store.Submit(u, func(_ mqttstate.Result, err error) { c.stopOnError(err) })
 }
 
 // prepareWill converts w to its stored form. It returns nil if w is nil or the user lacks permission to publish it.

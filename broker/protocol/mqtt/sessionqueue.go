@@ -247,7 +247,7 @@ func (q *sessionQueue) sweep(ctx context.Context) error {
 	b.mu.Lock()
 	u := q.removals(n, floor)
 	b.mu.Unlock()
-	if err := b.conn.update(ctx, u); err != nil {
+	if err := b.conn.flows.apply(ctx, u); err != nil {
 		return err
 	}
 	b.mu.Lock()
@@ -305,7 +305,7 @@ func (c *conn) pinInFlight(ctx context.Context) error {
 	if len(pins) == 0 {
 		return nil
 	}
-	return c.update(ctx, mqttstate.Update{Pin: pins})
+	return c.flows.apply(ctx, mqttstate.Update{Pin: pins})
 }
 
 // pinPending records the original QoS of the unsent redeliveries, if the subscriptions have changed since CONNECT. An earlier connection

@@ -148,7 +148,7 @@ func (s *source) receive(ds []leader.Delivery) {
 	}
 	if s.share == nil {
 		if pins := s.box.queue.pinPending(); len(pins) > 0 {
-			s.box.conn.submit(mqttstate.Update{Pin: pins})
+			s.box.conn.flows.submit(mqttstate.Update{Pin: pins}, s.box.conn.stopOnError)
 		}
 	}
 	s.box.pump()

@@ -95,7 +95,9 @@ func (r *Reader) read(ctx context.Context, p []byte, timeout time.Duration) (int
 			r.Client.Attend(ctx)
 			continue
 		}
+		r.Client.SetReading(true)
 		n, err := r.Conn.Read(p)
+		r.Client.SetReading(false)
 		if n > 0 {
 			r.Client.Received(n)
 			return n, nil // return the data now; if the error is permanent, the next read reports it

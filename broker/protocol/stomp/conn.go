@@ -148,6 +148,9 @@ func (c *conn) handleFrames(ctx context.Context, f *frame.Frame) (err error) {
 			return err
 		}
 		c.writer.AwaitRoom(ctx)
+		if err := c.client.AwaitMemory(ctx); err != nil {
+			return endReason(ctx)
+		}
 		if err := c.receipts.await(ctx, maxWaitingReceiptBytes); err != nil {
 			return endReason(ctx) // ctx holds the reason in every case, because a refused SEND also cancels ctx
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 )
@@ -13,24 +14,26 @@ type input struct {
 	c        *conn
 	ctx      context.Context // context for reads; stored here because io.Reader has no context parameter
 	socket   socket.Reader
-	reserved uint64 // bytes of the client's buffer limit reserved for an incomplete frame
-	started  bool   // the client has sent its first bytes
+	reserved core.Partial // the memory of an incomplete frame
+	started  bool         // the client has sent its first bytes
 }
 
 func (in *input) loggedIn(ctx context.Context, heartbeat time.Duration) {
 	in.ctx, in.socket.Deadline, in.socket.IdleTimeout = ctx, time.Time{}, heartbeat*5/2
+	in.c.frames.Reserve = in.reserve
+}
+
+// reserve waits until the node has memory for the frame reader's buffer.
+func (in *input) reserve(capacity int) error {
+	if err := in.c.client.ReservePartial(&in.reserved, in.c.frames.Partial(), capacity); err != nil {
+		return toProtocolError(err)
+	}
+	return in.c.client.AwaitMemory(in.ctx)
 }
 
 func (in *input) Read(p []byte) (int, error) {
-	client, partial := in.c.client, uint64(in.c.frames.Partial())
-	if partial <= in.reserved {
-		client.Unreserve(in.reserved - partial)
-	} else if err := client.Reserve(partial - in.reserved); err != nil {
-		return 0, toProtocolError(err)
-	}
-	in.reserved = partial
 	read := in.socket.Read
-	if partial > 0 {
+	if in.c.frames.Partial() > 0 {
 		read = in.socket.ReadMore
 	}
 	n, err := read(in.ctx, p)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/direct"
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/message"
@@ -21,8 +22,10 @@ import (
 
 // Client publishes and gets messages as an in-process client.
 type Client struct {
-	Defs api.Catalog
-	Dial func(ctx context.Context, id *auth.Identity, from, vhost string) (*direct.Client, error)
+	Defs         api.Catalog
+	Dial         func(ctx context.Context, id *auth.Identity, from, vhost string) (*direct.Client, error)
+	MaxBodyBytes int64          // size limit of a request body
+	Memory       *budget.Budget // nil means unlimited
 }
 
 // Routes returns the route table.
@@ -37,7 +40,7 @@ func (s *Client) Routes() []api.Route {
 		{
 			Match: "POST /api/exchanges/{vhost}/{exchange}/publish /api/exchanges/{vhost}//publish",
 			Tag:   api.Management, VHost: api.VHostAccess,
-			Handler: s.publishMessage, Body: "routing_key:string! properties:object! payload:string! payload_encoding:string!",
+			Handler: s.publishWithMemory, Body: "routing_key:string! properties:object! payload:string! payload_encoding:string!",
 			Response: map[string]bool{},
 		},
 	}

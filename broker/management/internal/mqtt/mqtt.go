@@ -25,6 +25,7 @@ type API struct {
 	Exchange   string
 	RoutingKey func(topic string) string
 	Now        func() time.Time
+	Flows      mqttstate.FlowStore
 }
 
 // Routes returns the route table.
@@ -88,8 +89,8 @@ type mqttSessionJSON struct {
 	DisconnectedAt int64    `json:"disconnected_at,omitempty"`
 	ExpiresAt      int64    `json:"expires_at,omitempty"`
 	HasWill        bool     `json:"has_will"`
-	AwaitingPubrel int      `json:"awaiting_pubrel"`
-	AwaitingComp   int      `json:"awaiting_pubcomp"`
+	AwaitingPubrel *int     `json:"awaiting_pubrel,omitempty"` // both counts are absent while their queue group is unavailable
+	AwaitingComp   *int     `json:"awaiting_pubcomp,omitempty"`
 	Shared         []string `json:"shared_subscriptions"`
 }
 
@@ -194,6 +195,7 @@ func (s *API) remove(r *http.Request, c mqttstate.Command) error {
 
 func (s *API) mqttSessions(ctx context.Context, p api.Params) []mqttSessionJSON {
 	list := []mqttSessionJSON{}
+	var groups []uint64
 	for from, more := (mqttstate.Key{VHost: p["vhost"]}), true; more; {
 		more = false
 		limit := len(list) + SessionsPerLock
@@ -204,9 +206,11 @@ func (s *API) mqttSessions(ctx context.Context, p api.Params) []mqttSessionJSON 
 					return
 				}
 				list = append(list, showMQTTSession(session, api.CallerOf(ctx)))
+				groups = append(groups, session.Flows.Group)
 			}
 		})
 	}
+	s.countFlows(ctx, list, groups)
 	return list
 }
 
@@ -214,7 +218,7 @@ func showMQTTSession(s *mqttstate.Session, c *api.Caller) mqttSessionJSON {
 	j := mqttSessionJSON{
 		VHost: s.VHost, ClientID: s.ClientID, Queue: mqttstate.QueueName(s.ClientID), Connected: s.Connected(), Node: s.Owner.Process.Node,
 		ExpiryInterval: int64(s.Expiry), DisconnectedAt: api.Milliseconds(s.Disconnected), ExpiresAt: api.Milliseconds(s.ExpiresAt()),
-		HasWill: s.Will != nil, AwaitingPubrel: len(s.Inbound), AwaitingComp: len(s.Released), Shared: []string{},
+		HasWill: s.Will != nil, AwaitingPubrel: new(len(s.Inbound)), AwaitingComp: new(len(s.Released)), Shared: []string{},
 	}
 	if i := strings.LastIndexByte(j.Node, '@'); i >= 0 { // a ServerID is the node name, "@" and a suffix
 		j.Node = j.Node[:i]

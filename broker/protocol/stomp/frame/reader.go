@@ -17,6 +17,8 @@ const (
 	minBuffer = 1 << 10
 	// readAheadBuffer is the maximum buffer size for read-ahead. The buffer exceeds this size only to fit a larger frame.
 	readAheadBuffer = 64 << 10
+	// keptBuffer is the largest buffer that is reused for a frame that follows without a pause.
+	keptBuffer = 256 << 10
 )
 
 // Error reports a frame that is malformed or exceeds a limit.
@@ -55,6 +57,9 @@ type Reader struct {
 	// Version decides whether headers have escape sequences. Like MaxSize, it
 	// may change between frames.
 	Version Version
+	// Reserve, if set, is called before each read with the capacity that the buffer is about to have. The capacity is 0
+	// unless a large frame needs more than the usual buffer. Reserve may block, and Next returns its error.
+	Reserve func(capacity int) error
 
 	src     io.Reader
 	buf     []byte // buf[start:] holds the unconsumed input
@@ -310,9 +315,11 @@ func (r *Reader) fill() error {
 	err := r.readErr
 	r.readErr = nil
 	if err == nil {
-		r.makeRoom()
+		err = r.makeRoom()
+	}
+	if err == nil {
 		var n int
-		n, err = r.src.Read(r.buf[len(r.buf):cap(r.buf)])
+		n, err = r.src.Read(r.buf[len(r.buf):min(cap(r.buf), len(r.buf)+keptBuffer)])
 		r.buf = r.buf[:len(r.buf)+n]
 		if n > 0 {
 			r.filled, r.readErr = len(r.buf) == cap(r.buf), err
@@ -326,17 +333,11 @@ func (r *Reader) fill() error {
 }
 
 // makeRoom moves the incomplete frame to the start of a buffer with free space.
-// The buffer at most doubles, and only after data has filled it.
-func (r *Reader) makeRoom() {
+func (r *Reader) makeRoom() error {
 	rest := r.buf[r.start:]
-	size := max(cap(r.buf), minBuffer)
-	switch {
-	case len(rest) == size:
-		size = min(2*size, r.MaxSize)
-	case r.filled && size < readAheadBuffer:
-		size *= 2
-	case len(rest) == 0:
-		size = min(size, readAheadBuffer)
+	size := r.bufferSize(len(rest))
+	if err := r.reserve(size); err != nil {
+		return err
 	}
 	switch {
 	case size != cap(r.buf):
@@ -346,4 +347,33 @@ func (r *Reader) makeRoom() {
 		r.buf = r.buf[:copy(r.buf, rest)]
 	}
 	r.start, r.filled = 0, false
+	return nil
+}
+
+// bufferSize returns the buffer size for the next read. The buffer grows only after data has filled it.
+func (r *Reader) bufferSize(unread int) int {
+	size := max(cap(r.buf), minBuffer)
+	switch {
+	case unread == size && size >= readAheadBuffer && r.Reserve != nil && r.phase == inBody && r.bodyLength >= 2*size:
+		return r.parsed + r.bodyLength + 1 // waiting for the whole frame at once holds the least memory during the wait
+	case unread == size:
+		return min(2*size, r.MaxSize)
+	case r.filled && size < readAheadBuffer:
+		return 2 * size
+	case unread == 0:
+		return min(size, readAheadBuffer)
+	case r.start > 0 && unread < keptBuffer:
+		return min(size, keptBuffer)
+	}
+	return size
+}
+
+func (r *Reader) reserve(size int) error {
+	switch {
+	case r.Reserve == nil:
+		return nil
+	case size <= readAheadBuffer:
+		return r.Reserve(0)
+	}
+	return r.Reserve(size)
 }

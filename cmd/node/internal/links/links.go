@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/federation"
 	"github.com/warrenmq/warren/broker/inprocess"
 	"github.com/warrenmq/warren/broker/metrics"
+	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/shovel"
 	"github.com/warrenmq/warren/broker/worker"
 	"github.com/warrenmq/warren/broker/workerstate"
@@ -34,6 +35,7 @@ type Config struct {
 	Edge               *edge.Edge
 	Clock              *cluster.Clock
 	Events             events.Publisher
+	Memory             *quota.Memory
 	Logger             *slog.Logger
 }
 
@@ -47,6 +49,7 @@ func (l *Links) Open(cfg Config) *worker.Supervisor {
 	client := amqpclient.Config{
 		Dialer: amqpclient.DialFunc(func(ctx context.Context, _, address string) (net.Conn, error) { return cfg.Dial(ctx, address) }),
 		Local:  cfg.Local,
+		Memory: cfg.Memory,
 	}
 	shovels := &shovel.Provider{
 		Client: client, Predeclared: cfg.PredeclaredShovels, Level: cfg.Meta.Level, Clock: cfg.Clock.Now,

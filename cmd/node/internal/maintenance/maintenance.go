@@ -104,9 +104,8 @@ func (d *Drainer) withdraw(ctx context.Context) {
 	d.TransferLeadership(ctx).Report(d.cfg.Logger, slog.LevelWarn)
 }
 
-// Run periodically moves leadership off this node while it is drained or has a disk alarm. While the node is drained, Run also closes
-// client connections. One attempt is not enough: a client may finish its handshake late, the node may win another election, or a peer may
-// become able to take over only later.
+// Run periodically removes clients and leaderships from a drained node, and leaderships from a node that is slow or has a disk alarm.
+// Once is not enough: a handshake may complete late, the node may win an election, or a peer's disk alarm may clear.
 func (d *Drainer) Run(ctx context.Context) error {
 	for {
 		select {
@@ -119,6 +118,8 @@ func (d *Drainer) Run(ctx context.Context) error {
 			d.withdraw(ctx)
 		case d.cfg.Ineligible.Is(nodestate.DiskAlarm):
 			d.transferQueueGroups(ctx)
+		case d.cfg.View.Slow(d.cfg.View.Self().Node) && !d.cfg.DiskStalled():
+			d.transferFromSlowNode(ctx)
 		}
 	}
 }

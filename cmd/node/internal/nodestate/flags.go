@@ -14,11 +14,12 @@ const (
 	FlagDiskStalled    uint32 = 1 << 30
 	FlagDiskRecovering uint32 = 1 << 29
 	FlagXMPPConnected  uint32 = 1 << 28 // the node holds the connection to the XMPP server
+	FlagSlow           uint32 = 1 << 27 // the node is much slower than its peers
 )
 
 // Flags announces this node's state flags and records the flags announced by peers.
 type Flags struct {
-	XMPPConnected atomic.Bool // call Announce after changing this field
+	XMPPConnected, Slow atomic.Bool // call Announce after a change
 
 	send  func(uint32)
 	disk  func() stall.State
@@ -42,7 +43,7 @@ func (f *Flags) PeerHas(serverID string, flags uint32) bool {
 	return ok && announced.(uint32)&flags != 0
 }
 
-// Announce sends the alarm, disk and XMPP gateway state to all peers. If alarms is nil, the previous value is reused.
+// Announce sends the alarms and flags to all peers. If alarms is nil, the previous value is reused.
 func (f *Flags) Announce(alarms *uint32) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -58,6 +59,9 @@ func (f *Flags) Announce(alarms *uint32) {
 	}
 	if f.XMPPConnected.Load() {
 		flags |= FlagXMPPConnected
+	}
+	if f.Slow.Load() {
+		flags |= FlagSlow
 	}
 	f.send(flags)
 }

@@ -23,7 +23,7 @@ func (b Balancer) SpreadLeaders(ctx context.Context, loads map[uint64]management
 	for group, load := range loads {
 		byID[group] = meta.GroupLoad{Selected: load.Selected, Leader: b.running(load.Leader).ID}
 	}
-	leaders, err := b.Meta.SpreadLeaders(ctx, byID, func(id string) bool { return b.View.Alive(id) && !b.View.CannotLead(id) })
+	leaders, err := b.Meta.SpreadLeaders(ctx, byID, func(id string) bool { return b.View.Alive(id) && !b.View.CannotLead(id) && !b.View.Slow(id) })
 	for group, id := range leaders {
 		leaders[group] = security.NodeName(id)
 	}
@@ -48,6 +48,8 @@ func (b Balancer) Ineligible(name string) string {
 		return "disk alarm"
 	case b.View.CannotLead(node.ID):
 		return "disk stall"
+	case b.View.Slow(node.ID):
+		return "slow"
 	}
 	return ""
 }

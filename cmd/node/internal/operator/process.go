@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cmd/node/internal/clients"
 	"github.com/warrenmq/warren/cmd/node/internal/endpoints"
@@ -23,6 +24,7 @@ type Process struct {
 	ConfigFiles            []string
 	Started                time.Time
 	Alarms                 *alarm.Alarms
+	Budget                 *quota.Memory
 	Clients                *clients.Clients
 	Endpoints              *endpoints.Set
 	Ineligible             *nodestate.Ineligibility
@@ -41,7 +43,7 @@ func (p *Process) Node() (management.Node, []uint64) {
 		ProcUsed: runtime.NumGoroutine(), ProcTotal: 1 << 20, FDUsed: files, FDTotal: most, SocketsTotal: most,
 		MemUsed: s.MemoryUsed, MemLimit: s.MemoryLimit, MemTotal: s.MemoryTotal, MemWatermark: s.Watermark.String(), MemAlarm: s.Alarms&alarm.Memory != 0,
 		DiskFree: s.DiskFree, DiskTotal: s.DiskTotal, DiskFreeLimit: s.DiskFreeLimit, DiskFreeAlarm: s.Alarms&alarm.Disk != 0,
-		RatesMode: "basic", Version: p.Version, DataDir: p.DataDir, DBDir: p.DataDir,
+		MemoryBudget: management.DescribeMemoryBudget(p.Budget), RatesMode: "basic", Version: p.Version, DataDir: p.DataDir, DBDir: p.DataDir,
 		Connections: clients, Listeners: p.Endpoints.Listeners(), Contexts: p.Endpoints.Contexts(), BeingDrained: p.Ineligible.Is(nodestate.Maintenance),
 		EnabledPlugins: p.Endpoints.Plugins.Status().Running, OS: runtime.GOOS, MemStrategy: "rss", ConfigFiles: p.ConfigFiles, LogFiles: p.logPlaces(),
 	}, row

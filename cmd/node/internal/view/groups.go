@@ -43,10 +43,10 @@ func (v *View) LeaderHere(id uint64) (serverID string, hosted bool) {
 	return serverID, hosted && (serverID != "" || slices.Contains(g.Replicas, v.c.Self.Node))
 }
 
-// Preferred returns the preferred leader of a group, or "" while that node is ineligible.
+// Preferred returns the preferred leader of a group, or "" while that node is ineligible or slow.
 func (v *View) Preferred(group uint64) string {
 	g, _ := v.c.Meta.Group(group)
-	if _, known := v.c.Meta.Node(g.Preferred); !known || v.CannotLead(g.Preferred) {
+	if _, known := v.c.Meta.Node(g.Preferred); !known || v.CannotLead(g.Preferred) || v.Slow(g.Preferred) {
 		return ""
 	}
 	return g.Preferred

@@ -98,6 +98,14 @@ func (v *View) CannotLead(serverID string) bool {
 	return node.Drained || v.HasDiskAlarm(serverID) || v.c.Flags.PeerHas(serverID, nodestate.FlagDiskStalled|nodestate.FlagDiskRecovering)
 }
 
+// Slow reports whether a node, which may be this one, is known to be much slower than its peers.
+func (v *View) Slow(serverID string) bool {
+	if serverID == v.c.Self.Node {
+		return v.c.Flags.Slow.Load()
+	}
+	return v.c.Flags.PeerHas(serverID, nodestate.FlagSlow)
+}
+
 // HasDiskAlarm reports whether a node is known to have a disk alarm.
 func (v *View) HasDiskAlarm(serverID string) bool { return v.c.Alarms.Short(serverID)&alarm.Disk != 0 }
 

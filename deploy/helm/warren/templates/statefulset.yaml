@@ -131,6 +131,7 @@ spec:
           readinessProbe:
             httpGet: {path: /healthz/ready, port: prometheus}
             periodSeconds: 5
+            timeoutSeconds: 5
           # Checks only this process. Losing the majority must not restart the pod.
           livenessProbe:
             httpGet: {path: /healthz/live, port: prometheus}

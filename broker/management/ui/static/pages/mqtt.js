@@ -13,7 +13,7 @@ import { useVHosts } from "./queues.js";
  * @typedef {{vhost: string, topic: string, qos: number, client_id: string, published_at: number, expires_at?: number,
  *   payload_bytes: number, payload: string, payload_encoding: string}} Retained
  * @typedef {{vhost: string, client_id: string, queue: string, connected: boolean, node?: string, user?: string, expiry_interval: number,
- *   disconnected_at?: number, expires_at?: number, has_will: boolean, awaiting_pubrel: number, awaiting_pubcomp: number, shared_subscriptions: string[]}} Session
+ *   disconnected_at?: number, expires_at?: number, has_will: boolean, awaiting_pubrel?: number, awaiting_pubcomp?: number, shared_subscriptions: string[]}} Session
  */
 /**
  * @template Row
@@ -44,7 +44,7 @@ const sessionColumns = [
     show: (s) => html`${s.expiry_interval === neverExpires ? "never" : s.expiry_interval ? duration(1000 * s.expiry_interval) : "at disconnect"}${s.expires_at && html`<small>${when(s.expires_at)}</small>`}`,
   },
   { name: "Will", key: "has_will", minor: true, show: (s) => yes(s.has_will) },
-  { name: "QoS 2 in flight", number: true, minor: true, show: (s) => count(s.awaiting_pubrel + s.awaiting_pubcomp) },
+  { name: "QoS 2 in flight", number: true, minor: true, show: (s) => count(s.awaiting_pubrel === undefined ? undefined : s.awaiting_pubrel + (s.awaiting_pubcomp ?? 0)) },
   { name: "Shared subscriptions", key: "shared_subscriptions", minor: true, show: (s) => html`<span class="wrap">${s.shared_subscriptions.join(", ") || "–"}</span>` },
 ];
 

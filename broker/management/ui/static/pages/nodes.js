@@ -7,6 +7,7 @@ import { link, go, route } from "../lib/route.js";
 import { bytes, duration, count, percent } from "../lib/format.js";
 import { may } from "../lib/session.js";
 import { ctl, option } from "../lib/shell.js";
+import { MemoryBudget } from "../parts/budget.js";
 import { Chart, TimeRange } from "../parts/chart.js";
 import { ask, destroy } from "../parts/dialog.js";
 import { Badge, Facts, Meter, Section, Trouble } from "../parts/small.js";
@@ -128,6 +129,7 @@ const Standing = ({ node: n, memory, past, at }) => html`
     <${Section} title="Listeners">
       <${Table} rows=${n.listeners} caption="Listeners" columns=${[{ name: "Protocol", show: (l) => l.protocol }, { name: "Address", show: (l) => l.ip_address }, { name: "Port", number: true, show: (l) => l.port }]} />
     <//>
+    ${n.memory_budget && html`<${MemoryBudget} of=${n.memory_budget} />`}
     ${memory?.memory && html`<${Section} title="Memory breakdown"><${Breakdown} memory=${memory.memory} /><//>`}`;
 
 const Breakdown = ({ memory }) => {

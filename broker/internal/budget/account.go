@@ -1,0 +1,176 @@
+package budget
+
+import (
+	"context"
+	"errors"
+)
+
+// ErrClosed means that an account was closed before its request was granted.
+var ErrClosed = errors.New("the memory account is closed")
+
+// Account is the memory that one holder has for one use. A nil Account grants everything and holds nothing.
+type Account struct {
+	budget *Budget
+	vhost  *vhost
+	use    Use
+
+	// Budget.mu guards these fields.
+	closed   bool
+	held     int64
+	requests []*request
+}
+
+// Account opens an account, which the caller must close. The virtual host is empty for memory that belongs to none.
+func (b *Budget) Account(use Use, vhostName string) *Account {
+	if b == nil {
+		return nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	v := b.vhosts[vhostName]
+	if v == nil {
+		v = &vhost{name: vhostName}
+		b.vhosts[vhostName] = v
+	}
+	v.accounts++
+	return &Account{budget: b, vhost: v, use: use}
+}
+
+// TryAcquire takes n bytes if that is possible without waiting and without overtaking a request of the same size class.
+func (a *Account) TryAcquire(n int64) bool {
+	if a == nil {
+		return true
+	}
+	a.budget.mu.Lock()
+	defer a.budget.mu.Unlock()
+	return a.tryAcquire(n)
+}
+
+// Acquire takes n bytes, and waits until they are available. After an error, it has taken nothing.
+func (a *Account) Acquire(ctx context.Context, n int64) error {
+	if a.TryAcquire(n) {
+		return nil
+	}
+	result := make(chan error, 1)
+	r := &request{account: a, bytes: n, done: func(err error) { result <- err }}
+	if a.budget.submit(r) {
+		return nil
+	}
+	stop := context.AfterFunc(ctx, func() { a.budget.withdraw(r, ctx.Err()) })
+	defer stop()
+	return <-result
+}
+
+// Request takes n bytes and returns true if they are available now. Otherwise it returns false, and granted is called on
+// a new goroutine once the account has the bytes. Cancel and Close drop a request that is still waiting.
+func (a *Account) Request(n int64, granted func()) bool {
+	if a.TryAcquire(n) {
+		return true
+	}
+	return a.budget.submit(&request{account: a, bytes: n, done: func(err error) {
+		if err == nil {
+			go granted()
+		}
+	}})
+}
+
+// Cancel drops the account's waiting requests, and reports whether there were any.
+func (a *Account) Cancel() bool {
+	if a == nil {
+		return false
+	}
+	a.budget.mu.Lock()
+	defer a.budget.mu.Unlock()
+	waiting := len(a.requests) > 0
+	a.failRequests(context.Canceled)
+	a.budget.grantWaiting()
+	return waiting
+}
+
+// Charge takes n bytes even if they are not available. It is for memory that is already allocated.
+func (a *Account) Charge(n int64) {
+	if a == nil {
+		return
+	}
+	a.budget.mu.Lock()
+	defer a.budget.mu.Unlock()
+	a.set(a.held + n)
+}
+
+// Release returns n bytes.
+func (a *Account) Release(n int64) { a.Charge(-n) }
+
+// Set charges or releases bytes so that the account holds n.
+func (a *Account) Set(n int64) {
+	if a == nil {
+		return
+	}
+	a.budget.mu.Lock()
+	defer a.budget.mu.Unlock()
+	a.set(n)
+}
+
+// Held returns the bytes that the account holds.
+func (a *Account) Held() int64 {
+	if a == nil {
+		return 0
+	}
+	a.budget.mu.Lock()
+	defer a.budget.mu.Unlock()
+	return a.held
+}
+
+// Close releases all bytes and drops the waiting requests. A closed account grants nothing, and ignores charges and releases.
+func (a *Account) Close() {
+	if a == nil {
+		return
+	}
+	b := a.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if a.closed {
+		return
+	}
+	a.closed = true
+	a.failRequests(ErrClosed)
+	b.add(a, -a.held)
+	b.grantWaiting()
+	a.vhost.accounts--
+	if a.vhost.accounts == 0 {
+		delete(b.vhosts, a.vhost.name)
+	}
+}
+
+func (a *Account) pool() *pool { return &a.vhost.pools[a.use] }
+
+func (a *Account) staysSmall(n int64) bool { return a.held+n <= SmallBytes }
+
+// queueFor returns the queue in which a request for n bytes waits.
+func (a *Account) queueFor(n int64) *waitQueue {
+	if a.staysSmall(n) {
+		return &a.pool().small
+	}
+	return &a.pool().large
+}
+
+func (a *Account) tryAcquire(n int64) bool {
+	return !a.closed && a.queueFor(n).requests.Len() == 0 && a.budget.take(a, n)
+}
+
+func (a *Account) set(n int64) {
+	if a.closed {
+		return
+	}
+	change := n - a.held
+	a.budget.add(a, change)
+	if change < 0 {
+		a.budget.promote(a)
+		a.budget.grantWaiting()
+	}
+}
+
+func (a *Account) failRequests(err error) {
+	for len(a.requests) > 0 {
+		a.budget.finish(a.requests[len(a.requests)-1], err)
+	}
+}

@@ -1,0 +1,199 @@
+package budget
+
+import (
+	"container/list"
+	"sync/atomic"
+
+	"github.com/warrenmq/warren/broker/internal/wait"
+)
+
+// Buffer is the memory of one client's partial messages and open transactions. Such a client can release memory only after
+// it has received more, so clients with plain accounts could fill the budget and then wait for each other forever.
+//
+// To prevent that, one buffer at a time, the finisher, gets all the memory that it asks for. The next waiting buffer becomes
+// the finisher when that overdraft is released. The caller must limit the size of each buffer.
+//
+// Only the client's goroutine may call the methods.
+type Buffer struct {
+	budget  *Budget
+	ready   chan struct{}
+	stalled func()
+
+	reading  atomic.Bool  // the node is waiting for data from the client
+	progress atomic.Int64 // bytes that have arrived since slowChecks was reset
+
+	// Budget.mu guards these fields.
+	receiving, transactions bufferAccount
+	need                    Need
+	request                 *request      // nil unless the buffer is waiting
+	place                   *list.Element // position in buffers.waiting
+	slowChecks              int           // checks that found the node waiting for the client
+}
+
+// bufferAccount is the part of a Buffer that belongs to one use.
+type bufferAccount struct {
+	*Account
+	overdraft int64 // the part of the held bytes that the buffer took as the finisher
+}
+
+// Need is the number of bytes that a Buffer must hold.
+type Need struct {
+	Partial      int64 // messages that the client is still sending
+	Transactions int64
+	// Blocked counts complete messages that wait for a queue, an alarm or a quota. More input would not release them, so a
+	// buffer with blocked messages gets no overdraft.
+	Blocked int64
+}
+
+// buffers is the state that a budget's buffers share. Budget.mu guards it.
+type buffers struct {
+	limit     int64 // limit for Receiving and Transactions together; 0 means none
+	open      map[*Buffer]struct{}
+	waiting   list.List // the waiting *Buffer values, oldest first
+	overdraft int64     // total of all buffers
+
+	finisher       *Buffer
+	finisherVHost  *vhost // the virtual host of the latest finisher
+	finisherChecks int    // checks since the finisher was chosen
+	checking       bool   // a call of checkBuffers is scheduled
+}
+
+// LimitBuffers makes large requests for Receiving and Transactions wait while these uses together would exceed n bytes.
+func (b *Budget) LimitBuffers(n int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.buffers.limit = n
+	b.grantWaiting()
+}
+
+func (b *Budget) exceedsBufferLimit(a *Account, n int64) bool {
+	limited := b.buffers.limit > 0 && (a.use == Receiving || a.use == Transactions) && !a.staysSmall(n)
+	return limited && b.uses[Receiving].Bytes+b.uses[Transactions].Bytes+n > b.buffers.limit
+}
+
+// Buffer opens a buffer, which the caller must close. The budget must not be nil. If the client stops sending while others
+// wait for its memory, stalled is called on a new goroutine and must disconnect the client.
+func (b *Budget) Buffer(vhostName string, stalled func()) *Buffer {
+	f := &Buffer{budget: b, ready: make(chan struct{}, 1), stalled: stalled}
+	f.receiving.Account, f.transactions.Account = b.Account(Receiving, vhostName), b.Account(Transactions, vhostName)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.buffers.open == nil {
+		b.buffers.open = map[*Buffer]struct{}{}
+	}
+	b.buffers.open[f] = struct{}{}
+	return f
+}
+
+// Resize acquires or releases memory, and reports whether the buffer now holds what it needs. After a false result, the
+// caller waits for Ready and calls Resize again.
+func (f *Buffer) Resize(need Need) bool {
+	b := f.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if f.receiving.closed {
+		return true
+	}
+	f.need = need
+	if need == (Need{}) {
+		f.resetProgress()
+	}
+	// A message that moves into a transaction stays counted as Receiving until Transactions has room for it.
+	complete := f.resize(&f.transactions, need.Transactions) && f.resize(&f.receiving, need.Partial+need.Blocked)
+	if b.buffers.finisher == f && f.receiving.overdraft+f.transactions.overdraft == 0 {
+		b.buffers.finisher = nil
+	}
+	b.chooseFinisher()
+	return complete
+}
+
+// Ready receives a value when Resize should be called again.
+func (f *Buffer) Ready() <-chan struct{} { return f.ready }
+
+// Close releases the buffer's memory.
+func (f *Buffer) Close() {
+	f.Resize(Need{})
+	f.receiving.Close()
+	f.transactions.Close()
+	f.budget.mu.Lock()
+	defer f.budget.mu.Unlock()
+	delete(f.budget.buffers.open, f)
+}
+
+// resize makes one account hold n bytes, or leaves a request for the missing bytes and returns false.
+func (f *Buffer) resize(a *bufferAccount, n int64) bool {
+	b, missing := f.budget, n-a.held
+	mayOverdraw := b.buffers.finisher == f && f.need.Blocked == 0
+	if r := f.request; r != nil && (r.account == a.Account || missing > 0) {
+		if r.account == a.Account && missing > 0 && missing <= r.bytes && !mayOverdraw {
+			return false // the request keeps its place in the queue
+		}
+		b.finish(r, ErrClosed)
+		b.grantWaiting()
+	}
+	switch {
+	case missing <= 0:
+		a.addOverdraft(max(missing, -a.overdraft))
+		a.set(n)
+	case a.tryAcquire(missing):
+	case mayOverdraw:
+		a.overdraw(missing)
+	default:
+		f.request = &request{account: a.Account, bytes: missing, done: f.endWait}
+		f.place = b.buffers.waiting.PushBack(f)
+		b.beginWait(f.request)
+		b.scheduleCheck()
+		return false
+	}
+	return true
+}
+
+func (f *Buffer) endWait(error) {
+	f.budget.buffers.waiting.Remove(f.place)
+	f.request, f.place = nil, nil
+	wait.Signal(f.ready)
+}
+
+func (a *bufferAccount) overdraw(n int64) {
+	a.addOverdraft(n)
+	a.budget.add(a.Account, n)
+}
+
+func (a *bufferAccount) addOverdraft(n int64) {
+	a.overdraft += n
+	a.budget.buffers.overdraft += n
+}
+
+// chooseFinisher grants the request of a waiting buffer, unless there already is a finisher.
+func (b *Budget) chooseFinisher() {
+	s := &b.buffers
+	if s.finisher != nil {
+		return
+	}
+	f := s.nextFinisher()
+	if f == nil {
+		return
+	}
+	s.finisher, s.finisherVHost, s.finisherChecks = f, f.receiving.vhost, 0
+	a := &f.receiving
+	if f.request.account == f.transactions.Account {
+		a = &f.transactions
+	}
+	a.overdraw(f.request.bytes)
+	b.finish(f.request, nil)
+	b.grantWaiting()
+}
+
+// nextFinisher returns the buffer that has waited longest, or nil. It prefers the virtual hosts that did not have the last turn.
+func (s *buffers) nextFinisher() (oldest *Buffer) {
+	for e := s.waiting.Front(); e != nil; e = e.Next() {
+		switch f := e.Value.(*Buffer); {
+		case f.need.Blocked > 0:
+		case f.receiving.vhost != s.finisherVHost:
+			return f
+		case oldest == nil:
+			oldest = f
+		}
+	}
+	return oldest
+}

@@ -1,0 +1,96 @@
+package budget
+
+import "time"
+
+// While buffers wait, the budget checks once per second that the clients that hold the memory are still sending. A client
+// must send 1/progressShare of its buffer's size within the timeout. Time counts only while the node is reading the client.
+const (
+	checkInterval = time.Second
+	progressShare = 16
+
+	partialTimeout     = 10 * time.Second // for a client with a partial message
+	transactionTimeout = 30 * time.Second // for a finisher that has only open transactions
+
+	// turnChecks is the number of checks after which a finisher with a small overdraft lets the next buffer have a turn.
+	turnChecks = 2
+)
+
+// SetReading records whether the node is waiting for data from the client. It does nothing on a nil Buffer.
+func (f *Buffer) SetReading(reading bool) {
+	if f != nil {
+		f.reading.Store(reading)
+	}
+}
+
+// Progress records that n more bytes of a message or a transaction have arrived. It does nothing on a nil Buffer.
+func (f *Buffer) Progress(n int64) {
+	if f != nil {
+		f.progress.Add(n)
+	}
+}
+
+func (f *Buffer) resetProgress() {
+	f.progress.Store(0)
+	f.slowChecks = 0
+}
+
+func (b *Budget) scheduleCheck() {
+	if !b.buffers.checking {
+		b.buffers.checking = true
+		time.AfterFunc(checkInterval, b.checkBuffers)
+	}
+}
+
+// checkBuffers makes sure that a slow client does not keep the waiting buffers from their memory.
+func (b *Budget) checkBuffers() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s := &b.buffers
+	s.checking = false
+	s.finisherChecks++
+	if s.finisherChecks >= turnChecks && s.overdraft <= b.smallOverdraft() {
+		s.finisher = nil
+		b.chooseFinisher()
+	}
+	waiting := map[*vhost]bool{}
+	for e := s.waiting.Front(); e != nil; e = e.Next() {
+		if f := e.Value.(*Buffer); f.need.Blocked == 0 {
+			waiting[f.receiving.vhost] = true
+		}
+	}
+	for f := range s.open {
+		blocksTurn := f == s.finisher && len(waiting) > 0
+		switch {
+		case f.need.Partial > 0 && (blocksTurn || waiting[f.receiving.vhost]):
+			f.checkProgress(f.need.Partial, partialTimeout)
+		case f.transactions.overdraft > 0 && f.need.Blocked == 0 && blocksTurn:
+			f.checkProgress(f.need.Transactions, transactionTimeout)
+		default:
+			f.resetProgress()
+		}
+	}
+	if s.waiting.Len() > 0 {
+		b.scheduleCheck()
+	}
+}
+
+// smallOverdraft returns the total overdraft that buffers may keep after their turns have ended.
+func (b *Budget) smallOverdraft() int64 {
+	if b.buffers.limit > 0 {
+		return min(b.limit/8, b.buffers.limit/4)
+	}
+	return b.limit / 8
+}
+
+func (f *Buffer) checkProgress(size int64, timeout time.Duration) {
+	switch {
+	case f.progress.Load() >= size/progressShare:
+		f.resetProgress()
+	case f.reading.Load():
+		f.slowChecks++
+		if f.slowChecks >= int(timeout/checkInterval) {
+			f.resetProgress()
+			go f.stalled()
+		}
+	}
+}

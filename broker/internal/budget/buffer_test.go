@@ -1,0 +1,93 @@
+package budget
+
+import (
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func awaitResize(f *Buffer, need Need) {
+	for !f.Resize(need) {
+		<-f.Ready()
+	}
+}
+
+func bufferedBytes(b *Budget) int64 {
+	uses := b.Status().Uses
+	return uses[Receiving].Bytes + uses[Transactions].Bytes
+}
+
+func TestTransactionsThatTogetherExceedTheBudgetAllFinish(t *testing.T) {
+	const limit, largest = 16 << 20, 10 << 20
+	for seed := range uint64(20) {
+		synctest.Test(t, func(t *testing.T) {
+			b := New(limit)
+			var clients sync.WaitGroup
+			for client := range uint64(40) {
+				clients.Go(func() {
+					random := rand.New(rand.NewPCG(seed, client))
+					f := b.Buffer(string(rune('a'+client%3)), func() { t.Error("a waiting client was disconnected") })
+					defer f.Close()
+					var need Need
+					for range 9 {
+						need.Partial = random.Int64N(1 << 20)
+						awaitResize(f, need)
+						time.Sleep(time.Duration(random.Int64N(int64(time.Second))))
+						need = Need{Transactions: need.Transactions + need.Partial}
+						awaitResize(f, need)
+						if held := bufferedBytes(b); held > limit+limit/8+largest {
+							t.Errorf("seed %d: the buffers hold %d bytes", seed, held)
+						}
+					}
+				})
+			}
+			clients.Wait()
+			if held := bufferedBytes(b); held != 0 || b.buffers.overdraft != 0 {
+				t.Errorf("seed %d: %d bytes and an overdraft of %d are left", seed, held, b.buffers.overdraft)
+			}
+		})
+	}
+}
+
+func TestAClientIsDisconnectedOnlyIfItStallsWhileOthersWait(t *testing.T) {
+	const size = 16 << 20
+	for name, tt := range map[string]struct {
+		need             Need
+		bytesPerSecond   int64
+		unread, noWaiter bool
+		want             bool
+	}{
+		"a stalled message":                    {need: Need{Partial: size}, want: true},
+		"a trickling message":                  {need: Need{Partial: size}, bytesPerSecond: 1000, want: true},
+		"an idle transaction":                  {need: Need{Transactions: size}, want: true},
+		"a message on a slow network":          {need: Need{Partial: size}, bytesPerSecond: 200_000},
+		"a client that the node does not read": {need: Need{Partial: size}, unread: true},
+		"a stall that delays no other client":  {need: Need{Partial: size}, noWaiter: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b := New(size)
+			awaitResize(b.Buffer("v", nil), tt.need)
+			var stalled atomic.Bool
+			finisher := b.Buffer("v", func() { stalled.Store(true) })
+			awaitResize(finisher, tt.need)
+			finisher.SetReading(!tt.unread)
+			waiter := b.Buffer("v", nil)
+			defer waiter.Close()
+			if !tt.noWaiter && waiter.Resize(tt.need) {
+				t.Fatalf("%s: the third buffer did not wait", name)
+			}
+			for range 60 {
+				time.Sleep(time.Second)
+				finisher.Progress(tt.bytesPerSecond)
+			}
+			if stalled.Load() != tt.want {
+				t.Errorf("%s: disconnected is %v, want %v", name, !tt.want, tt.want)
+			}
+			finisher.Close()
+			awaitResize(waiter, tt.need)
+		})
+	}
+}

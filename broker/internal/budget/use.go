@@ -1,0 +1,30 @@
+package budget
+
+// Use is a purpose for which a node holds memory.
+type Use uint8
+
+// The uses up to Unacked are traffic, which waits for memory. The others are long-lived: they never wait, and reduce the
+// memory that is available for traffic.
+const (
+	Receiving    Use = iota // messages that are being read from clients
+	Transactions            // messages of open transactions
+	Publishing              // batches that wait for their commit
+	Reading                 // bodies on a queue's leader, on their way to an edge
+	Delivering              // deliveries that are not yet written to their client
+	Unacked                 // records of unacknowledged messages
+	Caches                  // cached log entries
+	Queued                  // messages of transient queues, and indexes of stored messages
+	Definitions             // queues, exchanges, bindings and MQTT sessions
+	Connections             // client connections, with their channels and consumers
+
+	numUses
+)
+
+var useNames = [numUses]string{
+	"receiving", "transactions", "publishing", "reading", "delivering", "unacked", "caches", "queued", "definitions", "connections",
+}
+
+// String returns the name of the use in metrics and in the HTTP API.
+func (u Use) String() string { return useNames[u] }
+
+func (u Use) isTraffic() bool { return u <= Unacked }

@@ -1,0 +1,27 @@
+package management
+
+import "github.com/warrenmq/warren/broker/quota"
+
+// MemoryBudget is the state of a node's memory budget.
+type MemoryBudget struct {
+	Limit int64       `json:"limit"` // bytes
+	Uses  []MemoryUse `json:"uses"`
+}
+
+// MemoryUse is the part of a memory budget that serves one purpose.
+type MemoryUse struct {
+	Name     string `json:"name"`
+	Bytes    int64  `json:"bytes"`
+	Waiting  int    `json:"waiting"`  // requests that are waiting for memory now
+	Refusals uint64 `json:"refusals"` // objects refused since the node started
+}
+
+// DescribeMemoryBudget returns the current state of b.
+func DescribeMemoryBudget(b *quota.Memory) *MemoryBudget {
+	s := b.Status()
+	described := &MemoryBudget{Limit: s.Limit}
+	for _, u := range s.Uses {
+		described.Uses = append(described.Uses, MemoryUse{Name: u.Use.String(), Bytes: u.Bytes, Waiting: u.Waiting, Refusals: u.Refusals})
+	}
+	return described
+}

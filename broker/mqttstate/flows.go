@@ -1,0 +1,167 @@
+package mqttstate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// recoveryJump is how far a forced recovery advances a counter. No counter advances that far by itself.
+const recoveryJump = 1 << 40
+
+// ErrClaimMoved means that a message has no claim in the meta group, and must be claimed in its queue's group.
+var ErrClaimMoved = errors.New("new claims of shared subscriptions are stored in the queue groups")
+
+// FlowStore is a node's access to the unfinished QoS flows that the queue groups store.
+type FlowStore interface {
+	// Enabled reports whether the local State has reached the cluster level at which queue groups store flows.
+	Enabled() bool
+	// Place chooses a group for a session's flows. preferred may be 0. Place returns false if no group is available.
+	Place(preferred uint64) (group uint64, ok bool)
+	// Submit queues a change and never blocks. Group 0 selects the group of c.Queue. A node's changes to one group are
+	// applied in order. done is called once, possibly before Submit returns, and must not block. After an error, the outcome
+	// is unknown.
+	Submit(group uint64, c queue.FlowChange, done func(queue.FlowResult, error))
+	// Unfinished returns a group's records that have flows.
+	Unfinished(ctx context.Context, group uint64) ([]queue.FlowRecord, error)
+}
+
+// FlowLocation says where a session's flows are stored. It is zero while they are in the session's own record.
+type FlowLocation struct {
+	Group uint64
+	Epoch uint64 // the group's recovery epoch when the flows moved there
+}
+
+// MoveFlows records that a queue group stores the session's flows from now on, and removes the flows from the session's
+// record. The connection has copied them to the group before. MoveFlows needs cluster level 4.
+type MoveFlows struct {
+	Key
+	Generation uint64
+	To         FlowLocation
+}
+
+func (m MoveFlows) apply(c *change) (Result, error) {
+	if err := level.Require("storing MQTT flows in a queue group", level.Fourth, c.level); err != nil {
+		return Result{}, err
+	}
+	s, err := c.fenced(m.Key, m.Generation)
+	if err != nil {
+		return Result{}, err
+	}
+	if m.To.Group == 0 || (s.Flows.Group != 0 && s.Flows != m.To) {
+		return Result{}, fmt.Errorf("%w: the flows of client %q cannot move from group %d to group %d", ErrInvalid, m.ClientID, s.Flows.Group, m.To.Group)
+	}
+	s.Flows, s.Inbound, s.Released, s.Pinned = m.To, nil, nil, nil
+	return Result{}, nil
+}
+
+// NeedsFlows reports whether a group must keep its record of a session's flows. A result of false is final, even if this
+// copy of the state is stale.
+func (s *State) NeedsFlows(group uint64, f queue.FlowSession) bool {
+	switch session := s.find(Key{f.VHost, f.ClientID}); {
+	case f.Generation > s.serial: // this copy has not applied the connection's Open yet
+		return true
+	case session == nil || session.Producer != f.Producer:
+		return false
+	case session.Flows.Group == 0: // the connection may still complete its move
+		return session.Connected() && session.Generation == f.Generation
+	default:
+		return session.Flows.Group == group
+	}
+}
+
+// FlowSession identifies the session and its current connection to a queue group.
+func (s *Session) FlowSession() queue.FlowSession {
+	return queue.FlowSession{Producer: s.Producer, Generation: s.Generation, VHost: s.VHost, ClientID: s.ClientID}
+}
+
+// CopyFlows returns the change that copies the flows in the session's record to a queue group.
+func (s *Session) CopyFlows() queue.FlowChange {
+	all := Update{Receive: s.Inbound, Release: s.Released, Pin: s.Pinned}
+	return queue.FlowChange{Action: queue.FlowCreate, Session: s.FlowSession(), Add: all.FlowChange().Add}
+}
+
+// LoadFlows fills a copy of a session's record with the flows from its queue group.
+//
+// A forced recovery of the group can lose updates. New publish numbers then skip the numbers that may have been used. Inbound
+// flows with a number below staleBelow date from before the recovery, and the client may have finished them.
+func (s *Session) LoadFlows(r *queue.FlowRecord) (staleBelow uint64) {
+	if r.Epoch > s.Flows.Epoch {
+		staleBelow = s.NextNumber + (r.Epoch-s.Flows.Epoch)*recoveryJump
+	}
+	s.NextNumber = max(s.NextNumber, r.NextNumber, staleBelow)
+	for _, f := range r.Flows {
+		switch d := (Delivery{f.Queue, f.ID}); f.Kind {
+		case queue.FlowInbound:
+			s.Inbound = append(s.Inbound, Inbound{uint16(f.ID), f.Value})
+		case queue.FlowReleased:
+			s.Released = append(s.Released, d)
+		case queue.FlowPinned:
+			s.Pinned = append(s.Pinned, Pinned{d, uint8(f.Value)})
+		}
+	}
+	return staleBelow
+}
+
+// FlowChange converts the fields of u that concern flows to a change for a queue group. The caller sets Session and Number.
+func (u Update) FlowChange() queue.FlowChange {
+	c := queue.FlowChange{Action: queue.FlowUpdate, Queue: u.CompleteBelow.Queue, Seq: u.CompleteBelow.Seq}
+	c.Remove = slices.Grow(c.Remove, len(u.Forget)+2*len(u.Complete))
+	for _, id := range u.Forget {
+		c.Remove = append(c.Remove, inboundKey(id))
+	}
+	for _, d := range u.Complete {
+		c.Remove = append(c.Remove, d.flowKey(queue.FlowReleased), d.flowKey(queue.FlowPinned))
+	}
+	c.Add = slices.Grow(c.Add, len(u.Receive)+len(u.Release)+len(u.Pin))
+	for _, in := range u.Receive {
+		c.Add = append(c.Add, queue.Flow{FlowKey: inboundKey(in.PacketID), Value: in.Number})
+	}
+	for _, d := range u.Release {
+		c.Add = append(c.Add, queue.Flow{FlowKey: d.flowKey(queue.FlowReleased)})
+	}
+	for _, p := range u.Pin {
+		c.Add = append(c.Add, queue.Flow{FlowKey: p.flowKey(queue.FlowPinned), Value: uint64(p.QoS)})
+	}
+	return c
+}
+
+func inboundKey(packetID uint16) queue.FlowKey {
+	return queue.FlowKey{Kind: queue.FlowInbound, ID: uint64(packetID)}
+}
+
+func (d Delivery) flowKey(kind queue.FlowKind) queue.FlowKey {
+	return queue.FlowKey{Kind: kind, Queue: d.Queue, ID: d.Seq}
+}
+
+func (c *coder) flowLocation(v *FlowLocation) {
+	number(c, &v.Group)
+	number(c, &v.Epoch)
+}
+
+// sessionFlags encodes or decodes HasQueue and the location of the flows. Without a location, the encoding equals that of
+// HasQueue alone, which earlier releases read.
+func (c *coder) sessionFlags(v *Session) {
+	const hasQueue, hasLocation = 1, 2
+	var flags uint8
+	if v.HasQueue {
+		flags |= hasQueue
+	}
+	if v.Flows.Group != 0 {
+		flags |= hasLocation
+	}
+	number(c, &flags)
+	if flags > hasQueue|hasLocation {
+		c.fail()
+	}
+	if c.decoding {
+		v.HasQueue = flags&hasQueue != 0
+	}
+	if flags&hasLocation != 0 {
+		c.flowLocation(&v.Flows)
+	}
+}

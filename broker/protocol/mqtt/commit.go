@@ -1,0 +1,181 @@
+package mqtt
+
+import (
+	"context"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/broker/mqttstate"
+)
+
+// A commit costs about the same whatever its size. A connection therefore keeps reading while one batch is being committed,
+// and the packets that arrive meanwhile share the next commit.
+
+const (
+	// readAheadBytes limits the memory that a batch holds between reads. At the limit, the connection waits for its commits.
+	readAheadBytes = 1 << 20
+	// stagedBytes and stepBytes estimate the memory of a message without its contents, and of a PUBREC or PUBREL.
+	stagedBytes = 512
+	stepBytes   = 64
+)
+
+// commit applies all packets that have been read, and waits for their commits.
+func (c *conn) commit(ctx context.Context) error {
+	if err := c.startCommit(ctx); err != nil {
+		return err
+	}
+	return c.finishCommit(ctx)
+}
+
+// commitInBackground starts the next commit if none is in progress. It waits only if the pending packets cannot be kept
+// during the next read, or if the connection is stopping.
+func (c *conn) commitInBackground(ctx context.Context) error {
+	if c.committing == nil || len(c.committing.outcome) > 0 {
+		if err := c.startCommit(ctx); err != nil {
+			return err
+		}
+	}
+	kept := c.keep(c.committing) && c.keep(c.batch)
+	if !kept || c.stopReason() != nil {
+		return c.commit(ctx)
+	}
+	return nil
+}
+
+// startCommit finishes the commit in progress, and submits the QoS 2 steps of the open batch.
+//
+// Retained messages are stored before they are published, so a new subscriber receives each one live, as a retained message,
+// or both. They are also stored before their packet IDs are recorded, so a resend need not store them again.
+func (c *conn) startCommit(ctx context.Context) error {
+	if err := c.finishCommit(ctx); err != nil || c.batch == nil {
+		return err
+	}
+	b := c.batch
+	c.batch, c.committing = nil, b
+	b.nextNumber = c.acks.peekNumber()
+	c.client.Flush()
+	err := c.storeRetained(ctx, b.messages)
+	if err == nil {
+		err = c.submitSteps(ctx, b)
+	}
+	if err != nil {
+		c.discardBatches()
+		return err
+	}
+	if b.outcome == nil {
+		return c.finishCommit(ctx)
+	}
+	return nil
+}
+
+// submitSteps submits the batch's QoS 2 steps in both directions, if there are any.
+func (c *conn) submitSteps(ctx context.Context, b *batch) error {
+	u := &b.update
+	for i := range b.messages {
+		if m := &b.messages[i]; m.QoS == 2 && c.session.durable && !m.resent && !m.refused {
+			u.Receive = append(u.Receive, mqttstate.Inbound{PacketID: m.id, Number: m.number})
+		}
+	}
+	if len(u.Receive)+len(u.Forget)+len(u.Release) == 0 {
+		return nil
+	}
+	if err := c.flows.moveIfPossible(ctx); err != nil {
+		return err
+	}
+	outcome := make(chan error, 1)
+	pending, completed := context.WithCancel(ctx)
+	b.outcome, b.pending = outcome, pending
+	c.flows.submit(*u, func(err error) {
+		outcome <- err
+		completed()
+		c.in.Interrupt()
+	})
+	return nil
+}
+
+// finishCommit waits for the commit in progress. It then sends PUBREL and PUBCOMP, and publishes the batch's messages.
+func (c *conn) finishCommit(ctx context.Context) error {
+	b := c.committing
+	if b == nil {
+		return nil
+	}
+	err := c.acknowledgeSteps(ctx, b)
+	if err == nil {
+		err = c.publishStaged(ctx, b)
+	}
+	if err != nil {
+		c.discardBatches() // later messages must not overtake those that have failed
+		return err
+	}
+	c.committing = nil
+	b.releaseMemory()
+	clear(b.messages)
+	*b = batch{messages: b.messages[:0]} // the Store may keep the update's slices
+	batches.Put(b)
+	return nil
+}
+
+func (c *conn) acknowledgeSteps(ctx context.Context, b *batch) error {
+	if b.outcome == nil {
+		return nil
+	}
+	if err := awaitAll(ctx, b.outcome, 1); err != nil {
+		return err
+	}
+	c.box.released(b.update.Release)
+	for _, id := range b.update.Forget {
+		if err := c.acks.release(id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keep copies a batch's new messages out of the read buffer. It returns false if the batch or the node's memory budget has no
+// room for them. b may be nil.
+func (c *conn) keep(b *batch) bool {
+	if b == nil {
+		return true
+	}
+	added, size := b.messages[b.kept:], 0
+	for i := range added {
+		size += len(added[i].Payload) + len(added[i].Properties) + len(added[i].Topic)
+	}
+	cost := size + stagedBytes*len(added)
+	if b.keptBytes+cost+stepBytes*(len(b.update.Forget)+len(b.update.Release)) > readAheadBytes {
+		return false
+	}
+	if len(added) == 0 {
+		return true
+	}
+	if b.memory == nil {
+		b.memory = c.server.node.Memory.Account(budget.Receiving, c.key.VHost)
+	}
+	acquired := b.memory.TryAcquire(int64(cost))
+	if !acquired {
+		return false
+	}
+	copies := make([]byte, 0, size)
+	clone := func(data []byte) []byte {
+		copies = append(copies, data...)
+		return slices.Clip(copies[len(copies)-len(data):])
+	}
+	for i := range added {
+		added[i].Payload, added[i].Properties = clone(added[i].Payload), clone(added[i].Properties)
+	}
+	b.kept, b.keptBytes = len(b.messages), b.keptBytes+cost
+	return true
+}
+
+// discardBatches drops the pending packets of a connection that is about to close.
+func (c *conn) discardBatches() {
+	c.batch.releaseMemory()
+	c.committing.releaseMemory()
+	c.batch, c.committing = nil, nil
+}
+
+func (b *batch) releaseMemory() {
+	if b != nil && b.memory != nil {
+		b.memory.Close()
+	}
+}

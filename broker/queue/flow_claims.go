@@ -1,0 +1,82 @@
+package queue
+
+import (
+	"crypto/sha256"
+	"slices"
+)
+
+// claimsPerProducer limits how far a claim's stamp number may be above its floor. At the limit, new claims get another
+// producer ID. Otherwise a slow claim would hold the floor down until the receiving queue forgets that claim's number.
+const claimsPerProducer = MaxStampsPerProducer / 4
+
+// claims holds the open claims of each shared subscription's queue. A queue's entry is deleted with the queue.
+type claims map[ID]*queueClaims
+
+type queueClaims struct {
+	epoch    uint64     // the recovery epoch in which producer was chosen
+	producer ProducerID // for the stamps of new claims
+	issued   uint64     // the stamp number of the last claim
+	open     []Claim    // oldest first
+}
+
+func (t claims) claim(q *Queue, c *FlowChange, epoch uint64) FlowResult {
+	if q == nil {
+		return FlowResult{Status: FlowLost}
+	}
+	if t[q.id] == nil {
+		t[q.id] = new(queueClaims)
+	}
+	qc := t[q.id]
+	qc.dropSettled(q)
+	i := qc.find(c.Seq)
+	if i < 0 {
+		i = len(qc.open)
+		qc.open = append(qc.open, Claim{Seq: c.Seq, ClientID: c.Session.ClientID, Session: c.Session.Producer, Stamp: qc.nextStamp(c, epoch)})
+	}
+	return FlowResult{Status: FlowApplied, Claim: new(qc.open[i])}
+}
+
+func (t claims) unclaim(c *FlowChange) FlowResult {
+	if qc := t[c.Queue]; qc != nil {
+		if i := qc.find(c.Seq); i >= 0 && qc.open[i].Stamp.Number == c.Number {
+			qc.open = slices.Delete(qc.open, i, i+1)
+		}
+	}
+	return FlowResult{Status: FlowApplied}
+}
+
+func (qc *queueClaims) find(seq uint64) int {
+	for i := range qc.open {
+		if qc.open[i].Seq == seq {
+			return i
+		}
+	}
+	return -1
+}
+
+// dropSettled removes the oldest claims whose messages have left the queue. Such a claim is left behind when a node fails
+// between the acknowledgement and FlowUnclaim.
+func (qc *queueClaims) dropSettled(q *Queue) {
+	for len(qc.open) > 0 {
+		seq := qc.open[0].Seq
+		if _, stored := q.Lookup(seq); stored || seq >= q.next {
+			return
+		}
+		qc.open = qc.open[1:]
+	}
+}
+
+// nextStamp returns the stamp of a new claim. The floor is the oldest open claim with the same producer ID. A forced recovery
+// also changes the producer ID, because queues may remember numbers from the lost part of the log.
+func (qc *queueClaims) nextStamp(c *FlowChange, epoch uint64) Stamp {
+	qc.issued++
+	floor := qc.issued
+	if i := slices.IndexFunc(qc.open, func(open Claim) bool { return open.Stamp.Producer == qc.producer }); i >= 0 {
+		floor = qc.open[i].Stamp.Number
+	}
+	if qc.issued == 1 || qc.epoch != epoch || qc.issued-floor >= claimsPerProducer {
+		sum := sha256.Sum256(appendUvarints(c.Session.Producer[:], c.Session.Generation, uint64(c.Queue), epoch, qc.issued))
+		qc.producer, qc.epoch, floor = ProducerID(sum[:]), epoch, qc.issued
+	}
+	return Stamp{Producer: qc.producer, Number: qc.issued, Floor: floor}
+}

@@ -1,0 +1,183 @@
+package queue
+
+import (
+	"bytes"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/google/btree"
+)
+
+// MaxFlows limits the flows of one session. It leaves room for every packet ID in each FlowKind.
+const MaxFlows = 4 << 16
+
+// flowRecords holds the flows of MQTT sessions, ordered by producer ID. A record belongs to no queue, because a session that
+// only publishes has none. A record stays when its flows have finished, because it still fences earlier connections.
+type flowRecords struct {
+	tree  *btree.BTreeG[*flowRecord] // nil until the first record is added
+	bytes int64                      // the estimated memory of all records
+}
+
+type flowRecord struct {
+	FlowSession
+	epoch      uint64
+	updates    uint64 // the Number of the connection's last FlowUpdate
+	nextNumber uint64
+	flows      map[FlowKey]uint64 // nil while there are none
+}
+
+func (t *flowRecords) find(producer ProducerID) *flowRecord {
+	if t.tree == nil {
+		return nil
+	}
+	r, _ := t.tree.Get(&flowRecord{FlowSession: FlowSession{Producer: producer}})
+	return r
+}
+
+func (t *flowRecords) put(r *flowRecord) {
+	const degree = 16
+	if t.tree == nil {
+		t.tree = btree.NewG(degree, func(a, b *flowRecord) bool { return bytes.Compare(a.Producer[:], b.Producer[:]) < 0 })
+	}
+	t.tree.ReplaceOrInsert(r)
+}
+
+func (t *flowRecords) from(first ProducerID) iter.Seq[*flowRecord] {
+	return func(yield func(*flowRecord) bool) {
+		if t.tree != nil {
+			t.tree.AscendGreaterOrEqual(&flowRecord{FlowSession: FlowSession{Producer: first}}, yield)
+		}
+	}
+}
+
+func (t *flowRecords) apply(c *FlowChange, epoch uint64) FlowResult {
+	r := t.find(c.Session.Producer)
+	t.bytes -= r.memory()
+	defer func() { t.bytes += r.memory() }()
+	owned := r != nil && r.Generation == c.Session.Generation && r.epoch == epoch
+	switch {
+	case r != nil && r.Generation > c.Session.Generation:
+		return FlowResult{Status: FlowFenced}
+	case c.Action == FlowDelete:
+		if r != nil {
+			t.tree.Delete(r)
+			r = nil
+		}
+		return FlowResult{Status: FlowApplied}
+	case c.Action == FlowUpdate && owned:
+		return FlowResult{Status: r.update(c)}
+	case c.Action == FlowUpdate:
+		return FlowResult{Status: FlowLost}
+	case len(c.Add) > MaxFlows:
+		return FlowResult{Status: FlowLimited}
+	case owned: // a repeated FlowCreate or FlowResume
+	case c.Action == FlowResume && r != nil:
+		r.Generation, r.epoch, r.updates = c.Session.Generation, epoch, 0
+	default:
+		r = &flowRecord{FlowSession: c.Session, epoch: epoch}
+		r.add(c.Add)
+		t.put(r)
+	}
+	return FlowResult{Status: FlowApplied, Record: new(r.export())}
+}
+
+// update applies each update once and in order. A late copy of an update could otherwise bring back a finished flow.
+func (r *flowRecord) update(c *FlowChange) FlowStatus {
+	switch {
+	case c.Number <= r.updates:
+		return FlowApplied
+	case c.Number > r.updates+1:
+		return FlowLost
+	case len(r.flows)+len(c.Add) > MaxFlows:
+		return FlowLimited
+	}
+	r.updates = c.Number
+	for _, key := range c.Remove {
+		delete(r.flows, key)
+	}
+	if c.Queue != 0 {
+		maps.DeleteFunc(r.flows, func(k FlowKey, _ uint64) bool { return k.Kind != FlowInbound && (k.Queue != c.Queue || k.ID < c.Seq) })
+	}
+	r.add(c.Add)
+	for _, f := range c.Add {
+		if f.Kind == FlowInbound {
+			r.nextNumber = max(r.nextNumber, f.Value+1)
+		}
+	}
+	if len(r.flows) == 0 {
+		r.flows = nil
+	}
+	return FlowApplied
+}
+
+func (r *flowRecord) add(flows []Flow) {
+	if r.flows == nil && len(flows) > 0 {
+		r.flows = make(map[FlowKey]uint64, len(flows))
+	}
+	for _, f := range flows {
+		r.flows[f.FlowKey] = f.Value
+	}
+}
+
+// memory estimates the bytes that a record takes. r may be nil.
+func (r *flowRecord) memory() int64 {
+	const recordBytes, flowBytes = 128, 72
+	if r == nil {
+		return 0
+	}
+	return int64(recordBytes + len(r.VHost) + len(r.ClientID) + flowBytes*len(r.flows))
+}
+
+func (r *flowRecord) export() FlowRecord {
+	record := FlowRecord{FlowSession: r.FlowSession, Epoch: r.epoch, NextNumber: r.nextNumber}
+	for key, value := range r.flows {
+		record.Flows = append(record.Flows, Flow{key, value})
+	}
+	slices.SortFunc(record.Flows, compareFlows)
+	return record
+}
+
+// FlowBytes estimates the memory of the group's flow records.
+func (s *State) FlowBytes() int64 { return s.flows.bytes }
+
+// FlowRecordCount returns the number of MQTT sessions that have a record in the group.
+func (s *State) FlowRecordCount() int {
+	if s.flows.tree == nil {
+		return 0
+	}
+	return s.flows.tree.Len()
+}
+
+// FlowSessions lists up to limit sessions that have a record, in the order of their producer IDs. next is where the listing
+// continues, or zero at the end.
+func (s *State) FlowSessions(from ProducerID, limit int) (sessions []FlowSession, next ProducerID) {
+	for r := range s.flows.from(from) {
+		if len(sessions) == limit {
+			return sessions, r.Producer
+		}
+		sessions = append(sessions, r.FlowSession)
+	}
+	return sessions, ProducerID{}
+}
+
+// FlowPage is one part of a listing of records.
+type FlowPage struct {
+	Records []FlowRecord
+	Next    ProducerID // where the listing continues, or zero at the end
+}
+
+// UnfinishedFlows lists the records that have flows. The page ends once limit records and flows have been examined.
+func (s *State) UnfinishedFlows(from ProducerID, limit int) (page FlowPage) {
+	for r := range s.flows.from(from) {
+		if limit <= 0 {
+			page.Next = r.Producer
+			break
+		}
+		limit -= 1 + len(r.flows)
+		if len(r.flows) > 0 {
+			page.Records = append(page.Records, r.export())
+		}
+	}
+	return page
+}

@@ -1,0 +1,36 @@
+package quota
+
+import "github.com/warrenmq/warren/broker/internal/budget"
+
+// These aliases give packages outside broker access to the node's memory budget. Package budget documents them.
+type (
+	// Memory is a node's memory budget. A nil Memory is unlimited.
+	Memory = budget.Budget
+	// MemoryAccount is the memory that one holder has for one use.
+	MemoryAccount = budget.Account
+	// MemoryUse is a purpose for which a node holds memory.
+	MemoryUse = budget.Use
+)
+
+// The uses of memory.
+const (
+	MemoryReceiving    = budget.Receiving
+	MemoryTransactions = budget.Transactions
+	MemoryPublishing   = budget.Publishing
+	MemoryReading      = budget.Reading
+	MemoryDelivering   = budget.Delivering
+	MemoryUnacked      = budget.Unacked
+	MemoryCaches       = budget.Caches
+	MemoryQueued       = budget.Queued
+	MemoryDefinitions  = budget.Definitions
+	MemoryConnections  = budget.Connections
+)
+
+// MemorySmallBytes is the most that an account can hold and still have precedence over larger accounts.
+const MemorySmallBytes = budget.SmallBytes
+
+// NewMemory returns a memory budget of limit bytes.
+func NewMemory(limit int64) *Memory { return budget.New(limit) }
+
+// MemorySizeOf estimates the memory of a decoded field table or field value.
+func MemorySizeOf(value any) int64 { return budget.SizeOf(value) }

@@ -1,0 +1,150 @@
+package edge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+const (
+	// flowTimeout is how long a request about flows waits for a group's leader.
+	flowTimeout = 30 * time.Second
+	// flowBatchSize is the number of changes and flows at which a batch is closed.
+	flowBatchSize = 1 << 13
+)
+
+// Flows sends this node's changes of MQTT flows to the queue groups. Each group has one batch in flight, which keeps the
+// changes in order and lets sessions share commits. The queues need no limit of their own, because a connection has only a
+// bounded number of changes pending.
+type Flows struct {
+	edge *Edge
+
+	mu     sync.Mutex
+	queued map[Target][]flowRequest // a target has an entry while its sending goroutine runs
+}
+
+type flowRequest struct {
+	change   queue.FlowChange
+	done     func(queue.FlowResult, error)
+	deadline time.Time
+}
+
+// NewFlows returns a Flows that is usable while the edge runs.
+func NewFlows(e *Edge) *Flows { return &Flows{edge: e, queued: make(map[Target][]flowRequest)} }
+
+// Submit implements mqttstate.FlowStore.
+func (f *Flows) Submit(group uint64, c queue.FlowChange, done func(queue.FlowResult, error)) {
+	if err := f.enqueue(group, flowRequest{c, done, time.Now().Add(flowTimeout)}); err != nil {
+		done(queue.FlowResult{}, err)
+	}
+}
+
+func (f *Flows) enqueue(group uint64, r flowRequest) error {
+	e, t, known := f.edge, Target{Group: group}, true
+	if group == 0 {
+		t, known = e.target(r.change.Queue)
+	}
+	if !known {
+		return leader.ErrNoQueue
+	}
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	ctx := e.ctx
+	if ctx == nil || e.ended {
+		return errors.Join(leader.ErrUnavailable, errEnded)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	queued, sending := f.queued[t]
+	f.queued[t] = append(queued, r)
+	if !sending {
+		e.running.Go(func() { f.sendQueued(ctx, t) })
+	}
+	return nil
+}
+
+func (f *Flows) sendQueued(ctx context.Context, t Target) {
+	for batch := f.take(t); len(batch) > 0; batch = f.take(t) {
+		results, err := f.send(ctx, t, batch)
+		for i, r := range batch {
+			if err != nil {
+				r.done(queue.FlowResult{}, err)
+			} else {
+				r.done(results[i], nil)
+			}
+		}
+	}
+}
+
+// take removes the next batch from a target's queue. If the batch is empty, the sending goroutine must return.
+func (f *Flows) take(t Target) []flowRequest {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	queued, n := f.queued[t], 0
+	for size := 0; n < len(queued) && size < flowBatchSize; n++ {
+		size += 1 + len(queued[n].change.Add) + len(queued[n].change.Remove)
+	}
+	f.queued[t] = slices.Clone(queued[n:])
+	if n == 0 {
+		delete(f.queued, t)
+	}
+	return queued[:n]
+}
+
+func (f *Flows) send(ctx context.Context, t Target, batch []flowRequest) (results []queue.FlowResult, err error) {
+	ctx, cancel := context.WithDeadline(ctx, batch[len(batch)-1].deadline)
+	defer cancel()
+	changes := make(queue.FlowChanges, len(batch))
+	for i := range batch {
+		changes[i] = batch[i].change
+	}
+	err = f.retry(ctx, t, func(ctx context.Context, node string) (err error) {
+		results, err = flowNode{f.edge, node, t.Group}.change(ctx, changes)
+		return err
+	})
+	return results, err
+}
+
+// Unfinished implements mqttstate.FlowStore.
+func (f *Flows) Unfinished(ctx context.Context, group uint64) (records []queue.FlowRecord, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, flowTimeout)
+	defer cancel()
+	for from := (queue.ProducerID{}); ; {
+		var page queue.FlowPage
+		err := f.retry(ctx, Target{Group: group}, func(ctx context.Context, node string) (err error) {
+			page, err = flowNode{f.edge, node, group}.list(ctx, from)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		records, from = append(records, page.Records...), page.Next
+		if from == (queue.ProducerID{}) {
+			return records, nil
+		}
+	}
+}
+
+// retry sends a request to the target's current leader until the request succeeds or ctx ends.
+func (f *Flows) retry(ctx context.Context, t Target, request func(ctx context.Context, node string) error) error {
+	for tries := 0; ; tries++ {
+		node, err := f.edge.leaderOf(ctx, t)
+		if err == nil {
+			attempt, cancel := f.edge.whileLeader(ctx, t, node)
+			err = request(attempt, node)
+			cancel()
+		}
+		if err == nil {
+			return nil
+		}
+		if errors.Is(err, errHomeGone) || !pause(ctx, tries) {
+			return fmt.Errorf("MQTT QoS 2 state in queue group %d: %w: %w", t.Group, leader.ErrUnavailable, err)
+		}
+	}
+}

@@ -1,0 +1,60 @@
+package edge
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/quota"
+)
+
+func TestUnconfirmedBatchesStayWithinTheMemoryBudget(t *testing.T) {
+	const limit = 4 << 20
+	for _, size := range []int{10_000, 1 << 20} {
+		for _, mayFail := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				r, _ := newSlowRig(t)
+				r.stop()
+				r.edge.publishing = newPublishMemory(quota.NewMemory(limit))
+				ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+				defer cancel()
+				m := queue.Message{Body: make([]byte, size), TTL: queue.NoTTL}
+				for err := error(nil); err == nil; {
+					err = r.edge.Publish(ctx, []queue.ID{rigQueue}, &m, confirm.Receipt{MayFail: mayFail})
+				}
+				if held := r.edge.publishing.account.Held(); held < limit/4 || held > limit {
+					t.Errorf("messages of %d bytes hold %d bytes without a leader", size, held)
+				}
+				time.Sleep(time.Minute)
+				r.stop = r.l.lead(r.log, leader.Config{})
+				time.Sleep(5 * time.Second)
+				if held := r.edge.publishing.account.Held(); held != 0 {
+					t.Errorf("messages of %d bytes still hold %d bytes after their outcomes", size, held)
+				}
+			})
+		}
+	}
+}
+
+func TestLargePublishesTakeTurnsWhenTheMemoryBudgetIsUsedUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newPublishMemory(quota.NewMemory(1 << 20))
+		m.charge(1 << 20)
+		reserve := func(wantWait time.Duration) reservation {
+			began := time.Now()
+			r, err := m.reserve(t.Context(), 1<<20)
+			if waited := time.Since(began); err != nil || waited != wantWait {
+				t.Errorf("waited %v with error %v, want %v", waited, err, wantWait)
+			}
+			return r
+		}
+		first := reserve(0)
+		time.AfterFunc(time.Second, func() { m.release(first) })
+		reserve(time.Second) // this batch is never committed
+		m.release(reserve(overdraftTimeout))
+	})
+}

@@ -1,0 +1,129 @@
+package memory
+
+import (
+	"fmt"
+	"maps"
+	"sync"
+
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// smallWillBytes is the largest will with which an existing MQTT session can reconnect while the budget is full.
+const smallWillBytes = 4 << 10
+
+// State reads this node's copy of the meta group's state.
+type State struct {
+	Topology func(read func(*topology.Topology))
+	MQTT     func(read func(*mqttstate.State))
+}
+
+// Definitions charges the budget for queues, exchanges, bindings and MQTT sessions, and refuses new ones that do not fit.
+// Every node stores all of them, but only the node that receives a request checks its own budget.
+type Definitions struct {
+	budget *quota.Memory
+	state  State
+
+	mu     sync.Mutex
+	vhosts map[string]accounts
+	queues map[queue.ID]int64 // bytes charged for each queue, because its arguments can change
+}
+
+// accounts are the accounts of one virtual host. Both belong to the same pool.
+type accounts struct{ topology, sessions *quota.MemoryAccount }
+
+func newDefinitions(b *quota.Memory, state State) *Definitions {
+	return &Definitions{budget: b, state: state, vhosts: map[string]accounts{}, queues: map[queue.ID]int64{}}
+}
+
+// Changed updates the charges after changes of the definitions.
+func (d *Definitions) Changed(changes []topology.Change) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, c := range changes {
+		account := d.vhosts[c.VHost].topology
+		switch c.Kind {
+		case topology.Reset:
+			for name := range d.vhosts {
+				d.removeVHost(name)
+			}
+			clear(d.queues)
+		case topology.VHostAdded:
+			d.vhosts[c.VHost] = accounts{d.budget.Account(quota.MemoryDefinitions, c.VHost), d.budget.Account(quota.MemoryDefinitions, c.VHost)}
+		case topology.VHostRemoved:
+			d.removeVHost(c.VHost)
+		case topology.ExchangeAdded:
+			account.Charge(exchangeBytes(c.Exchange))
+		case topology.ExchangeRemoved:
+			account.Release(exchangeBytes(c.Exchange))
+		case topology.QueueAdded, topology.QueueChanged:
+			bytes := queueBytes(c.Queue)
+			account.Charge(bytes - d.queues[c.Queue.ID])
+			d.queues[c.Queue.ID] = bytes
+		case topology.QueueRemoved:
+			account.Release(d.queues[c.Queue.ID])
+			delete(d.queues, c.Queue.ID)
+		case topology.BindingAdded:
+			account.Charge(bindingBytes(c.Binding))
+		case topology.BindingRemoved:
+			account.Release(bindingBytes(c.Binding))
+		}
+	}
+}
+
+func (d *Definitions) removeVHost(name string) {
+	d.vhosts[name].topology.Close()
+	d.vhosts[name].sessions.Close()
+	delete(d.vhosts, name)
+}
+
+// accountsOf returns nil accounts for an unknown virtual host, whose commands the meta group rejects.
+func (d *Definitions) accountsOf(vhost string) accounts {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.vhosts[vhost]
+}
+
+// CheckDefinition refuses a command that adds an object which does not fit. Redeclaring an existing object always passes.
+func (d *Definitions) CheckDefinition(c topology.Command) error {
+	var g growth
+	d.state.Topology(func(t *topology.Topology) { g = growthOf(t, c) })
+	if g.bytes == 0 {
+		return nil
+	}
+	if err := d.accountsOf(g.vhost).topology.CheckFit(g.bytes); err != nil {
+		return &topology.Error{Kind: topology.ErrPreconditionFailed, Text: fmt.Sprintf("cannot create the %s: %v", g.object, err)}
+	}
+	return nil
+}
+
+// CheckSession refuses a new MQTT session, or a large will, that does not fit.
+func (d *Definitions) CheckSession(o mqttstate.Open) error {
+	account := d.accountsOf(o.VHost).sessions
+	var bytes int64
+	var isNew bool
+	d.state.MQTT(func(s *mqttstate.State) {
+		account.Set(s.SessionBytes(o.VHost))
+		bytes, isNew = s.Growth(o)
+	})
+	if !isNew && bytes <= smallWillBytes {
+		return nil
+	}
+	if err := account.CheckFit(bytes); err != nil {
+		return &topology.Error{Kind: mqttstate.ErrLimit, Text: fmt.Sprintf("cannot create the session: %v", err)}
+	}
+	return nil
+}
+
+func (d *Definitions) measureSessions() {
+	d.mu.Lock()
+	vhosts := maps.Clone(d.vhosts)
+	d.mu.Unlock()
+	d.state.MQTT(func(s *mqttstate.State) {
+		for name, a := range vhosts {
+			a.sessions.Set(s.SessionBytes(name))
+		}
+	})
+}

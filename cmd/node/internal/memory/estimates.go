@@ -1,0 +1,59 @@
+package memory
+
+import (
+	"strings"
+
+	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// The estimated memory of definitions on one node, in bytes, without their names and arguments.
+const (
+	queueOverhead    = 2048
+	exchangeOverhead = 1024
+	bindingOverhead  = 512
+	wordOverhead     = 352 // each word of a binding key can add a node to a topic exchange's trie
+	// textCopies counts the copies of names and arguments: in the definition, in up to three indexes, and in a snapshot being written.
+	textCopies = 5
+)
+
+func queueBytes(q *topology.Queue) int64 { return queueOverhead + textBytes(len(q.Name), q.Arguments) }
+
+func exchangeBytes(x *topology.Exchange) int64 {
+	return exchangeOverhead + textBytes(len(x.Name), x.Arguments)
+}
+
+func bindingBytes(b *topology.Binding) int64 {
+	words := int64(strings.Count(b.RoutingKey, "."))
+	return bindingOverhead + words*wordOverhead + textBytes(len(b.Source)+len(b.Destination)+len(b.RoutingKey), b.Arguments)
+}
+
+func textBytes(nameBytes int, arguments topology.Arguments) int64 {
+	const smallTable = 512 // up to this size, a table is mostly the overhead of its map, which is not copied
+	table := quota.MemorySizeOf(arguments)
+	return textCopies*(int64(nameBytes)+max(table-smallTable, 0)) + min(table, smallTable)
+}
+
+// growth is the memory that a command would add to a virtual host.
+type growth struct {
+	vhost, object string
+	bytes         int64
+}
+
+func growthOf(t *topology.Topology, c topology.Command) growth {
+	switch c := c.(type) {
+	case topology.DeclareQueue:
+		if q := &c.Queue; t.Queue(q.VHost, q.Name) == nil {
+			return growth{q.VHost, "queue", queueBytes(q)}
+		}
+	case topology.DeclareExchange:
+		if x := &c.Exchange; t.Exchange(x.VHost, x.Name) == nil {
+			return growth{x.VHost, "exchange", exchangeBytes(x)}
+		}
+	case topology.Bind:
+		if b := &c.Binding; !t.Bound(b) {
+			return growth{b.VHost, "binding", bindingBytes(b)}
+		}
+	}
+	return growth{}
+}

@@ -1,0 +1,89 @@
+package slownode
+
+import (
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/cluster/peer"
+)
+
+const (
+	// windowSamples is the number of samples that a detector considers. A sample covers about one second.
+	windowSamples = 7
+	// slowFactor is how many times longer than its peers a node must wait to count as slow.
+	slowFactor = 4
+)
+
+// resource is something that a node waits for.
+type resource struct {
+	name      string
+	tolerated time.Duration // a shorter delay never makes a node slow
+	delayIn   func(*peer.Delays) *time.Duration
+}
+
+// The CPU comes first, because a node that lacks CPU time also measures long disk and network delays.
+var resources = []resource{
+	{"cpu", 50 * time.Millisecond, func(d *peer.Delays) *time.Duration { return &d.CPU }},
+	{"disk", 50 * time.Millisecond, func(d *peer.Delays) *time.Duration { return &d.Disk }},
+	{"network", 100 * time.Millisecond, func(d *peer.Delays) *time.Duration { return &d.Network }},
+}
+
+// detector decides whether this node is slow.
+type detector struct {
+	window  [windowSamples]peer.Delays // newest last
+	suspect bool                       // the previous comparison found this node slower than its peers
+	cause   string                     // the name of the slow resource, or "" if this node is not slow
+	delay   time.Duration              // the median delay of the slow resource
+	backoff backoff
+}
+
+// observe adds a sample, and compares this node with the reachable peers. nodes is the size of the cluster.
+func (d *detector) observe(now time.Time, sample peer.Delays, peers []peer.Delays, nodes int) {
+	copy(d.window[:], d.window[1:])
+	d.window[windowSamples-1] = sample
+	cause, delay := d.compare(peers, nodes)
+	confirmed := d.suspect && cause != "" // one comparison is not enough, because the peers' reports arrive late
+	d.suspect = cause != ""
+	switch {
+	case confirmed && d.cause == "":
+		d.cause, d.delay = cause, delay
+		d.backoff.recordFailure(now, minBackoff)
+	case confirmed:
+		d.backoff.since = now
+	case d.backoff.remaining(now) == 0:
+		d.cause = ""
+	}
+}
+
+// compare returns the first resource for which a majority of the cluster is much faster than this node, or "".
+func (d *detector) compare(peers []peer.Delays, nodes int) (cause string, delay time.Duration) {
+	for _, r := range resources {
+		median, faster := d.sorted(r)[windowSamples/2], 0
+		for i := range peers {
+			if theirs := *r.delayIn(&peers[i]); theirs > 0 && theirs < median/slowFactor {
+				faster++
+			}
+		}
+		if median >= r.tolerated && faster > nodes/2 {
+			return r.name, median
+		}
+	}
+	return "", 0
+}
+
+// report returns the delays to send to the peers: the second highest of each resource. Each node compares its own median
+// with these pessimistic values, so that equally slow nodes do not look faster by chance.
+func (d *detector) report() (delays peer.Delays) {
+	for _, r := range resources {
+		*r.delayIn(&delays) = d.sorted(r)[windowSamples-2]
+	}
+	return delays
+}
+
+func (d *detector) sorted(r resource) (delays [windowSamples]time.Duration) {
+	for i := range d.window {
+		delays[i] = *r.delayIn(&d.window[i])
+	}
+	slices.Sort(delays[:])
+	return delays
+}

@@ -1,0 +1,156 @@
+// Package slownode keeps leadership away from nodes that are slow or that fail repeatedly.
+//
+// Each node decides whether it is slow itself, by comparing its delays with those that its peers report. Failures are
+// counted by the peers instead, because a crash erases a node's own history. Both results are only preferences: such a
+// node still leads a group if no other replica can.
+package slownode
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/metrics"
+	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
+)
+
+const pollInterval = 200 * time.Millisecond // aligned with the stall monitor, to share its wake-up
+
+// Config holds the dependencies of a Watcher.
+type Config struct {
+	Self   string // ServerID
+	Log    *log.Log
+	Meta   *meta.Meta
+	Conns  *peer.Conns
+	Flags  *nodestate.Flags
+	Logger *slog.Logger
+}
+
+// Watcher measures this node's delays and counts the failures of its peers.
+type Watcher struct {
+	cfg     Config
+	sampler sampler // owned by Run
+
+	mu       sync.Mutex
+	detector detector
+	peers    map[string]outages // by ServerID
+}
+
+// New returns a Watcher.
+func New(cfg Config) *Watcher { return &Watcher{cfg: cfg, peers: make(map[string]outages)} }
+
+// Run watches until ctx ends.
+func (w *Watcher) Run(ctx context.Context) error {
+	for {
+		due := time.Now().Add(tick.Until(pollInterval))
+		select {
+		case <-time.After(time.Until(due)):
+		case <-ctx.Done():
+			return nil
+		}
+		now, nodes := time.Now(), w.cfg.Meta.Nodes()
+		links := make(map[string]peer.LinkStatus)
+		for _, n := range nodes {
+			if l := w.cfg.Conns.LinkStatus(n.ID); l.Healthy && n.ID != w.cfg.Self {
+				links[n.ID] = l
+			}
+		}
+		w.checkPeers(now, nodes, links)
+		w.sampler.add(now.Sub(due), slices.Collect(maps.Values(links)))
+		if now.Sub(w.sampler.began) > sampleInterval-pollInterval/2 {
+			w.checkSelf(now, len(nodes), links)
+		}
+	}
+}
+
+// checkPeers counts the peers' failures. links holds the healthy links.
+func (w *Watcher) checkPeers(now time.Time, nodes []meta.Node, links map[string]peer.LinkStatus) {
+	isolated := 1+len(links) <= len(nodes)/2 // the fault is then probably this node's own
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	maps.DeleteFunc(w.peers, func(id string, _ outages) bool {
+		return !slices.ContainsFunc(nodes, func(n meta.Node) bool { return n.ID == id })
+	})
+	for _, n := range nodes {
+		if n.ID == w.cfg.Self {
+			continue
+		}
+		up := links[n.ID].Healthy && !w.cfg.Flags.PeerHas(n.ID, nodestate.FlagDiskStalled)
+		planned := n.Drained || w.cfg.Flags.PeerHas(n.ID, nodestate.FlagShuttingDown)
+		o := w.peers[n.ID]
+		recovered := o.observe(now, up, planned || isolated)
+		w.peers[n.ID] = o
+		if recovered && o.delay > 0 {
+			w.cfg.Logger.Info("node has failed repeatedly; delaying the return of its leadership", "peer", n.Name, "delay", o.delay)
+		}
+	}
+}
+
+// checkSelf completes a sample, and notifies the peers if this node has become slow or has recovered.
+func (w *Watcher) checkSelf(now time.Time, nodes int, links map[string]peer.LinkStatus) {
+	wasSlow := w.cfg.Flags.Slow.Load()
+	sample, bulk := w.sampler.finish(now, w.cfg.Log.Stats(), w.cfg.Meta.WriteTimes())
+	if bulk && !wasSlow {
+		sample.Network = 0
+	}
+	var peers []peer.Delays
+	for id, l := range links {
+		if !w.cfg.Flags.PeerHas(id, nodestate.FlagSlow) {
+			peers = append(peers, l.Delays)
+		}
+	}
+	w.mu.Lock()
+	w.detector.observe(now, sample, peers, nodes)
+	d := w.detector
+	w.mu.Unlock()
+	w.cfg.Conns.ReportDelays(d.report())
+	slow := d.cause != ""
+	if slow == wasSlow {
+		return
+	}
+	w.cfg.Flags.Slow.Store(slow)
+	w.cfg.Flags.Announce(nil)
+	if slow {
+		w.cfg.Logger.Warn("this node is much slower than its peers; moving leadership to other nodes",
+			"cause", d.cause, "delay", d.delay.Round(time.Millisecond), "recovery_time", d.backoff.delay)
+	} else {
+		w.cfg.Logger.Info("this node is no longer slow; leadership can return")
+	}
+}
+
+// Flapping reports whether a peer has failed too recently for leadership to return to it.
+func (w *Watcher) Flapping(serverID string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	o := w.peers[serverID]
+	return o.counted || o.remaining(time.Now()) > 0
+}
+
+// Collect adds the metrics.
+func (w *Watcher) Collect(f *metrics.Families) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, r := range resources {
+		slow := 0.0
+		if w.detector.cause == r.name {
+			slow = 1
+		}
+		f.Gauge("warren_node_slow", "1 while the node avoids leadership because it is much slower than its peers, by cause.", slow, "cause", r.name)
+	}
+	byName := make(map[string]time.Duration) // a node that returned with an empty disk has two ServerIDs
+	for id, o := range w.peers {
+		name := security.NodeName(id)
+		byName[name] = max(byName[name], o.remaining(time.Now()))
+	}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		f.Gauge("warren_leadership_backoff_seconds", "Time until this node returns leadership to a peer that has failed repeatedly.", byName[name].Seconds(), "peer", name)
+	}
+}

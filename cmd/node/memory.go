@@ -1,0 +1,29 @@
+package node
+
+import (
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cmd/node/internal/memory"
+	"github.com/warrenmq/warren/cmd/node/internal/mqttflows"
+)
+
+// newMemory creates the memory budget. Nearly every component needs the budget, so it reaches them through closures.
+func (b *builder) newMemory() *memory.Monitor {
+	m := memory.New(b.cfg.usableMemory(), memory.State{
+		Topology: func(read func(*topology.Topology)) { b.cluster.Meta.View(read) },
+		MQTT:     func(read func(*mqttstate.State)) { b.cluster.Meta.MQTT().Read(read) },
+	}, b.cfg.Logger)
+	m.Measure(quota.MemoryCaches, func() int64 { return b.log.Stats().CacheBytes })
+	m.Measure(quota.MemoryQueued, func() int64 { return int64(b.spiller.Stats().MemoryBytes) })
+	m.Measure(quota.MemoryQueued, func() int64 { return mqttflows.Memory(b.cluster.Host.Groups()) })
+	return m
+}
+
+// followWatermark passes a new memory watermark to the budget and to the program that runs the node.
+func (b *builder) followWatermark(bytes uint64) {
+	b.memory.FollowWatermark(bytes)
+	if b.cfg.MemoryLimit != nil {
+		b.cfg.MemoryLimit(bytes)
+	}
+}

@@ -1,0 +1,91 @@
+package overload
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+)
+
+// objectKind is a kind of long-lived object that clients can create. The objects are large, so that a few thousand of
+// them fill a node.
+type objectKind int
+
+const (
+	bindings objectKind = iota // topic bindings with a longKey
+	queues                     // queues with a long argument
+	sessions                   // MQTT sessions or durable STOMP subscriptions: a queue and a binding with a longKey
+)
+
+const definingClients = 32
+
+var longArgument = strings.Repeat("x", 32<<10)
+
+// longKey returns a topic pattern that has nearly the maximum length and shares no prefix with that of another name.
+func longKey(name string) string { return name + strings.Repeat(".*", 110) }
+
+// attempts counts the attempts of all clients of one load to create objects.
+type attempts struct {
+	prefix                     string // of all object names; also the name of the queue that bindings lead to
+	started, accepted, refused atomic.Int64
+}
+
+// done reports whether the clients have tried factor times as many objects as the cluster has accepted.
+func (a *attempts) done() bool { return a.refused.Load() > (factor-1)*a.accepted.Load() }
+
+func (a *attempts) nextName() string { return numbered(a.prefix, int(a.started.Add(1))) }
+
+// record counts the result of an attempt. It returns any error other than a refusal that names memory as its cause.
+func (a *attempts) record(err error) error {
+	switch {
+	case err == nil:
+		a.accepted.Add(1)
+	case strings.Contains(err.Error(), "memory"):
+		a.refused.Add(1)
+	default:
+		return fmt.Errorf("after %d objects: %w", a.accepted.Load(), err)
+	}
+	return nil
+}
+
+func (kind objectKind) load(name string, p protocol, _ int) load {
+	a := &attempts{prefix: name}
+	return load{
+		name: name, uses: []string{"definitions"},
+		prepare: func(ctx context.Context, t *testbed) error { return declareQueue(ctx, t.nodes[0], name, name) },
+		run: func(ctx context.Context, t *testbed) error {
+			defer func() { t.printf("  %s: %d accepted, %d refused", name, a.accepted.Load(), a.refused.Load()) }()
+			return parallel(ctx, definingClients, func(ctx context.Context, _ int) (err error) {
+				for err == nil && !a.done() {
+					err = withSocket(ctx, p.address(t.nodes[0]), func(conn net.Conn) error { return p.define(conn, kind, a) })
+				}
+				return err
+			})
+		},
+		verify: func(ctx context.Context, t *testbed) error { return kind.expectAccepted(ctx, t, a) },
+	}
+}
+
+// expectAccepted checks that the cluster has exactly as many objects as it has accepted.
+func (kind objectKind) expectAccepted(ctx context.Context, t *testbed, a *attempts) error {
+	path, column := "/exchanges/%2F/"+topicExchange+"/bindings/source", "routing_key"
+	if kind == queues {
+		path, column = "/queues/%2F", "name"
+	}
+	var objects []map[string]any
+	if err := t.api(ctx, http.MethodGet, path+"?columns="+column, "", &objects); err != nil {
+		return err
+	}
+	var found int64
+	for _, o := range objects {
+		if strings.HasPrefix(fmt.Sprint(o[column]), a.prefix+"-") {
+			found++
+		}
+	}
+	if found != a.accepted.Load() {
+		return fmt.Errorf("the cluster accepted %d objects, but lists %d", a.accepted.Load(), found)
+	}
+	return nil
+}

@@ -1,0 +1,174 @@
+// Package overload offers a cluster ten times the load that fits in its memory, and checks that the cluster only slows down.
+//
+// Each phase runs on a new cluster. All overloading clients use the first node and the default virtual host.
+package overload
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/warrenmq/warren/test/internal/wait"
+)
+
+const (
+	nodeMemory = 512 << 20
+	factor     = 10 // the offered load, as a multiple of what fits
+
+	phaseLimit    = 5 * time.Minute
+	reachLimit    = time.Minute     // for a load to exhaust its part of the budget
+	holdTime      = 3 * time.Second // how long the loads continue after that
+	recoveryLimit = 10 * time.Second
+	pollPeriod    = 200 * time.Millisecond
+)
+
+// Options configures Run.
+type Options struct {
+	// Phases selects the phases by name, such as "stalled-mqtt", or by either half of the name. Nil selects all phases.
+	Phases []string
+	Keep   bool // keep the logs, data and heap profiles of a failed phase
+	Printf func(format string, args ...any)
+}
+
+type phase struct {
+	name  string
+	loads func(bytes int) []load // bytes is the memory that each misuse asks for
+}
+
+// phases returns one phase for each misuse and protocol, and a last phase that combines them.
+func phases() (all []phase) {
+	for _, m := range misuses() {
+		for _, p := range m.protocols {
+			all = append(all, phase{m.nameFor(p), func(bytes int) []load { return []load{m.load(m.nameFor(p), p, bytes)} }})
+		}
+	}
+	return append(all, phase{"together", func(bytes int) (loads []load) {
+		for _, m := range misuses() {
+			for _, p := range m.protocols {
+				loads = append(loads, m.load(m.nameFor(p), p, bytes/len(m.protocols)))
+			}
+		}
+		return loads
+	}})
+}
+
+func (p phase) matches(selector string) bool {
+	return selector == p.name || slices.Contains(strings.Split(p.name, "-"), selector)
+}
+
+// Run runs the selected phases, and returns the failures of all of them.
+func Run(ctx context.Context, o Options) (err error) {
+	var names []string
+	for _, p := range phases() {
+		names = append(names, p.name)
+	}
+	for _, selector := range o.Phases {
+		if !slices.ContainsFunc(phases(), func(p phase) bool { return p.matches(selector) }) {
+			return fmt.Errorf("no phase matches %q; the phases are %s", selector, strings.Join(names, ", "))
+		}
+	}
+	for _, p := range phases() {
+		if ctx.Err() != nil || (len(o.Phases) > 0 && !slices.ContainsFunc(o.Phases, p.matches)) {
+			continue
+		}
+		o.Printf("%s:", p.name)
+		began, result := time.Now(), "ok"
+		if failure := withTestbed(ctx, o, p.run); failure != nil {
+			err, result = errors.Join(err, fmt.Errorf("%s: %w", p.name, failure)), "FAIL "+failure.Error()
+		}
+		o.Printf("  %s (%.0f s)", result, time.Since(began).Seconds())
+	}
+	return errors.Join(err, ctx.Err())
+}
+
+func (p phase) run(ctx context.Context, t *testbed) error {
+	loads := p.loads(factor * t.budget / 2) // one use in one virtual host can take at most half of the budget
+	for _, l := range loads {
+		if err := l.prepare(ctx, t); err != nil {
+			return fmt.Errorf("prepare %s: %w", l.name, err)
+		}
+	}
+	stopNeighbors, err := t.startNeighbors(ctx)
+	if err != nil {
+		return err
+	}
+	if err = t.apply(ctx, loads); err == nil {
+		err = t.awaitNormalService(ctx)
+	}
+	if err = errors.Join(err, stopNeighbors()); err != nil {
+		return err
+	}
+	for _, l := range loads {
+		if err := l.verify(ctx, t); err != nil {
+			return fmt.Errorf("verify %s: %w", l.name, err)
+		}
+	}
+	return nil
+}
+
+// apply runs the loads. When every load has exhausted its part of the budget, apply disconnects the clients that only hold
+// memory, and waits for the other clients to finish.
+func (t *testbed) apply(ctx context.Context, loads []load) error {
+	before, err := t.scrape(ctx)
+	if err != nil {
+		return err
+	}
+	holding, release := context.WithCancel(ctx)
+	defer release()
+	return parallel(ctx, len(loads)+1, func(ctx context.Context, i int) error {
+		if i == len(loads) {
+			defer release()
+			return t.awaitExhaustion(ctx, loads, before)
+		}
+		if loads[i].holds {
+			ctx = holding
+		}
+		if err := loads[i].run(ctx, t); err != nil {
+			return fmt.Errorf("%s: %w", loads[i].name, err)
+		}
+		return nil
+	})
+}
+
+func (t *testbed) awaitExhaustion(ctx context.Context, loads []load, before samples) error {
+	bounded, cancel := context.WithTimeout(ctx, reachLimit)
+	defer cancel()
+	for _, l := range loads {
+		err := wait.Poll(bounded, pollPeriod, func() error {
+			now, err := t.scrape(ctx)
+			if err == nil && !slices.ContainsFunc(l.uses, func(use string) bool { return now.denials(use) > before.denials(use) }) {
+				err = fmt.Errorf("%s did not exhaust the budget for %v; %s", l.name, l.uses, now.describe(before))
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if err := wait.Sleep(ctx, holdTime); err != nil {
+		return err
+	}
+	now, err := t.scrape(ctx)
+	t.printf("  under load: %s", now.describe(before))
+	return err
+}
+
+// parallel calls do n times concurrently. The first error cancels the other calls, and is returned.
+func parallel(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	err := wait.Parallel(n, func(i int) error {
+		err := do(ctx, i)
+		if err != nil {
+			cancel(err)
+		}
+		return err
+	})
+	if err != nil {
+		return context.Cause(ctx)
+	}
+	return nil
+}
