@@ -25,6 +25,8 @@ type Cluster struct {
 	CertName auth.CertLogin
 	// Flows stores QoS 2 steps in the queue groups. It is required if Store can reach cluster level 4.
 	Flows mqttstate.FlowStore
+	// Retained reads the retained messages for new subscriptions. Nil selects the messages in Store.
+	Retained mqttstate.RetainedReader
 }
 
 // Server serves the MQTT clients of one node, over any transport.
@@ -55,6 +57,9 @@ func New(b *core.Broker, cluster Cluster, cfg Config) (*Server, error) {
 	s.cfg.MaxPacketSize = int(min(uint64(cfg.MaxPacketSize), s.node.MaxMessageBytes))
 	s.converter = convert.Converter{Exchange: cfg.Exchange, Sparkplug: cfg.Sparkplug}
 	s.feeds.server = s
+	if cluster.Retained == nil {
+		s.cluster.Retained = mqttstate.StateReader{Store: cluster.Store, Now: s.node.Clock.Now}
+	}
 	for _, label := range protocolLabels {
 		s.node.Stats.ForProtocol(label)
 	}
