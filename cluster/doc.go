@@ -43,7 +43,17 @@ func targetOf(q *topology.Queue) edge.Target {
 	return edge.Target{Home: q.Home, Epoch: q.HomeEpoch}
 }
 
-// Locate returns the group or process that serves a queue. It returns false if the queue is not defined.
+// VHostOf returns the virtual host of a queue, or "" if the queue is unknown.
+func VHostOf(m Meta, id queue.ID) (vhost string) {
+	m.View(func(t *topology.Topology) {
+		if q := t.QueueByID(id); q != nil {
+			vhost = q.VHost
+		}
+	})
+	return vhost
+}
+
+// Locate finds where a queue is served.
 func Locate(m Meta, id queue.ID) (t edge.Target, ok bool) {
 	m.View(func(top *topology.Topology) {
 		if q := top.QueueByID(id); q != nil {

@@ -422,7 +422,9 @@ type ConsumeRequest struct {
 	//	*ConsumeRequest_Cancel
 	//	*ConsumeRequest_Release
 	//	*ConsumeRequest_Drain
-	Request       isConsumeRequest_Request `protobuf_oneof:"request"`
+	Request isConsumeRequest_Request `protobuf_oneof:"request"`
+	// The first spans of the next Settle or Resume. A message with this field has no request.
+	LeadingSpans  []*Span `protobuf:"bytes,40,rep,name=leading_spans,json=leadingSpans,proto3" json:"leading_spans,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -550,6 +552,13 @@ func (x *ConsumeRequest) GetDrain() *Drain {
 		if x, ok := x.Request.(*ConsumeRequest_Drain); ok {
 			return x.Drain
 		}
+	}
+	return nil
+}
+
+func (x *ConsumeRequest) GetLeadingSpans() []*Span {
+	if x != nil {
+		return x.LeadingSpans
 	}
 	return nil
 }
@@ -1312,9 +1321,10 @@ func (x *Release) GetSub() uint64 {
 }
 
 type ConsumeEvent struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Term  uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"` // the sender's term; an edge refuses a term lower than one it has seen
-	Sub   uint64                 `protobuf:"varint,2,opt,name=sub,proto3" json:"sub,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Term       uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"` // the sender's term; an edge refuses a term lower than one it has seen
+	Sub        uint64                 `protobuf:"varint,2,opt,name=sub,proto3" json:"sub,omitempty"`
+	JoinsSpans bool                   `protobuf:"varint,40,opt,name=joins_spans,json=joinsSpans,proto3" json:"joins_spans,omitempty"` // sent with attached: the sender supports ConsumeRequest.leading_spans
 	// Types that are valid to be assigned to Event:
 	//
 	//	*ConsumeEvent_Deliveries
@@ -1373,6 +1383,13 @@ func (x *ConsumeEvent) GetSub() uint64 {
 		return x.Sub
 	}
 	return 0
+}
+
+func (x *ConsumeEvent) GetJoinsSpans() bool {
+	if x != nil {
+		return x.JoinsSpans
+	}
+	return false
 }
 
 func (x *ConsumeEvent) GetEvent() isConsumeEvent_Event {
@@ -2982,7 +2999,7 @@ const file_edge_proto_rawDesc = "" +
 	"\x06values\x18\x01 \x03(\fR\x06values\x12\x1e\n" +
 	"\n" +
 	"unfiltered\x18\x02 \x01(\bR\n" +
-	"unfiltered\"\xe0\x03\n" +
+	"unfiltered\"\x96\x04\n" +
 	"\x0eConsumeRequest\x12+\n" +
 	"\x06attach\x18\x01 \x01(\v2\x11.warren.v1.AttachH\x00R\x06attach\x124\n" +
 	"\tsubscribe\x18\x02 \x01(\v2\x14.warren.v1.SubscribeH\x00R\tsubscribe\x12+\n" +
@@ -2994,7 +3011,8 @@ const file_edge_proto_rawDesc = "" +
 	"\x06cancel\x18\b \x01(\v2\x11.warren.v1.CancelH\x00R\x06cancel\x12.\n" +
 	"\arelease\x18\t \x01(\v2\x12.warren.v1.ReleaseH\x00R\arelease\x12(\n" +
 	"\x05drain\x18\n" +
-	" \x01(\v2\x10.warren.v1.DrainH\x00R\x05drainB\t\n" +
+	" \x01(\v2\x10.warren.v1.DrainH\x00R\x05drain\x124\n" +
+	"\rleading_spans\x18( \x03(\v2\x0f.warren.v1.SpanR\fleadingSpansB\t\n" +
 	"\arequest\"\x1e\n" +
 	"\x06Attach\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\"d\n" +
@@ -3041,10 +3059,12 @@ const file_edge_proto_rawDesc = "" +
 	"\x06Cancel\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\x1b\n" +
 	"\aRelease\x12\x10\n" +
-	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\x99\x03\n" +
+	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\xba\x03\n" +
 	"\fConsumeEvent\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
-	"\x03sub\x18\x02 \x01(\x04R\x03sub\x12 \n" +
+	"\x03sub\x18\x02 \x01(\x04R\x03sub\x12\x1f\n" +
+	"\vjoins_spans\x18( \x01(\bR\n" +
+	"joinsSpans\x12 \n" +
 	"\n" +
 	"deliveries\x18\x03 \x01(\fH\x00R\n" +
 	"deliveries\x127\n" +
@@ -3246,41 +3266,42 @@ var file_edge_proto_depIdxs = []int32{
 	16, // 8: warren.v1.ConsumeRequest.cancel:type_name -> warren.v1.Cancel
 	17, // 9: warren.v1.ConsumeRequest.release:type_name -> warren.v1.Release
 	13, // 10: warren.v1.ConsumeRequest.drain:type_name -> warren.v1.Drain
-	3,  // 11: warren.v1.Subscribe.consumer:type_name -> warren.v1.Consumer
-	3,  // 12: warren.v1.Resume.consumer:type_name -> warren.v1.Consumer
-	2,  // 13: warren.v1.Resume.held:type_name -> warren.v1.Span
-	2,  // 14: warren.v1.Settle.spans:type_name -> warren.v1.Span
-	12, // 15: warren.v1.Settle.modification:type_name -> warren.v1.Modification
-	19, // 16: warren.v1.ConsumeEvent.subscribed:type_name -> warren.v1.Subscribed
-	21, // 17: warren.v1.ConsumeEvent.got:type_name -> warren.v1.GotMessage
-	20, // 18: warren.v1.ConsumeEvent.cancelled:type_name -> warren.v1.Outcome
-	14, // 19: warren.v1.ConsumeEvent.drained:type_name -> warren.v1.Drained
-	20, // 20: warren.v1.Subscribed.outcome:type_name -> warren.v1.Outcome
-	20, // 21: warren.v1.GotMessage.outcome:type_name -> warren.v1.Outcome
-	29, // 22: warren.v1.CallRequest.seal:type_name -> warren.v1.SealCall
-	23, // 23: warren.v1.CallRequest.browse:type_name -> warren.v1.BrowseCall
-	25, // 24: warren.v1.CallRequest.operate:type_name -> warren.v1.OperateCall
-	26, // 25: warren.v1.CallRequest.list_scheduled:type_name -> warren.v1.ListScheduledCall
-	27, // 26: warren.v1.CallRequest.change_scheduled:type_name -> warren.v1.ChangeScheduledCall
-	28, // 27: warren.v1.OperateCall.to:type_name -> warren.v1.Destination
-	20, // 28: warren.v1.CallReply.outcome:type_name -> warren.v1.Outcome
-	24, // 29: warren.v1.CallReply.browsed:type_name -> warren.v1.Browsed
-	31, // 30: warren.v1.CallReply.restore_status:type_name -> warren.v1.RestoreStatus
-	0,  // 31: warren.v1.Edge.Publish:input_type -> warren.v1.PublishRequest
-	5,  // 32: warren.v1.Edge.Consume:input_type -> warren.v1.ConsumeRequest
-	22, // 33: warren.v1.Edge.Call:input_type -> warren.v1.CallRequest
-	32, // 34: warren.v1.Edge.Announce:input_type -> warren.v1.AnnounceRequest
-	34, // 35: warren.v1.Edge.Leader:input_type -> warren.v1.LeaderRequest
-	1,  // 36: warren.v1.Edge.Publish:output_type -> warren.v1.PublishReply
-	18, // 37: warren.v1.Edge.Consume:output_type -> warren.v1.ConsumeEvent
-	30, // 38: warren.v1.Edge.Call:output_type -> warren.v1.CallReply
-	33, // 39: warren.v1.Edge.Announce:output_type -> warren.v1.AnnounceReply
-	35, // 40: warren.v1.Edge.Leader:output_type -> warren.v1.LeaderReply
-	36, // [36:41] is the sub-list for method output_type
-	31, // [31:36] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	2,  // 11: warren.v1.ConsumeRequest.leading_spans:type_name -> warren.v1.Span
+	3,  // 12: warren.v1.Subscribe.consumer:type_name -> warren.v1.Consumer
+	3,  // 13: warren.v1.Resume.consumer:type_name -> warren.v1.Consumer
+	2,  // 14: warren.v1.Resume.held:type_name -> warren.v1.Span
+	2,  // 15: warren.v1.Settle.spans:type_name -> warren.v1.Span
+	12, // 16: warren.v1.Settle.modification:type_name -> warren.v1.Modification
+	19, // 17: warren.v1.ConsumeEvent.subscribed:type_name -> warren.v1.Subscribed
+	21, // 18: warren.v1.ConsumeEvent.got:type_name -> warren.v1.GotMessage
+	20, // 19: warren.v1.ConsumeEvent.cancelled:type_name -> warren.v1.Outcome
+	14, // 20: warren.v1.ConsumeEvent.drained:type_name -> warren.v1.Drained
+	20, // 21: warren.v1.Subscribed.outcome:type_name -> warren.v1.Outcome
+	20, // 22: warren.v1.GotMessage.outcome:type_name -> warren.v1.Outcome
+	29, // 23: warren.v1.CallRequest.seal:type_name -> warren.v1.SealCall
+	23, // 24: warren.v1.CallRequest.browse:type_name -> warren.v1.BrowseCall
+	25, // 25: warren.v1.CallRequest.operate:type_name -> warren.v1.OperateCall
+	26, // 26: warren.v1.CallRequest.list_scheduled:type_name -> warren.v1.ListScheduledCall
+	27, // 27: warren.v1.CallRequest.change_scheduled:type_name -> warren.v1.ChangeScheduledCall
+	28, // 28: warren.v1.OperateCall.to:type_name -> warren.v1.Destination
+	20, // 29: warren.v1.CallReply.outcome:type_name -> warren.v1.Outcome
+	24, // 30: warren.v1.CallReply.browsed:type_name -> warren.v1.Browsed
+	31, // 31: warren.v1.CallReply.restore_status:type_name -> warren.v1.RestoreStatus
+	0,  // 32: warren.v1.Edge.Publish:input_type -> warren.v1.PublishRequest
+	5,  // 33: warren.v1.Edge.Consume:input_type -> warren.v1.ConsumeRequest
+	22, // 34: warren.v1.Edge.Call:input_type -> warren.v1.CallRequest
+	32, // 35: warren.v1.Edge.Announce:input_type -> warren.v1.AnnounceRequest
+	34, // 36: warren.v1.Edge.Leader:input_type -> warren.v1.LeaderRequest
+	1,  // 37: warren.v1.Edge.Publish:output_type -> warren.v1.PublishReply
+	18, // 38: warren.v1.Edge.Consume:output_type -> warren.v1.ConsumeEvent
+	30, // 39: warren.v1.Edge.Call:output_type -> warren.v1.CallReply
+	33, // 40: warren.v1.Edge.Announce:output_type -> warren.v1.AnnounceReply
+	35, // 41: warren.v1.Edge.Leader:output_type -> warren.v1.LeaderReply
+	37, // [37:42] is the sub-list for method output_type
+	32, // [32:37] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_edge_proto_init() }

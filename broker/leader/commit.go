@@ -67,7 +67,7 @@ func (e *Engine) flushControl() {
 	for i, at := range acked {
 		numbers[i] = at.number
 	}
-	e.cfg.Log.Propose(queue.EncodeCommands(entry.Commands(c.withReasons)...), func(answers []queue.Answer, err error) {
+	entry.Propose(e.cfg.Log, c.withReasons, func(answers []queue.Answer, err error) {
 		e.loop.Post(func() {
 			c.Finish()
 			if err != nil {

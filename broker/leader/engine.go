@@ -58,7 +58,7 @@ func New(cfg Config) *Engine {
 	}
 	batch, now := &e.control.Batch, cfg.Clock.Now
 	e.store = store.NewReader(cfg.Log, e.loop)
-	e.trackerEnv = tracker.Env{Store: e.store, Batch: batch, Now: now, CountReturns: cfg.CountReturns}
+	e.trackerEnv = tracker.Env{Loop: e.loop, Memory: cfg.Memory, Store: e.store, Batch: batch, Now: now, CountReturns: cfg.CountReturns}
 	e.dispatchEnv = dispatch.Env{Loop: e.loop, Store: e.store, Now: now, Filters: cfg.Filters}
 	e.deadLetterEnv = dlx.Env{Loop: e.loop, Store: e.store, Batch: batch, Router: &e.router}
 	e.releaser = schedule.NewReleaser(e.loop, cfg.Log, now, cfg.Releases, e.touched)
@@ -82,6 +82,11 @@ func (e *Engine) Run(ctx context.Context) error {
 	e.trackerEnv.Since = e.cfg.Clock.Now()
 	e.settings = settingsCheck{e.cfg.SettingsVerified, time.Now().Add(settingsPatience)}
 	e.router = router{ctx, e.cfg.DeadLetter, e.cfg.Underway}
+	defer func() {
+		for _, q := range e.queues {
+			q.msgs.ReleaseMemory()
+		}
+	}()
 	e.takeOver(ctx)
 	for {
 		e.work()

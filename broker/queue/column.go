@@ -40,7 +40,15 @@ func (c column[T]) part(i, j uint32) column[T] {
 	return newColumn(c[i:j:j])
 }
 
-// clonePart returns a modifiable copy of the column's values for messages [i, j).
+// collapse returns a uniform column if messages [i, j) all have the same number, and otherwise c.
+func (c column[T]) collapse(i, j uint32) column[T] {
+	if part := c.part(i, j); len(part) <= 1 {
+		return part
+	}
+	return c
+}
+
+// clonePart is like part, but returns a copy that may be modified.
 func clonePart(c column[uint32], i, j uint32) column[uint32] {
 	return append(column[uint32](nil), c.part(i, j)...)
 }

@@ -3,8 +3,8 @@ package queue
 // extra holds a run's rarely needed data: out-of-order settlements, requeue counts and per-message attributes. In each bitmap and column,
 // index i corresponds to sequence number base+i. Shortening the run does not change base.
 //
-// Adjacent runs share one extra if all their messages have the same attributes. A common TTL therefore costs no additional memory, even if
-// each message has its own run.
+// Nearby runs with equal, uniform attributes share one extra. A message published alone with a TTL therefore takes no
+// more memory than one without.
 type extra struct {
 	base     uint64
 	settled  bitmap         // nil if the run has no settled messages

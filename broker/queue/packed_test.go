@@ -76,3 +76,28 @@ func TestSnapshotsOfPackedChunks(t *testing.T) {
 		t.Error("they differ")
 	}
 }
+
+// Two consumers requeue alternate messages that were published alone or in small batches.
+func TestRequeuedRunsShareTheirCounts(t *testing.T) {
+	for _, s := range []*State{backlog(t, 60, 1), backlog(t, 60, 4)} {
+		q := s.Queue(1)
+		for _, first := range []uint64{1, 2} {
+			for seq := first; seq < q.NextSeq(); seq += 2 {
+				q.requeue(Range{seq, seq}, true)
+			}
+		}
+		q.requeue(Range{7, 7}, true)
+		distinct := map[*extra]bool{}
+		for _, x := range q.at(0).extras {
+			distinct[x] = true
+		}
+		if len(distinct) != 2 {
+			t.Errorf("the runs have %d extras, want 2", len(distinct))
+		}
+		for it, ok := q.After(0); ok; it, ok = q.After(it.Seq) {
+			if (it.Returned == 1) == (it.Seq == 7) {
+				t.Errorf("message %d was requeued %d times", it.Seq, it.Returned)
+			}
+		}
+	}
+}

@@ -302,10 +302,38 @@ func (c *chunk) requeue(i int, first, last uint64, failed bool) (n uint64) {
 		}
 		n++
 	}
+	c.shareExtra(i)
 	return n
 }
 
-// nextIn returns the first unsettled message at or after seq. Run i must contain seq.
+// shortRun is the longest run whose extra is worth sharing after a requeue.
+const shortRun = 32
+
+// shareExtra replaces the private extra of run i with an equal one from the same chunk, if there is one. Without this, a
+// requeue would add about 250 bytes on every replica for each message that was published alone.
+func (c *chunk) shareExtra(i int) {
+	r, x := &c.runs[i], c.extras[i]
+	if r.count > shortRun || x.settled != nil {
+		return
+	}
+	from := uint32(r.first - x.base)
+	x.returned = x.returned.collapse(from, from+r.count)
+	if len(x.returned) > 1 {
+		return
+	}
+	if x.details != nil {
+		x.details.failed = x.details.failed.collapse(from, from+r.count)
+	}
+	for _, other := range c.extras {
+		if x.like(other) {
+			other.shared = true
+			c.extras[i] = other
+			return
+		}
+	}
+}
+
+// nextIn returns the first unsettled message at or after seq, which must be within run i.
 func (c *chunk) nextIn(i int, seq uint64) uint64 {
 	if x := c.extra(i); x != nil && x.settled != nil {
 		return x.base + uint64(x.settled.nextMissing(uint32(seq-x.base)))

@@ -8,6 +8,8 @@ type (
 	Memory = budget.Budget
 	// MemoryAccount is the memory that one holder has for one use.
 	MemoryAccount = budget.Account
+	// MemoryAllowance decides how many unacknowledged messages one consumer may hold.
+	MemoryAllowance = budget.Allowance
 	// MemoryUse is a purpose for which a node holds memory.
 	MemoryUse = budget.Use
 )

@@ -187,7 +187,7 @@ func (a *attachment) resumption() []leader.Request {
 	for _, id := range slices.Sorted(maps.Keys(a.subs)) {
 		s := a.subs[id]
 		s.outcomes[leader.Unseen] = nil
-		s.resumed = s.resumed || len(s.unacked) > 0
+		s.resumed = s.resumed || s.unacked.Len() > 0
 		s.drainSent = false // the next flush resends the drain request
 		s.numberModified(nil)
 		for kind, spans := range s.outcomes {
@@ -220,8 +220,8 @@ func (a *attachment) resumption() []leader.Request {
 // unackedBy lists the messages that the leader must not deliver to another consumer: those that s holds, and those
 // whose settlement is not committed yet. The caller holds mu.
 func (a *attachment) unackedBy(s *subscription) (spans []leader.Span) {
-	for _, seq := range slices.Sorted(maps.Keys(s.unacked)) {
-		spans = appendSpan(spans, seq, s.unacked[seq])
+	for seq, returned := range s.unacked.All() {
+		spans = appendSpan(spans, seq, returned)
 	}
 	for _, u := range a.unsettled {
 		if u.Sub == s.id {

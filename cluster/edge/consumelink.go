@@ -81,6 +81,9 @@ func (a *attachment) connectRemote(ctx context.Context, node string) (*consumeLi
 	}
 	link := &consumeLink{node: node, term: first.Term, broken: make(chan struct{}), close: cancel, lease: lease}
 	link.send = func(r leader.Request) error { return stream.Send(toRequest(r)) }
+	if first.JoinsSpans {
+		link.send = func(r leader.Request) error { return sendInPieces(r, stream.Send) }
+	}
 	a.e.running.Go(func() {
 		defer link.fail()
 		for {

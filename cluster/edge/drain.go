@@ -12,9 +12,11 @@ type drainRequest struct {
 	done       func(leader.Drained)
 }
 
-// Drain calls done once the consumer has used up its message credit or the queue has no more messages for it. All deliveries up to that
-// point arrive first. Unused credit is revoked unless keepCredit is set. done must not block. It runs once, even across leader changes, but
-// not at all if the subscription's deliveries end first. Drain needs cluster level 3.
+// Drain calls done once the consumer has used its message credit or no more messages are available, after all preceding deliveries. Unused
+// credit is revoked unless keepCredit is set. Like Deliveries.Deliver, the callback must not block. It runs once, even across leader
+// changes, and never after deliveries have ended. While memory is short, the drain may end with credit that is
+// neither used nor revoked. The caller must then drain again if no credit was revoked, and otherwise revoke the rest.
+// Drain needs cluster level 3.
 func (h *Subscription) Drain(keepCredit bool, done func(leader.Drained)) {
 	s := h.s
 	s.a.mu.Lock()
@@ -48,6 +50,9 @@ func (s *subscription) drained(ev leader.Drained) func() {
 		return nil
 	}
 	done := s.drains[0].done
+	if !s.drains[0].keepCredit {
+		ev.Unused += s.revokeWithheld()
+	}
 	s.messages -= ev.Unused
 	s.drains, s.drainSent = slices.Delete(s.drains, 0, 1), false
 	if len(s.drains) > 0 {

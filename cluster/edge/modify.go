@@ -1,17 +1,24 @@
 package edge
 
-import "github.com/warrenmq/warren/broker/leader"
+import (
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+)
 
 // Modify requeues or rejects one delivery, applying the consumer's changes to the message. It never blocks, and needs cluster level 3.
 func (h *Subscription) Modify(outcome leader.Answer, seq uint64, m leader.Modification) {
 	s := h.s
+	if s.reads() {
+		s.settleRead(queue.Range{First: seq, Last: seq})
+		return
+	}
 	s.a.mu.Lock()
 	defer s.a.mu.Unlock()
-	returned, ok := s.unacked[seq]
+	returned, ok := s.unacked.Lookup(seq)
 	if !ok {
 		return
 	}
-	delete(s.unacked, seq)
+	s.unacked.Delete(seq)
 	if n := len(s.modified); n > 0 && s.modified[n-1].Answer == outcome && s.modified[n-1].Modification.Equal(m) {
 		s.modified[n-1].Spans = appendSpan(s.modified[n-1].Spans, seq, returned)
 	} else {

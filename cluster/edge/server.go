@@ -116,7 +116,7 @@ func (s *Server) Consume(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.C
 	})
 	defer events.wait()
 	defer cancel()
-	events.put(&pb.ConsumeEvent{Term: term, Event: &pb.ConsumeEvent_Attached{Attached: true}})
+	events.put(&pb.ConsumeEvent{Term: term, JoinsSpans: true, Event: &pb.ConsumeEvent_Attached{Attached: true}})
 	at, err := engine.Attach(caller, outletFunc(func(ev leader.Event) {
 		switch ev := ev.(type) {
 		case leader.Evicted:
@@ -146,13 +146,9 @@ func (s *Server) Consume(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.C
 // requests forwards a remote edge's consume requests to the engine until the gRPC stream ends.
 func (s *Server) requests(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.ConsumeEvent], at *leader.Attachment) error {
 	for {
-		m, err := stream.Recv()
+		r, err := receiveRequest(stream.Recv)
 		if err != nil {
 			return err
-		}
-		r, ok := fromRequest(m)
-		if !ok {
-			return status.Error(codes.InvalidArgument, "unknown request")
 		}
 		if err := at.Request(r); err != nil {
 			return status.Error(codes.FailedPrecondition, err.Error())

@@ -3,12 +3,11 @@ package edge
 import (
 	"context"
 	"errors"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/seqmap"
 )
 
 // Deliveries receives a subscription's messages. Deliver is called by one goroutine at a time, in order, and must not
@@ -28,11 +27,11 @@ type subscription struct {
 
 	// guarded by a.mu
 	state     subState
-	messages  int               // credit left
-	bytes     int64             // credit left
-	unacked   map[uint64]uint32 // requeue count of each unacknowledged message, by sequence number
-	next      uint64            // next sequence number for a stream consumer or browser; 0 if not known yet
-	active    bool              // false while another consumer is the single active consumer
+	messages  int                // credit left
+	bytes     int64              // credit left
+	unacked   seqmap.Map[uint32] // requeue count of each unacknowledged message, by sequence number
+	next      uint64             // next message for a stream consumer or browser; 0 if not known yet
+	active    bool               // false while another consumer is the single active consumer
 	queued    bool
 	requested bool                                // whether Subscribe or Get was sent over the current link
 	outcomes  [leader.Interrupt + 1][]leader.Span // not sent yet
@@ -46,7 +45,9 @@ type subscription struct {
 	peakCredit    int             // highest message credit so far; if the initial credit was 0, credit counts as low at half of this peak
 	activeChanged func(bool)      // may be nil
 
-	// resumed is set if the link changed while messages were unacknowledged. The leader may have given them to another consumer.
+	records recordLimit
+
+	// resumed is set if s held messages while its link was replaced. The leader may have given them to another consumer.
 	resumed bool
 	// heldUntilDeleted is set if s still held its unacknowledged messages when the queue was deleted, so no other consumer got them.
 	heldUntilDeleted bool
@@ -126,8 +127,11 @@ func (e *Edge) begin(id queue.ID, c leader.Consumer, sink Deliveries, state subS
 	}
 	s := &subscription{
 		a: a, id: n, queue: id, consumer: c, sink: sink, state: state,
-		messages: c.Messages, bytes: c.Bytes, unacked: make(map[uint64]uint32),
+		messages: c.Messages, bytes: c.Bytes,
 		outcome: make(chan error, 1), ended: make(chan struct{}), got: make(chan leader.Got, 1),
+	}
+	if state == subscribing && e.cfg.VHostOf != nil {
+		s.records.vhost = e.cfg.VHostOf(id)
 	}
 	return s, a.add(s)
 }
@@ -142,6 +146,7 @@ func (s *subscription) reads() bool { return s.consumer.Start.From != 0 }
 func (h *Subscription) Settle(kind leader.Answer, ranges []queue.Range) {
 	s := h.s
 	if s.reads() {
+		s.settleRead(ranges...)
 		return
 	}
 	s.a.mu.Lock()
@@ -166,6 +171,7 @@ func (h *Subscription) Credit(messages int, bytes int64) {
 	s.bytes += bytes
 	s.credit.Messages += messages
 	s.credit.Bytes += bytes
+	s.limitRecords()
 	s.a.queue(s, low)
 }
 
@@ -243,7 +249,7 @@ func (s *subscription) release(held leader.Answer) {
 	if s.state == consuming && s.a.link != nil {
 		s.a.pendingCancels[s.id] = struct{}{}
 	}
-	for _, seq := range slices.Sorted(maps.Keys(s.unacked)) {
+	for seq := range s.unacked.All() {
 		s.recordOutcome(held, seq)
 	}
 	s.state = releasing
@@ -258,20 +264,21 @@ func (s *subscription) recordOutcomes(kind leader.Answer, ranges []queue.Range) 
 			s.recordOutcome(kind, seq)
 		}
 	}
-	if s.state == holding && s.sink == nil && len(s.unacked) == 0 {
-		s.state = releasing // this subscription existed only to hold a basic.get message, which is now settled
+	s.limitRecords()
+	if s.state == holding && s.sink == nil && s.unacked.Len() == 0 {
+		s.state = releasing // the message from basic.get is settled
 		s.a.releasing++
 	}
 	s.a.returns = s.a.returns || kind.Basic() != leader.Ack
-	// Do not delay a canceled consumer's last ack. Its message groups cannot pass to another consumer until the leader has that ack.
-	last := s.state == holding && len(s.unacked) == 0
+	// Send a canceled consumer's last acknowledgement at once, because another consumer may be waiting for its message group.
+	last := s.state == holding && s.unacked.Len() == 0
 	s.a.queue(s, last || (s.a.returns && s.a.rests))
 }
 
 // recordOutcome records the outcome of one message. It ignores a message not held by s. The caller holds a.mu.
 func (s *subscription) recordOutcome(kind leader.Answer, seq uint64) {
-	if returned, ok := s.unacked[seq]; ok {
-		delete(s.unacked, seq)
+	if returned, ok := s.unacked.Lookup(seq); ok {
+		s.unacked.Delete(seq)
 		s.outcomes[kind] = appendSpan(s.outcomes[kind], seq, returned)
 	}
 }
@@ -310,6 +317,7 @@ func (s *subscription) flush(requests []leader.Request) []leader.Request {
 		delete(s.a.subs, s.id)
 		s.state = released
 		s.a.releasing--
+		s.releaseRecords()
 		requests = append(requests, leader.Release{Sub: s.id})
 	}
 	return requests
@@ -361,7 +369,8 @@ func (s *subscription) takeCredit() leader.Consumer {
 	s.clearPendingCredit()
 	c := s.consumer
 	if c.Messages >= 0 {
-		c.Messages, s.credit.Messages = max(s.messages, 0), min(s.messages, 0)
+		usable := s.messages - s.records.withheld
+		c.Messages, s.credit.Messages = max(usable, 0), min(usable, 0)
 	}
 	c.Bytes = s.bytes
 	if s.next > 0 {
@@ -388,10 +397,14 @@ func (s *subscription) delivered(list []leader.Delivery, lease *leader.Lease) (D
 		if s.reads() {
 			s.next = list[i].Seq + 1
 		} else if !s.consumer.NoAck {
-			s.unacked[list[i].Seq] = list[i].Returned
+			s.unacked.Set(list[i].Seq, list[i].Returned)
 			list[i].Lease = lease
 		}
 	}
+	if s.reads() && !s.consumer.NoAck {
+		s.records.read += len(list)
+	}
+	s.limitRecords()
 	return s.sink, list
 }
 
@@ -410,7 +423,7 @@ func (s *subscription) subscribed(ev leader.Subscribed) {
 func (s *subscription) gotten(got leader.Got, lease *leader.Lease) {
 	s.state = holding
 	if got.OK && !s.consumer.NoAck {
-		s.unacked[got.Delivery.Seq] = got.Delivery.Returned
+		s.unacked.Set(got.Delivery.Seq, got.Delivery.Returned)
 		got.Delivery.Lease = lease
 	}
 	s.got <- got
@@ -438,7 +451,8 @@ func (s *subscription) abandoned() Deliveries {
 		s.a.releasing--
 	}
 	s.state = released
-	clear(s.unacked)
+	s.unacked = seqmap.Map[uint32]{}
+	s.releaseRecords()
 	switch state {
 	case subscribing:
 		s.outcome <- leader.ErrNoQueue

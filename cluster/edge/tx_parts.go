@@ -15,15 +15,18 @@ type heldDelivery struct {
 	s *subscription
 }
 
-// heldDeliveries tags a transaction's settlements with requeue counts, so that the leader can detect messages requeued since delivery. It
-// omits stream settlements, which only free memory. It fails if a subscription no longer holds a message, which happens when the message
-// was redelivered and that later delivery was settled.
+// heldDeliveries adds the requeue counts to a transaction's settlements, omitting stream settlements, which only free memory. It fails if a
+// subscription no longer holds a message, which means that a second delivery of that message was already settled.
 func heldDeliveries(settlements []Settlement) (held []heldDelivery, err error) {
 	for _, t := range settlements {
-		if s := t.Subscription.s; !s.reads() {
-			if held, err = s.appendHeld(held, t); err != nil {
-				return nil, err
-			}
+		s := t.Subscription.s
+		if s.reads() {
+			s.settleRead(t.Ranges...)
+			continue
+		}
+		held, err = s.appendHeld(held, t)
+		if err != nil {
+			return nil, err
 		}
 	}
 	return held, nil
@@ -35,8 +38,8 @@ func (s *subscription) appendHeld(held []heldDelivery, t Settlement) ([]heldDeli
 	first := len(held)
 	for _, r := range t.Ranges {
 		for seq := r.First; seq <= r.Last; seq++ {
-			returned, ok := s.unacked[seq]
-			if !ok && s.state != released { // a missing message was redelivered, unless the subscription has ended; then let the leader report the cause
+			returned, ok := s.unacked.Lookup(seq)
+			if !ok && s.state != released { // if s is released, the leader reports the reason, such as a deleted queue
 				return nil, aborted(queue.TxRedelivered, s.queue)
 			}
 			if len(held) == first || held[len(held)-1].Returned != returned {
@@ -61,11 +64,12 @@ func (h heldDelivery) forget() {
 	defer s.a.mu.Unlock()
 	for _, r := range h.Ranges {
 		for seq := r.First; seq <= r.Last; seq++ {
-			if s.unacked[seq] == h.Returned {
-				delete(s.unacked, seq)
+			if s.unacked.Get(seq) == h.Returned {
+				s.unacked.Delete(seq)
 			}
 		}
 	}
+	s.limitRecords()
 	if s.sink == nil && s.state == holding {
 		s.recordOutcomes(leader.Ack, nil) // acknowledges nothing, but releases a basic.get's subscription if it holds no more messages
 	}

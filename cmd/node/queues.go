@@ -125,6 +125,7 @@ func (b *builder) assembleEdge(hexIncarnation string) error {
 		Local:     b.cluster.Engines,
 		Conns:     b.conns,
 		Memory:    b.memory.Budget,
+		VHostOf:   func(id queue.ID) string { return cluster.VHostOf(b.cluster.Meta, id) },
 		Locate:    func(id queue.ID) (edge.Target, bool) { return cluster.Locate(b.cluster.Meta, id) },
 		Replicas:  b.view.Replicas,
 		HomeAlive: b.view.HomeAlive,

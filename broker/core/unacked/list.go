@@ -130,6 +130,15 @@ func (l *List[O]) compact() {
 	if l.gaps > minGaps && l.gaps > len(l.entries)/2 {
 		l.entries = slices.DeleteFunc(l.entries, isGap)
 		l.gaps = 0
+		l.shrink()
+	}
+}
+
+// shrink moves the entries to a smaller array if most of a large one is unused.
+func (l *List[O]) shrink() {
+	if cap(l.backing) > maxKept && cap(l.backing) > 4*len(l.entries) {
+		l.entries = slices.Clone(l.entries)
+		l.backing = l.entries
 	}
 }
 
@@ -138,6 +147,7 @@ func (l *List[O]) compact() {
 func (l *List[O]) drop(n int) {
 	l.entries = l.entries[n:]
 	if len(l.entries) > 0 {
+		l.shrink()
 		return
 	}
 	if cap(l.backing) > maxKept {

@@ -88,3 +88,21 @@ func TestListRestore(t *testing.T) {
 		t.Error("nothing can be added after restore")
 	}
 }
+
+func TestListReleasesMemoryBeforeItIsEmpty(t *testing.T) {
+	const n = 4 * maxKept
+	for _, kept := range []uint64{1, n} {
+		var l List[int]
+		for tag := uint64(1); tag <= n; tag++ {
+			l.Add(tag, tag, new(int), 0)
+		}
+		for tag := uint64(1); tag <= n; tag++ {
+			if tag != kept {
+				l.Take(tag)
+			}
+		}
+		if l.Len() != 1 || !l.Has(kept) || cap(l.backing) > maxKept {
+			t.Errorf("keeping tag %d: %d entries in an array of %d", kept, l.Len(), cap(l.backing))
+		}
+	}
+}

@@ -76,7 +76,7 @@ func (c *Consumer) Standby() bool { return c.standby }
 // HasCredit reports whether c can take a message now. It is false while c's edge is disconnected, because no-ack messages sent to that edge
 // would be lost.
 func (c *Consumer) HasCredit() bool {
-	return c.Active && !c.standby && c.Attached() && c.Bytes > 0 && (c.Messages > 0 || !c.Counted)
+	return c.Active && !c.standby && c.Attached() && c.Bytes > 0 && (c.Messages > 0 || !c.Counted) && !c.Full()
 }
 
 // charge takes the credit for one delivery and returns its cost.

@@ -47,7 +47,7 @@ func newGrouped(q *Queue) *grouped {
 		plain: plain{q}, keyTable: newKeyTable(), owners: make(map[*tracker.Holder]*keyOwner),
 		source: q.settings.GroupKey, seed: maphash.MakeSeed(),
 	}
-	for _, it := range q.msgs.Delivered() {
+	for it := range q.msgs.Delivered() {
 		if id, ok := g.readKey(&it); ok {
 			g.hold(g.state(id), it.Seq, g.owner(q.msgs.HolderOf(it.Seq)), time.Now())
 		}

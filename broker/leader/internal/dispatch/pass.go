@@ -125,7 +125,7 @@ func (q *Queue) serveGets() bool {
 // Exhausted reports whether the last pass delivered all messages currently available to c.
 func (q *Queue) Exhausted(c *Consumer) bool {
 	switch {
-	case c.Counted && c.Messages <= 0, c.standby:
+	case c.Counted && c.Messages <= 0, c.standby, c.Full():
 		return true
 	case c.Browse:
 		return q.unread(c) == 0

@@ -2,6 +2,8 @@
 package store
 
 import (
+	"iter"
+
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -70,19 +72,22 @@ func (r *Reader) After(id queue.ID, seq uint64) (queue.Item, bool) {
 	return r.item, r.found
 }
 
-// Live lists the queue's remaining messages within the given ranges.
-func (r *Reader) Live(id queue.ID, ranges []queue.Range) (items []queue.Item) {
-	r.With(id, func(sq *queue.Queue) {
+// Live yields the messages in ranges that are still in the queue. The state is not locked while the caller handles a message.
+func (r *Reader) Live(id queue.ID, ranges []queue.Range) iter.Seq[queue.Item] {
+	return func(yield func(queue.Item) bool) {
 		for _, in := range ranges {
-			if in.First == 0 {
-				continue
-			}
-			for it, ok := sq.After(in.First - 1); ok && it.Seq <= in.Last; it, ok = sq.After(it.Seq) {
-				items = append(items, it)
+			for after := in.First - 1; after < in.Last; {
+				it, ok := r.After(id, after)
+				if !ok || it.Seq > in.Last {
+					break
+				}
+				if !yield(it) {
+					return
+				}
+				after = it.Seq
 			}
 		}
-	})
-	return items
+	}
 }
 
 // Message reads a message, with the annotations that consumers have added.

@@ -171,7 +171,7 @@ func (q *Queue) dueByOwn(sq *queue.Queue, now int64, due []queue.Item) ([]queue.
 		seq := l.own.Pop().seq
 		if it, live := sq.Lookup(seq); live && !q.Taken(seq) {
 			due = append(due, it)
-			q.gone[seq] = false // adding the key marks the message as being removed, so that it cannot expire twice
+			q.gone.Set(seq, false) // marks the message as taken, so that it cannot expire twice
 		}
 	}
 	return due, false
@@ -199,7 +199,7 @@ func (q *Queue) dueByAge(sq *queue.Queue, now int64, due []queue.Item) (_ []queu
 		l.aged = it.Seq
 		if !q.Taken(it.Seq) {
 			due = append(due, it)
-			q.gone[it.Seq] = false
+			q.gone.Set(it.Seq, false)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package tracker
 
 import (
-	"math"
 	"slices"
 	"time"
 
@@ -39,7 +38,7 @@ func (q *Queue) away(sq *queue.Queue) uint64 {
 	if q.leaving == 0 && q.pins == nil {
 		q.ended, q.settled = 0, settled
 	}
-	return uint64(len(q.unacked)+q.returning) + seqs.Minus(q.ended, seqs.Minus(settled, q.settled))
+	return uint64(q.unacked.Len()+q.returning) + seqs.Minus(q.ended, seqs.Minus(settled, q.settled))
 }
 
 // readyBytes returns the total body size of the ready messages, as far as it is known.
@@ -55,7 +54,7 @@ func (q *Queue) Usage(sq *queue.Queue) (unacked, bytes, delayed uint64) {
 // Oldest returns the publish times of the oldest ready and the oldest unacknowledged message. If a priority queue has
 // no ready message among the first scanLimit messages, Oldest uses the next message to be delivered instead.
 func (q *Queue) Oldest(sq *queue.Queue, scanLimit int, stream bool) (ready, unacked time.Time) {
-	if it, ok := q.oldestUnacked(sq, scanLimit); ok {
+	if it, ok := q.oldestUnacked(sq); ok {
 		unacked = it.At
 	}
 	if q.hasPriorities || stream {
@@ -73,41 +72,28 @@ func (q *Queue) Oldest(sq *queue.Queue, scanLimit int, stream bool) (ready, unac
 	return ready, unacked
 }
 
-// oldestUnacked finds the oldest unacknowledged message. If more than scanLimit messages are unacknowledged, it scans only the head of the
-// queue.
-func (q *Queue) oldestUnacked(sq *queue.Queue, scanLimit int) (it queue.Item, ok bool) {
-	if len(q.unacked) <= scanLimit {
-		first := uint64(math.MaxUint64)
-		for seq := range q.unacked {
-			first = min(first, seq)
-		}
-		return sq.Lookup(first)
+// oldestUnacked finds the oldest unacknowledged message.
+func (q *Queue) oldestUnacked(sq *queue.Queue) (queue.Item, bool) {
+	for seq := range q.unacked.All() {
+		return sq.Lookup(seq)
 	}
-	it, ok = sq.After(0)
-	for n := 0; ok && n < scanLimit && !q.IsUnacked(it.Seq); n++ {
-		it, ok = sq.After(it.Seq)
-	}
-	return it, ok && q.IsUnacked(it.Seq)
+	return queue.Item{}, false
 }
 
-// unackedSortLimit bounds the number of messages that UnackedAfter sorts.
-const unackedSortLimit = 8 << 10
+// unackedListLimit bounds the number of messages that UnackedAfter returns.
+const unackedListLimit = 8 << 10
 
 // UnackedAfter lists the unacknowledged sequence numbers greater than its argument, in order. It returns at most a few thousand.
 func (q *Queue) UnackedAfter(after uint64) []uint64 {
-	list, below := make([]uint64, 0, min(len(q.unacked), unackedSortLimit)), uint64(math.MaxUint64)
-	for seq := range q.unacked {
-		if seq <= after || seq >= below {
-			continue
+	list := make([]uint64, 0, min(q.unacked.Len(), unackedListLimit))
+	for seq := range q.unacked.From(after) {
+		if len(list) == unackedListLimit {
+			break
 		}
-		list = append(list, seq)
-		if len(list) == unackedSortLimit { // the list is full: keep only its lower half
-			slices.Sort(list)
-			list = list[:unackedSortLimit/2]
-			below = list[len(list)-1]
+		if seq > after {
+			list = append(list, seq)
 		}
 	}
-	slices.Sort(list)
 	return list
 }
 

@@ -1,9 +1,6 @@
 package tracker
 
 import (
-	"maps"
-	"slices"
-
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/queue"
@@ -73,7 +70,7 @@ func (q *Queue) ReportsUnacked() bool {
 
 // ReportUnacked adds the unacknowledged totals to the control batch, if they are needed and have changed.
 func (q *Queue) ReportUnacked() {
-	now := unackedReport{true, uint64(len(q.unacked)), q.unackedBytes}
+	now := unackedReport{true, uint64(q.unacked.Len()), q.unackedBytes}
 	if q.ReportsUnacked() && now != q.lastReported {
 		q.lastReported = now
 		q.env.Batch.Submit(queue.Held{Queue: q.id, Messages: now.messages, Bytes: now.bytes}, nil)
@@ -90,21 +87,14 @@ func (q *Queue) sizeIfLimited(ref queue.Ref) int {
 
 // readUnackedSizes reads the body sizes that are still unknown for unacknowledged messages.
 func (q *Queue) readUnackedSizes() {
-	refs := make(map[uint64]queue.Ref)
-	q.env.Store.With(q.id, func(sq *queue.Queue) {
-		for _, seq := range slices.Sorted(maps.Keys(q.unacked)) {
-			if q.unacked[seq].bytes != control.UnknownBytes {
-				continue
-			}
-			if it, ok := sq.Lookup(seq); ok {
-				refs[seq] = it.Ref
-			}
+	for seq, h := range q.unacked.All() {
+		if h.bytes != control.UnknownBytes {
+			continue
 		}
-	})
-	for seq, ref := range refs {
-		h := q.unacked[seq]
-		h.bytes = q.env.Store.BodySize(ref)
-		q.unacked[seq] = h
-		q.unackedBytes += uint64(h.bytes)
+		if it, ok := q.env.Store.Lookup(q.id, seq); ok {
+			h.bytes = q.env.Store.BodySize(it.Ref)
+			q.unacked.Set(seq, h)
+			q.unackedBytes += uint64(h.bytes)
+		}
 	}
 }

@@ -1,8 +1,6 @@
 package tracker
 
 import (
-	"slices"
-
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -27,12 +25,8 @@ type Mark struct {
 	overtaken  uint64 // the highest number that was delivered out of order
 	seenBefore uint64 // the number up to which all messages are flagged as redelivered, usually after a leader change
 
-	// highestSeen uses these fields to find the highest sequence number that a consumer has settled or still holds. A running maximum would
-	// not work, because the number drops when a delivery is requeued without reaching its client. The sorted list m.above yields the next
-	// highest number without a scan of all unacknowledged messages. Its stale entries are removed lazily.
-	seen   uint64   // the highest number that a consumer has settled
-	above  []uint64 // unacknowledged numbers greater than m.seen, ascending; may have stale entries
-	behind uint64   // highest sequence number that a consumer had seen when this pass began; 0 if not needed
+	seen   uint64 // the highest number that a consumer has settled
+	behind uint64 // highestSeen at the start of this pass, or 0 if it is not needed
 }
 
 // Covers reports whether the committed mark allows delivering seq.
@@ -80,46 +74,15 @@ func (m *Mark) Redelivered(it *queue.Item) bool {
 	return it.Returned > 0 || it.Delivered || it.Seq <= m.seenBefore
 }
 
-// highestSeen returns the highest number that a consumer may have seen.
-func (m *Mark) highestSeen(unacked unackedMap) uint64 {
-	for n := len(m.above); n > 0 && m.above[n-1] > m.seen; n = len(m.above) {
-		if last := m.above[n-1]; unacked.has(last) {
-			return last
-		}
-		m.above = m.above[:n-1]
-	}
-	return m.seen
-}
-
-// addUnacked records that seq is unacknowledged.
-func (m *Mark) addUnacked(seq uint64, unacked unackedMap) {
-	if seq <= m.seen || seq <= m.overtaken {
-		return
-	}
-	if len(m.above) >= 2*len(unacked)+64 { // most entries of m.above are stale, so prune them
-		m.above = slices.DeleteFunc(m.above, func(seq uint64) bool { return seq <= m.seen || !unacked.has(seq) })
-		if cap(m.above) > aboveKept && cap(m.above) > 4*len(m.above) { // release unused capacity
-			m.above = slices.Clone(m.above)
+// highestSeen returns the highest sequence number that a consumer has settled or still holds. That number drops when a
+// delivery that never reached its client is requeued.
+func (q *Queue) highestSeen() uint64 {
+	for seq, h := range q.unacked.Backward() {
+		if h.holder != q.aside {
+			return max(seq, q.Mark.seen)
 		}
 	}
-	if n := len(m.above); n == 0 || m.above[n-1] < seq {
-		m.above = append(m.above, seq)
-		return
-	}
-	if at, known := slices.BinarySearch(m.above, seq); !known {
-		m.above = slices.Insert(m.above, at, seq)
-	}
-}
-
-// aboveKept is the capacity that Mark.above retains for reuse.
-const aboveKept = 1024
-
-// clearUnacked records that no message is unacknowledged.
-func (m *Mark) clearUnacked() {
-	m.above = m.above[:0]
-	if cap(m.above) > aboveKept {
-		m.above = nil
-	}
+	return q.Mark.seen
 }
 
 // FinalMark returns the lowest mark that still lets the next leader flag every message that a client may have seen.
@@ -132,7 +95,7 @@ func (q *Queue) FinalMark() uint64 {
 		return q.Mark.delivered
 	}
 	mark := q.Mark.seenBefore
-	for seq := range q.unacked {
+	for seq := range q.unacked.All() {
 		mark = max(mark, seq)
 	}
 	for _, s := range q.env.Batch.Proposed() {

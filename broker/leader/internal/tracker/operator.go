@@ -9,7 +9,7 @@ import (
 
 // Delete removes a ready message at an operator's request.
 func (q *Queue) Delete(it queue.Item) {
-	q.gone[it.Seq] = false
+	q.gone.Set(it.Seq, false)
 	q.discard(control.Deleted, it)
 }
 
@@ -18,10 +18,7 @@ func (q *Queue) BeginMove(it queue.Item, bytes int) {
 	if q.aside == nil {
 		q.aside = new(Holder)
 	}
-	q.unacked[it.Seq] = unackedMessage{holder: q.aside, bytes: bytes, priority: it.Priority}
-	q.env.Away.Add(1)
-	q.unackedBytes += uint64(bytes)
-	q.aside.count++
+	q.addUnacked(it.Seq, unackedMessage{holder: q.aside, bytes: bytes, priority: it.Priority})
 }
 
 // EndMove removes the message if it arrived at its target, and otherwise makes it ready again. It returns false if
@@ -31,7 +28,7 @@ func (q *Queue) EndMove(it queue.Item, arrived bool) bool {
 	switch {
 	case !ok:
 	case arrived:
-		q.gone[it.Seq] = false
+		q.gone.Set(it.Seq, false)
 		q.end(control.Moved, it.Seq, h.bytes)
 	default:
 		q.makeOneReady(it.Seq, it.Priority)
@@ -42,13 +39,13 @@ func (q *Queue) EndMove(it queue.Item, arrived bool) bool {
 // Moving reports whether any message is being moved.
 func (q *Queue) Moving() bool { return q.aside != nil && q.aside.count > 0 }
 
-// BeginReplace hides a ready message from consumers. The caller then replaces the message with a copy in a separate log entry.
-func (q *Queue) BeginReplace(seq uint64) { q.gone[seq] = false }
+// BeginReplace takes a ready message, which the caller will replace with a copy in a separate log entry.
+func (q *Queue) BeginReplace(seq uint64) { q.gone.Set(seq, false) }
 
 // EndReplace finishes BeginReplace once the copies are committed. removed is the number of originals that the state machine removed.
 func (q *Queue) EndReplace(originals []uint64, removed uint64) {
 	for _, seq := range originals {
-		delete(q.gone, seq)
+		q.gone.Delete(seq)
 	}
 	q.settled += removed
 }

@@ -37,7 +37,7 @@ func (q *Queue) postponeOutcome(by *Holder, seq uint64, f control.Fate) {
 // CheckHeld refuses a transaction's settlement unless all its deliveries are still unacknowledged at the given edge.
 func (q *Queue) CheckHeld(t *queue.TxSettlement, from Edge) queue.TxRefusal {
 	for seq := range seqs.All(t.Ranges) {
-		switch h := q.unacked[seq]; {
+		switch h := q.unacked.Get(seq); {
 		case q.Pinned(seq):
 			return queue.TxRefusal{Reason: queue.TxLocked, Queue: t.Queue}
 		case h.holder == nil || h.holder == q.aside || h.holder.Edge != from || h.returned != t.Returned:
@@ -63,7 +63,7 @@ func (q *Queue) Pin(t *queue.TxSettlement) {
 	t.Bytes = 0
 	for seq := range seqs.All(t.Ranges) {
 		q.needPins().pending[seq] = 0
-		if size := q.unacked[seq].bytes; size == control.UnknownBytes || t.Bytes == queue.UnknownBytes {
+		if size := q.unacked.Get(seq).bytes; size == control.UnknownBytes || t.Bytes == queue.UnknownBytes {
 			t.Bytes = queue.UnknownBytes
 		} else {
 			t.Bytes += uint64(size)
@@ -114,7 +114,7 @@ var txFates = [...]control.Fate{
 func (q *Queue) settleApplied(t *queue.TxSettlement) ([]control.Settlement, []queue.Answer) {
 	applied := q.env.Batch.Capture(func() {
 		for seq := range seqs.All(t.Ranges) {
-			if holder := q.unacked[seq].holder; holder != nil {
+			if holder := q.unacked.Get(seq).holder; holder != nil {
 				q.Settle(holder, seq, txFates[t.Outcome])
 			}
 		}
@@ -122,8 +122,11 @@ func (q *Queue) settleApplied(t *queue.TxSettlement) ([]control.Settlement, []qu
 	answers := make([]queue.Answer, len(applied))
 	for i, s := range applied {
 		answers[i].Count = uint64(s.Count)
-		if s.Fate.Returns() { // count only the messages that were really requeued; the delivery limit may have removed others
-			answers[i].Count = uint64(len(q.env.Store.Live(q.id, s.Ranges)))
+		if s.Fate.Returns() { // requeued messages that reached the delivery limit are gone, so count the rest
+			answers[i].Count = 0
+			for range q.env.Store.Live(q.id, s.Ranges) {
+				answers[i].Count++
+			}
 		}
 	}
 	q.lastReported.known = false // the state machine has lowered its unacknowledged totals, so report them again

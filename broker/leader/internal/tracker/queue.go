@@ -4,7 +4,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/leader/internal/store"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
@@ -12,6 +14,8 @@ import (
 
 // Env is shared by all queues of an engine.
 type Env struct {
+	Loop         *loop.Loop
+	Memory       *budget.Budget // nil: unlimited
 	Store        *store.Reader
 	Batch        *control.Batch
 	Now          func() time.Time // the cluster time
@@ -79,7 +83,6 @@ type Queue struct {
 // up to date, and call Sync and Observe before any other method.
 func New(env *Env, host Host, sq *queue.Queue, settings *queue.Settings, seenBefore uint64) *Queue {
 	q := &Queue{env: env, host: host, id: sq.ID(), settings: settings, Mark: Mark{delivered: seenBefore, seenBefore: seenBefore}}
-	q.unacked, q.gone = make(map[uint64]unackedMessage), make(map[uint64]bool)
 	q.settled = sq.NextSeq() - 1 - sq.Messages()
 	q.expiry.fresh = sq.NextSeq() // existing messages get no ExpiryGrace, because no consumer was waiting for them
 	return q
@@ -116,19 +119,18 @@ func (q *Queue) Reconfigure(before *queue.Settings) {
 	q.head = head{trimming: q.head.trimming}
 }
 
-// Close subtracts a deleted queue's messages from the engine-wide count of unacknowledged messages (Env.Away).
-func (q *Queue) Close() { q.env.Away.Add(-int64(len(q.unacked) + q.leaving)) }
+// Close removes a deleted queue's messages from Env.Away and from the memory budget.
+func (q *Queue) Close() {
+	q.env.Away.Add(-int64(q.unacked.Len() + q.leaving))
+	q.ReleaseMemory()
+}
 
 // Next returns the queue's next sequence number as of the last Sync.
 func (q *Queue) Next() uint64 { return q.next }
 
 // Taken reports whether message seq is being settled, is held by a consumer, or is in a retry delay.
 func (q *Queue) Taken(seq uint64) bool {
-	if q.IsUnacked(seq) || q.retries.waits(seq) {
-		return true
-	}
-	_, gone := q.gone[seq]
-	return gone
+	return q.IsUnacked(seq) || q.retries.waits(seq) || q.gone.Has(seq)
 }
 
 func (q *Queue) until(t time.Time) time.Duration { return t.Sub(q.env.Now()) }

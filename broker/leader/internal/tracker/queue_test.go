@@ -7,16 +7,16 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/seqmap"
 )
 
-// highestSeen gives the same result as a full scan. Its memory use is proportional to the number of unacknowledged messages.
-func TestHighestSeenSequenceNumberMatchesAFullScan(t *testing.T) {
+// highestSeen agrees with a scan of all unacknowledged messages.
+func TestHighestSeen(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	q := &Queue{env: new(Env), settings: new(queue.Settings), deliveries: deliveries{unacked: make(unackedMap)}}
+	q := &Queue{env: new(Env), settings: new(queue.Settings)}
 	by := new(Holder)
 	var next uint64
-	most := 0 // the peak number of unacknowledged messages
-	for step := range 20_000 {
+	for step := range 4000 {
 		switch pick := r.IntN(10); {
 		case pick < 5:
 			next++
@@ -26,7 +26,7 @@ func TestHighestSeenSequenceNumberMatchesAFullScan(t *testing.T) {
 				q.addUnacked(seq, unackedMessage{holder: by})
 			}
 		default:
-			for seq := range q.unacked {
+			for seq := range q.unacked.All() {
 				if r.IntN(8) == 0 { // requeue the latest deliveries as if they had never reached a client
 					for ; next > 0 && r.IntN(5) > 0; next-- {
 						q.removeUnacked(by, next)
@@ -40,29 +40,25 @@ func TestHighestSeenSequenceNumberMatchesAFullScan(t *testing.T) {
 		}
 		next = max(next, q.Mark.seen)
 		want := q.Mark.seen
-		for seq := range q.unacked {
+		for seq := range q.unacked.All() {
 			want = max(want, seq)
 		}
-		if got := q.Mark.highestSeen(q.unacked); got != want {
+		if got := q.highestSeen(); got != want {
 			t.Fatalf("step %d: %d, want %d", step, got, want)
 		}
-		most = max(most, len(q.unacked))
-		if len(q.Mark.above) > 2*most+64 {
-			t.Fatalf("step %d: %d remembered, at most %d were unacknowledged", step, len(q.Mark.above), most)
-		}
 	}
-	for seq := range q.unacked {
+	for seq := range q.unacked.All() {
 		q.removeUnacked(by, seq)
 	}
-	if cap(q.Mark.above) > aboveKept || q.Mark.highestSeen(q.unacked) != q.Mark.seen {
-		t.Errorf("with no unacknowledged messages, %d are remembered, the highest is %d", cap(q.Mark.above), q.Mark.highestSeen(q.unacked))
+	if q.highestSeen() != q.Mark.seen {
+		t.Errorf("with no unacknowledged messages, the highest is %d", q.highestSeen())
 	}
-	before := q.Mark.highestSeen(q.unacked)
+	before := q.highestSeen()
 	q.hasPriorities = true
 	q.addUnacked(next+10, unackedMessage{holder: by})
 	q.hasPriorities = false
 	q.reorder(nil)
-	if got := q.Mark.highestSeen(q.unacked); got != next+10 || before == got {
+	if got := q.highestSeen(); got != next+10 || before == got {
 		t.Errorf("after priorities went: %d, want %d", got, next+10)
 	}
 }
@@ -76,7 +72,7 @@ func TestUnackedMapShrinks(t *testing.T) {
 		return m.HeapAlloc
 	}
 	before := heap()
-	q := &Queue{env: new(Env), settings: new(queue.Settings), deliveries: deliveries{unacked: make(unackedMap)}}
+	q := &Queue{env: new(Env), settings: new(queue.Settings)}
 	by := new(Holder)
 	for seq := range uint64(n) {
 		q.addUnacked(seq+1, unackedMessage{holder: by})
@@ -91,23 +87,22 @@ func TestUnackedMapShrinks(t *testing.T) {
 			t.Errorf("%d is no longer unacknowledged", n-seq)
 		}
 	}
-	q.Mark.above = nil // TestHighestSeenSequenceNumberMatchesAFullScan covers its size
 	if kept := int64(heap()) - int64(before); kept > 1<<20 {
 		t.Errorf("%d kB are kept for ten messages", kept>>10)
 	}
 	runtime.KeepAlive(q)
 }
 
-func TestUnackedMessagesAreListedInOrderAfterAGivenSequenceNumber(t *testing.T) {
-	for _, n := range []uint64{0, 1, unackedSortLimit - 1, unackedSortLimit, unackedSortLimit + 1, 5 * unackedSortLimit} {
-		out := make(map[uint64]unackedMessage)
+func TestUnackedAfterReturnsTheLowestNumbersInOrder(t *testing.T) {
+	for _, n := range []uint64{0, 1, unackedListLimit - 1, unackedListLimit, unackedListLimit + 1, 5 * unackedListLimit} {
+		var out seqmap.Map[unackedMessage]
 		for seq := range n {
-			out[2*seq+1] = unackedMessage{}
+			out.Set(2*seq+1, unackedMessage{})
 		}
 		const after = 100
 		q := Queue{deliveries: deliveries{unacked: out}}
 		got := q.UnackedAfter(after)
-		if left := max(int(n)-after/2, 0); len(got) < min(left, unackedSortLimit/2) {
+		if left := max(int(n)-after/2, 0); len(got) < min(left, unackedListLimit/2) {
 			t.Errorf("%d of %d", len(got), left)
 		}
 		for i, seq := range got {

@@ -1,7 +1,6 @@
 package tracker
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/warrenmq/warren/broker/leader/internal/control"
@@ -57,7 +56,7 @@ func (q *Queue) needsPriorities(sq *queue.Queue) bool {
 	case q.settings.MaxPriority == 0 || !q.settings.Quorum:
 		return q.settings.MaxPriority > 0
 	case q.hasPriorities:
-		return sq.Ranked() || len(q.unacked)+len(q.heap) > 0
+		return sq.Ranked() || q.unacked.Len()+len(q.heap) > 0
 	}
 	return sq.Ranked() && sq.Messages() <= rankedAtOnce
 }
@@ -65,7 +64,6 @@ func (q *Queue) needsPriorities(sq *queue.Queue) bool {
 // reorder rebuilds the heap after priorities were turned on or off.
 func (q *Queue) reorder(sq *queue.Queue) {
 	q.maxPriority = q.settings.MaxPriority
-	q.Mark.above = slices.Sorted(maps.Keys(q.unacked))
 	old := q.heap
 	q.heap = nil
 	for _, k := range old {
@@ -110,7 +108,7 @@ func (q *Queue) BeginPass() {
 	q.admit()
 	q.Mark.behind = 0
 	if len(q.heap) > 0 && !q.hasPriorities {
-		q.Mark.behind = q.Mark.highestSeen(q.unacked)
+		q.Mark.behind = q.highestSeen()
 	}
 }
 
@@ -203,7 +201,7 @@ func (q *Queue) makeReady(ranges []queue.Range) {
 		return
 	}
 	now := q.env.Now().UnixNano()
-	for _, it := range q.env.Store.Live(q.id, ranges) {
+	for it := range q.env.Store.Live(q.id, ranges) {
 		if !it.Deadline.IsZero() && q.expiry.over(it.Seq, it.Deadline.UnixNano(), now, false) {
 			q.discard(control.Expired, it)
 			continue

@@ -66,7 +66,7 @@ func (q *Queue) postpones(f control.Fate) bool {
 // postpone delays requeued messages according to the retry policy.
 func (q *Queue) postpone(ranges []queue.Range) {
 	now := q.env.Now()
-	for _, it := range q.env.Store.Live(q.id, ranges) {
+	for it := range q.env.Store.Live(q.id, ranges) {
 		q.retries.add(it.Seq, now.Add(q.settings.RetryAfter(it.Failed)))
 	}
 }
@@ -125,7 +125,7 @@ func (q *Queue) ScheduleDelays() {
 
 // DelayUntil sets the time at which a requeued message becomes ready. This time overrides the retry policy.
 func (q *Queue) DelayUntil(seq uint64, at time.Time) {
-	if _, gone := q.gone[seq]; gone {
+	if q.gone.Has(seq) {
 		return
 	}
 	_, live := q.env.Store.Lookup(q.id, seq)

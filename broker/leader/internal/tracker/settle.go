@@ -5,14 +5,14 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/internal/seqmap"
 )
 
 // settlements tracks a queue's "leaving" messages. Their outcome is decided, but the state machine may not have applied it yet.
 type settlements struct {
-	// gone has a key for messages that are being settled, so that they are not mistaken for ready ones. The value is true for a requeue.
-	// For speed, acknowledged messages that in-order delivery will never revisit are left out. IndexLeaving adds them when needed.
-	gone     map[uint64]bool
-	gonePeak int // peak size of the gone map, for seqs.Shrink
+	// gone holds the messages being settled that could otherwise be mistaken for ready. The value is true for a requeue. For speed, plain
+	// acknowledgements below the cursor are left out until IndexLeaving adds them.
+	gone seqmap.Map[bool]
 
 	leaving      int
 	leavingBytes uint64 // the sum of the known body sizes
@@ -28,11 +28,11 @@ func (q *Queue) Leaving() bool { return q.leaving > 0 }
 func (q *Queue) Returning() bool { return q.returning > 0 }
 
 // IsReturning reports whether seq has a requeue in flight.
-func (q *Queue) IsReturning(seq uint64) bool { return q.gone[seq] }
+func (q *Queue) IsReturning(seq uint64) bool { return q.gone.Get(seq) }
 
 // Ending reports whether an in-flight settlement will remove message seq from the queue.
 func (q *Queue) Ending(seq uint64) bool {
-	returns, gone := q.gone[seq]
+	returns, gone := q.gone.Lookup(seq)
 	return gone && !returns
 }
 
@@ -64,15 +64,20 @@ func (q *Queue) Settle(by *Holder, seq uint64, f control.Fate) {
 		q.host.Count(stats.Ack, 1)
 	}
 	if h.claimed {
-		q.gone[seq] = f.Returns()
+		q.gone.Set(seq, f.Returns())
 	}
 	q.end(f, seq, h.bytes)
 }
 
 // SettleAll applies one outcome to all messages of a holder.
 func (q *Queue) SettleAll(by *Holder, f control.Fate) {
-	for _, seq := range q.unackedBy(by) {
-		q.Settle(by, seq, f)
+	for seq, h := range q.unacked.From(by.lowest) {
+		if by.count == 0 {
+			return
+		}
+		if h.holder == by {
+			q.Settle(by, seq, f)
+		}
 	}
 }
 
@@ -93,8 +98,8 @@ func (q *Queue) unseen(seq uint64, h unackedMessage) {
 
 // end adds a message's outcome to the next log entry, and tracks the message as being settled until that entry is applied.
 func (q *Queue) end(f control.Fate, seq uint64, bytes int) {
-	if seq > q.cursor || q.hasTTL() || f.Returns() || q.outOfOrder { // record it only if a later delivery scan, an expiry scan or a resuming edge could mistake it for ready
-		q.gone[seq] = f.Returns()
+	if seq > q.cursor || q.hasTTL() || f.Returns() || q.outOfOrder { // a resuming edge must not claim a message that is being requeued
+		q.gone.Set(seq, f.Returns())
 	}
 	q.host.StatsChanged()
 	q.leaving++
@@ -123,12 +128,10 @@ func (q *Queue) Committed(s *control.Settlement, applied uint64) {
 	} else {
 		q.ended -= min(missing, q.ended) // do not count messages that were already gone when this settlement was applied
 	}
-	if len(q.gone) > 0 {
-		q.gonePeak = max(q.gonePeak, len(q.gone))
+	if q.gone.Len() > 0 {
 		for seq := range seqs.All(s.Ranges) {
-			delete(q.gone, seq)
+			q.gone.Delete(seq)
 		}
-		q.gone = seqs.Shrink(q.gone, &q.gonePeak)
 	}
 	q.observer.Committed(s)
 	switch {
@@ -162,6 +165,6 @@ func (q *Queue) IndexSettlement(s *control.Settlement) {
 		return
 	}
 	for seq := range seqs.All(s.Ranges) {
-		q.gone[seq] = s.Fate.Returns()
+		q.gone.Set(seq, s.Fate.Returns())
 	}
 }

@@ -1,12 +1,13 @@
 package tracker
 
 import (
-	"maps"
-	"slices"
+	"iter"
 
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/internal/seqmap"
 )
 
 // Edge mirrors leader.EdgeID.
@@ -17,9 +18,12 @@ type Edge struct {
 
 // Holder is an owner of unacknowledged messages, usually a subscription. Holders are compared by pointer.
 type Holder struct {
-	Tag   string // the consumer tag
-	Edge  Edge
-	count int
+	Tag  string // the consumer tag
+	Edge Edge
+
+	count     int
+	lowest    uint64 // the holder has no message with a lower sequence number
+	allowance budget.Allowance
 }
 
 // Unacked returns the number of messages that h holds.
@@ -33,17 +37,12 @@ type Span struct {
 
 // deliveries are the unacknowledged messages of a queue.
 type deliveries struct {
-	unacked      unackedMap
+	unacked      seqmap.Map[unackedMessage]
 	unackedBytes uint64  // the sum of the known body sizes
-	unackedPeak  int     // peak size of the unacked map, for seqs.Shrink
 	aside        *Holder // holds the messages that an operator is moving; nil before the first move
 	pins         *pins
 	lastReported unackedReport
 }
-
-type unackedMap map[uint64]unackedMessage
-
-func (m unackedMap) has(seq uint64) bool { return m[seq].holder != nil }
 
 type unackedMessage struct {
 	holder   *Holder
@@ -82,8 +81,8 @@ func (q *Queue) DeliverOutOfOrder(to *Holder, it *queue.Item, bytes int, noAck b
 // Claim marks messages as unacknowledged again when a reconnecting edge reports that it still holds them. It skips messages that have since
 // been settled, requeued or delivered to another holder.
 func (q *Queue) Claim(by *Holder, span Span) {
-	for _, it := range q.env.Store.Live(q.id, []queue.Range{{First: span.First, Last: span.Last}}) {
-		if it.Returned > span.Returned || q.Taken(it.Seq) { // skip if requeued since this delivery; not "!=", because losing the log's tail can lower the stored count
+	for it := range q.env.Store.Live(q.id, []queue.Range{{First: span.First, Last: span.Last}}) {
+		if it.Returned > span.Returned || q.Taken(it.Seq) { // it.Returned can be lower if the group lost the tail of its log
 			continue
 		}
 		if q.observer.Claiming(by, it) {
@@ -103,86 +102,63 @@ func (q *Queue) Transfer(from, to *Holder, seq uint64) bool {
 }
 
 func (q *Queue) addUnacked(seq uint64, h unackedMessage) {
-	before := len(q.unacked)
-	q.unacked[seq] = h
-	q.env.Away.Add(int64(len(q.unacked) - before))
-	if !q.hasPriorities {
-		q.Mark.addUnacked(seq, q.unacked)
-	}
+	before := q.unacked.Len()
+	q.unacked.Set(seq, h)
+	q.env.Away.Add(int64(q.unacked.Len() - before))
 	q.unackedBytes += uint64(max(h.bytes, 0))
-	h.holder.count++
+	if h.holder.count == 0 || seq < h.holder.lowest {
+		h.holder.lowest = seq
+	}
+	q.setCount(h.holder, h.holder.count+1)
 }
 
 // removeUnacked removes message seq from a holder. It returns false if the holder does not have that message.
 func (q *Queue) removeUnacked(by *Holder, seq uint64) (h unackedMessage, ok bool) {
-	h = q.unacked[seq]
+	h = q.unacked.Get(seq)
 	if h.holder != by {
 		return unackedMessage{}, false
 	}
-	q.unackedPeak = max(q.unackedPeak, len(q.unacked))
-	delete(q.unacked, seq)
+	q.unacked.Delete(seq)
 	q.env.Away.Add(-1)
-	q.unacked = seqs.Shrink(q.unacked, &q.unackedPeak)
-	if len(q.unacked) == 0 {
-		q.Mark.clearUnacked()
-	}
 	q.unackedBytes -= uint64(max(h.bytes, 0))
-	by.count--
+	q.setCount(by, by.count-1)
 	return h, true
 }
 
 // IsUnacked reports whether seq has a holder.
-func (q *Queue) IsUnacked(seq uint64) bool { return q.unacked.has(seq) }
+func (q *Queue) IsUnacked(seq uint64) bool { return q.unacked.Has(seq) }
 
 // HolderOf returns the holder of seq, or nil.
-func (q *Queue) HolderOf(seq uint64) *Holder { return q.unacked[seq].holder }
+func (q *Queue) HolderOf(seq uint64) *Holder { return q.unacked.Get(seq).holder }
 
 // EachUnacked calls f for each delivery in span that the holder has not settled yet.
 func (q *Queue) EachUnacked(by *Holder, span Span, f func(seq uint64)) {
-	visit := func(seq uint64) {
-		if h := q.unacked[seq]; h.holder == by && h.returned == span.Returned {
+	for seq, h := range q.unacked.From(span.First) {
+		if seq <= span.Last && h.holder == by && h.returned == span.Returned {
 			f(seq)
 		}
-	}
-	if span.Last-span.First < uint64(len(q.unacked)) {
-		for n := range span.Last - span.First + 1 {
-			visit(span.First + n)
-		}
-		return
-	}
-	for _, seq := range q.unackedBy(by) { // for a wide span, scanning the unacknowledged messages is cheaper
-		if span.First <= seq && seq <= span.Last {
-			visit(seq)
+		if seq >= span.Last {
+			return
 		}
 	}
-}
-
-// unackedBy lists the messages of a holder, in order.
-func (q *Queue) unackedBy(by *Holder) []uint64 {
-	if by.count == 0 {
-		return nil
-	}
-	list := make([]uint64, 0, by.count)
-	for seq, h := range q.unacked {
-		if h.holder == by {
-			list = append(list, seq)
-		}
-	}
-	slices.Sort(list)
-	return list
 }
 
 // UnackedRanges lists all unacknowledged messages, in order.
 func (q *Queue) UnackedRanges() []queue.Range {
-	ranges := make([]queue.Range, 0, len(q.unacked))
-	for _, seq := range slices.Sorted(maps.Keys(q.unacked)) {
+	var ranges []queue.Range
+	for seq := range q.unacked.All() {
 		ranges = seqs.Append(ranges, seq)
 	}
 	return ranges
 }
 
-// Delivered lists the unacknowledged messages in order, except those that an operator is moving.
-func (q *Queue) Delivered() []queue.Item {
-	items := q.env.Store.Live(q.id, q.UnackedRanges())
-	return slices.DeleteFunc(items, func(it queue.Item) bool { return q.HolderOf(it.Seq) == q.aside })
+// Delivered yields the unacknowledged messages in order, except those that an operator is moving.
+func (q *Queue) Delivered() iter.Seq[queue.Item] {
+	return func(yield func(queue.Item) bool) {
+		for it := range q.env.Store.Live(q.id, q.UnackedRanges()) {
+			if q.HolderOf(it.Seq) != q.aside && !yield(it) {
+				return
+			}
+		}
+	}
 }

@@ -1,0 +1,82 @@
+package edge
+
+import (
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/quota"
+)
+
+// recordBytes is charged for each unacknowledged message. It covers the records of the subscription and of the front end,
+// and the span that settles or resumes the delivery.
+const recordBytes = 96
+
+// recordLimit keeps a consumer's records of unacknowledged messages within this node's memory budget.
+//
+// Normally the leader gets all of the consumer's message credit, and records are charged as the deliveries arrive, so an
+// idle consumer reserves nothing. Once a consumer has had to wait for memory, the leader keeps only the credit for which
+// memory is reserved. The attachment's mu guards the fields.
+type recordLimit struct {
+	vhost     string
+	allowance quota.MemoryAllowance
+	read      int  // unacknowledged deliveries to a stream consumer or browser, which only the front end records
+	enforced  bool // the consumer has waited for memory, and has held many messages ever since
+	withheld  int  // the part of subscription.messages that the leader may not use
+}
+
+// heldRecords returns the number of deliveries that the consumer has not settled. The caller holds a.mu.
+func (s *subscription) heldRecords() int { return s.unacked.Len() + s.records.read }
+
+// limitRecords updates the memory reservation and the leader's credit. It must follow every change to the unacknowledged
+// messages or the message credit. The caller holds a.mu.
+func (s *subscription) limitRecords() {
+	if s.state >= releasing {
+		return // the memory stays charged until the requeue is committed
+	}
+	r, held := &s.records, s.heldRecords()
+	r.allowance.Update(held, s)
+	r.enforced = r.allowance.Waiting() || (r.enforced && r.allowance.Reserves())
+	withheld := 0
+	if r.enforced {
+		withheld = max(s.messages-(r.allowance.Limit()-held), 0)
+	}
+	if withheld != r.withheld && s.state == consuming {
+		s.credit.Messages += r.withheld - withheld
+		r.withheld = withheld
+		s.a.queue(s, true)
+	}
+}
+
+// releaseRecords returns the memory of a subscription that has ended. The caller holds a.mu.
+func (s *subscription) releaseRecords() { s.records.allowance.Update(0, s) }
+
+// settleRead counts deliveries to a stream consumer or browser as settled.
+func (s *subscription) settleRead(ranges ...queue.Range) {
+	s.a.mu.Lock()
+	defer s.a.mu.Unlock()
+	for _, r := range ranges {
+		// A client may settle a delivery again after its transaction has failed, so the count must not go below 0.
+		s.records.read = max(s.records.read-int(r.Last-r.First+1), 0)
+	}
+	s.limitRecords()
+}
+
+// revokeWithheld returns the withheld credit that a drain must report as unused. It returns 0 if memory allows more
+// deliveries, because the caller of Drain then repeats the drain or revokes the credit itself. The caller holds a.mu.
+func (s *subscription) revokeWithheld() (credit int) {
+	if s.heldRecords() >= s.records.allowance.Limit() {
+		credit, s.records.withheld = s.records.withheld, 0
+	}
+	return credit
+}
+
+// OpenRecordAccount implements budget.AllowanceOwner.
+func (s *subscription) OpenRecordAccount() (*quota.MemoryAccount, int64) {
+	return s.a.e.cfg.Memory.Account(quota.MemoryUnacked, s.records.vhost), recordBytes
+}
+
+// RecordsGranted implements budget.AllowanceOwner.
+func (s *subscription) RecordsGranted(apply func()) {
+	s.a.mu.Lock()
+	defer s.a.mu.Unlock()
+	apply()
+	s.limitRecords()
+}
