@@ -37,3 +37,32 @@ func openFootprint(memory *budget.Budget, info *Info) (*budget.Account, error) {
 	account.Charge(bytes)
 	return account, nil
 }
+
+// tableStep is the unit in which a TableMemory is charged. A smaller table counts as part of its connection.
+const tableStep = 4 << 10
+
+// TableMemory is the memory that a front end holds for a growing table of one connection. The zero value holds nothing, and closing the
+// client releases the memory.
+type TableMemory struct{ charged int64 }
+
+// Grow raises the charge to bytes, or returns an error that matches budget.ErrFull.
+func (m *TableMemory) Grow(c *Client, bytes int) error {
+	more := int64(bytes)/tableStep*tableStep - m.charged
+	if more <= 0 {
+		return nil
+	}
+	if err := c.footprint.CheckFit(more); err != nil {
+		return err
+	}
+	c.footprint.Charge(more)
+	m.charged += more
+	return nil
+}
+
+// Shrink lowers the charge to bytes.
+func (m *TableMemory) Shrink(c *Client, bytes int) {
+	if less := m.charged - int64(bytes)/tableStep*tableStep; less > 0 {
+		c.footprint.Release(less)
+		m.charged -= less
+	}
+}

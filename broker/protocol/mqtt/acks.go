@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
@@ -16,6 +17,8 @@ const (
 	receiveMaximum = 1024
 	// maxPendingAcks limits the number of pending acknowledgements. A conforming client cannot reach it, because packet IDs have 16 bits.
 	maxPendingAcks = 2 * math.MaxUint16
+	// exchangeBytes estimates the memory of one unreleased QoS 2 packet ID, including its replicated record.
+	exchangeBytes = 128
 )
 
 // acks acknowledges a client's messages in arrival order. It also tracks the client's inbound QoS 2 handshakes (see type exchange).
@@ -28,6 +31,7 @@ type acks struct {
 	inFlight int    // messages that count against receiveMaximum
 
 	unreleased map[uint16]exchange // by packet ID
+	memory     core.TableMemory    // the charge for unreleased
 	nextNumber uint64
 	unstaged   uint64 // exchanges with a lower number are not in the connection's batches
 	staleBelow uint64 // exchanges with a lower number date from before a forced recovery
@@ -85,6 +89,9 @@ func (a *acks) expect(qos uint8, id uint16, dup bool) (r receipt, err error) {
 			known = false
 		}
 		if !known {
+			if err := a.memory.Grow(a.conn.client, (len(a.unreleased)+1)*exchangeBytes); err != nil {
+				return r, packet.Errorf(packet.QuotaExceeded, "%d QoS 2 messages wait for PUBREL: %v", len(a.unreleased), err)
+			}
 			e.number = a.nextNumber
 			a.nextNumber++
 		}
@@ -116,6 +123,7 @@ func (a *acks) release(id uint16) error {
 func (a *acks) forget(id uint16) bool {
 	e, known := a.unreleased[id]
 	delete(a.unreleased, id)
+	a.memory.Shrink(a.conn.client, len(a.unreleased)*exchangeBytes)
 	if e.current {
 		a.inFlight--
 	}

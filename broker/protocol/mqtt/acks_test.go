@@ -1,0 +1,26 @@
+package mqtt
+
+import (
+	"testing"
+
+	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	mc "github.com/warrenmq/warren/test/mqttclient"
+)
+
+func TestUnreleasedPacketIDsAreLimitedByTheMemoryBudget(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		const limit, tooMany = 30 << 10, 256
+		r.coreCfg.Memory = budget.New(limit)
+		c := r.connect(v3, mc.Clean(""))
+		for id := range uint16(tooMany) {
+			c.send(mc.Publish(id+1, "a", "", 2)).next()
+			c.send(mc.Ack(packet.PUBREL, id+1)).next()
+		}
+		const fitting = 127 // the budget has room for 3 steps of 4 KiB
+		for id := range uint16(fitting) {
+			c.send(mc.Publish(id+1, "a", "", 2)).next()
+		}
+		c.send(mc.Publish(fitting+1, "a", "", 2)).expect(closed)
+	})
+}
