@@ -422,6 +422,8 @@ type ConsumeRequest struct {
 	//	*ConsumeRequest_Cancel
 	//	*ConsumeRequest_Release
 	//	*ConsumeRequest_Drain
+	//	*ConsumeRequest_Window
+	//	*ConsumeRequest_MemoryReserved
 	Request isConsumeRequest_Request `protobuf_oneof:"request"`
 	// The first spans of the next Settle or Resume. A message with this field has no request.
 	LeadingSpans  []*Span `protobuf:"bytes,40,rep,name=leading_spans,json=leadingSpans,proto3" json:"leading_spans,omitempty"`
@@ -556,6 +558,24 @@ func (x *ConsumeRequest) GetDrain() *Drain {
 	return nil
 }
 
+func (x *ConsumeRequest) GetWindow() *DeliveryWindow {
+	if x != nil {
+		if x, ok := x.Request.(*ConsumeRequest_Window); ok {
+			return x.Window
+		}
+	}
+	return nil
+}
+
+func (x *ConsumeRequest) GetMemoryReserved() *MemoryReserved {
+	if x != nil {
+		if x, ok := x.Request.(*ConsumeRequest_MemoryReserved); ok {
+			return x.MemoryReserved
+		}
+	}
+	return nil
+}
+
 func (x *ConsumeRequest) GetLeadingSpans() []*Span {
 	if x != nil {
 		return x.LeadingSpans
@@ -607,6 +627,14 @@ type ConsumeRequest_Drain struct {
 	Drain *Drain `protobuf:"bytes,10,opt,name=drain,proto3,oneof"` // from level 3
 }
 
+type ConsumeRequest_Window struct {
+	Window *DeliveryWindow `protobuf:"bytes,20,opt,name=window,proto3,oneof"` // only if the leader has set accepts_window
+}
+
+type ConsumeRequest_MemoryReserved struct {
+	MemoryReserved *MemoryReserved `protobuf:"bytes,21,opt,name=memory_reserved,json=memoryReserved,proto3,oneof"`
+}
+
 func (*ConsumeRequest_Attach) isConsumeRequest_Request() {}
 
 func (*ConsumeRequest_Subscribe) isConsumeRequest_Request() {}
@@ -626,6 +654,10 @@ func (*ConsumeRequest_Cancel) isConsumeRequest_Request() {}
 func (*ConsumeRequest_Release) isConsumeRequest_Request() {}
 
 func (*ConsumeRequest_Drain) isConsumeRequest_Request() {}
+
+func (*ConsumeRequest_Window) isConsumeRequest_Request() {}
+
+func (*ConsumeRequest_MemoryReserved) isConsumeRequest_Request() {}
 
 type Attach struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1336,7 +1368,9 @@ type ConsumeEvent struct {
 	//	*ConsumeEvent_Active
 	//	*ConsumeEvent_Position
 	//	*ConsumeEvent_Drained
+	//	*ConsumeEvent_ReserveMemory
 	Event         isConsumeEvent_Event `protobuf_oneof:"event"`
+	AcceptsWindow bool                 `protobuf:"varint,21,opt,name=accepts_window,json=acceptsWindow,proto3" json:"accepts_window,omitempty"` // with attached: the leader understands DeliveryWindow
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1480,6 +1514,22 @@ func (x *ConsumeEvent) GetDrained() *Drained {
 	return nil
 }
 
+func (x *ConsumeEvent) GetReserveMemory() *ReserveMemory {
+	if x != nil {
+		if x, ok := x.Event.(*ConsumeEvent_ReserveMemory); ok {
+			return x.ReserveMemory
+		}
+	}
+	return nil
+}
+
+func (x *ConsumeEvent) GetAcceptsWindow() bool {
+	if x != nil {
+		return x.AcceptsWindow
+	}
+	return false
+}
+
 type isConsumeEvent_Event interface {
 	isConsumeEvent_Event()
 }
@@ -1520,6 +1570,10 @@ type ConsumeEvent_Drained struct {
 	Drained *Drained `protobuf:"bytes,11,opt,name=drained,proto3,oneof"`
 }
 
+type ConsumeEvent_ReserveMemory struct {
+	ReserveMemory *ReserveMemory `protobuf:"bytes,20,opt,name=reserve_memory,json=reserveMemory,proto3,oneof"` // only if the edge has sent a window
+}
+
 func (*ConsumeEvent_Deliveries) isConsumeEvent_Event() {}
 
 func (*ConsumeEvent_Subscribed) isConsumeEvent_Event() {}
@@ -1538,6 +1592,175 @@ func (*ConsumeEvent_Position) isConsumeEvent_Event() {}
 
 func (*ConsumeEvent_Drained) isConsumeEvent_Event() {}
 
+func (*ConsumeEvent_ReserveMemory) isConsumeEvent_Event() {}
+
+// broker/leader's Window.
+type DeliveryWindow struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Received      int64                  `protobuf:"varint,1,opt,name=received,proto3" json:"received,omitempty"`
+	Bytes         int64                  `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeliveryWindow) Reset() {
+	*x = DeliveryWindow{}
+	mi := &file_edge_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeliveryWindow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeliveryWindow) ProtoMessage() {}
+
+func (x *DeliveryWindow) ProtoReflect() protoreflect.Message {
+	mi := &file_edge_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeliveryWindow.ProtoReflect.Descriptor instead.
+func (*DeliveryWindow) Descriptor() ([]byte, []int) {
+	return file_edge_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *DeliveryWindow) GetReceived() int64 {
+	if x != nil {
+		return x.Received
+	}
+	return 0
+}
+
+func (x *DeliveryWindow) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+// broker/leader's Reserve.
+type ReserveMemory struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Least         int64                  `protobuf:"varint,2,opt,name=least,proto3" json:"least,omitempty"`
+	Most          int64                  `protobuf:"varint,3,opt,name=most,proto3" json:"most,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReserveMemory) Reset() {
+	*x = ReserveMemory{}
+	mi := &file_edge_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReserveMemory) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReserveMemory) ProtoMessage() {}
+
+func (x *ReserveMemory) ProtoReflect() protoreflect.Message {
+	mi := &file_edge_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReserveMemory.ProtoReflect.Descriptor instead.
+func (*ReserveMemory) Descriptor() ([]byte, []int) {
+	return file_edge_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ReserveMemory) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *ReserveMemory) GetLeast() int64 {
+	if x != nil {
+		return x.Least
+	}
+	return 0
+}
+
+func (x *ReserveMemory) GetMost() int64 {
+	if x != nil {
+		return x.Most
+	}
+	return 0
+}
+
+// broker/leader's Reserved.
+type MemoryReserved struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Bytes         int64                  `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MemoryReserved) Reset() {
+	*x = MemoryReserved{}
+	mi := &file_edge_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MemoryReserved) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MemoryReserved) ProtoMessage() {}
+
+func (x *MemoryReserved) ProtoReflect() protoreflect.Message {
+	mi := &file_edge_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MemoryReserved.ProtoReflect.Descriptor instead.
+func (*MemoryReserved) Descriptor() ([]byte, []int) {
+	return file_edge_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *MemoryReserved) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *MemoryReserved) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
 type Subscribed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Outcome       *Outcome               `protobuf:"bytes,1,opt,name=outcome,proto3" json:"outcome,omitempty"`
@@ -1549,7 +1772,7 @@ type Subscribed struct {
 
 func (x *Subscribed) Reset() {
 	*x = Subscribed{}
-	mi := &file_edge_proto_msgTypes[19]
+	mi := &file_edge_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1561,7 +1784,7 @@ func (x *Subscribed) String() string {
 func (*Subscribed) ProtoMessage() {}
 
 func (x *Subscribed) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[19]
+	mi := &file_edge_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1574,7 +1797,7 @@ func (x *Subscribed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscribed.ProtoReflect.Descriptor instead.
 func (*Subscribed) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{19}
+	return file_edge_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Subscribed) GetOutcome() *Outcome {
@@ -1609,7 +1832,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_edge_proto_msgTypes[20]
+	mi := &file_edge_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1621,7 +1844,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[20]
+	mi := &file_edge_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1634,7 +1857,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{20}
+	return file_edge_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Outcome) GetCode() uint32 {
@@ -1662,7 +1885,7 @@ type GotMessage struct {
 
 func (x *GotMessage) Reset() {
 	*x = GotMessage{}
-	mi := &file_edge_proto_msgTypes[21]
+	mi := &file_edge_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1674,7 +1897,7 @@ func (x *GotMessage) String() string {
 func (*GotMessage) ProtoMessage() {}
 
 func (x *GotMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[21]
+	mi := &file_edge_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1687,7 +1910,7 @@ func (x *GotMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GotMessage.ProtoReflect.Descriptor instead.
 func (*GotMessage) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{21}
+	return file_edge_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GotMessage) GetOutcome() *Outcome {
@@ -1739,7 +1962,7 @@ type CallRequest struct {
 
 func (x *CallRequest) Reset() {
 	*x = CallRequest{}
-	mi := &file_edge_proto_msgTypes[22]
+	mi := &file_edge_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1751,7 +1974,7 @@ func (x *CallRequest) String() string {
 func (*CallRequest) ProtoMessage() {}
 
 func (x *CallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[22]
+	mi := &file_edge_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1764,7 +1987,7 @@ func (x *CallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallRequest.ProtoReflect.Descriptor instead.
 func (*CallRequest) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{22}
+	return file_edge_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CallRequest) GetGroup() uint64 {
@@ -2000,7 +2223,7 @@ type BrowseCall struct {
 
 func (x *BrowseCall) Reset() {
 	*x = BrowseCall{}
-	mi := &file_edge_proto_msgTypes[23]
+	mi := &file_edge_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2012,7 +2235,7 @@ func (x *BrowseCall) String() string {
 func (*BrowseCall) ProtoMessage() {}
 
 func (x *BrowseCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[23]
+	mi := &file_edge_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2025,7 +2248,7 @@ func (x *BrowseCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseCall.ProtoReflect.Descriptor instead.
 func (*BrowseCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{23}
+	return file_edge_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *BrowseCall) GetAfter() uint64 {
@@ -2088,7 +2311,7 @@ type Browsed struct {
 
 func (x *Browsed) Reset() {
 	*x = Browsed{}
-	mi := &file_edge_proto_msgTypes[24]
+	mi := &file_edge_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2100,7 +2323,7 @@ func (x *Browsed) String() string {
 func (*Browsed) ProtoMessage() {}
 
 func (x *Browsed) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[24]
+	mi := &file_edge_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2113,7 +2336,7 @@ func (x *Browsed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Browsed.ProtoReflect.Descriptor instead.
 func (*Browsed) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{24}
+	return file_edge_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Browsed) GetNumber() uint64 {
@@ -2197,7 +2420,7 @@ type OperateCall struct {
 
 func (x *OperateCall) Reset() {
 	*x = OperateCall{}
-	mi := &file_edge_proto_msgTypes[25]
+	mi := &file_edge_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2209,7 +2432,7 @@ func (x *OperateCall) String() string {
 func (*OperateCall) ProtoMessage() {}
 
 func (x *OperateCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[25]
+	mi := &file_edge_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2222,7 +2445,7 @@ func (x *OperateCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperateCall.ProtoReflect.Descriptor instead.
 func (*OperateCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{25}
+	return file_edge_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *OperateCall) GetNumbers() []uint64 {
@@ -2259,7 +2482,7 @@ type ListScheduledCall struct {
 
 func (x *ListScheduledCall) Reset() {
 	*x = ListScheduledCall{}
-	mi := &file_edge_proto_msgTypes[26]
+	mi := &file_edge_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2271,7 +2494,7 @@ func (x *ListScheduledCall) String() string {
 func (*ListScheduledCall) ProtoMessage() {}
 
 func (x *ListScheduledCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[26]
+	mi := &file_edge_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2284,7 +2507,7 @@ func (x *ListScheduledCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListScheduledCall.ProtoReflect.Descriptor instead.
 func (*ListScheduledCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{26}
+	return file_edge_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListScheduledCall) GetAfterDue() int64 {
@@ -2329,7 +2552,7 @@ type ChangeScheduledCall struct {
 
 func (x *ChangeScheduledCall) Reset() {
 	*x = ChangeScheduledCall{}
-	mi := &file_edge_proto_msgTypes[27]
+	mi := &file_edge_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2341,7 +2564,7 @@ func (x *ChangeScheduledCall) String() string {
 func (*ChangeScheduledCall) ProtoMessage() {}
 
 func (x *ChangeScheduledCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[27]
+	mi := &file_edge_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2354,7 +2577,7 @@ func (x *ChangeScheduledCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeScheduledCall.ProtoReflect.Descriptor instead.
 func (*ChangeScheduledCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{27}
+	return file_edge_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ChangeScheduledCall) GetMessageId() []byte {
@@ -2405,7 +2628,7 @@ type Destination struct {
 
 func (x *Destination) Reset() {
 	*x = Destination{}
-	mi := &file_edge_proto_msgTypes[28]
+	mi := &file_edge_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2417,7 +2640,7 @@ func (x *Destination) String() string {
 func (*Destination) ProtoMessage() {}
 
 func (x *Destination) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[28]
+	mi := &file_edge_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2430,7 +2653,7 @@ func (x *Destination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Destination.ProtoReflect.Descriptor instead.
 func (*Destination) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{28}
+	return file_edge_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Destination) GetQueue() string {
@@ -2479,7 +2702,7 @@ type SealCall struct {
 
 func (x *SealCall) Reset() {
 	*x = SealCall{}
-	mi := &file_edge_proto_msgTypes[29]
+	mi := &file_edge_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2491,7 +2714,7 @@ func (x *SealCall) String() string {
 func (*SealCall) ProtoMessage() {}
 
 func (x *SealCall) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[29]
+	mi := &file_edge_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2504,7 +2727,7 @@ func (x *SealCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealCall.ProtoReflect.Descriptor instead.
 func (*SealCall) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{29}
+	return file_edge_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SealCall) GetIfUnused() bool {
@@ -2552,7 +2775,7 @@ type CallReply struct {
 
 func (x *CallReply) Reset() {
 	*x = CallReply{}
-	mi := &file_edge_proto_msgTypes[30]
+	mi := &file_edge_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2564,7 +2787,7 @@ func (x *CallReply) String() string {
 func (*CallReply) ProtoMessage() {}
 
 func (x *CallReply) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[30]
+	mi := &file_edge_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2577,7 +2800,7 @@ func (x *CallReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallReply.ProtoReflect.Descriptor instead.
 func (*CallReply) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{30}
+	return file_edge_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CallReply) GetOutcome() *Outcome {
@@ -2707,7 +2930,7 @@ type RestoreStatus struct {
 
 func (x *RestoreStatus) Reset() {
 	*x = RestoreStatus{}
-	mi := &file_edge_proto_msgTypes[31]
+	mi := &file_edge_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2719,7 +2942,7 @@ func (x *RestoreStatus) String() string {
 func (*RestoreStatus) ProtoMessage() {}
 
 func (x *RestoreStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[31]
+	mi := &file_edge_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2732,7 +2955,7 @@ func (x *RestoreStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreStatus.ProtoReflect.Descriptor instead.
 func (*RestoreStatus) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{31}
+	return file_edge_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RestoreStatus) GetBackup() uint64 {
@@ -2787,7 +3010,7 @@ type AnnounceRequest struct {
 
 func (x *AnnounceRequest) Reset() {
 	*x = AnnounceRequest{}
-	mi := &file_edge_proto_msgTypes[32]
+	mi := &file_edge_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2799,7 +3022,7 @@ func (x *AnnounceRequest) String() string {
 func (*AnnounceRequest) ProtoMessage() {}
 
 func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[32]
+	mi := &file_edge_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2812,7 +3035,7 @@ func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceRequest) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{32}
+	return file_edge_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AnnounceRequest) GetGroup() uint64 {
@@ -2838,7 +3061,7 @@ type AnnounceReply struct {
 
 func (x *AnnounceReply) Reset() {
 	*x = AnnounceReply{}
-	mi := &file_edge_proto_msgTypes[33]
+	mi := &file_edge_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2850,7 +3073,7 @@ func (x *AnnounceReply) String() string {
 func (*AnnounceReply) ProtoMessage() {}
 
 func (x *AnnounceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[33]
+	mi := &file_edge_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2863,7 +3086,7 @@ func (x *AnnounceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceReply.ProtoReflect.Descriptor instead.
 func (*AnnounceReply) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{33}
+	return file_edge_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AnnounceReply) GetAttached() bool {
@@ -2882,7 +3105,7 @@ type LeaderRequest struct {
 
 func (x *LeaderRequest) Reset() {
 	*x = LeaderRequest{}
-	mi := &file_edge_proto_msgTypes[34]
+	mi := &file_edge_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2894,7 +3117,7 @@ func (x *LeaderRequest) String() string {
 func (*LeaderRequest) ProtoMessage() {}
 
 func (x *LeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[34]
+	mi := &file_edge_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2907,7 +3130,7 @@ func (x *LeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderRequest.ProtoReflect.Descriptor instead.
 func (*LeaderRequest) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{34}
+	return file_edge_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LeaderRequest) GetGroup() uint64 {
@@ -2926,7 +3149,7 @@ type LeaderReply struct {
 
 func (x *LeaderReply) Reset() {
 	*x = LeaderReply{}
-	mi := &file_edge_proto_msgTypes[35]
+	mi := &file_edge_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2938,7 +3161,7 @@ func (x *LeaderReply) String() string {
 func (*LeaderReply) ProtoMessage() {}
 
 func (x *LeaderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_edge_proto_msgTypes[35]
+	mi := &file_edge_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2951,7 +3174,7 @@ func (x *LeaderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderReply.ProtoReflect.Descriptor instead.
 func (*LeaderReply) Descriptor() ([]byte, []int) {
-	return file_edge_proto_rawDescGZIP(), []int{35}
+	return file_edge_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LeaderReply) GetLeader() string {
@@ -2999,7 +3222,7 @@ const file_edge_proto_rawDesc = "" +
 	"\x06values\x18\x01 \x03(\fR\x06values\x12\x1e\n" +
 	"\n" +
 	"unfiltered\x18\x02 \x01(\bR\n" +
-	"unfiltered\"\x96\x04\n" +
+	"unfiltered\"\x91\x05\n" +
 	"\x0eConsumeRequest\x12+\n" +
 	"\x06attach\x18\x01 \x01(\v2\x11.warren.v1.AttachH\x00R\x06attach\x124\n" +
 	"\tsubscribe\x18\x02 \x01(\v2\x14.warren.v1.SubscribeH\x00R\tsubscribe\x12+\n" +
@@ -3011,7 +3234,9 @@ const file_edge_proto_rawDesc = "" +
 	"\x06cancel\x18\b \x01(\v2\x11.warren.v1.CancelH\x00R\x06cancel\x12.\n" +
 	"\arelease\x18\t \x01(\v2\x12.warren.v1.ReleaseH\x00R\arelease\x12(\n" +
 	"\x05drain\x18\n" +
-	" \x01(\v2\x10.warren.v1.DrainH\x00R\x05drain\x124\n" +
+	" \x01(\v2\x10.warren.v1.DrainH\x00R\x05drain\x123\n" +
+	"\x06window\x18\x14 \x01(\v2\x19.warren.v1.DeliveryWindowH\x00R\x06window\x12D\n" +
+	"\x0fmemory_reserved\x18\x15 \x01(\v2\x19.warren.v1.MemoryReservedH\x00R\x0ememoryReserved\x124\n" +
 	"\rleading_spans\x18( \x03(\v2\x0f.warren.v1.SpanR\fleadingSpansB\t\n" +
 	"\arequest\"\x1e\n" +
 	"\x06Attach\x12\x14\n" +
@@ -3059,7 +3284,7 @@ const file_edge_proto_rawDesc = "" +
 	"\x06Cancel\x12\x10\n" +
 	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\x1b\n" +
 	"\aRelease\x12\x10\n" +
-	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\xba\x03\n" +
+	"\x03sub\x18\x01 \x01(\x04R\x03sub\"\xa4\x04\n" +
 	"\fConsumeEvent\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03sub\x18\x02 \x01(\x04R\x03sub\x12\x1f\n" +
@@ -3078,8 +3303,20 @@ const file_edge_proto_rawDesc = "" +
 	"\x06active\x18\t \x01(\bH\x00R\x06active\x12\x1c\n" +
 	"\bposition\x18\n" +
 	" \x01(\x04H\x00R\bposition\x12.\n" +
-	"\adrained\x18\v \x01(\v2\x12.warren.v1.DrainedH\x00R\adrainedB\a\n" +
-	"\x05event\"f\n" +
+	"\adrained\x18\v \x01(\v2\x12.warren.v1.DrainedH\x00R\adrained\x12A\n" +
+	"\x0ereserve_memory\x18\x14 \x01(\v2\x18.warren.v1.ReserveMemoryH\x00R\rreserveMemory\x12%\n" +
+	"\x0eaccepts_window\x18\x15 \x01(\bR\racceptsWindowB\a\n" +
+	"\x05event\"B\n" +
+	"\x0eDeliveryWindow\x12\x1a\n" +
+	"\breceived\x18\x01 \x01(\x03R\breceived\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\"I\n" +
+	"\rReserveMemory\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
+	"\x05least\x18\x02 \x01(\x03R\x05least\x12\x12\n" +
+	"\x04most\x18\x03 \x01(\x03R\x04most\"6\n" +
+	"\x0eMemoryReserved\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\"f\n" +
 	"\n" +
 	"Subscribed\x12,\n" +
 	"\aoutcome\x18\x01 \x01(\v2\x12.warren.v1.OutcomeR\aoutcome\x12\x16\n" +
@@ -3215,7 +3452,7 @@ func file_edge_proto_rawDescGZIP() []byte {
 	return file_edge_proto_rawDescData
 }
 
-var file_edge_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_edge_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_edge_proto_goTypes = []any{
 	(*PublishRequest)(nil),      // 0: warren.v1.PublishRequest
 	(*PublishReply)(nil),        // 1: warren.v1.PublishReply
@@ -3236,23 +3473,26 @@ var file_edge_proto_goTypes = []any{
 	(*Cancel)(nil),              // 16: warren.v1.Cancel
 	(*Release)(nil),             // 17: warren.v1.Release
 	(*ConsumeEvent)(nil),        // 18: warren.v1.ConsumeEvent
-	(*Subscribed)(nil),          // 19: warren.v1.Subscribed
-	(*Outcome)(nil),             // 20: warren.v1.Outcome
-	(*GotMessage)(nil),          // 21: warren.v1.GotMessage
-	(*CallRequest)(nil),         // 22: warren.v1.CallRequest
-	(*BrowseCall)(nil),          // 23: warren.v1.BrowseCall
-	(*Browsed)(nil),             // 24: warren.v1.Browsed
-	(*OperateCall)(nil),         // 25: warren.v1.OperateCall
-	(*ListScheduledCall)(nil),   // 26: warren.v1.ListScheduledCall
-	(*ChangeScheduledCall)(nil), // 27: warren.v1.ChangeScheduledCall
-	(*Destination)(nil),         // 28: warren.v1.Destination
-	(*SealCall)(nil),            // 29: warren.v1.SealCall
-	(*CallReply)(nil),           // 30: warren.v1.CallReply
-	(*RestoreStatus)(nil),       // 31: warren.v1.RestoreStatus
-	(*AnnounceRequest)(nil),     // 32: warren.v1.AnnounceRequest
-	(*AnnounceReply)(nil),       // 33: warren.v1.AnnounceReply
-	(*LeaderRequest)(nil),       // 34: warren.v1.LeaderRequest
-	(*LeaderReply)(nil),         // 35: warren.v1.LeaderReply
+	(*DeliveryWindow)(nil),      // 19: warren.v1.DeliveryWindow
+	(*ReserveMemory)(nil),       // 20: warren.v1.ReserveMemory
+	(*MemoryReserved)(nil),      // 21: warren.v1.MemoryReserved
+	(*Subscribed)(nil),          // 22: warren.v1.Subscribed
+	(*Outcome)(nil),             // 23: warren.v1.Outcome
+	(*GotMessage)(nil),          // 24: warren.v1.GotMessage
+	(*CallRequest)(nil),         // 25: warren.v1.CallRequest
+	(*BrowseCall)(nil),          // 26: warren.v1.BrowseCall
+	(*Browsed)(nil),             // 27: warren.v1.Browsed
+	(*OperateCall)(nil),         // 28: warren.v1.OperateCall
+	(*ListScheduledCall)(nil),   // 29: warren.v1.ListScheduledCall
+	(*ChangeScheduledCall)(nil), // 30: warren.v1.ChangeScheduledCall
+	(*Destination)(nil),         // 31: warren.v1.Destination
+	(*SealCall)(nil),            // 32: warren.v1.SealCall
+	(*CallReply)(nil),           // 33: warren.v1.CallReply
+	(*RestoreStatus)(nil),       // 34: warren.v1.RestoreStatus
+	(*AnnounceRequest)(nil),     // 35: warren.v1.AnnounceRequest
+	(*AnnounceReply)(nil),       // 36: warren.v1.AnnounceReply
+	(*LeaderRequest)(nil),       // 37: warren.v1.LeaderRequest
+	(*LeaderReply)(nil),         // 38: warren.v1.LeaderReply
 }
 var file_edge_proto_depIdxs = []int32{
 	4,  // 0: warren.v1.Consumer.stream_filter:type_name -> warren.v1.StreamFilter
@@ -3266,42 +3506,45 @@ var file_edge_proto_depIdxs = []int32{
 	16, // 8: warren.v1.ConsumeRequest.cancel:type_name -> warren.v1.Cancel
 	17, // 9: warren.v1.ConsumeRequest.release:type_name -> warren.v1.Release
 	13, // 10: warren.v1.ConsumeRequest.drain:type_name -> warren.v1.Drain
-	2,  // 11: warren.v1.ConsumeRequest.leading_spans:type_name -> warren.v1.Span
-	3,  // 12: warren.v1.Subscribe.consumer:type_name -> warren.v1.Consumer
-	3,  // 13: warren.v1.Resume.consumer:type_name -> warren.v1.Consumer
-	2,  // 14: warren.v1.Resume.held:type_name -> warren.v1.Span
-	2,  // 15: warren.v1.Settle.spans:type_name -> warren.v1.Span
-	12, // 16: warren.v1.Settle.modification:type_name -> warren.v1.Modification
-	19, // 17: warren.v1.ConsumeEvent.subscribed:type_name -> warren.v1.Subscribed
-	21, // 18: warren.v1.ConsumeEvent.got:type_name -> warren.v1.GotMessage
-	20, // 19: warren.v1.ConsumeEvent.cancelled:type_name -> warren.v1.Outcome
-	14, // 20: warren.v1.ConsumeEvent.drained:type_name -> warren.v1.Drained
-	20, // 21: warren.v1.Subscribed.outcome:type_name -> warren.v1.Outcome
-	20, // 22: warren.v1.GotMessage.outcome:type_name -> warren.v1.Outcome
-	29, // 23: warren.v1.CallRequest.seal:type_name -> warren.v1.SealCall
-	23, // 24: warren.v1.CallRequest.browse:type_name -> warren.v1.BrowseCall
-	25, // 25: warren.v1.CallRequest.operate:type_name -> warren.v1.OperateCall
-	26, // 26: warren.v1.CallRequest.list_scheduled:type_name -> warren.v1.ListScheduledCall
-	27, // 27: warren.v1.CallRequest.change_scheduled:type_name -> warren.v1.ChangeScheduledCall
-	28, // 28: warren.v1.OperateCall.to:type_name -> warren.v1.Destination
-	20, // 29: warren.v1.CallReply.outcome:type_name -> warren.v1.Outcome
-	24, // 30: warren.v1.CallReply.browsed:type_name -> warren.v1.Browsed
-	31, // 31: warren.v1.CallReply.restore_status:type_name -> warren.v1.RestoreStatus
-	0,  // 32: warren.v1.Edge.Publish:input_type -> warren.v1.PublishRequest
-	5,  // 33: warren.v1.Edge.Consume:input_type -> warren.v1.ConsumeRequest
-	22, // 34: warren.v1.Edge.Call:input_type -> warren.v1.CallRequest
-	32, // 35: warren.v1.Edge.Announce:input_type -> warren.v1.AnnounceRequest
-	34, // 36: warren.v1.Edge.Leader:input_type -> warren.v1.LeaderRequest
-	1,  // 37: warren.v1.Edge.Publish:output_type -> warren.v1.PublishReply
-	18, // 38: warren.v1.Edge.Consume:output_type -> warren.v1.ConsumeEvent
-	30, // 39: warren.v1.Edge.Call:output_type -> warren.v1.CallReply
-	33, // 40: warren.v1.Edge.Announce:output_type -> warren.v1.AnnounceReply
-	35, // 41: warren.v1.Edge.Leader:output_type -> warren.v1.LeaderReply
-	37, // [37:42] is the sub-list for method output_type
-	32, // [32:37] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	19, // 11: warren.v1.ConsumeRequest.window:type_name -> warren.v1.DeliveryWindow
+	21, // 12: warren.v1.ConsumeRequest.memory_reserved:type_name -> warren.v1.MemoryReserved
+	2,  // 13: warren.v1.ConsumeRequest.leading_spans:type_name -> warren.v1.Span
+	3,  // 14: warren.v1.Subscribe.consumer:type_name -> warren.v1.Consumer
+	3,  // 15: warren.v1.Resume.consumer:type_name -> warren.v1.Consumer
+	2,  // 16: warren.v1.Resume.held:type_name -> warren.v1.Span
+	2,  // 17: warren.v1.Settle.spans:type_name -> warren.v1.Span
+	12, // 18: warren.v1.Settle.modification:type_name -> warren.v1.Modification
+	22, // 19: warren.v1.ConsumeEvent.subscribed:type_name -> warren.v1.Subscribed
+	24, // 20: warren.v1.ConsumeEvent.got:type_name -> warren.v1.GotMessage
+	23, // 21: warren.v1.ConsumeEvent.cancelled:type_name -> warren.v1.Outcome
+	14, // 22: warren.v1.ConsumeEvent.drained:type_name -> warren.v1.Drained
+	20, // 23: warren.v1.ConsumeEvent.reserve_memory:type_name -> warren.v1.ReserveMemory
+	23, // 24: warren.v1.Subscribed.outcome:type_name -> warren.v1.Outcome
+	23, // 25: warren.v1.GotMessage.outcome:type_name -> warren.v1.Outcome
+	32, // 26: warren.v1.CallRequest.seal:type_name -> warren.v1.SealCall
+	26, // 27: warren.v1.CallRequest.browse:type_name -> warren.v1.BrowseCall
+	28, // 28: warren.v1.CallRequest.operate:type_name -> warren.v1.OperateCall
+	29, // 29: warren.v1.CallRequest.list_scheduled:type_name -> warren.v1.ListScheduledCall
+	30, // 30: warren.v1.CallRequest.change_scheduled:type_name -> warren.v1.ChangeScheduledCall
+	31, // 31: warren.v1.OperateCall.to:type_name -> warren.v1.Destination
+	23, // 32: warren.v1.CallReply.outcome:type_name -> warren.v1.Outcome
+	27, // 33: warren.v1.CallReply.browsed:type_name -> warren.v1.Browsed
+	34, // 34: warren.v1.CallReply.restore_status:type_name -> warren.v1.RestoreStatus
+	0,  // 35: warren.v1.Edge.Publish:input_type -> warren.v1.PublishRequest
+	5,  // 36: warren.v1.Edge.Consume:input_type -> warren.v1.ConsumeRequest
+	25, // 37: warren.v1.Edge.Call:input_type -> warren.v1.CallRequest
+	35, // 38: warren.v1.Edge.Announce:input_type -> warren.v1.AnnounceRequest
+	37, // 39: warren.v1.Edge.Leader:input_type -> warren.v1.LeaderRequest
+	1,  // 40: warren.v1.Edge.Publish:output_type -> warren.v1.PublishReply
+	18, // 41: warren.v1.Edge.Consume:output_type -> warren.v1.ConsumeEvent
+	33, // 42: warren.v1.Edge.Call:output_type -> warren.v1.CallReply
+	36, // 43: warren.v1.Edge.Announce:output_type -> warren.v1.AnnounceReply
+	38, // 44: warren.v1.Edge.Leader:output_type -> warren.v1.LeaderReply
+	40, // [40:45] is the sub-list for method output_type
+	35, // [35:40] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_edge_proto_init() }
@@ -3320,6 +3563,8 @@ func file_edge_proto_init() {
 		(*ConsumeRequest_Cancel)(nil),
 		(*ConsumeRequest_Release)(nil),
 		(*ConsumeRequest_Drain)(nil),
+		(*ConsumeRequest_Window)(nil),
+		(*ConsumeRequest_MemoryReserved)(nil),
 	}
 	file_edge_proto_msgTypes[18].OneofWrappers = []any{
 		(*ConsumeEvent_Deliveries)(nil),
@@ -3331,8 +3576,9 @@ func file_edge_proto_init() {
 		(*ConsumeEvent_Active)(nil),
 		(*ConsumeEvent_Position)(nil),
 		(*ConsumeEvent_Drained)(nil),
+		(*ConsumeEvent_ReserveMemory)(nil),
 	}
-	file_edge_proto_msgTypes[22].OneofWrappers = []any{
+	file_edge_proto_msgTypes[25].OneofWrappers = []any{
 		(*CallRequest_Counts)(nil),
 		(*CallRequest_Purge)(nil),
 		(*CallRequest_Seal)(nil),
@@ -3352,7 +3598,7 @@ func file_edge_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_edge_proto_rawDesc), len(file_edge_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   36,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

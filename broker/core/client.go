@@ -13,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/broker/internal/inflight"
 	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -74,6 +75,7 @@ type Client struct {
 	annotationBytes int // annotation bytes sent since limitAnnotations last waited; used only by the client's goroutine
 
 	// Used by any goroutine.
+	deliveries         *inflight.Connection // nil before Start
 	traffic            stats.Connection
 	history            stats.History   // uses stats.ConnectionSchema
 	vhostStats         *stats.VHost    // nil before Start
@@ -166,6 +168,7 @@ func (c *Client) Start(ctx context.Context) context.Context {
 	c.protocolStats = c.cfg.Stats.ForProtocol(c.Info.ProtocolLabel)
 	c.quotas.Publisher = c.cfg.Quotas.Publisher(c.Info.VHost, c.Info.User)
 	c.mover = c.Info.isMover()
+	c.deliveries = inflight.NewConnection(c.cfg.Memory, c.Info.VHost)
 	c.started.Store(true)
 	if !c.Info.Internal {
 		c.cfg.Stats.AddChurn(stats.ConnectionCreated, 1)
@@ -289,6 +292,7 @@ func (c *Client) Close() {
 			c.cfg.Events.ConnectionClosed(c.withProperties())
 		}
 	}
+	c.deliveries.Close()
 	c.footprint.Close()
 	if c.release != nil {
 		c.release()

@@ -89,6 +89,8 @@ func (k *Consumer) Start() {
 	k.started = true
 	if k.cancelErr == nil || k.NoAck {
 		k.deliver(k.early)
+	} else {
+		k.Memory.Release(leader.TotalCost(k.early))
 	}
 	k.early = nil
 	if k.cancelErr != nil {
@@ -106,8 +108,10 @@ func (e consumerEvents) Deliver(ds []leader.Delivery) {
 	switch {
 	case !k.started:
 		k.early = append(k.early, ds...)
-	case k.cancelErr == nil: // a canceled consumer skips this case; Close requeues the ignored deliveries
+	case k.cancelErr == nil:
 		k.deliver(ds)
+	default: // after a cancellation, deliveries are dropped here and Close requeues them
+		k.Memory.Release(leader.TotalCost(ds))
 	}
 }
 
@@ -196,7 +200,8 @@ func (k *Consumer) Close(outcome leader.Answer) Subscription {
 	k.flush()
 	k.released = true
 	k.events.Lock()
-	k.started, k.cancelErr = true, ErrSessionStopped
+	k.Memory.Release(leader.TotalCost(k.early))
+	k.started, k.cancelErr, k.early = true, ErrSessionStopped, nil
 	k.events.Unlock()
 	k.mu.Lock()
 	if k.unacked.Len() == 0 && outcome == leader.Fail {

@@ -24,8 +24,18 @@ func (d *Delivery) MayBeDuplicate(now time.Time) bool {
 // Discard refunds the byte credit of an unsent delivery. It does not settle the message. Any goroutine may call it.
 func (d *Delivery) Discard() { d.Consumer.returnBytes(d.cost) }
 
-// returnBytes returns byte credit to the leader. It accumulates small amounts, so that it sends few credit updates.
+// Abandon frees the memory of an unsent delivery whose consumer is about to be closed. Unlike Discard, it returns no credit.
+// Any goroutine may call it. It does nothing for the zero Delivery.
+func (d *Delivery) Abandon() {
+	if d.Consumer != nil {
+		d.Consumer.Memory.Release(d.cost)
+	}
+}
+
+// returnBytes frees the memory of deliveries, and returns their byte credit to the leader. It accumulates small amounts of
+// credit, so that it sends few credit updates.
 func (k *Consumer) returnBytes(bytes int64) {
+	k.Memory.Release(bytes)
 	k.mu.Lock()
 	k.written += bytes
 	bytes = 0

@@ -35,6 +35,10 @@ func (k *Consumer) discardUnselected(ds []leader.Delivery) (selected []leader.De
 	if skipped == 0 {
 		return selected
 	}
+	for i := range selected { // the selected messages would keep the skipped ones in memory, because they share a buffer
+		selected[i].Message.Detach(nil)
+	}
+	k.Memory.Release(bytes)
 	k.sub.Settle(leader.Skip, unacked.Normalize(discarded))
 	if k.NoAck && !k.ExplicitCredit { // message credit is unlimited, so refund only the bytes
 		k.sub.Credit(0, bytes)

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/internal/inflight"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
@@ -87,10 +88,12 @@ type Fetched struct {
 	Remaining uint64 // ready messages
 	// Subscription is used to settle the message. The caller must release it afterward. It is nil with noAck.
 	Subscription Subscription
+	// Memory holds the message. The front end calls its ReleaseAll method once the message is written or dropped.
+	Memory *inflight.Holder
 }
 
-// Get takes the next message of a queue. ok is false if no message is ready.
-func (s *Session) Get(ctx context.Context, name string, noAck bool) (f Fetched, ok bool, err error) {
+// fetch makes one attempt to take the next message of a queue. ok is false if none is ready.
+func (s *Session) fetch(ctx context.Context, name string, noAck bool) (f Fetched, ok bool, err error) {
 	c := s.c
 	if topology.IsReplyQueue(name) {
 		return f, false, errorf(NotImplemented, "basic.get not supported by volatile queue '%s' in vhost '%s'", name, s.vhost())

@@ -39,6 +39,7 @@ func (c *Client) Sent(bytes int) {
 	c.traffic.Sent(bytes)
 	if c.started.Load() {
 		c.vhostStats.Traffic.Sent(bytes)
+		c.deliveries.Sent(bytes)
 		c.markDirty()
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/format10"
+	"github.com/warrenmq/warren/broker/internal/inflight"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/stats"
@@ -94,6 +95,9 @@ type Subscriber struct {
 	Browse bool
 	// Origin tells a shovel the consumer's start position. It is appended to a generated consumer tag, and is empty for ordinary clients.
 	Origin string
+	// Memory holds the deliveries that have arrived. A front end that calls Subscribe must release the cost of each
+	// delivery once it has written or dropped that delivery.
+	Memory *inflight.Holder
 
 	session      *Session
 	start        leader.Start
@@ -129,7 +133,7 @@ func (s *Session) NewSubscriber(ctx context.Context, name string, o ConsumeOptio
 	if err := c.footprint.CheckFit(consumerBytes); err != nil {
 		return nil, errorf(PreconditionFailed, "cannot add the consumer: %v", err)
 	}
-	k := &Subscriber{ConsumeOptions: o, session: s, Replies: name == topology.ReplyTo}
+	k := &Subscriber{ConsumeOptions: o, session: s, Replies: name == topology.ReplyTo, Memory: c.deliveries.Holder(1)}
 	var q *topology.Queue
 	var err error
 	if k.Replies {
@@ -169,12 +173,13 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 	c := k.session.c
 	ctx, cancel := c.CallContext(ctx)
 	defer cancel()
-	sub, err := c.cfg.Queues.Subscribe(ctx, k.Queue.ID, leader.Consumer{
+	sub, err := c.cfg.Queues.Subscribe(k.Memory.Context(ctx), k.Queue.ID, leader.Consumer{
 		Tag: k.Tag, NoAck: k.NoAck && k.localFilter == nil, Exclusive: k.Exclusive && k.Type != stats.Stream, Priority: k.Priority,
 		Messages: messages, Bytes: bytes, Since: c.cfg.Clock.Now(), Start: k.start,
 		Filter: k.filter, StreamFilter: k.streamFilter, Browse: k.Browse,
 	}, sink)
 	if err != nil {
+		k.Memory.ReleaseAll() // the front end drops any deliveries that arrived before the error
 		return nil, aboutQueue(k.Queue.VHost, k.Queue.Name, err)
 	}
 	if k.Replies {

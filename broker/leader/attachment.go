@@ -20,6 +20,7 @@ type attachment struct {
 	number   uint64          // the latest Settle.Number
 	resuming []Request       // the requests that are buffered between the first Resume and Resumed
 	watchdog watchdog
+	memory   linkMemory
 
 	later map[uint64][]Request // requests of new exclusive consumers, by subscription; deferred until this new leader knows all consumers
 }
@@ -41,6 +42,7 @@ func (e *Engine) Attach(edge EdgeID, out Outlet) (*Attachment, error) {
 			return
 		}
 		old.attached = false
+		old.memory.close()
 		if old.watchdog.on {
 			e.watch(at)
 		}
@@ -96,6 +98,10 @@ func (e *Engine) do(at *attachment, r Request) {
 		at.out.Send(Subscribed{Sub: r.Sub, Active: !s.Standby(), Next: s.Position()})
 	case Ping:
 		e.ping(at)
+	case Window:
+		at.memory.setWindow(r, e.cfg.Memory)
+	case Reserved:
+		e.reserved(at, r)
 	case Resume:
 		e.resume(at, r)
 	case Resumed:
@@ -211,6 +217,7 @@ func (e *Engine) detached(at *attachment) {
 // awaitReturn stops serving the attachment, and ends its subscriptions unless the edge reattaches within the timeout.
 func (e *Engine) awaitReturn(at *attachment, within time.Duration) {
 	at.attached = false
+	at.memory.close()
 	deadline := time.Now().Add(within)
 	var again loop.Timer
 	again.Do = func() {

@@ -1,6 +1,10 @@
 package leader
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
+)
 
 // Drain requests a Drained event once Sub has used up its message credit or no more messages are available to it. An
 // edge has at most one Drain outstanding per subscription, and resends it after Resume. A cancelled subscription gets
@@ -68,7 +72,8 @@ func (q *queueRuntime) finishDrain(d *pendingDrain) bool {
 	if !s.Active || !s.at.attached {
 		return true
 	}
-	if !q.dispatch.Exhausted(&s.Consumer) && (!d.keepCredit || s.Bytes > 0) { // messages remain, so keep waiting; only a KeepCredit drain stops waiting when byte credit runs out
+	receiving := s.Bytes > 0 && s.Memory != dispatch.MemoryShort
+	if !q.dispatch.Exhausted(&s.Consumer) && (!d.keepCredit || receiving) { // a count-only drain does not wait for byte credit or memory
 		return false
 	}
 	if !d.keepCredit && s.Messages > 0 {

@@ -79,6 +79,7 @@ func New(cfg Config) *Engine {
 func (e *Engine) Run(ctx context.Context) error {
 	ctx = e.loop.Start(ctx)
 	defer e.loop.Close()
+	defer e.releaseMemory()
 	e.trackerEnv.Since = e.cfg.Clock.Now()
 	e.settings = settingsCheck{e.cfg.SettingsVerified, time.Now().Add(settingsPatience)}
 	e.router = router{ctx, e.cfg.DeadLetter, e.cfg.Underway}

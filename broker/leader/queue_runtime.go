@@ -25,6 +25,7 @@ type queueRuntime struct {
 
 	lifecycle
 	drains       []pendingDrain
+	reservations []*reservation
 	timer        loop.Timer   // schedules the queue when its next deadline is due
 	partlyLoaded uint64       // see schedule.PartlyLoaded
 	events       *stats.Tally // nil until the first event
@@ -124,12 +125,14 @@ func (q *queueRuntime) serve() {
 		e.reportDemand(q)
 		q.finishDrains()
 	}
+	q.reviewReservations()
 }
 
 // dismiss cancels the consumers of a deleted queue.
 func (q *queueRuntime) dismiss() {
 	for _, c := range q.dispatch.RemoveAll() {
 		s := c.Sink.(*sub)
+		s.endReservation()
 		s.at.out.Send(Cancelled{Sub: s.id, Err: ErrNoQueue})
 		delete(s.at.subs, s.id)
 	}

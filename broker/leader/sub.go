@@ -17,7 +17,9 @@ type sub struct {
 	q        *queueRuntime
 	list     []Delivery // deliveries collected for the next Deliveries event
 	deferred int        // the number of delivery events that are waiting for a commit
-	fresh    bool       // subscribed before this new leader knew all consumers; canceled if an exclusive consumer resumes later
+	fresh    bool       // subscribed during the takeover, so a resumed exclusive consumer takes precedence
+
+	reservation *reservation // nil unless s has reserved memory or waits for it
 }
 
 func newSub(at *attachment, id uint64, q *queueRuntime, c Consumer, active bool) *sub {
@@ -58,6 +60,7 @@ func (s *sub) Append(d dispatch.Delivery, more int) {
 		s.list = make([]Delivery, 0, 1+more)
 	}
 	s.list = append(s.list, deliveryOf(&d))
+	s.spend(dispatch.Cost(&d.Message))
 }
 
 // Send sends the collected deliveries. It first rechecks the Raft lease, which may have expired during slow reads or a process pause. A
@@ -69,6 +72,7 @@ func (s *sub) Send() bool {
 		return true
 	}
 	if !s.NoAck && !s.q.e.cfg.Log.Leased() {
+		s.refundWindow(Deliveries{List: list})
 		s.withhold(list)
 		return false
 	}
@@ -97,7 +101,9 @@ func (s *sub) SendGot(d dispatch.Delivery, noAck bool) bool {
 	}
 	got := Got{Sub: s.id, OK: true, Delivery: deliveryOf(&d), Remaining: s.q.msgs.ReadyCount()}
 	s.count([]Delivery{got.Delivery}, stats.Get, stats.GetNoAck, noAck)
+	s.spend(got.Delivery.Cost())
 	s.deliver(got)
+	s.endReservation()
 	return true
 }
 
@@ -168,10 +174,11 @@ func (s *sub) sendDeferred(event Event) {
 	if !s.at.attached {
 		return
 	}
-	if s.NoAck || (!withheld && s.q.e.cfg.Log.Leased()) {
+	if _, reserves := event.(Reserve); reserves || s.NoAck || (!withheld && s.q.e.cfg.Log.Leased()) {
 		s.at.out.Send(event)
 		return
 	}
+	s.refundWindow(event)
 	if s.at.subs[s.id] != s {
 		return // s was released, and its messages were requeued
 	}
@@ -203,6 +210,7 @@ func (s *sub) withhold(list []Delivery) {
 
 // deactivate ends the deliveries to s.
 func (s *sub) deactivate() {
+	s.endReservation()
 	if !s.Active {
 		return
 	}

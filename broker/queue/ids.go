@@ -49,6 +49,8 @@ type Message struct {
 	// Passed marks a dead-lettered or delayed message forwarded by another queue. That queue resends the message until it is confirmed.
 	// ReadMessage omits this flag.
 	Passed bool
+
+	entryKiB uint16 // see SetEntrySize
 }
 
 // PayloadSize returns the bytes that count toward credit and memory limits: body, properties and extensions.

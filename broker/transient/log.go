@@ -284,6 +284,7 @@ func (l *Log) Message(ref queue.Ref) (m queue.Message, fromDisk bool, err error)
 		return m, false, fmt.Errorf("transient queues: no entry %d", ref.Index)
 	}
 	m, err = l.reader.Read(batch, ref.Ordinal)
+	m.SetEntrySize(len(batch))
 	return m, false, err
 }
 

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
@@ -24,6 +25,8 @@ type attachment struct {
 	stop   context.CancelFunc // stops the run goroutine; guarded by e.mu until that goroutine starts
 
 	events sync.Mutex
+
+	overdraft atomic.Int64 // bytes of unwritten deliveries that exceed the memory budget; they reduce the link's window
 
 	mu             sync.Mutex
 	over           bool // set once the node that hosted the target's transient queues is gone; new subscriptions then fail
@@ -49,8 +52,9 @@ type consumeLink struct {
 	close  func()
 	broken chan struct{}
 	once   sync.Once
-	lease  *leader.Lease // lease for the deliveries received over this link
-	pings  []time.Time   // send times of the unanswered pings; guarded by attachment.mu
+	window deliveryWindow
+	lease  *leader.Lease // covers the deliveries that came over this link
+	pings  []time.Time   // when the unanswered pings were sent; guarded by the attachment's mu
 }
 
 // settleRest is how long the edge collects new acknowledgements after a batch of them commits. The delay reduces the number of commits,
@@ -133,6 +137,7 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 		a.events.Lock()
 		a.mu.Lock()
 		a.link = nil
+		a.endReservations()
 		clear(a.pendingCancels)
 		a.progressed()
 		a.mu.Unlock()
@@ -141,7 +146,12 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 	renew := time.NewTicker(leader.PingInterval)
 	defer renew.Stop()
 	requests = append(a.renewLease(link), requests...)
-	for {
+	for periodic := false; ; {
+		first := a.memoryRequests(link, periodic)
+		if first != nil {
+			requests = append(first, requests...)
+		}
+		periodic = false
 		for _, r := range requests {
 			if link.send(r) != nil {
 				return
@@ -150,8 +160,8 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 		requests = a.flush()
 		if len(requests) > 0 {
 			select {
-			case <-renew.C: // check the timer here too, or a link that always has requests to send would never renew its lease
-				requests = append(requests, a.renewLease(link)...)
+			case <-renew.C: // renew the lease even if the link is never idle
+				requests, periodic = append(requests, a.renewLease(link)...), true
 			default:
 			}
 			continue
@@ -162,7 +172,7 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 		case <-link.broken:
 			return
 		case <-renew.C:
-			requests = a.renewLease(link)
+			requests, periodic = a.renewLease(link), true
 		case <-a.wake:
 			requests = a.flush()
 		}
@@ -259,7 +269,7 @@ func (a *attachment) flush() []leader.Request {
 }
 
 // event handles an event from the engine behind link.
-func (a *attachment) event(link *consumeLink, ev leader.Event) {
+func (a *attachment) event(link *consumeLink, event leader.Event) {
 	a.events.Lock()
 	defer a.events.Unlock()
 	a.mu.Lock()
@@ -271,8 +281,9 @@ func (a *attachment) event(link *consumeLink, ev leader.Event) {
 	var list []leader.Delivery
 	var gone error
 	var notify func()
-	switch ev := ev.(type) {
+	switch ev := event.(type) {
 	case leader.Deliveries:
+		a.arrived(ev.Sub, event)
 		if s := a.subs[ev.Sub]; s != nil {
 			sink, list = s.delivered(ev.List, link.lease)
 		}
@@ -281,6 +292,7 @@ func (a *attachment) event(link *consumeLink, ev leader.Event) {
 			s.subscribed(ev)
 		}
 	case leader.Got:
+		a.arrived(ev.Sub, event)
 		if s := a.subs[ev.Sub]; s != nil && s.state == getting {
 			s.gotten(ev, link.lease)
 		}
@@ -303,6 +315,8 @@ func (a *attachment) event(link *consumeLink, ev leader.Event) {
 		}
 	case leader.Settled:
 		a.settled(ev.Number)
+	case leader.Reserve:
+		a.reserve(link, ev)
 	case leader.Pong:
 		link.pong(ev)
 	}

@@ -319,6 +319,10 @@ func toRequest(r leader.Request) *pb.ConsumeRequest {
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Credit{Credit: &pb.Credit{Sub: r.Sub, Messages: int64(r.Messages), Bytes: r.Bytes}}}
 	case leader.Cancel:
 		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Cancel{Cancel: &pb.Cancel{Sub: r.Sub}}}
+	case leader.Window:
+		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_Window{Window: &pb.DeliveryWindow{Received: r.Received, Bytes: r.Bytes}}}
+	case leader.Reserved:
+		return &pb.ConsumeRequest{Request: &pb.ConsumeRequest_MemoryReserved{MemoryReserved: &pb.MemoryReserved{Id: r.ID, Bytes: r.Bytes}}}
 	case leader.Ping:
 		return toRequest(leader.Cancel{Sub: pingSub})
 	case leader.Release:
@@ -351,6 +355,10 @@ func fromRequest(r *pb.ConsumeRequest) (leader.Request, bool) {
 			return leader.Ping{}, true
 		}
 		return leader.Cancel{Sub: r.Cancel.Sub}, true
+	case *pb.ConsumeRequest_Window:
+		return leader.Window{Received: r.Window.GetReceived(), Bytes: r.Window.GetBytes()}, true
+	case *pb.ConsumeRequest_MemoryReserved:
+		return leader.Reserved{ID: r.MemoryReserved.GetId(), Bytes: r.MemoryReserved.GetBytes()}, true
 	case *pb.ConsumeRequest_Release:
 		return leader.Release{Sub: r.Release.Sub}, true
 	}
@@ -378,6 +386,9 @@ func toEvent(term uint64, ev leader.Event) *pb.ConsumeEvent {
 		return toEvent(term, leader.Cancelled{Sub: pingSub})
 	case leader.Active:
 		return &pb.ConsumeEvent{Term: term, Sub: ev.Sub, Event: &pb.ConsumeEvent_Active{Active: ev.Active}}
+	case leader.Reserve:
+		return &pb.ConsumeEvent{Term: term, Sub: ev.Sub, Event: &pb.ConsumeEvent_ReserveMemory{
+			ReserveMemory: &pb.ReserveMemory{Id: ev.ID, Least: ev.Least, Most: ev.Most}}}
 	case leader.Position:
 		return &pb.ConsumeEvent{Term: term, Sub: ev.Sub, Event: &pb.ConsumeEvent_Position{Position: ev.Next}}
 	case leader.Drained:
@@ -413,6 +424,9 @@ func fromEvent(e *pb.ConsumeEvent) (leader.Event, error) {
 		return leader.Cancelled{Sub: e.Sub, Err: fromOutcome(ev.Cancelled)}, nil
 	case *pb.ConsumeEvent_Active:
 		return leader.Active{Sub: e.Sub, Active: ev.Active}, nil
+	case *pb.ConsumeEvent_ReserveMemory:
+		r := ev.ReserveMemory
+		return leader.Reserve{Sub: e.Sub, ID: r.GetId(), Least: r.GetLeast(), Most: r.GetMost()}, nil
 	case *pb.ConsumeEvent_Position:
 		return leader.Position{Sub: e.Sub, Next: ev.Position}, nil
 	case *pb.ConsumeEvent_Drained:

@@ -36,6 +36,7 @@ func (a *attachment) connectLocal(node string) (*consumeLink, error) {
 		return nil, leader.ErrNotLeading
 	}
 	link := &consumeLink{node: node, term: term, broken: make(chan struct{}), lease: newLease()}
+	link.window = newDeliveryWindow(a.e.cfg.Memory)
 	var detached atomic.Bool
 	link.lease.Leading = func() bool { return engine.Leased() && !detached.Load() }
 	at, err := engine.Attach(a.e.cfg.Self, outletFunc(func(ev leader.Event) { a.event(link, ev) }))
@@ -80,6 +81,9 @@ func (a *attachment) connectRemote(ctx context.Context, node string) (*consumeLi
 		return nil, fmt.Errorf("consume stream to %s: %w", node, err)
 	}
 	link := &consumeLink{node: node, term: first.Term, broken: make(chan struct{}), close: cancel, lease: lease}
+	if first.AcceptsWindow {
+		link.window = newDeliveryWindow(a.e.cfg.Memory)
+	}
 	link.send = func(r leader.Request) error { return stream.Send(toRequest(r)) }
 	if first.JoinsSpans {
 		link.send = func(r leader.Request) error { return sendInPieces(r, stream.Send) }

@@ -60,3 +60,18 @@ func frameDeliveries(term uint64, ev leader.Deliveries) deliveriesFrame {
 	}
 	return pieces
 }
+
+// frameGot returns the message to send for a Got event. It refers to a large body instead of copying it.
+func frameGot(term uint64, ev leader.Got) any {
+	body := ev.Delivery.Message.Body
+	if !ev.OK || len(body) <= copiedBodyBytes {
+		return toEvent(term, ev)
+	}
+	got := protowire.AppendVarint(protowire.AppendTag(nil, 3, protowire.VarintType), ev.Remaining)
+	got = protowire.AppendVarint(protowire.AppendTag(got, 2, protowire.BytesType), uint64(deliverySize(&ev.Delivery)))
+	got = appendDeliveryHead(got, &ev.Delivery)
+	b := protowire.AppendVarint(protowire.AppendTag(nil, 1, protowire.VarintType), term)
+	b = protowire.AppendVarint(protowire.AppendTag(b, 2, protowire.VarintType), ev.Sub)
+	b = protowire.AppendVarint(protowire.AppendTag(b, 5, protowire.BytesType), uint64(len(got)+len(body)))
+	return deliveriesFrame{mem.SliceBuffer(append(b, got...)), mem.SliceBuffer(body)}
+}

@@ -116,13 +116,15 @@ func (s *Server) Consume(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.C
 	})
 	defer events.wait()
 	defer cancel()
-	events.put(&pb.ConsumeEvent{Term: term, JoinsSpans: true, Event: &pb.ConsumeEvent_Attached{Attached: true}})
+	events.put(&pb.ConsumeEvent{Term: term, JoinsSpans: true, AcceptsWindow: true, Event: &pb.ConsumeEvent_Attached{Attached: true}})
 	at, err := engine.Attach(caller, outletFunc(func(ev leader.Event) {
 		switch ev := ev.(type) {
 		case leader.Evicted:
 			events.put(nil)
 		case leader.Deliveries:
 			events.put(frameDeliveries(term, ev))
+		case leader.Got:
+			events.put(frameGot(term, ev))
 		default:
 			events.put(toEvent(term, ev))
 		}
@@ -232,7 +234,8 @@ func newOutbox[T any](ctx context.Context, fail func(), send func(T) error) *out
 			items := o.items
 			o.items = nil
 			o.mu.Unlock()
-			for _, item := range items {
+			for i, item := range items {
+				clear(items[i : i+1]) // do not keep a sent body in memory while later items wait
 				if send(item) != nil {
 					fail()
 					return

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/internal/seqmap"
 )
 
@@ -46,6 +47,7 @@ type subscription struct {
 	activeChanged func(bool)      // may be nil
 
 	records recordLimit
+	memory  *quota.DeliveryMemory // nil if it is unlimited, or once deliveries have ended
 
 	// resumed is set if s held messages while its link was replaced. The leader may have given them to another consumer.
 	resumed bool
@@ -71,7 +73,7 @@ const (
 
 // Subscribe starts deliveries of a queue to sink.
 func (e *Edge) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink Deliveries) (*Subscription, error) {
-	s, err := e.begin(id, c, sink, subscribing)
+	s, err := e.begin(ctx, id, c, sink, subscribing)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +92,7 @@ func (e *Edge) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, si
 // Get fetches one message from a queue. If no message is ready, got.OK is false. Unless noAck is set, the caller must settle the message
 // through the returned Subscription.
 func (e *Edge) Get(ctx context.Context, id queue.ID, noAck bool) (got leader.Got, held *Subscription, err error) {
-	s, err := e.begin(id, leader.Consumer{NoAck: noAck}, nil, getting)
+	s, err := e.begin(ctx, id, leader.Consumer{NoAck: noAck}, nil, getting)
 	if err != nil {
 		return got, nil, err
 	}
@@ -99,6 +101,12 @@ func (e *Edge) Get(ctx context.Context, id queue.ID, noAck bool) (got leader.Got
 	case got = <-s.got:
 	case <-ctx.Done():
 		held.Release(leader.Interrupt)
+		select {
+		case late := <-s.got: // the message arrived just before the release, and is dropped here
+			_, cost := leader.CostOf(late)
+			quota.DeliveryMemoryOf(ctx).Release(cost)
+		default:
+		}
 		return got, nil, errors.Join(leader.ErrUnavailable, ctx.Err())
 	}
 	if got.Err != nil || !got.OK || noAck {
@@ -108,8 +116,8 @@ func (e *Edge) Get(ctx context.Context, id queue.ID, noAck bool) (got leader.Got
 	return got, held, got.Err
 }
 
-// begin creates a subscription and registers it with the attachment for the queue's Target.
-func (e *Edge) begin(id queue.ID, c leader.Consumer, sink Deliveries, state subState) (*subscription, error) {
+// begin creates a subscription and adds it to its attachment.
+func (e *Edge) begin(ctx context.Context, id queue.ID, c leader.Consumer, sink Deliveries, state subState) (*subscription, error) {
 	t, ok := e.target(id)
 	if !ok {
 		return nil, leader.ErrNoQueue
@@ -133,6 +141,7 @@ func (e *Edge) begin(id queue.ID, c leader.Consumer, sink Deliveries, state subS
 	if state == subscribing && e.cfg.VHostOf != nil {
 		s.records.vhost = e.cfg.VHostOf(id)
 	}
+	s.memory = quota.DeliveryMemoryOf(ctx)
 	return s, a.add(s)
 }
 
@@ -243,6 +252,7 @@ func (s *subscription) release(held leader.Answer) {
 	if s.state >= releasing {
 		return
 	}
+	s.endMemory()
 	if s.state == consuming || s.state == subscribing {
 		s.cancel = true
 	}
@@ -426,6 +436,7 @@ func (s *subscription) gotten(got leader.Got, lease *leader.Lease) {
 		s.unacked.Set(got.Delivery.Seq, got.Delivery.Returned)
 		got.Delivery.Lease = lease
 	}
+	s.endMemory()
 	s.got <- got
 }
 
@@ -446,6 +457,7 @@ func (s *subscription) cancelled(err error) (Deliveries, error) {
 
 // abandoned ends s without contacting the leader. It returns the consumer to notify, or nil. The caller holds a.mu.
 func (s *subscription) abandoned() Deliveries {
+	s.endMemory()
 	state := s.state
 	if state == releasing {
 		s.a.releasing--

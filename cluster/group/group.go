@@ -203,6 +203,7 @@ func (g *Group) Message(ref queue.Ref) (m queue.Message, fromDisk bool, err erro
 		return m, false, fmt.Errorf("group %d: %w", g.id, err)
 	}
 	m, err = g.reader.Read(batch, ref.Ordinal)
+	m.SetEntrySize(len(batch))
 	return m, fromDisk, err
 }
 

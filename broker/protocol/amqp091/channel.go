@@ -39,8 +39,10 @@ type channel struct {
 	timedOutCount int
 	outcomes      outcomes
 	subscriptions map[*subscription]struct{} // not released yet
-	cancelled     []*subscription            // subscriptions canceled by the broker since the last basic.consume
-	failure       error                      // consumer error from a queue's leader; if set, the channel must be closed
+	cancelled     []*subscription            // canceled by the broker since the last basic.consume
+	failure       error                      // set if a queue's leader ended a consumer with an error that must close the channel
+
+	waitingGet *core.PendingGet // a basic.get that waits for memory; used only by the reader
 }
 
 func newChannel(ctx context.Context, c *conn, id uint16) (ch *channel, err error) {
@@ -94,6 +96,10 @@ func (ch *channel) frame(ctx context.Context, f wire.Frame) error {
 		return err
 	}
 	ch.c.Flush() // forward buffered acknowledgements before running this method
+	err = ch.finishGetBefore(ctx, m)
+	if err != nil {
+		return err
+	}
 	return causedBy(m, ch.method(ctx, m))
 }
 
@@ -171,6 +177,7 @@ func (ch *channel) closingFrame(f wire.Frame) error {
 // shutDown stops the channel's output and releases its subscriptions. Releasing a subscription requeues its unacknowledged messages.
 func (ch *channel) shutDown() (released []core.Subscription) {
 	ch.session.Stop()
+	ch.cancelGet()
 	ch.c.client.ReleasePartial(&ch.content.reserved)
 	if ch.tx != nil {
 		ch.tx.messages.Rollback()
@@ -178,6 +185,9 @@ func (ch *channel) shutDown() (released []core.Subscription) {
 	ch.content, ch.tx = content{}, nil
 	ch.out.mu.Lock()
 	ch.shut = true
+	for _, k := range ch.consumers {
+		k.dropWaiting()
+	}
 	subscriptions := ch.subscriptions
 	ch.subscriptions, ch.cancelled, ch.consumers, ch.unacked, ch.outcomes = nil, nil, nil, unacked.List[subscription]{}, outcomes{}
 	ch.out.mu.Unlock()

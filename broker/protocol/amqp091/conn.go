@@ -95,9 +95,10 @@ func (c *conn) Blocked(reason string) {
 	}
 }
 
-// Attend handles acknowledgement timeouts and changed permissions.
+// Attend handles acknowledgement timeouts, gets that waited for memory, and changed permissions.
 func (c *conn) Attend(ctx context.Context, permissionsChanged bool) {
 	c.expire(ctx)
+	c.retryGets(ctx)
 	if permissionsChanged {
 		c.checkConsumers(ctx)
 	}

@@ -204,6 +204,9 @@ func (ch *channel) stop(ctx context.Context, k *consumer, notify bool) {
 				k.put(&k.waiting[i], now)
 			}
 		}
+		if k.NoAck {
+			k.waiting = nil // the writer releases their memory
+		}
 		k.end()
 		if notify {
 			k.notifyCancelled()

@@ -17,9 +17,10 @@ type consumer struct {
 	gated bool // set for a no-ack consumer that must pause while the channel is at its global prefetch limit
 
 	// Used only by the writer.
-	written                int64 // bytes sent to the client but not yet returned to the queue's leader as credit
-	delivered, redelivered int   // counts not yet added to the statistics
-	intercepted            bool  // whether deliveries must pass through Intercept; cached for the duration of one write
+	buffered               int64 // cost of the deliveries that are completely encoded, but not yet written
+	written                int64 // bytes sent but not yet refunded as credit
+	delivered, redelivered int   // not yet added to the statistics
+	intercepted            bool  // cached result of Intercepted, refreshed for each write
 
 	// Guarded by the outbox.
 	pool      *pool             // nil for no-ack, stream and browse consumers, which do not use the global prefetch
@@ -43,11 +44,13 @@ func (k *consumer) Deliver(ds []leader.Delivery) {
 	o.mu.Lock()
 	if o.ended || k.ch.shut {
 		o.mu.Unlock()
-		return // the pending release of the subscription will requeue these messages
+		k.Memory.Release(leader.TotalCost(ds))
+		return // the subscription is being released, which requeues these messages
 	}
 	for i := range ds {
 		switch {
-		case k.ended && (k.NoAck || k.sub == nil): // ignore the delivery, because the subscription is about to end
+		case k.ended && (k.NoAck || k.sub == nil): // the subscription is about to end
+			k.Memory.Release(ds[i].Cost())
 		case k.ended, k.refusing, k.full() && len(k.waiting) == 0 && k.flowing():
 			k.refusing = true
 			fallthrough
@@ -77,6 +80,7 @@ func (k *consumer) Deliver(ds []leader.Delivery) {
 		more = k.topUp() // grant credit after the requeue, so that newer messages cannot overtake the requeued ones
 		o.mu.Unlock()
 	}
+	k.Memory.Release(bytes)
 	k.credit(more, bytes)
 }
 
@@ -118,6 +122,7 @@ func (k *consumer) sendWaiting() (unseen []queue.Range, bytes int64) {
 		k.put(d, now)
 	}
 	k.waiting = nil
+	k.Memory.Release(bytes)
 	if unseen != nil {
 		k.returning++
 	}
@@ -217,7 +222,7 @@ func (k *consumer) redistribute() (grants []grant) {
 // end removes the consumer from its channel. The channel keeps the unacknowledged messages.
 func (k *consumer) end() {
 	k.ended = true
-	k.waiting = nil
+	k.dropWaiting()
 	delete(k.ch.consumers, k.Tag)
 	k.Unlist()
 	if k.pool != nil {
@@ -225,7 +230,13 @@ func (k *consumer) end() {
 	}
 }
 
-// notifyCancelled sends basic.cancel if the client has the consumer_cancel_notify capability.
+// dropWaiting drops the buffered deliveries.
+func (k *consumer) dropWaiting() {
+	k.Memory.Release(leader.TotalCost(k.waiting))
+	k.waiting = nil
+}
+
+// notifyCancelled sends basic.cancel to a client that understands it.
 func (k *consumer) notifyCancelled() {
 	if k.ch.c.cancelNotify {
 		k.ch.out.put(wire.AppendMethodFrame(nil, k.ch.id, &wire.BasicCancel{ConsumerTag: k.Tag, NoWait: true}))

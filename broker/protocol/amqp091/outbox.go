@@ -29,6 +29,7 @@ type item struct {
 	to       *consumer
 	tag      uint64
 	delivery leader.Delivery
+	get      *getContent // set if frames is basic.get-ok
 }
 
 // maxResponseBytes limits the total size of a client's unread responses.

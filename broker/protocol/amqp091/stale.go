@@ -19,15 +19,7 @@ type freshDelivery struct {
 	lease *leader.Lease
 }
 
-// putGetOk queues the basic.get-ok frame for d, along with the leader's lease, which flagStale checks. The caller holds the mutex.
-func (o *outbox) putGetOk(d *leader.Delivery, frame []byte) {
-	o.put(frame)
-	if !o.ended {
-		o.items[len(o.items)-1].delivery = leader.Delivery{Redelivered: d.Redelivered, Lease: d.Lease}
-	}
-}
-
-// noteFresh records the position of d's redelivered flag, so that flagStale can set it. Call it just before appending d's method frame.
+// noteFresh records d, whose method frame is about to be appended to the buffer.
 func (w *writer) noteFresh(d *leader.Delivery, flagOffset int) {
 	if d.Lease != nil && !d.Redelivered {
 		w.fresh = append(w.fresh, freshDelivery{len(w.buf) + flagOffset, d.Lease})

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -88,12 +89,15 @@ func (w *writer) encode() error {
 	for i := range w.batch.items {
 		p := &w.batch.items[i]
 		encode := w.encodeDelivery
-		if p.to == nil {
+		if p.get != nil {
+			encode = w.encodeGetOk
+		} else if p.to == nil {
 			encode = w.encodeResponse
 		}
 		if err := encode(p); err != nil {
 			return err
 		}
+		*p = item{} // do not keep the body in memory while later items wait for the socket
 		if err := w.flushFull(); err != nil {
 			return err
 		}
@@ -111,7 +115,6 @@ func (w *writer) encode() error {
 func (w *writer) encodeResponse(p *item) error {
 	w.responses += len(p.frames)
 	if len(p.frames) < writeBytes {
-		w.noteFresh(&p.delivery, getOkFlagOffset)
 		w.buf = append(w.buf, p.frames...)
 		return nil
 	}
@@ -123,7 +126,8 @@ func (w *writer) encodeResponse(p *item) error {
 
 func (w *writer) encodeDelivery(p *item) error {
 	k, m := p.to, &p.delivery.Message
-	k.written += p.delivery.Cost()
+	cost := p.delivery.Cost()
+	k.written += cost
 	if k.delivered == 0 {
 		w.consumers, k.intercepted = append(w.consumers, k), k.Intercepted()
 	}
@@ -137,10 +141,19 @@ func (w *writer) encodeDelivery(p *item) error {
 	}
 	w.noteFresh(&p.delivery, deliverFlagOffset+len(k.Tag))
 	w.buf = wire.AppendDeliver(w.buf, k.ch.id, k.Tag, p.tag, p.delivery.Redelivered, m.Exchange, m.RoutingKey)
-	if len(m.Body) > wholeBodyMax {
-		return w.encodeLarge(k.ch.id, m.Properties, m.Body)
+	if len(m.Body) > wholeBodyMax { // a large body takes several writes, and stays in memory until the last one
+		defer k.Memory.Release(cost)
+	} else {
+		k.buffered += cost
 	}
-	w.buf = wire.AppendContent(w.buf, k.ch.id, w.frameMax, wire.ClassBasic, m.Properties, m.Body)
+	return w.encodeContent(k.ch.id, m)
+}
+
+func (w *writer) encodeContent(channel uint16, m *queue.Message) error {
+	if len(m.Body) > wholeBodyMax {
+		return w.encodeLarge(channel, m.Properties, m.Body)
+	}
+	w.buf = wire.AppendContent(w.buf, channel, w.frameMax, wire.ClassBasic, m.Properties, m.Body)
 	return nil
 }
 
@@ -187,7 +200,8 @@ func (w *writer) flush() error {
 	}
 	for _, k := range w.consumers {
 		k.CountDeliveries(k.delivered, k.redelivered)
-		k.delivered, k.redelivered = 0, 0
+		k.Memory.Release(k.buffered)
+		k.delivered, k.redelivered, k.buffered = 0, 0, 0
 		if k.written >= k.Window/4 { // grant credit in large steps
 			k.sub.Credit(0, k.written)
 			k.written = 0

@@ -92,6 +92,7 @@ func (q *sendQueue) recycle() {
 // remove drops all of a link's items, even a partly written item.
 func (q *sendQueue) remove(l *link) {
 	if !q.empty() && q.front().link == l {
+		q.front().delivery.Abandon()
 		q.pop()
 	}
 	if q.empty() {
@@ -99,6 +100,7 @@ func (q *sendQueue) remove(l *link) {
 	}
 	kept := slices.DeleteFunc((*q.items)[q.first:], func(item queued) bool {
 		if item.link == l {
+			item.delivery.Abandon()
 			q.responseBytes -= item.responseBytes()
 		}
 		return item.link == l
@@ -132,6 +134,7 @@ func (l *link) sendFlowLocked(f linkFlow) {
 func (l *link) enqueueLocked(item *queued) bool {
 	s := l.s
 	if l.detached {
+		item.delivery.Abandon()
 		return false
 	}
 	if bytes := item.responseBytes(); bytes > 0 && s.queue.responseBytes > maxQueuedResponseBytes {
@@ -176,6 +179,7 @@ func (s *session) appendQueuedLocked(dst []byte, b *batch, now time.Time) []byte
 		if first {
 			if err := s.startDeliveryLocked(item, b, now); err != nil {
 				item.link.failLater(err)
+				item.delivery.Abandon()
 				q.pop()
 				continue
 			}

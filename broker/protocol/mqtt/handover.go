@@ -197,7 +197,9 @@ func (s *source) finishHandover(transfers []*transfer) {
 // redelivered, because other members look for a claim only on redeliveries.
 func (s *source) returnPending() {
 	for s.pending.len() > 0 {
-		seq, outcome := s.pending.pop().Seq, leader.Unseen
+		d := s.pending.pop()
+		s.subscriber.Memory.Release(d.Cost())
+		seq, outcome := d.Seq, leader.Unseen
 		if s.handover.retried.has(seq) {
 			outcome = leader.Interrupt
 		}

@@ -105,6 +105,7 @@ func (s *source) tryAttach(ctx context.Context) error {
 	}
 	s.sub = sub
 	if s.released {
+		s.pending = early
 		s.release()
 		return nil
 	}
@@ -120,6 +121,8 @@ func (s *source) Deliver(ds []leader.Delivery) {
 		s.pending.items = append(s.pending.items, ds...)
 	} else if !s.released {
 		s.receive(ds)
+	} else {
+		s.subscriber.Memory.Release(leader.TotalCost(ds))
 	}
 }
 
@@ -167,8 +170,8 @@ func (s *source) absorb(d *leader.Delivery) bool {
 	if !ok {
 		return false
 	}
-	s.bytes += d.Cost()
-	if f.held { // the queue delivered this message twice, using two credits; the client's ack refunds one, so refund the other now
+	s.refund(d.Cost())
+	if f.held { // the flight already holds one message credit, so refund the duplicate's credit
 		s.credit++
 	}
 	f.held, f.lease = true, d.Lease
@@ -249,7 +252,7 @@ func (s *source) discard(d *leader.Delivery, outcome leader.Answer) {
 	}
 	s.settle(d.Seq, outcome)
 	s.credit++
-	s.bytes += d.Cost()
+	s.refund(d.Cost())
 }
 
 // settle buffers an acknowledgement, rejection or requeue. A later flush forwards it to the queue.
@@ -285,11 +288,17 @@ func (s *source) flush() {
 	}
 }
 
+// refund frees the memory of messages that were written or discarded. The next flush returns their byte credit.
+func (s *source) refund(cost int64) {
+	s.subscriber.Memory.Release(cost)
+	s.bytes += cost
+}
+
 // written refunds the byte credit of messages once they are on the socket.
 func (s *source) written(bytes int64) {
 	s.box.mu.Lock()
 	defer s.box.mu.Unlock()
-	s.bytes += bytes
+	s.refund(bytes)
 	if !s.box.closed && !s.released {
 		s.flush()
 	}
@@ -310,6 +319,10 @@ func (s *source) release() {
 	if s.sub != nil {
 		if len(s.handover.retried) > 0 {
 			s.returnPending()
+		}
+		for s.pending.len() > 0 {
+			d := s.pending.pop()
+			s.subscriber.Memory.Release(d.Cost())
 		}
 		s.flushSettlements()
 		s.sub.Release(leader.Unseen)

@@ -183,6 +183,7 @@ func (w *Writer[T]) write(out *Output, items []T) error {
 			return out.err
 		}
 		w.encoder.Written(items[first : i+1])
+		clear(items[first : i+1]) // do not keep the bodies in memory while later items wait for the socket
 		first = i + 1
 	}
 	return nil

@@ -24,7 +24,9 @@ func Cost(m *queue.Message) int64 {
 
 // Sink is the engine's side of one Consumer. It turns the dispatcher's decisions into events for the edge.
 type Sink interface {
-	// Append adds d to the next event. For the event's first delivery, "more" estimates the number of further deliveries.
+	// Admit reports whether there is memory for a delivery of this cost. If not, it requests the memory and sets Consumer.Memory.
+	Admit(cost int64) bool
+	// Append adds d to the next event. For the event's first delivery, "more" estimates how many will follow.
 	Append(d Delivery, more int)
 	// Send sends the deliveries collected by Append. If the Raft lease was lost, it makes the messages ready again and returns false.
 	Send() bool
@@ -60,7 +62,10 @@ type Consumer struct {
 	Active   bool  // false if the consumer gets no new deliveries and only holds unacknowledged messages
 	Withheld bool  // a delivery went unsent because the Raft lease was lost; with StrictOrder, later ones must not be sent either
 
-	standby bool  // the consumer is waiting to become the single active consumer
+	Memory MemoryState
+	space  []byte // the unused part of the block that messages are copied into during a pass; see Queue.unpin
+
+	standby bool  // another consumer is the single active one
 	inRound bool  // the consumer is in Env.round
 	unsent  int   // byte credit used by deliveries that the sink has not sent yet
 	view    *view // set for a queue consumer that has a filter
@@ -76,7 +81,7 @@ func (c *Consumer) Standby() bool { return c.standby }
 // HasCredit reports whether c can take a message now. It is false while c's edge is disconnected, because no-ack messages sent to that edge
 // would be lost.
 func (c *Consumer) HasCredit() bool {
-	return c.Active && !c.standby && c.Attached() && c.Bytes > 0 && (c.Messages > 0 || !c.Counted) && !c.Full()
+	return c.Active && !c.standby && c.Attached() && c.Bytes > 0 && (c.Messages > 0 || !c.Counted) && !c.Full() && c.Memory != MemoryShort
 }
 
 // charge takes the credit for one delivery and returns its cost.

@@ -107,6 +107,9 @@ func (f filtered) serve() {
 			c := q.consumers[i]
 			if c.Priority == priority {
 				d, ok := f.next(c)
+				if q.awaitsEdge {
+					return
+				}
 				if !ok {
 					continue
 				}
@@ -175,14 +178,16 @@ func (f filtered) nextMatching(c *Consumer) (d Delivery, ok bool) {
 		}
 		size := 0
 		if f.deliverable(&it, live) {
-			if !q.load(&it, &d.Message) {
+			loaded := q.mayRead(c, &it) && q.load(&it, &d.Message)
+			if !loaded {
 				return d, false
 			}
 			selected, work := v.filter.Match(&d.Message)
 			v.work -= work
 			evaluated++
 			if selected {
-				if !q.reserved(it.Seq) {
+				admitted := q.reserved(it.Seq) && q.admit(c, &it, &d.Message)
+				if !admitted {
 					return d, false
 				}
 				v.pass(it.Seq)

@@ -84,7 +84,7 @@ func (g *grouped) get(c *Consumer) (d Delivery, _ outcome) {
 	switch {
 	case to != nil:
 		return d, found
-	case g.budget.spent(), g.unreadable:
+	case g.budget.spent(), g.unreadable, g.q.awaitsEdge:
 		return d, tryAgain
 	}
 	return d, empty
@@ -95,7 +95,7 @@ func (g *grouped) get(c *Consumer) (d Delivery, _ outcome) {
 func (g *grouped) next(takers []*keyOwner, d *Delivery) *keyOwner {
 	q := g.q
 	g.unreadable = false
-	for q.env.Loop.Err() == nil && !g.unreadable {
+	for q.env.Loop.Err() == nil && !g.unreadable && !q.awaitsEdge {
 		if g.budget.spent() {
 			q.continueScan()
 			return nil
@@ -115,11 +115,16 @@ func (g *grouped) next(takers []*keyOwner, d *Delivery) *keyOwner {
 				k.yield()
 				continue
 			}
-			if !q.reserved(it.Seq) {
+			readable := q.reserved(it.Seq) && q.mayRead(o.consumer, &it)
+			if !readable {
 				return nil
 			}
 			if !q.load(&it, &d.Message) {
 				g.unreadable = true
+				return nil
+			}
+			admitted := q.admit(o.consumer, &it, &d.Message)
+			if !admitted {
 				return nil
 			}
 			g.deliver(k, o, &it, d)
@@ -205,12 +210,16 @@ func (g *grouped) scanNext(takers []*keyOwner, idlest *keyOwner, d *Delivery) *k
 	}
 	k := g.state(g.keyOf(it.Seq, &d.Message))
 	if o := takerOf(k, takers, idlest); o != nil && !taken && q.msgs.Mark.Covers(it.Seq) {
-		if !g.mustYield(k, o, idlest) {
+		yields := g.mustYield(k, o, idlest)
+		admitted := !yields && q.admit(o.consumer, &it, &d.Message)
+		if admitted {
 			q.host.Reserve(it.Seq)
 			g.deliver(k, o, &it, d)
 			return o
 		}
-		k.yield()
+		if yields {
+			k.yield()
+		}
 	}
 	g.park(k, it.Seq)
 	g.budget.skip(d.Message.PayloadSize())

@@ -8,7 +8,7 @@ const chunkBytes = 128 << 10
 // Serve makes one pass over the queue, batching each consumer's deliveries into a few large events. If a waiting consumer cannot be given
 // the ready messages yet, Serve leaves tracker.Queue.Stalled set, which protects them from length limits and short TTLs.
 func (q *Queue) Serve() {
-	q.msgs.Stalled = false
+	q.msgs.Stalled, q.awaitsEdge = false, false
 	if q.settings.Paused {
 		q.servePaused()
 		return
@@ -16,7 +16,7 @@ func (q *Queue) Serve() {
 	q.scanLag.beginPass()
 	q.dispatcher.serve()
 	for _, c := range q.env.round {
-		c.inRound, c.unsent = false, 0
+		c.inRound, c.unsent, c.space = false, 0, nil
 		c.Sink.Send()
 	}
 	clear(q.env.round)
@@ -99,10 +99,16 @@ func (q *Queue) RetryGet(c *Consumer) { q.gets = slices.Insert(q.gets, 0, pendin
 
 // serveGets responds to the pending basic.get requests. It returns false if they must keep waiting.
 func (q *Queue) serveGets() bool {
+	var short []pendingGet // these gets wait for memory, and do not delay the others
+	defer func() { q.gets = slices.Insert(q.gets, 0, short...) }()
 	for ; len(q.gets) > 0; q.gets = q.gets[1:] {
 		g := q.gets[0]
 		if !g.c.Attached() {
 			continue // the edge is detached, and repeats the get when it reattaches
+		}
+		if g.c.Memory == MemoryShort {
+			short = append(short, g)
+			continue
 		}
 		d, result := q.dispatcher.get(g.c)
 		switch {
@@ -129,6 +135,9 @@ func (q *Queue) Exhausted(c *Consumer) bool {
 		return true
 	case c.Browse:
 		return q.unread(c) == 0
+	}
+	if c.Memory != MemoryReady || q.awaitsEdge {
+		return q.settings.Paused
 	}
 	return q.settings.Paused || q.dispatcher.caughtUp(c)
 }

@@ -55,14 +55,11 @@ func (p plain) get(c *Consumer) (Delivery, outcome) {
 	if !ok || !q.reserved(it.Seq) {
 		return Delivery{}, empty
 	}
-	m, fromDisk, err := q.env.Store.Message(&it)
-	if err != nil {
+	var m queue.Message
+	admitted := q.mayRead(c, &it) && q.load(&it, &m) && q.admit(c, &it, &m)
+	if !admitted {
 		q.msgs.PutBack(it.Seq, it.Priority)
-		q.host.Unreadable(it.Seq, err)
 		return Delivery{}, tryAgain
-	}
-	if fromDisk {
-		q.host.CountRead()
 	}
 	redelivered := q.msgs.Deliver(&c.Holder, &it, len(m.Body), c.NoAck)
 	return Delivery{Seq: it.Seq, Redelivered: redelivered, Returned: it.Returned, Failed: it.Failed, Message: m}, found

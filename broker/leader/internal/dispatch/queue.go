@@ -50,6 +50,8 @@ type Queue struct {
 	isStream   bool // once true, stays true
 	filters    int  // number of consumers that have a filter
 	scanLag    scanLag
+	run        runEstimate
+	awaitsEdge bool // see AwaitsEdge
 
 	consumers []*Consumer // oldest first
 	turn      int         // the index in consumers at which the round robin continues

@@ -97,6 +97,10 @@ func (q *Queue) read(c *Consumer) (work int) {
 			work += c.skip(it, filter.MessageWork)
 			continue
 		}
+		readable := q.mayRead(c, it)
+		if !readable {
+			break
+		}
 		d, ok, err := q.readItem(it)
 		if err != nil {
 			q.host.Unreadable(it.Seq, err)
@@ -116,11 +120,17 @@ func (q *Queue) read(c *Consumer) (work int) {
 			}
 			work += steps
 		}
-		c.unreported = 0 // no separate position report is needed, because the edge learns the position from this delivery
+		admitted := q.admit(c, it, &d.Message)
+		if !admitted {
+			c.next = it.Seq
+			break
+		}
+		c.unreported = 0 // the delivery tells the edge the position
 		work += c.charge(&d.Message)
 		c.Sink.Append(d, 0)
 	}
 	q.countFiltered(evaluated, skipped)
+	c.space = nil
 	c.sendRead()
 	return work
 }

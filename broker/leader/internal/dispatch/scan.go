@@ -41,17 +41,22 @@ func (l *scanLag) beginPass() {
 	l.continues = false
 }
 
-// continueScan schedules another pass for a scan that ran out of budget. A waiting consumer may want the unexamined messages, so it also
-// sets the tracker's Stalled flag, which protects them from the length limit and short TTLs. The protection lasts at most
-// tracker.ExpiryGrace, or a scan that never catches up would disable the length limit.
+// continueScan schedules another pass.
 func (q *Queue) continueScan() {
+	q.stallBriefly()
+	q.host.Schedule()
+}
+
+// stallBriefly records that a pass has ended early. A waiting consumer may want the unexamined messages, so the queue is marked as
+// stalled, which keeps the length limit and short TTLs from removing them. The stall lasts at most
+// tracker.ExpiryGrace, so that a scan that never catches up cannot disable the length limit.
+func (q *Queue) stallBriefly() {
 	l, now := &q.scanLag, time.Now().UnixNano()
 	l.continues = true
 	if l.since == 0 {
 		l.since = now
 	}
 	q.msgs.Stalled = q.msgs.Stalled || now-l.since < int64(tracker.ExpiryGrace)
-	q.host.Schedule()
 }
 
 // load reads a message into m. If the read fails, the caller must not skip the message (see Host.Unreadable).

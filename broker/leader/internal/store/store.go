@@ -29,12 +29,16 @@ type Reader struct {
 	exact bool
 	item  queue.Item
 	found bool
+
+	measure                func(*queue.Queue) // the visit function of RunAt, bound once to avoid allocations
+	messages, averageBytes int
 }
 
 // NewReader returns a Reader that reports fatal read errors to l.
 func NewReader(log Log, l *loop.Loop) *Reader {
 	r := &Reader{log: log, loop: l}
 	r.locked = r.run
+	r.measure = func(sq *queue.Queue) { r.messages, r.averageBytes = sq.RunAt(r.seq) }
 	return r
 }
 
@@ -88,6 +92,13 @@ func (r *Reader) Live(id queue.ID, ranges []queue.Range) iter.Seq[queue.Item] {
 			}
 		}
 	}
+}
+
+// RunAt is queue.Queue.RunAt for a caller that does not hold the state's lock.
+func (r *Reader) RunAt(id queue.ID, seq uint64) (messages, averageBytes int) {
+	r.seq, r.messages, r.averageBytes = seq, 0, 0
+	r.With(id, r.measure)
+	return r.messages, r.averageBytes
 }
 
 // Message reads a message, with the annotations that consumers have added.
