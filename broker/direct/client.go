@@ -19,7 +19,8 @@ type Client struct {
 	cancel  context.CancelCauseFunc
 	client  *core.Client
 	session *core.Session
-	outcome chan error     // result of the publish in flight
+	outcome chan error // result of the publish in flight
+	gets    core.HeldGets
 	unacked []core.Fetched // indexed by tag-1; message contents are not kept
 }
 
@@ -76,6 +77,7 @@ func (c *Client) Close() {
 		f.Subscription.Release(leader.Interrupt)
 		released = append(released, f.Subscription)
 	}
+	c.gets.Close()
 	c.session.Close()
 	ctx, cancel := c.client.CallContext(c.ctx)
 	defer cancel()
@@ -84,6 +86,9 @@ func (c *Client) Close() {
 
 // Get takes the next message of a queue. ok is false if no message is ready.
 func (c *Client) Get(queue string, noAck bool) (m Message, ok bool, err error) {
+	if err := c.gets.Check(noAck); err != nil {
+		return m, false, c.explain(err)
+	}
 	f, ok, err := c.session.Get(c.ctx, queue, noAck)
 	if err != nil {
 		return m, false, c.explain(err)
@@ -103,6 +108,7 @@ func (c *Client) Get(queue string, noAck bool) (m Message, ok bool, err error) {
 		f.Delivery = leader.Delivery{Seq: d.Seq}
 		c.unacked = append(c.unacked, f)
 		m.Tag = uint64(len(c.unacked))
+		c.gets.Add(c.session)
 	}
 	return m, true, nil
 }

@@ -194,17 +194,23 @@ func (a *attachment) resumption() []leader.Request {
 	clear(a.work)
 	a.work, a.returns = a.work[:0], false
 	var requests, after []leader.Request
+	sent := make(map[uint64][]leader.Settle) // the uncommitted settlements of each subscription
+	for _, u := range a.unsettled {
+		sent[u.Sub] = append(sent[u.Sub], u)
+	}
 	for _, id := range slices.Sorted(maps.Keys(a.subs)) {
 		s := a.subs[id]
 		s.outcomes[leader.Unseen] = nil
 		s.resumed = s.resumed || s.unacked.Len() > 0
 		s.drainSent = false // the next flush resends the drain request
+		firstNew := len(a.unsettled)
 		s.numberModified(nil)
 		for kind, spans := range s.outcomes {
 			if len(spans) > 0 {
 				s.newSettle(leader.Answer(kind))
 			}
 		}
+		uncommitted := append(sent[id], a.unsettled[firstNew:]...)
 		s.cancel = false // the Resume request carries the cancellation
 		consumer := s.takeCredit()
 		switch {
@@ -217,7 +223,7 @@ func (a *attachment) resumption() []leader.Request {
 			after = append(after, leader.Cancel{Sub: id})
 		}
 		requests = append(requests, leader.Resume{
-			Sub: id, Queue: s.queue, Consumer: consumer, Cancelled: s.state != consuming, Held: a.unackedBy(s),
+			Sub: id, Queue: s.queue, Consumer: consumer, Cancelled: s.state != consuming, Held: s.heldSpans(uncommitted),
 			Get: s.sink == nil, Active: s.active && s.state == consuming})
 		a.queue(s, true) // schedule a flush, in case s has a Release request to send
 	}
@@ -227,16 +233,14 @@ func (a *attachment) resumption() []leader.Request {
 	return append(append(requests, leader.Resumed{}), after...)
 }
 
-// unackedBy lists the messages that the leader must not deliver to another consumer: those that s holds, and those
-// whose settlement is not committed yet. The caller holds mu.
-func (a *attachment) unackedBy(s *subscription) (spans []leader.Span) {
+// heldSpans lists the messages that the leader must not deliver to another consumer: those that s holds, and those
+// whose settlement is not committed yet. The caller holds a.mu.
+func (s *subscription) heldSpans(uncommitted []leader.Settle) (spans []leader.Span) {
 	for seq, returned := range s.unacked.All() {
 		spans = appendSpan(spans, seq, returned)
 	}
-	for _, u := range a.unsettled {
-		if u.Sub == s.id {
-			spans = append(spans, u.Spans...)
-		}
+	for _, u := range uncommitted {
+		spans = append(spans, u.Spans...)
 	}
 	slices.SortFunc(spans, func(x, y leader.Span) int { return cmp.Compare(x.First, y.First) })
 	return spans

@@ -20,6 +20,7 @@ type channel struct {
 	closing    bool // set after sending channel.close; incoming frames are discarded until close-ok
 	blameless  bool // set if the channel closes through no fault of the client, so its requeues do not count as failed deliveries
 	content    content
+	heldGets   core.HeldGets
 	lastQueue  string // the most recently declared queue; an empty queue name refers to it
 	confirmTag uint64 // tag of the last publish in confirm mode
 	tx         *transaction
@@ -183,6 +184,7 @@ func (ch *channel) shutDown() (released []core.Subscription) {
 		ch.tx.messages.Rollback()
 	}
 	ch.content, ch.tx = content{}, nil
+	ch.heldGets.Close()
 	ch.out.mu.Lock()
 	ch.shut = true
 	for _, k := range ch.consumers {

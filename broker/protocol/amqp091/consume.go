@@ -240,7 +240,11 @@ func (ch *channel) releaseIfDone(s *subscription) {
 		delete(ch.subscriptions, s)
 	}
 	ch.out.mu.Unlock()
-	if done {
-		s.sub.Release(leader.Interrupt)
+	if !done {
+		return
+	}
+	s.sub.Release(leader.Interrupt)
+	if s.consumer == nil {
+		ch.heldGets.Remove()
 	}
 }

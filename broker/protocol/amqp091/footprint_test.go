@@ -47,3 +47,30 @@ func TestFullBudgetRefusesNewConnectionsAndServesOpenOnes(t *testing.T) {
 	others.Close()
 	amqptest.Open(t, address)
 }
+
+func TestUnacknowledgedGetsStayWithinTheBudget(t *testing.T) {
+	memory := budget.New(64 << 20)
+	_, c := open(t, func(c *amqptest.Config) { c.Memory = memory })
+	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
+	fill(c, 1, "q", 0, 20)
+	get := func(times int) {
+		for range times {
+			c.Send(1, &wire.BasicGet{Queue: "q"})
+			amqptest.Expect[*wire.BasicGetOk](c, 1)
+			c.Message()
+		}
+	}
+	get(10)
+	others := memory.Account(budget.Unacked, "/")
+	others.Set(50 << 20)
+	c.Send(1, &wire.BasicAck{DeliveryTag: 4, Multiple: true})
+	get(2)
+	c.Send(1, &wire.BasicGet{Queue: "q"})
+	c.ExpectChannelClose(1, 406, "PRECONDITION_FAILED - not enough memory: the channel holds 8 unacknowledged messages "+
+		"from basic.get; get fewer at a time, or use a consumer")
+	others.Close()
+	c.Channel(1)
+	if left := memory.Status().Uses[budget.Unacked].Bytes; left != 0 {
+		t.Errorf("%d bytes are still charged", left)
+	}
+}

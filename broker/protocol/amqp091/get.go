@@ -11,6 +11,9 @@ import (
 
 // get runs basic.get. If the message must wait for memory, the reader continues with the next frames, and responds later.
 func (ch *channel) get(ctx context.Context, m *wire.BasicGet) error {
+	if err := ch.heldGets.Check(m.NoAck); err != nil {
+		return err
+	}
 	name, err := ch.queueName(m.Queue)
 	if err != nil {
 		return err
@@ -69,6 +72,7 @@ func (ch *channel) respondToGet(got core.Fetched, ok bool, err error) error {
 	if got.Subscription != nil {
 		s := ch.newSubscription(&got.Source)
 		s.sub, s.ended = got.Subscription, true
+		ch.heldGets.Add(ch.session)
 		ch.subscriptions[&s] = struct{}{}
 		s.track(d.Seq, now)
 	}

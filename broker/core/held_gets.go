@@ -1,0 +1,50 @@
+package core
+
+import "github.com/warrenmq/warren/broker/internal/budget"
+
+const (
+	// heldGetBytes is the memory for one unacknowledged message from Session.Get, which has a subscription of its own.
+	heldGetBytes = 2 << 10
+	// freeGets is the number of such messages that a session may hold however short memory is.
+	freeGets = 8
+)
+
+// HeldGets charges a session's unacknowledged messages from Session.Get to the memory budget. The zero value is ready.
+// Only the client's goroutine may use it.
+type HeldGets struct {
+	account *budget.Account // nil until the first message
+	count   int
+}
+
+// Check returns an error if the session may not get another message. Waiting for memory would not help, because most
+// clients cannot acknowledge anything until they have the response.
+func (g *HeldGets) Check(noAck bool) error {
+	if noAck || g.count < freeGets {
+		return nil
+	}
+	fits := g.account.TryAcquire(heldGetBytes)
+	if !fits {
+		return errorf(PreconditionFailed,
+			"%v: the channel holds %d unacknowledged messages from basic.get; get fewer at a time, or use a consumer", budget.ErrFull, g.count)
+	}
+	g.account.Release(heldGetBytes) // Add charges the memory if the queue has a message
+	return nil
+}
+
+// Add charges the memory of a message that the session now holds.
+func (g *HeldGets) Add(s *Session) {
+	if g.account == nil {
+		g.account = s.c.cfg.Memory.Account(budget.Unacked, s.vhost())
+	}
+	g.count++
+	g.account.Charge(heldGetBytes)
+}
+
+// Remove releases the memory of a settled message.
+func (g *HeldGets) Remove() {
+	g.count--
+	g.account.Release(heldGetBytes)
+}
+
+// Close releases the memory of all messages.
+func (g *HeldGets) Close() { g.account.Close() }
