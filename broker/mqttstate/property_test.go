@@ -112,7 +112,11 @@ func TestReplicasAgree(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(decoded, batch) {
 			t.Fatalf("step %d: %+v decoded as %+v, %v", step, batch, decoded, err)
 		}
+		encodeEarlier := a.PrepareSnapshot()
 		outA, effA := a.Apply(batch, anyVHost)
+		if !bytes.Equal(encodeEarlier(), b.Snapshot()) {
+			t.Fatalf("step %d, %+v: the batch changed a snapshot that was prepared before it", step, batch)
+		}
 		outB, effB := b.Apply(decoded, anyVHost)
 		if step%211 == 0 {
 			effA.Evictions = append(effA.Evictions, a.DeleteVHost("v")...)

@@ -29,18 +29,24 @@ type retainedEntry struct {
 	messages []*Retained
 }
 
-// Snapshot encodes the state deterministically. The result is empty if the state has never been used.
-func (s *State) Snapshot() []byte {
+// Snapshot encodes the state deterministically. The encoding of a state that was never used is empty.
+func (s *State) Snapshot() []byte { return s.PrepareSnapshot()() }
+
+// PrepareSnapshot copies the state, and returns a function that encodes the copy as Snapshot would. The function may run while the state
+// changes. Wills and retained messages are immutable, so the copy shares them with the state.
+func (s *State) PrepareSnapshot() (encode func() []byte) {
 	if s.serial == 0 && s.retainedCount == 0 {
-		return nil
+		return func() []byte { return nil }
 	}
 	snap := snapshot{serial: s.serial, willProducer: s.willProducer, wills: slices.Collect(s.PendingWills(0))}
 	s.sessions.Ascend(func(session *Session) bool {
-		snap.sessions = append(snap.sessions, session)
+		snap.sessions = append(snap.sessions, session.Clone())
 		return true
 	})
 	for key, sh := range s.shares {
-		snap.shares = append(snap.shares, shareEntry{key, *sh})
+		entry := shareEntry{key, *sh}
+		entry.claims = slices.Clone(sh.claims)
+		snap.shares = append(snap.shares, entry)
 	}
 	slices.SortFunc(snap.shares, func(a, b shareEntry) int {
 		return cmp.Or(strings.Compare(a.vhost, b.vhost), strings.Compare(a.name, b.name), strings.Compare(a.filter, b.filter))
@@ -49,9 +55,12 @@ func (s *State) Snapshot() []byte {
 		snap.retained = append(snap.retained, retainedEntry{vhost, slices.Collect(s.Retained(vhost, ""))})
 	}
 	// Preallocate the estimated size, to avoid most reallocations.
-	c := coder{buf: make([]byte, 0, s.retainedBytes+s.willBytes+20*s.retainedCount+128*int64(s.sessions.Len()))}
-	c.snapshot(&snap)
-	return c.buf
+	size := s.retainedBytes + s.willBytes + 20*s.retainedCount + 128*int64(s.sessions.Len())
+	return func() []byte {
+		c := coder{buf: make([]byte, 0, size)}
+		c.snapshot(&snap)
+		return c.buf
+	}
 }
 
 // Restore decodes a snapshot. The result does not alias buf.

@@ -38,12 +38,12 @@ func decode(b []byte, m proto.Message) error {
 	return nil
 }
 
-// snapshot encodes the state deterministically.
-func (s *state) snapshot() ([]byte, error) {
+// prepareSnapshot copies the state, and returns a function that encodes the copy. Equal states give equal bytes.
+func (s *state) prepareSnapshot() func() ([]byte, error) {
 	p := &pb.MetaSnapshot{
 		Applied: s.applied, ClusterId: s.clusterID, Expect: uint32(s.expect),
-		Topology: s.topology.AppendSnapshot(nil), LastGroup: s.lastGroup, Origins: s.sessions.toProto(),
-		Forgotten: s.forgotten, Level: s.level, Imported: s.imported, Mqtt: s.mqtt.Snapshot(), Workers: s.workers.Snapshot(),
+		LastGroup: s.lastGroup, Origins: s.sessions.toProto(),
+		Forgotten: s.forgotten, Level: s.level, Imported: s.imported, Workers: s.workers.Snapshot(),
 	}
 	for _, u := range s.sortedUsers() {
 		p.Users = append(p.Users, userToProto(u))
@@ -63,7 +63,12 @@ func (s *state) snapshot() ([]byte, error) {
 	for _, g := range s.sortedGroups() {
 		p.Groups = append(p.Groups, groupToProto(g))
 	}
-	return encode(p)
+	definitions, encodeMQTT := s.topology.AppendSnapshot(nil), s.mqtt.PrepareSnapshot()
+	p = proto.CloneOf(p) // until here, p shares slices and maps with the state
+	return func() ([]byte, error) {
+		p.Topology, p.Mqtt = definitions, encodeMQTT()
+		return encode(p)
+	}
 }
 
 // restoreState decodes a snapshot. It rejects a snapshot with an unsupported cluster level, because it might misread the content.

@@ -176,6 +176,7 @@ func TestASnapshotThatFailsIsTriedEveryTenSeconds(t *testing.T) {
 		var last time.Time
 		for range 3 {
 			n.running().fsm.logBytes.Store(1 << 20) // simulate continued log growth
+			n.declareAll("q")                       // any entry makes the node check the size of its log
 			at := <-store.asked
 			if pause := at.Sub(last); pause < 10*time.Second {
 				t.Errorf("tried again after %v", pause)

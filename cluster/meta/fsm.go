@@ -160,21 +160,14 @@ func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 	f.progress.reach(index)
 }
 
-// Snapshot encodes the state synchronously, which blocks Apply. That is acceptable because the state is small: the only message bodies in
-// it are MQTT retained and will messages, whose size is limited.
+// Snapshot copies the state. No entry is applied meanwhile, so the MQTT state is encoded later, by pendingSnapshot.Persist.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.halted != nil {
 		return nil, f.halted // refuse, because Raft would label the snapshot with an index that the halted state never applied
 	}
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	b, err := f.state.snapshot()
-	if err != nil {
-		return nil, err
-	}
-	f.logBytes.Store(0)
-	f.lastBytes.Store(int64(len(b)))
-	return encodedSnapshot(b), nil
+	return pendingSnapshot{fsm: f, encode: f.state.prepareSnapshot(), logBytes: f.logBytes.Load()}, nil
 }
 
 // Restore replaces the state.
@@ -245,14 +238,3 @@ func (f *fsm) view(read func(*state)) {
 	defer f.mu.RUnlock()
 	read(f.state)
 }
-
-type encodedSnapshot []byte
-
-func (s encodedSnapshot) Persist(sink raft.SnapshotSink) error {
-	if _, err := sink.Write(s); err != nil {
-		return fmt.Errorf("write snapshot: %w", err)
-	}
-	return nil
-}
-
-func (encodedSnapshot) Release() {}

@@ -1,7 +1,6 @@
 package meta
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -9,18 +8,14 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/internal/termguard"
-	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/peer"
-	"github.com/warrenmq/warren/cluster/tick"
 )
 
 const (
-	heartbeatTimeout     = time.Second
-	leaseTimeout         = time.Second      // must exceed the 400 ms between heartbeat batches (see peer.link)
-	commitTimeout        = time.Second      // only a fallback: the leader normally tells followers of each commit at once (notice.go)
-	maxAppend            = 64               // maximum entries per request; an entry holds up to 256 KiB
-	snapshotPollInterval = time.Second      // poll often: the database file never shrinks, and it grows until a snapshot truncates the log
-	snapshotRetry        = 10 * time.Second // delay after a failed snapshot, because each failure logs an error
+	heartbeatTimeout = time.Second
+	leaseTimeout     = time.Second // must exceed the 400 ms between heartbeat batches (see peer.link)
+	commitTimeout    = time.Second // only a fallback, because the commit notice is faster
+	maxAppend        = 64          // maximum entries per request; an entry holds up to 256 KiB
 )
 
 // attacher is a transport that needs access to its Raft instance. It uses the instance to maintain the Raft lease, and to start a fast
@@ -103,23 +98,4 @@ func (m *Meta) firstConfiguration(conf *raft.Config) error {
 		return err
 	}
 	return st.Log.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(first)})
-}
-
-// snapshots triggers snapshots by log size. A snapshot is due when the log's growth since the last snapshot exceeds both SnapshotBytes and
-// the size of the state.
-func (m *Meta) snapshots(ctx context.Context, r *raft.Raft) {
-	pause := tick.Until(snapshotPollInterval)
-	for {
-		if !wait.Sleep(ctx, pause) {
-			return
-		}
-		pause = tick.Until(snapshotPollInterval)
-		if m.fsm.logBytes.Load() < max(int64(m.cfg.SnapshotBytes), m.fsm.lastBytes.Load()) {
-			continue
-		}
-		if err := r.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && ctx.Err() == nil {
-			m.log.Error("failed to take a snapshot of the meta group; will retry", "error", err)
-			pause = snapshotRetry
-		}
-	}
 }

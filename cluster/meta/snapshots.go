@@ -1,0 +1,89 @@
+package meta
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/wait"
+)
+
+const (
+	snapshotRetry = 10 * time.Second // delay after a failed snapshot, because each failure logs an error
+	// minTrailingEntries is how many entries stay in the log whatever their size. A read barrier reads the last committed entry,
+	// and uncommitted entries may follow that one.
+	minTrailingEntries = 4
+)
+
+// logLimit returns how many bytes the log may grow between two snapshots, which is also how many it keeps after a snapshot. The limit
+// is at least the size of the state, so that snapshots never write more than the log does.
+func (m *Meta) logLimit() int64 { return max(int64(m.cfg.SnapshotBytes), m.fsm.lastBytes.Load()) }
+
+// snapshots takes a snapshot whenever the log has grown by logLimit. It checks after every entry, because the database file
+// never shrinks once it has grown.
+func (m *Meta) snapshots(ctx context.Context, r *raft.Raft) {
+	for ctx.Err() == nil {
+		applied := m.fsm.progress.now()
+		if m.fsm.logBytes.Load() >= m.logLimit() {
+			err := m.compact(r)
+			if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && ctx.Err() == nil {
+				m.log.Error("failed to take a snapshot of the meta group; will retry", "error", err)
+				wait.Sleep(ctx, snapshotRetry)
+				continue
+			}
+		}
+		m.fsm.progress.await(ctx, applied+1)
+	}
+}
+
+// compact takes a snapshot, after which Raft deletes all but the trailing entries.
+func (m *Meta) compact(r *raft.Raft) error {
+	conf := r.ReloadableConfig()
+	conf.TrailingLogs = min(m.cfg.TrailingEntries, max(minTrailingEntries, m.entriesWithinLimit(r.LastIndex())))
+	if err := r.ReloadConfig(conf); err != nil {
+		return fmt.Errorf("set the number of log entries to keep: %w", err)
+	}
+	return r.Snapshot().Error()
+}
+
+// entriesWithinLimit counts backward from the entry at index last, and returns how many entries fit in logLimit. It stops at an entry
+// that it cannot read, because that entry could not be sent to a follower either.
+func (m *Meta) entriesWithinLimit(last uint64) (count uint64) {
+	for free := m.logLimit(); count < min(last, m.cfg.TrailingEntries); count++ {
+		var entry raft.Log
+		err := m.cfg.Stores.Log.GetLog(last-count, &entry)
+		if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
+			m.log.Warn("cannot read an entry of the meta group's log; a snapshot will replace it", "index", last-count, "error", err)
+		}
+		free -= int64(len(entry.Data))
+		if err != nil || free < 0 {
+			break
+		}
+	}
+	return count
+}
+
+// pendingSnapshot is a copy of the state that is not encoded yet. Raft calls Persist while it continues to apply entries.
+type pendingSnapshot struct {
+	fsm      *fsm
+	encode   func() ([]byte, error)
+	logBytes int64 // the size of the entries that this snapshot covers and the previous one did not
+}
+
+func (s pendingSnapshot) Persist(sink raft.SnapshotSink) error {
+	b, err := s.encode()
+	if err != nil {
+		return err
+	}
+	if _, err := sink.Write(b); err != nil {
+		return fmt.Errorf("write snapshot: %w", err)
+	}
+	s.fsm.logBytes.Add(-s.logBytes)
+	s.fsm.lastBytes.Store(int64(len(b)))
+	return nil
+}
+
+func (pendingSnapshot) Release() {}
