@@ -22,6 +22,7 @@ type Broker struct {
 
 	open     atomic.Int64   // number of open connections
 	buffers  *budget.Budget // Config.Memory, or a budget that enforces only Config.AssemblyTotal
+	windows  windows
 	dirty    dirtySet
 	flows    flowMonitor
 	channels channelCounts
@@ -51,6 +52,7 @@ func New(cfg Config) (*Broker, error) {
 	return &Broker{
 		buffers:  buffers,
 		cfg:      cfg,
+		windows:  newWindows(&cfg),
 		flows:    flowMonitor{wake: make(chan struct{}, 1)},
 		channels: channelCounts{byUser: make(map[string]int)},
 		revoked:  revocations{users: make(map[string]bool), wake: make(chan struct{}, 1)},

@@ -74,6 +74,8 @@ type Client struct {
 
 	annotationBytes int // annotation bytes sent since limitAnnotations last waited; used only by the client's goroutine
 
+	cleanupAdmitted bool // set by PaceCleanup, so that Close does not wait for admission again
+
 	// Used by any goroutine.
 	deliveries         *inflight.Connection // nil before Start
 	traffic            stats.Connection
@@ -262,7 +264,7 @@ func (c *Client) DeleteExclusiveQueues() {
 		return
 	}
 	c.ownsQueues = false
-	if err := c.b.deleteOwned(c.Info.ID); err != nil {
+	if err := c.deleteOwned(); err != nil {
 		select {
 		case c.b.orphans <- c.Info.ID:
 		default:

@@ -67,10 +67,11 @@ func (c *Client) settings(q *topology.Queue) (s queue.Settings) {
 }
 
 // apply changes the definitions.
-func (c *Client) apply(ctx context.Context, command topology.Command) (topology.Result, error) {
-	ctx, cancel := c.CallContext(ctx)
-	defer cancel()
-	r, err := c.cfg.Definitions.Apply(c.asActor(ctx), command)
+func (c *Client) apply(ctx context.Context, command topology.Command) (r topology.Result, err error) {
+	err = c.paceCall(ctx, func(ctx context.Context) (err error) {
+		r, err = c.cfg.Definitions.Apply(c.asActor(ctx), command)
+		return err
+	})
 	c.reportChange(r.Main())
 	return r, err
 }

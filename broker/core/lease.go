@@ -22,21 +22,20 @@ const backlogTime = 250 * time.Millisecond
 
 // RequireLease waits for the metadata lease. Call it before an operation that needs current definitions or permissions.
 func (c *Client) RequireLease(ctx context.Context) error {
-	return c.awaitLease(ctx, c.cfg.Lease.Await)
+	return c.cfg.awaitLease(ctx, c.requestTime(), c.cfg.Lease.Await)
 }
 
 // preferLease is like RequireLease, but falls back to this node's definitions and permissions if there is no majority. It is for operations
 // that use a queue without changing definitions, so that consumers can drain queues while the meta group is unavailable.
 func (c *Client) preferLease(ctx context.Context) error {
-	return c.awaitLease(ctx, c.cfg.Lease.AwaitUnlessOffline)
+	return c.cfg.awaitLease(ctx, c.requestTime(), c.cfg.Lease.AwaitUnlessOffline)
 }
 
-func (c *Client) awaitLease(ctx context.Context, await func(context.Context, time.Time) error) error {
-	received := c.requestTime()
-	if c.cfg.Lease.Covers(received) {
+func (c *Config) awaitLease(ctx context.Context, received time.Time, await func(context.Context, time.Time) error) error {
+	if c.Lease.Covers(received) {
 		return nil
 	}
-	bounded, cancel := context.WithTimeout(ctx, c.cfg.CallTimeout*9/10) // leave time for the error to reach the client
+	bounded, cancel := context.WithTimeout(ctx, c.CallTimeout*9/10) // leave time for the error to reach the client
 	defer cancel()
 	return unavailable(await(bounded, received))
 }

@@ -62,13 +62,15 @@ func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpt
 	if err != nil {
 		return 0, err
 	}
-	ctx, cancel := c.CallContext(ctx)
-	defer cancel()
-	s.catchUp(ctx, q.ID)
-	// As in RabbitMQ, when a connected client deletes a stream, if-unused and if-empty are ignored and 0 messages are reported. The HTTP
-	// API does enforce both conditions, because operators rely on them to avoid deleting a stream by mistake.
+	// As in RabbitMQ, deleting a stream over a connection ignores if-unused and if-empty and reports 0 messages. A
+	// Request honors the conditions, because operators rely on them.
 	stream := q.Stream() && c.request == nil
-	deleted, err := c.queueAdmin().Delete(c.asActor(ctx), *q, ifUnused && !stream, ifEmpty && !stream, c.Info.ID)
+	var deleted uint64
+	err = c.paceCall(ctx, func(ctx context.Context) (err error) {
+		s.catchUp(ctx, q.ID)
+		deleted, err = c.queueAdmin().Delete(c.asActor(ctx), *q, ifUnused && !stream, ifEmpty && !stream, c.Info.ID)
+		return err
+	})
 	switch {
 	case err == nil:
 		c.reportChange(topology.Change{Kind: topology.QueueRemoved, Queue: q})

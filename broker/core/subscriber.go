@@ -275,9 +275,7 @@ func (k *Subscriber) DeleteQueueIfUnused(ctx context.Context) {
 	if q == nil {
 		return
 	}
-	ctx, cancel := c.CallContext(ctx)
-	defer cancel()
-	_, err := c.cfg.Queues.Delete(ctx, *q, true, false, c.Info.ID)
+	err := c.deleteLeftover(ctx, q, true)
 	if err != nil && !errors.Is(err, topology.ErrPreconditionFailed) && !errors.Is(err, topology.ErrNotFound) && !errors.Is(err, leader.ErrInUse) {
 		k.session.Logger().Warn("cannot delete an unused auto-delete queue yet", "queue", q.Name, "error", err)
 	}

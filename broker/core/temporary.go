@@ -33,9 +33,7 @@ func (s *Session) DeleteTemporaryQueue(ctx context.Context, q *topology.Queue) {
 	if ctx.Err() != nil {
 		return // the connection is ending, which deletes the queue anyway
 	}
-	ctx, cancel := s.c.CallContext(ctx)
-	defer cancel()
-	if _, err := s.c.cfg.Queues.Delete(ctx, *q, false, false, s.c.Info.ID); err != nil && !errors.Is(err, topology.ErrNotFound) {
+	if err := s.c.deleteLeftover(ctx, q, false); err != nil && !errors.Is(err, topology.ErrNotFound) {
 		s.Logger().Warn("cannot delete a temporary queue; it remains until its connection ends", "queue", q.Name, "error", err)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 )
 
@@ -225,18 +224,7 @@ func (l *handshakeLimiter) evictIdle() time.Duration {
 	return l.idleTimeout
 }
 
-func hasUnreadInput(socket net.Conn) (unread bool) {
-	sc, ok := socket.(syscall.Conn)
-	if !ok {
-		return false
-	}
-	raw, err := sc.SyscallConn()
-	if err != nil {
-		return false
-	}
-	err = raw.Control(func(fd uintptr) { unread = readable(fd) })
-	return unread && err == nil
-}
+func hasUnreadInput(socket net.Conn) bool { return inspect(socket, readable) }
 
 // addressKey returns the key for per-address limits: an IPv4 address or an IPv6 /64 prefix. One client may control a whole /64.
 func addressKey(a net.Addr) string {

@@ -3,6 +3,7 @@ package management
 import (
 	"slices"
 
+	"github.com/warrenmq/warren/broker/internal/admission"
 	"github.com/warrenmq/warren/broker/management/internal/accounts"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
@@ -15,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/transfer"
 	"github.com/warrenmq/warren/broker/management/internal/watch"
 	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/broker/stats"
 )
 
 // wire creates each resource with its dependencies, and registers its routes.
@@ -32,6 +34,11 @@ func (s *Server) wire() error {
 		ResolveNode: func(name string) string { return resolveNode(cfg.Nodes.Names(), name) },
 		Logger:      cfg.Logger,
 	}
+	counts := new(stats.Admission)
+	if cfg.Core.Stats != nil {
+		counts = &cfg.Core.Stats.Admissions.HTTP
+	}
+	s.gate.Admission = admission.NewWindow(s.gate.CatchUp, counts)
 	s.audit = &auditlog.Log{
 		Defs: defs, Peers: peers, Nodes: cfg.Nodes, Logger: cfg.Logger,
 		ClientLogger: cfg.Logger.With("category", "definitions"),

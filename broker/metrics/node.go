@@ -123,4 +123,5 @@ func (f *Families) churn(s *stats.Node) {
 		f.Counter("rabbitmq_"+name+"_total", "Number of "+strings.ReplaceAll(name, "_", " ")+" since the node started.", s.Churn(c))
 	}
 	f.Counter("warren_connections_refused_total", "Connections refused because their client address had too many unauthenticated connections.", s.Crowded.Load())
+	addAdmissions(f, &s.Admissions)
 }

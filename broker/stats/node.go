@@ -35,6 +35,8 @@ type Node struct {
 	Crowded atomic.Uint64 // connections rejected by the per-address handshake limit
 	Waits   [WaitCauses]Waits
 
+	Admissions Admissions
+
 	memoryWaits Waits
 	Exchanges   Exchanges
 	VHosts      VHosts

@@ -150,12 +150,12 @@ func checkFile(t *testing.T, rel, path string) {
 }
 
 // rule returns the allowed imports of pkg: the mayImport entry with the longest matching prefix, that prefix's
-// internal packages, the module's internal packages, the memory budget, and the wait package in pkg's top-level directory.
+// internal packages, the module's internal packages, the memory budget, admission control, and the wait package in pkg's top-level directory.
 func rule(pkg string) (allowed []string, ok bool) {
 	for p := pkg; p != "."; p = filepath.Dir(p) {
 		if allowed, ok = mayImport[p]; ok {
 			top, _, _ := strings.Cut(p, "/")
-			return slices.Concat(allowed, []string{p + "/internal", top + "/internal/wait", "broker/internal/budget", "internal"}), true
+			return slices.Concat(allowed, []string{p + "/internal", top + "/internal/wait", "broker/internal/budget", "broker/internal/admission", "internal"}), true
 		}
 	}
 	return nil, false

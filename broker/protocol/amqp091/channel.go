@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/core/unacked"
+	"github.com/warrenmq/warren/broker/internal/admission"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/wire"
 )
@@ -100,6 +101,9 @@ func (ch *channel) frame(ctx context.Context, f wire.Frame) error {
 	err = ch.finishGetBefore(ctx, m)
 	if err != nil {
 		return err
+	}
+	if mayBeDropped(m) {
+		ctx = admission.DropIf(ctx, ch.c.hungUp)
 	}
 	return causedBy(m, ch.method(ctx, m))
 }

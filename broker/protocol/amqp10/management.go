@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/admission"
 	"github.com/warrenmq/warren/broker/protocol/amqp10/managementnode"
 	"github.com/warrenmq/warren/broker/wire10"
 )
@@ -100,7 +101,7 @@ func (r managementRequests) receive(ctx context.Context, d *incoming) error {
 		return sessionErrorf(wire10.PreconditionFailed, "insufficient credit (0) for the management link to the client; grant credit before a request")
 	}
 	id, settled := d.id, d.settled
-	result, err := managementnode.Handle(ctx, l.s.core, d.payload)
+	result, err := managementnode.Handle(admission.DropIf(ctx, l.s.c.nc.HungUp), l.s.core, d.payload)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/core/unacked"
+	"github.com/warrenmq/warren/broker/internal/admission"
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
@@ -92,7 +93,7 @@ func (s *session) handle(ctx context.Context, p wire10.Performative, payload []b
 	case *wire10.Flow:
 		return s.flow(ctx, p)
 	case *wire10.Attach:
-		return s.attach(ctx, p, frameBytes)
+		return s.attach(admission.DropIf(ctx, s.c.nc.HungUp), p, frameBytes)
 	case *wire10.Detach:
 		return s.detach(ctx, p)
 	}

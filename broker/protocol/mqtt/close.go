@@ -56,7 +56,7 @@ func (c *conn) close(cause error, connected bool) {
 	c.logClose(cause)
 	c.awaitPublishes() // wait so that publishes are acknowledged before the server's DISCONNECT, and stored before the will message
 	written := c.out.Close(c.farewell(cause)...)
-	c.cleanUp(cause)
+	c.paceCleanUp(cause)
 	if !errors.Is(cause, errSocket) {
 		c.nc.MarkGraceful()
 	}

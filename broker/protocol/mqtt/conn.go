@@ -82,10 +82,7 @@ func (c *conn) serve(node context.Context) {
 	var started context.Context
 	cause := errors.New("internal error") // used if there is a panic
 	defer func() { c.close(cause, started != nil) }()
-	cause = onOwnStack(func() (err error) {
-		started, err = c.connect(ctx)
-		return err
-	})
+	started, cause = c.connect(ctx)
 	if cause == nil {
 		cause = c.run(started)
 	}
@@ -205,9 +202,9 @@ func (c *conn) handleControl(ctx context.Context, t packet.Type, body []byte) er
 			return err
 		}
 		if t == packet.SUBSCRIBE {
-			return c.handleSubscribe(ctx, &p)
+			return c.client.PaceChanges(c.droppable(ctx), len(p.Filters), func(ctx context.Context) error { return c.handleSubscribe(ctx, &p) })
 		}
-		return c.handleUnsubscribe(ctx, &p)
+		return c.client.PaceChanges(ctx, len(p.Filters), func(ctx context.Context) error { return c.handleUnsubscribe(ctx, &p) })
 	case packet.DISCONNECT, packet.AUTH:
 		var p packet.Control
 		if err := p.Parse(c.version, t, body); err != nil {

@@ -31,6 +31,39 @@ type clientSettings struct {
 
 // connect reads CONNECT, opens the session and sends CONNACK. It returns the context for all later calls to package core.
 func (c *conn) connect(ctx context.Context) (context.Context, error) {
+	var p *packet.Connect
+	err := onOwnStack(func() (err error) {
+		p, err = c.handshake(ctx)
+		if err != nil {
+			return err
+		}
+		ctx = c.client.Start(ctx)
+		c.core, err = c.client.NewSession(ctx, core.SessionOptions{Confirms: &c.acks})
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	// The wait for admission uses the connection's own small stack, because many thousands of clients may wait at once.
+	var present bool
+	err = c.client.PaceConnect(c.droppable(ctx), func(ctx context.Context) error {
+		return onOwnStack(func() (err error) {
+			present, err = c.openSession(ctx, p.Will)
+			return err
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	return ctx, onOwnStack(func() error {
+		c.awaitWills(ctx) // an alarm or a quota can delay a will, so this wait must not hold an admission slot
+		c.accept(p, present)
+		return nil
+	})
+}
+
+// handshake reads CONNECT and logs the client in.
+func (c *conn) handshake(ctx context.Context) (*packet.Connect, error) {
 	p, err := c.readConnect(ctx)
 	if err != nil {
 		return nil, err
@@ -43,23 +76,16 @@ func (c *conn) connect(ctx context.Context) (context.Context, error) {
 		return nil, err
 	}
 	c.nc.LoggedIn()
-	if err := c.server.checkLevel(); err != nil {
-		return nil, err
-	}
-	ctx = c.client.Start(ctx)
-	if c.core, err = c.client.NewSession(ctx, core.SessionOptions{Confirms: &c.acks}); err != nil {
-		return nil, err
-	}
-	present, err := c.openSession(ctx, p.Will)
-	if err != nil {
-		return nil, err
-	}
+	return p, c.server.checkLevel()
+}
+
+// accept sends CONNACK and starts the deliveries.
+func (c *conn) accept(p *packet.Connect, present bool) {
 	c.in.version, c.in.limit = c.version, c.server.cfg.MaxPacketSize
 	c.in.Deadline, c.in.IdleTimeout = time.Time{}, c.client.Info.Heartbeat*3/2
 	c.out.sendEncoded(c.connack(p, present).Append(nil, c.version))
 	c.box.start()
 	c.log(slog.LevelInfo, "MQTT connection accepted", "version", c.version.String(), "session_present", present)
-	return ctx, nil
 }
 
 func (c *conn) readConnect(ctx context.Context) (*packet.Connect, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/mqttstate"
@@ -26,6 +27,9 @@ type registration struct {
 	// over the ID on other nodes. Guarded by registry.mu.
 	rank uint64
 	done chan struct{} // closed when the connection has cleaned up
+
+	displaced atomic.Bool                        // a new connection waits for the cleanup
+	hurry     atomic.Pointer[context.CancelFunc] // ends the cleanup's wait for admission
 }
 
 // takeOver closes all other connections with c's client ID on every reachable node. If generated is true, the server chose the ID, so it is
@@ -73,6 +77,7 @@ func (old *registration) displace(ctx context.Context) {
 	if old == nil {
 		return
 	}
+	old.hurryCleanUp()
 	old.conn.stop(errTakenOver)
 	select {
 	case <-old.done:

@@ -68,7 +68,6 @@ func (c *conn) openSession(ctx context.Context, w *packet.Will) (present bool, e
 	if err != nil {
 		return false, err
 	}
-	c.awaitWills(ctx)
 	imported := c.durableQueue(qos0QueueName(c.key.ClientID))
 	if c.session.cleanStart || record == nil {
 		c.session.durable = c.settings.expiry > 0

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/admission"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
@@ -166,12 +167,21 @@ func endReason(ctx context.Context) error {
 	return toProtocolError(core.ErrShutdown)
 }
 
+// droppable returns a context whose request is dropped if the client disconnects while it waits for admission. A frame that asks for
+// no receipt is never dropped, because its client may have sent messages behind it and disconnected without an error.
+func (c *conn) droppable(ctx context.Context, f *frame.Frame) context.Context {
+	if _, waits := f.Header("receipt"); !waits {
+		return ctx
+	}
+	return admission.DropIf(ctx, c.nc.HungUp)
+}
+
 func (c *conn) handle(ctx context.Context, f *frame.Frame) (err error) {
 	switch string(f.Command) {
 	case "SEND": // these three commands send their own receipts
 		return c.send(ctx, f)
 	case "SUBSCRIBE":
-		return c.subscribe(ctx, f)
+		return c.subscribe(c.droppable(ctx, f), f)
 	case "DISCONNECT":
 		return c.disconnect(ctx, f)
 	case "ACK", "NACK":

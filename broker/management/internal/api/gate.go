@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/internal/admission"
 )
 
 // Gate routes requests. Before running a handler, it authenticates the caller and enforces the Route's requirements.
@@ -21,6 +22,7 @@ type Gate struct {
 	Counters       *auth.Attempts
 	FindUser       func(name string) (auth.User, bool)
 	ResolveNode    func(name string) string // expands the short name of a node
+	Admission      *admission.Window
 	Logger         *slog.Logger
 
 	router   router
@@ -93,7 +95,12 @@ func (s *Gate) serve(e *Endpoint, w http.ResponseWriter, r *http.Request, p Para
 	if err != nil {
 		return err
 	}
-	r, err = s.readBarrier(e, w, r, p)
+	return s.pace(e, r, p["vhost"], func(r *http.Request) error { return s.serveAdmitted(e, w, r, p) })
+}
+
+// serveAdmitted runs the checks that need current definitions, and then the handler.
+func (s *Gate) serveAdmitted(e *Endpoint, w http.ResponseWriter, r *http.Request, p Params) error {
+	r, err := s.readBarrier(e, w, r, p)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"net/http"
 	"slices"
 	"strings"
@@ -42,9 +41,7 @@ func (s *Gate) readBarrier(e *Endpoint, w http.ResponseWriter, r *http.Request, 
 	if c.Watching || (!exports && (c.Operator || !changesDefinitions(e.Method, e.Pattern))) {
 		return r, nil
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), CatchUpTime)
-	defer cancel()
-	if err := s.Defs.Current(ctx); err != nil {
+	if err := s.CatchUp(r.Context()); err != nil {
 		if !exports || r.Context().Err() != nil {
 			return nil, err
 		}

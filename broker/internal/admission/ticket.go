@@ -1,0 +1,59 @@
+package admission
+
+import (
+	"container/list"
+	"context"
+	"sync/atomic"
+	"time"
+)
+
+// Ticket is one request's admission. A nil Ticket holds no slots, and its methods do nothing.
+type Ticket struct {
+	window  *Window
+	line    *line
+	slots   int
+	started time.Time
+	decided chan error // for a waiting request: receives nil with the slots, or the reason for a failure
+
+	// Changed only under Window.mu.
+	position *list.Element // nil unless the request is in line
+	held     atomic.Bool
+}
+
+// Leave frees the request's slots.
+func (t *Ticket) Leave() {
+	if t != nil {
+		t.window.finish(t)
+	}
+}
+
+type (
+	ticketKey struct{}
+	goneKey   struct{}
+)
+
+// Context returns a context for the steps of the admitted request. See Admitted.
+func (t *Ticket) Context(ctx context.Context) context.Context {
+	if t == nil {
+		return ctx
+	}
+	return context.WithValue(ctx, ticketKey{}, t)
+}
+
+// Admitted reports whether ctx belongs to a request that holds slots. The steps of such a request must not call Enter again: if all
+// running requests did so, they would wait for each other forever.
+func Admitted(ctx context.Context) bool {
+	t, ok := ctx.Value(ticketKey{}).(*Ticket)
+	return ok && t.held.Load()
+}
+
+// DropIf returns a context whose request is dropped after a long wait if gone returns true. Use it only for a request whose client
+// waits for the response. A client that expects none, as after a STOMP SEND, may close its socket and still rely on the request.
+func DropIf(ctx context.Context, gone func() bool) context.Context {
+	return context.WithValue(ctx, goneKey{}, gone)
+}
+
+func isGone(ctx context.Context) bool {
+	gone, ok := ctx.Value(goneKey{}).(func() bool)
+	return ok && gone()
+}

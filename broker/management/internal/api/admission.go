@@ -1,0 +1,64 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net/http"
+	"time"
+)
+
+const (
+	// maxAdmissionWait leaves time to respond before the HTTP server's write timeout of one minute.
+	maxAdmissionWait = 45 * time.Second
+	// maxEarlyBody is the size of the largest body that is read before its request is admitted.
+	maxEarlyBody = 16 << 10
+)
+
+// restartKey is the context key of a restartFunc.
+type restartKey struct{}
+
+// restartFunc returns a request's context without the time limit, and that limit.
+type restartFunc func() (context.Context, time.Duration)
+
+// WithTimeLimit limits the time that a request may take. If the request needs admission, the time starts again once it is admitted.
+func WithTimeLimit(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
+	restart := restartFunc(func() (context.Context, time.Duration) { return ctx, limit })
+	return context.WithTimeout(context.WithValue(ctx, restartKey{}, restart), limit)
+}
+
+// pace calls handle when the request is admitted. Only changes to the definitions need admission. The control socket needs none, so that an
+// operator can act during an overload. Requests without a time limit need none either, because they would hold their slots for too long.
+func (s *Gate) pace(e *Endpoint, r *http.Request, vhost string, handle func(*http.Request) error) error {
+	caller := CallerOf(r.Context())
+	restart, limited := r.Context().Value(restartKey{}).(restartFunc)
+	if !limited || caller.Operator || !changesDefinitions(e.Method, e.Pattern) {
+		return handle(r)
+	}
+	readBodyEarly(r)
+	unlimited, limit := restart()
+	waiting, cancel := context.WithTimeout(unlimited, maxAdmissionWait)
+	defer cancel()
+	ticket, err := s.Admission.Enter(waiting, vhost, 1)
+	if err != nil {
+		return err
+	}
+	defer ticket.Leave()
+	ctx, cancel := context.WithTimeout(WithCaller(unlimited, caller), limit)
+	defer cancel()
+	return handle(r.WithContext(ctx))
+}
+
+// readBodyEarly buffers a small body, because net/http notices that a client has disconnected only after the body has been read.
+// The body is an http.MaxBytesReader, which returns a read error again when the handler reads on.
+func readBodyEarly(r *http.Request) {
+	start, _ := io.ReadAll(io.LimitReader(r.Body, maxEarlyBody))
+	r.Body = io.NopCloser(io.MultiReader(bytes.NewReader(start), r.Body))
+}
+
+// CatchUp is a read barrier that takes at most CatchUpTime.
+func (s *Gate) CatchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, CatchUpTime)
+	defer cancel()
+	return s.Defs.Current(ctx)
+}

@@ -1,0 +1,40 @@
+package mqtt
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/internal/admission"
+)
+
+// droppable returns a context whose request is dropped if the client disconnects while it waits for admission. A client may send
+// PUBLISH or DISCONNECT without waiting for the response, so the request is kept if more input arrived with it.
+func (c *conn) droppable(ctx context.Context) context.Context {
+	if len(c.in.data) > 0 {
+		return ctx
+	}
+	return admission.DropIf(ctx, c.nc.HungUp)
+}
+
+// paceCleanUp calls cleanUp when the node has capacity for it. A connection that has been taken over does not wait, because the new
+// connection has already been admitted and is waiting for this cleanup. Nothing waits during a shutdown either.
+func (c *conn) paceCleanUp(cause error) {
+	if c.session.generation == 0 && c.box.queue == nil { // the session has neither a record nor a queue
+		c.cleanUp(cause)
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	c.registration.hurry.Store(&cancel)
+	if c.registration.displaced.Load() || cause == errShutdown {
+		cancel()
+	}
+	c.client.PaceCleanup(ctx, func() { c.cleanUp(cause) })
+}
+
+// hurryCleanUp makes the connection clean up without waiting for admission.
+func (r *registration) hurryCleanUp() {
+	r.displaced.Store(true)
+	if hurry := r.hurry.Load(); hurry != nil {
+		(*hurry)()
+	}
+}
