@@ -49,6 +49,7 @@ func proofs() []proof {
 		{"connections", "10,000 idle clients with and without TLS: memory for each, all back at once; 1,000 clients that never log in", 10 * time.Minute, connections},
 		{"flood", "publishers and consumers that never read or acknowledge: each node's memory stays within its budgets", 15 * time.Minute, flood},
 		{"overload", "ten times the load that fits in 512 MiB, over each protocol: no node exceeds its memory, nothing is lost, other clients keep working (-phase)", 30 * time.Minute, overloadPhases},
+		{"storm", "connects and declares at ten times the peak rate, and 30,000 devices on one core: no refusal, no election (-phase; -n: thousands of devices)", 15 * time.Minute, storm},
 		{"elastic", "3 to 5 to 3 nodes, a replaced disk and rolling restarts under 2,000 confirmed msg/s: nothing lost, no gap above 2 s", 30 * time.Minute, elastic},
 		{"stranger", "a wrong secret, a node of another cluster, a second node of one name: refused, with a line on both sides", 5 * time.Minute, stranger},
 	}
@@ -92,12 +93,15 @@ func main() {
 var errFailed = errors.New("proof failed")
 
 func command(ctx context.Context, args []string, out io.Writer) error {
+	if spec := os.Getenv(fleetVariable); spec != "" {
+		return runFleet(ctx, spec, out)
+	}
 	r := &run{out: out}
 	flags := flag.NewFlagSet("proof", flag.ContinueOnError)
 	flags.BoolVar(&r.short, "short", false, "the short form that make test-full runs")
 	flags.IntVar(&r.times, "n", 0, "how many times to repeat, or how much, as the list says (default: the proof's own)")
 	flags.BoolVar(&r.keep, "keep", false, "leave logs and data of a cluster behind after a failure")
-	flags.Func("phase", "run only these phases of the overload proof, such as stalled-mqtt, stalled or mqtt (comma separated)", func(list string) error {
+	flags.Func("phase", "run only these phases of the overload or storm proof, such as stalled-mqtt, stalled, mqtt or devices (comma separated)", func(list string) error {
 		r.phases = append(r.phases, strings.Split(list, ",")...)
 		return nil
 	})

@@ -1,0 +1,119 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"strconv"
+	"sync"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/mqttclient"
+)
+
+// fleetVariable makes this program act as the devices of one node. Its value is an address and a count. Each node's devices have their
+// own process, because a process may be limited to fewer open files than there are devices.
+const fleetVariable = "WARREN_PROOF_FLEET"
+
+// connectDevices connects all devices at once to three nodes that share one core, while an AMQP client keeps declaring queues.
+func connectDevices(ctx context.Context, r *run) error {
+	var fleets sync.WaitGroup
+	defer fleets.Wait()
+	return withoutElections(ctx, r, []string{"GOMAXPROCS=1"}, func(ctx context.Context, w *cluster.Warren) error {
+		for _, n := range w.Nodes {
+			out, err := exec.CommandContext(ctx, "taskset", "-a", "-p", "-c", "0", strconv.Itoa(n.PID())).CombinedOutput()
+			if err != nil {
+				return fmt.Errorf("confine %s to one core: %w: %s", n.Name, err, out)
+			}
+		}
+		return withChannel(ctx, w.Nodes[0].AMQP, time.Minute, func(ch *amqp.Channel) error {
+			each, meter, began := r.size(30_000, 6000, 1000)/len(w.Nodes), w.Meter(), time.Now()
+			connected := make(chan error, 1)
+			go func() {
+				connected <- sendAll(len(w.Nodes), 0, 0, func(i int) error { return startFleet(ctx, &fleets, w.Nodes[i].MQTT, each) })
+			}()
+			slowest, err := declareUntil(ch, func() bool { return len(connected) > 0 })
+			err = errors.Join(err, <-connected)
+			if err != nil {
+				return err
+			}
+			cpu, err := meter.CPU()
+			r.printf("devices: %d connected on one core in %.1f s, using %.1f CPU s; the slowest AMQP declare took %v",
+				each*len(w.Nodes), time.Since(began).Seconds(), cpu.Seconds(), slowest.Round(time.Millisecond))
+			return err
+		})
+	})
+}
+
+// declareUntil declares ten queues per second, and returns the longest time that one took.
+func declareUntil(ch *amqp.Channel, done func() bool) (slowest time.Duration, err error) {
+	for tick := time.Tick(100 * time.Millisecond); !done(); <-tick {
+		began := time.Now()
+		if _, err := ch.QueueDeclare("", true, false, false, false, nil); err != nil {
+			return 0, fmt.Errorf("declare a queue during the storm: %w", err)
+		}
+		slowest = max(slowest, time.Since(began))
+	}
+	return slowest, nil
+}
+
+// startFleet starts a process that runs until ctx ends, and waits until all its devices are connected.
+func startFleet(ctx context.Context, fleets *sync.WaitGroup, addr string, count int) error {
+	cmd := exec.CommandContext(ctx, os.Args[0])
+	cmd.Env, cmd.Stderr = append(os.Environ(), fmt.Sprintf("%s=%s %d", fleetVariable, addr, count)), os.Stderr
+	if _, err := cmd.StdinPipe(); err != nil { // the fleet exits when this pipe closes, even if the proof is killed
+		return err
+	}
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	defer fleets.Go(func() { cmd.Wait() })
+	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
+		return fmt.Errorf("the devices of %s did not all connect: %w", addr, err)
+	}
+	return nil
+}
+
+// runFleet is the main function of a process that startFleet has started.
+func runFleet(ctx context.Context, spec string, out io.Writer) error {
+	var addr string
+	var count int
+	if _, err := fmt.Sscan(spec, &addr, &count); err != nil {
+		return fmt.Errorf("%s: %w", fleetVariable, err)
+	}
+	if err := sendAll(count, 0, 0, func(i int) error { return connectDevice(ctx, addr, i) }); err != nil {
+		return err
+	}
+	fmt.Fprintln(out, "connected")
+	_, err := io.Copy(io.Discard, os.Stdin)
+	return err
+}
+
+// connectDevice opens a persistent session with a retained will. It does not retry. The connection stays open until ctx ends.
+func connectDevice(ctx context.Context, addr string, i int) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return err
+	}
+	closeWhenDone(ctx, conn)
+	connect := mqttclient.Persistent(fmt.Sprint(addr, "-", i))
+	connect.Will = &packet.Will{Topic: "status/" + connect.ClientID, Payload: []byte("offline"), QoS: 1, Retain: true}
+	connack, err := mqttclient.New(conn, packet.V5).Connect(connect)
+	if err == nil && (len(connack.Reasons) != 1 || connack.Reasons[0].Failed()) {
+		return fmt.Errorf("refused with %v", connack)
+	}
+	return err
+}
