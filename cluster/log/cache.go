@@ -19,9 +19,10 @@ type cache struct {
 
 	mu     sync.Mutex
 	used   int64
-	slots  map[cacheKey]uint64 // each entry's slot number; numbers are assigned in insertion order
-	blocks []*[blockSlots]slot // slot storage; the first block holds the oldest slot
-	first  uint64              // slot number of blocks[0][0]
+	shared sharedEntries
+	slots  map[cacheKey]uint64 // slot numbers, assigned in insertion order
+	blocks []*[blockSlots]slot // starts with the block of the oldest slot
+	first  uint64              // number of the first slot in blocks
 	head   uint64              // number of the oldest slot
 	tail   uint64              // number of the next slot to fill
 	seen   uint64              // value of tail at the last periodic cleanup (rest or age); slots from here on were filled since
@@ -40,7 +41,7 @@ type slot struct {
 }
 
 func newCache(budget int64) *cache {
-	return &cache{budget: budget, slots: map[cacheKey]uint64{}}
+	return &cache{budget: budget, shared: sharedEntries{}, slots: map[cacheKey]uint64{}}
 }
 
 func (c *cache) get(key cacheKey) (raft.Log, bool) {
@@ -48,7 +49,7 @@ func (c *cache) get(key cacheKey) (raft.Log, bool) {
 	defer c.mu.Unlock()
 	n, ok := c.slots[key]
 	if !ok {
-		return raft.Log{}, false
+		return c.shared.get(key)
 	}
 	return c.at(n).log, true
 }
@@ -58,11 +59,12 @@ func (c *cache) add(group uint64, ingested bool, logs ...*raft.Log) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, e := range logs {
+		key := cacheKey{group, e.Index, ingested}
+		c.shared.add(key, e)
 		cost := int64(entryCost + len(e.Data) + len(e.Extensions))
 		if cost > c.budget {
 			continue
 		}
-		key := cacheKey{group, e.Index, ingested}
 		c.dropLocked(key)
 		for c.used+cost > c.budget {
 			c.evictLocked()
@@ -81,6 +83,7 @@ func (c *cache) add(group uint64, ingested bool, logs ...*raft.Log) {
 func (c *cache) remove(group uint64, ingested bool, first, last uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.shared.remove(group, ingested, first, last)
 	if last-first < uint64(len(c.slots)) {
 		for i := first; i <= last; i++ {
 			c.dropLocked(cacheKey{group, i, ingested})
@@ -98,6 +101,7 @@ func (c *cache) remove(group uint64, ingested bool, first, last uint64) {
 func (c *cache) rest() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.shared.sweep()
 	if c.seen == c.tail {
 		c.emptyLocked()
 	}
@@ -108,6 +112,7 @@ func (c *cache) rest() {
 func (c *cache) age() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.shared.sweep()
 	if c.seen == c.tail {
 		c.emptyLocked()
 	}
@@ -120,6 +125,7 @@ func (c *cache) age() {
 func (c *cache) empty() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	clear(c.shared)
 	c.emptyLocked()
 }
 
