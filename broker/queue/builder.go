@@ -46,18 +46,13 @@ func (b *Builder) Add(to []ID, m *Message) {
 	if len(to) == 0 {
 		panic("queue: message for no queue") // continuing would confirm a message that is stored nowhere
 	}
-	size := messageOverhead + len(m.Exchange) + len(m.RoutingKey) + m.PayloadSize()
 	flags := messageFlags(m)
 	if flags&hasExtensions != 0 {
 		if err := m.Validate(); err != nil {
 			panic("queue: " + err.Error()) // continuing would confirm a message that cannot be read back
 		}
-		size += 5 + maxStampBytes + m.DuplicateCheck.size()
 	}
-	for _, key := range m.Blind {
-		size += 5 + len(key)
-	}
-	end := b.Bytes() + size + 4 + sectionBytes + 8*len(to)
+	end := b.Bytes() + maxAddedBytes(to, m, flags)
 	if end > MaxBatchBytes {
 		panic("queue: batch beyond MaxBatchBytes")
 	}
@@ -76,7 +71,24 @@ func (b *Builder) Add(to []ID, m *Message) {
 	b.buf = appendMessage(b.buf, flags, m)
 }
 
-// begin starts a batch with at least the given capacity. Seal fills in the batch header later.
+// MaxAddedBytes returns an upper bound for the bytes by which Builder.Add enlarges a batch.
+func MaxAddedBytes(to []ID, m *Message) int { return maxAddedBytes(to, m, messageFlags(m)) }
+
+func maxAddedBytes(to []ID, m *Message, flags byte) int {
+	size := messageOverhead + len(m.Exchange) + len(m.RoutingKey) + m.PayloadSize()
+	if flags&hasExtensions != 0 {
+		size += 5 + maxStampBytes + m.DuplicateCheck.size()
+	}
+	for _, key := range m.Blind {
+		size += 5 + len(key)
+	}
+	return size + 4 + sectionBytes + 8*len(to)
+}
+
+// Expect tells a new Builder how many bytes will be added, so that a large batch is not copied while it grows.
+func (b *Builder) Expect(bytes int) { b.expect = b.Bytes() + bytes }
+
+// begin opens a batch of at least size bytes; the head is filled in at Seal.
 func (b *Builder) begin(size int) {
 	if cap(b.buf) == 0 {
 		b.buf = make([]byte, 0, max(size, b.expect, firstBufferBytes))

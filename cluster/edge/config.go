@@ -92,6 +92,8 @@ type Edge struct {
 	stats      publishStats
 	txs        coordinator
 	publishing publishMemory
+	// silentNodes maps a node to the time.Time at which it last failed to respond to a reservation.
+	silentNodes sync.Map
 
 	mu          sync.RWMutex
 	targets     map[queue.ID]Target

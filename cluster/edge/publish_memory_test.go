@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/cluster/internal/overdraft"
 )
 
 func TestUnconfirmedBatchesStayWithinTheMemoryBudget(t *testing.T) {
@@ -26,13 +27,13 @@ func TestUnconfirmedBatchesStayWithinTheMemoryBudget(t *testing.T) {
 				for err := error(nil); err == nil; {
 					err = r.edge.Publish(ctx, []queue.ID{rigQueue}, &m, confirm.Receipt{MayFail: mayFail})
 				}
-				if held := r.edge.publishing.account.Held(); held < limit/4 || held > limit {
+				if held := r.edge.publishing.gate.Held(); held < limit/4 || held > limit {
 					t.Errorf("messages of %d bytes hold %d bytes without a leader", size, held)
 				}
 				time.Sleep(time.Minute)
 				r.stop = r.l.lead(r.log, leader.Config{})
 				time.Sleep(5 * time.Second)
-				if held := r.edge.publishing.account.Held(); held != 0 {
+				if held := r.edge.publishing.gate.Held(); held != 0 {
 					t.Errorf("messages of %d bytes still hold %d bytes after their outcomes", size, held)
 				}
 			})
@@ -55,6 +56,6 @@ func TestLargePublishesTakeTurnsWhenTheMemoryBudgetIsUsedUp(t *testing.T) {
 		first := reserve(0)
 		time.AfterFunc(time.Second, func() { m.release(first) })
 		reserve(time.Second) // this batch is never committed
-		m.release(reserve(overdraftTimeout))
+		m.release(reserve(overdraft.TurnTimeout))
 	})
 }

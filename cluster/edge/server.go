@@ -24,6 +24,7 @@ type Server struct {
 // Register adds the service to a gRPC server, which must use peer.Codec.
 func (e *Edge) Register(r grpc.ServiceRegistrar) {
 	pb.RegisterEdgeServer(r, &Server{edge: e})
+	pb.RegisterReservationsServer(r, &reservationServer{memory: &e.publishing})
 	pb.RegisterTransactionsServer(r, &txServer{edge: e})
 	pb.RegisterFlowsServer(r, &flowServer{edge: e})
 }
@@ -68,7 +69,7 @@ func (s *Server) batches(stream grpc.BidiStreamingServer[pb.PublishRequest, pb.P
 		if err := queue.Verify(r.Batch); err != nil {
 			return status.Errorf(codes.InvalidArgument, "publish batch: %v", err)
 		}
-		// The sender's budget limits these batches. If they waited here too, two nodes could wait for each other.
+		// The sender's budget and its reservations limit these batches. If they waited here, two nodes could wait for each other.
 		memory := reservation{bytes: len(r.Batch)}
 		s.edge.publishing.charge(memory.bytes)
 		engine.Publish(r.Batch, func(a queue.Answer, err error) {

@@ -105,7 +105,7 @@ func (s *session) add(ctx context.Context, to []queue.ID, m *queue.Message, r co
 	var memory reservation // smaller messages are counted when their batch is sealed
 	if size > scarceBytes {
 		var err error
-		memory, err = s.e.publishing.reserveMessage(ctx, size)
+		memory, err = s.e.reserveMessage(ctx, size, s.target)
 		if err != nil {
 			s.budget.release(size)
 			return err

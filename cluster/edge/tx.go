@@ -40,7 +40,7 @@ func (e *Edge) Commit(ctx context.Context, tx Transaction) error {
 		defer context.AfterFunc(e.ctx, cancel)()
 	}
 	e.mu.RUnlock()
-	memory, err := e.publishing.reserve(ctx, e.commitBytes(tx))
+	memory, each, err := e.reserveCommit(ctx, tx.Messages)
 	if err != nil {
 		return errors.Join(aborted(queue.TxTimedOut, 0), err)
 	}
@@ -51,7 +51,7 @@ func (e *Edge) Commit(ctx context.Context, tx Transaction) error {
 	}
 	held, err := heldDeliveries(tx.Settlements)
 	if err == nil {
-		err = e.commitWithRetries(ctx, tx.Messages, held)
+		err = e.commitWithRetries(ctx, tx.Messages, held, each)
 	}
 	if err == nil {
 		for _, h := range held {
@@ -66,13 +66,13 @@ func aborted(reason queue.TxReason, id queue.ID) error {
 	return &leader.TxAbortedError{TxRefusal: queue.TxRefusal{Reason: reason, Queue: id}}
 }
 
-// commitWithRetries commits a transaction. After an abort with a temporary cause, it retries under a new transaction ID.
-func (e *Edge) commitWithRetries(ctx context.Context, messages []queue.Routed, held []heldDelivery) error {
+// commitWithRetries retries a transaction under a new ID if it was aborted for a temporary reason.
+func (e *Edge) commitWithRetries(ctx context.Context, messages []queue.Routed, held []heldDelivery, each partRunner) error {
 	began := time.Now()
 	for tries := 0; ; tries++ {
 		parts, err := e.split(messages, held)
 		if err == nil {
-			err = e.commitParts(ctx, parts)
+			err = e.commitParts(ctx, parts, each)
 		}
 		abort, ok := errors.AsType[*leader.TxAbortedError](err)
 		switch {
@@ -94,8 +94,8 @@ func (e *Edge) commitWithRetries(ctx context.Context, messages []queue.Routed, h
 	}
 }
 
-// commitParts runs the commit protocol once. parts[0] is the primary, whose commit decides the whole transaction.
-func (e *Edge) commitParts(ctx context.Context, parts []*txPart) error {
+// commitParts runs the commit protocol once. The first part is the primary's.
+func (e *Edge) commitParts(ctx context.Context, parts []*txPart, each partRunner) error {
 	if len(parts) == 0 {
 		return nil
 	}
@@ -110,7 +110,7 @@ func (e *Edge) commitParts(ctx context.Context, parts []*txPart) error {
 		defer repeat(alive, leader.KeepPreparedInterval, func() { e.keepPrepared(alive, p.target, id) })()
 	}
 
-	err := eachPart(ctx, participants, func(ctx context.Context, p *txPart) error { return e.prepare(ctx, id, p, primary) })
+	err := each(ctx, participants, func(ctx context.Context, p *txPart) error { return e.prepare(ctx, id, p, primary) })
 	if err == nil {
 		err = e.decide(ctx, id, primary, peers)
 	}
@@ -120,13 +120,26 @@ func (e *Edge) commitParts(ctx context.Context, parts []*txPart) error {
 	if err != nil || len(participants) == 0 {
 		return err
 	}
-	err = eachPart(ctx, participants, func(ctx context.Context, p *txPart) error {
+	err = each(ctx, participants, func(ctx context.Context, p *txPart) error {
 		return e.finishPart(ctx, p.target, e.txs.command(queue.TxFinish, id, p.target))
 	})
 	if err != nil {
 		return fmt.Errorf("%w: %w", leader.ErrTxUnfinished, err)
 	}
 	e.txs.finished(primary.target, id.Number)
+	return nil
+}
+
+// partRunner calls f for the parts of a transaction, and returns the first error.
+type partRunner func(ctx context.Context, parts []*txPart, f func(context.Context, *txPart) error) error
+
+// eachPartInTurn calls f for one part after the other, and stops at the first error.
+func eachPartInTurn(ctx context.Context, parts []*txPart, f func(context.Context, *txPart) error) error {
+	for _, p := range parts {
+		if err := f(ctx, p); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -155,7 +168,7 @@ func eachPart(ctx context.Context, parts []*txPart, f func(context.Context, *txP
 func (e *Edge) beginPart(ctx context.Context, step queue.TxStep, id queue.TxID, p *txPart, peers []queue.TxTarget) (queue.TxResult, error) {
 	c := e.txs.command(step, id, p.target)
 	c.Peers, c.Settlements = peers, p.settlements
-	return e.step(ctx, p.target, leader.TxRequest{Command: c, Messages: p.messages})
+	return e.step(ctx, p.target, leader.TxRequest{Command: c, Messages: p.encode()})
 }
 
 // prepare asks a participant to prepare its part of a transaction. Any failure, even a lost response, is a definite abort, because the

@@ -105,10 +105,30 @@ func publishesTo(messages []queue.Routed, id queue.ID) bool {
 // txPart is the part of a transaction for one target.
 type txPart struct {
 	target      Target
-	builder     queue.Builder
-	messages    []byte // the encoded publish batch; nil if the part has no messages
+	messages    []partMessage
+	messageSize int // an upper bound for the encoded messages
 	settlements []queue.TxSettlement
 	controlSize int // upper bound on the encoded size of the settlements
+}
+
+// partMessage is a message with those of its queues that belong to one part.
+type partMessage struct {
+	queues  []queue.ID
+	message *queue.Message
+}
+
+// encode returns the part's publish batch, or nil if it has no messages. The part does not keep the batch, so that the parts
+// of a large transaction are not all in memory at once.
+func (p *txPart) encode() []byte {
+	if len(p.messages) == 0 {
+		return nil
+	}
+	var b queue.Builder
+	b.Expect(p.messageSize)
+	for _, m := range p.messages {
+		b.Add(m.queues, m.message)
+	}
+	return b.SealCarried()
 }
 
 // txParts collects the parts of a transaction.
@@ -158,17 +178,13 @@ func (e *Edge) split(messages []queue.Routed, held []heldDelivery) ([]*txPart, e
 			queues[p] = append(queues[p], id)
 		}
 		for p, to := range queues {
-			if p.controlSize+p.builder.Bytes()+messageBytes(&m.Message)+8*len(to) > leader.MaxTxBytes {
+			p.messages = append(p.messages, partMessage{to, &m.Message})
+			p.messageSize += queue.MaxAddedBytes(to, &m.Message)
+			if p.controlSize+p.messageSize > leader.MaxTxBytes {
 				return nil, aborted(queue.TxTooLarge, 0)
 			}
-			p.builder.Add(to, &m.Message)
 		}
 		clear(queues)
-	}
-	for _, p := range parts {
-		if p.builder.Len() > 0 {
-			p.messages = p.builder.SealCarried()
-		}
 	}
 	return e.primaryFirst(parts), nil
 }
@@ -181,7 +197,7 @@ func (e *Edge) primaryFirst(parts []*txPart) []*txPart {
 		if p.target.Group == 0 {
 			return -1
 		}
-		return len(p.messages)
+		return p.messageSize
 	}
 	slices.SortStableFunc(parts, func(a, b *txPart) int { return cmp.Compare(weight(b), weight(a)) })
 	if len(parts) > 1 && parts[0].target.Group == 0 && e.cfg.AnyGroup != nil {

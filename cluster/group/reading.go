@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/cluster/peer"
 )
 
 // raftLog wraps a group's log for hashicorp/raft. Raft panics if it cannot read an entry that it must apply, which would stop all groups on
@@ -137,7 +138,30 @@ func (l *raftLog) IsMonotonic() bool {
 	return ok && m.IsMonotonic()
 }
 
-// closeTransport ends all communication with the other replicas. A leader then steps down by the end of its Raft lease.
+// measuredEntries is implemented by Entries that can return an entry's size without reading it.
+type measuredEntries interface {
+	Measure(index uint64) (term uint64, size int, ok bool)
+}
+
+// placeholderTransport is implemented by a Transport that can read large entries just before it sends them.
+type placeholderTransport interface {
+	WithPlaceholders(peer.MeasuredLog) raft.LogStore
+}
+
+// withPlaceholders returns the log that Raft reads. If possible, it keeps Raft from holding many large entries in memory.
+func (l *raftLog) withPlaceholders() raft.LogStore {
+	entries, measures := l.Entries.(measuredEntries)
+	transport, reads := l.group.transport.(placeholderTransport)
+	if !measures || !reads {
+		return l
+	}
+	return transport.WithPlaceholders(struct {
+		*raftLog
+		measuredEntries
+	}{l, entries})
+}
+
+// closeTransport ends all communication with the other replicas. A leader steps down within its lease.
 func (g *Group) closeTransport() {
 	if c, ok := g.transport.(raft.WithClose); ok {
 		c.Close()

@@ -41,7 +41,7 @@ func (g *Group) start(conf *raft.Config, snapshots raft.SnapshotStore) (err erro
 		g.isCutOff.Store(true)
 		g.host.stopForDisk(fmt.Errorf("group %d: store the Raft term: %w", g.id, err))
 	}}
-	if g.raft, err = raft.NewRaft(conf, g.fsm, store, stable, taken, g.transport); err != nil {
+	if g.raft, err = raft.NewRaft(conf, g.fsm, store.withPlaceholders(), stable, taken, g.transport); err != nil {
 		return err
 	}
 	stable.Arm()

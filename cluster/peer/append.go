@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strconv"
 	"time"
 
@@ -97,7 +98,7 @@ func (t *Transport) appendOnce(id raft.ServerID, r *raft.AppendEntriesRequest, r
 	for _, part := range splitAppend(r) {
 		sent := time.Now()
 		if err := t.sendAppend(stream, part); err != nil {
-			if t.ctx.Err() != nil {
+			if t.ctx.Err() != nil || err != io.EOF {
 				return err
 			}
 			_, err = stream.Recv() // Send reports only that the stream has ended; Recv has the reason
@@ -132,6 +133,17 @@ func (t *Transport) openAppend(id raft.ServerID) (appendStream, context.CancelFu
 
 // sendAppend sends a request unless the transport is closed. The check is needed because the gRPC stream may briefly outlive Close.
 func (t *Transport) sendAppend(stream appendStream, r *raft.AppendEntriesRequest) error {
+	if size := placeholderSize(r); size > 0 {
+		endTurn, err := t.all.loading.Reserve(stream.Context(), size)
+		if err != nil {
+			return io.EOF // this is how SendMsg reports that the stream has ended
+		}
+		defer t.all.loading.Release(size, endTurn)
+		r, err = t.replacePlaceholders(r)
+		if err != nil {
+			return err
+		}
+	}
 	if t.ctx.Err() != nil {
 		return ErrTransportClosed
 	}
@@ -198,6 +210,8 @@ func (ts *Transports) Append(stream pb.Raft_AppendServer) error {
 func (t *Transport) readAppends(stream pb.Raft_AppendServer, leader string, asked chan<- chan raft.RPCResponse) error {
 	var assembler appendAssembler
 	defer assembler.reset()
+	memory := appendMemory{gate: t.all.receiving}
+	defer memory.release()
 	from := header(leader)
 	for {
 		var chunk appendChunk
@@ -209,6 +223,9 @@ func (t *Transport) readAppends(stream pb.Raft_AppendServer, leader string, aske
 			return status.Error(codes.InvalidArgument, err.Error())
 		}
 		if r == nil {
+			if err := memory.reserveChunk(stream.Context()); err != nil {
+				return err
+			}
 			continue
 		}
 		if err := t.checkRecoveryEpoch(r.Term); err != nil {
@@ -219,8 +236,9 @@ func (t *Transport) readAppends(stream pb.Raft_AppendServer, leader string, aske
 		commitCompared(r)
 		t.skipApplied(r)
 		answer := make(chan raft.RPCResponse, 1)
+		rpc := raft.RPC{Command: r, RespChan: memory.releaseAtResponse(stream.Context(), answer)}
 		select {
-		case t.consumer <- raft.RPC{Command: r, RespChan: answer}:
+		case t.consumer <- rpc:
 		case <-stream.Context().Done():
 			return stream.Context().Err()
 		case <-t.ctx.Done():

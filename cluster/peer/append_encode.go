@@ -21,7 +21,7 @@ func splitAppend(r *raft.AppendEntriesRequest) []*raft.AppendEntriesRequest {
 	parts := []*raft.AppendEntriesRequest{r}
 	size, first := 0, 0
 	for i, e := range r.Entries {
-		if size > 0 && size+len(e.Data) > requestBytes {
+		if size > 0 && size+dataSize(e) > requestBytes {
 			last := parts[len(parts)-1]
 			next := *last
 			last = shallow(last)
@@ -32,7 +32,7 @@ func splitAppend(r *raft.AppendEntriesRequest) []*raft.AppendEntriesRequest {
 			parts = append(parts, &next)
 			size, first = 0, i
 		}
-		size += len(e.Data)
+		size += dataSize(e)
 	}
 	return parts
 }

@@ -32,7 +32,10 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 		return f.MarshalFrame(), nil
 	}
 	if r, ok := v.(*pb.PublishRequest); ok && len(r.Batch) > inlineBytes {
-		return marshalPublish(r)
+		return marshalPayload(&pb.PublishRequest{Group: r.Group, Seq: r.Seq}, publishBatchField, r.Batch)
+	}
+	if r, ok := v.(*pb.TransactionStepRequest); ok && len(r.Messages) > inlineBytes {
+		return marshalPayload(&pb.TransactionStepRequest{Group: r.Group, Command: r.Command, KeepAlive: r.KeepAlive}, stepMessagesField, r.Messages)
 	}
 	return c.generated.Marshal(v)
 }
@@ -48,6 +51,8 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 		switch m := v.(type) {
 		case *pb.PublishRequest:
 			return unmarshalPayload(data, m, publishBatchField, func(b []byte) { m.Batch = b })
+		case *pb.TransactionStepRequest:
+			return unmarshalPayload(data, m, stepMessagesField, func(b []byte) { m.Messages = b })
 		case *pb.ConsumeEvent:
 			return unmarshalPayload(data, m, deliveriesField, func(b []byte) { m.Event = &pb.ConsumeEvent_Deliveries{Deliveries: b} })
 		}

@@ -165,7 +165,7 @@ func startMember(t testing.TB, n *node, group uint64, voters []string, store *ra
 			t.Fatalf("BootstrapCluster: %v", err)
 		}
 	}
-	r, err := raft.NewRaft(cfg, m.fsm, store, store, snapshots, m.transport)
+	r, err := raft.NewRaft(cfg, m.fsm, m.transport.WithPlaceholders(uncachedLog{store}), store, snapshots, m.transport)
 	if err != nil {
 		t.Fatalf("NewRaft: %v", err)
 	}

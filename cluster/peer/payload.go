@@ -4,25 +4,24 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
-
-	pb "github.com/warrenmq/warren/proto"
 )
 
-// The fields of edge.proto that carry message bodies.
+// The protobuf fields that carry message bodies.
 const (
 	publishBatchField = 2 // field number in PublishRequest
 	deliveriesField   = 3 // field number in ConsumeEvent
+	stepMessagesField = 3 // field number in TransactionStepRequest
 )
 
-// marshalPublish encodes r without copying its batch. This is safe because a sealed batch is immutable.
-func marshalPublish(r *pb.PublishRequest) (mem.BufferSlice, error) {
-	head, err := proto.MarshalOptions{}.MarshalAppend(make([]byte, 0, 32), &pb.PublishRequest{Group: r.Group, Seq: r.Seq})
+// marshalPayload encodes m and one more field. It does not copy that field's payload, which must be immutable.
+func marshalPayload(m proto.Message, field protowire.Number, payload []byte) (mem.BufferSlice, error) {
+	head, err := proto.MarshalOptions{}.MarshalAppend(make([]byte, 0, 32), m)
 	if err != nil {
 		return nil, err
 	}
-	head = protowire.AppendTag(head, publishBatchField, protowire.BytesType)
-	head = protowire.AppendVarint(head, uint64(len(r.Batch)))
-	return mem.BufferSlice{mem.SliceBuffer(head), mem.SliceBuffer(r.Batch)}, nil
+	head = protowire.AppendTag(head, field, protowire.BytesType)
+	head = protowire.AppendVarint(head, uint64(len(payload)))
+	return mem.BufferSlice{mem.SliceBuffer(head), mem.SliceBuffer(payload)}, nil
 }
 
 // unmarshalPayload is like proto.Unmarshal, but copies one large field (payload) once instead of twice. It passes that field's bytes to

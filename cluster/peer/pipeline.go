@@ -98,8 +98,8 @@ func (p *pipeline) AppendEntries(r *raft.AppendEntriesRequest, resp *raft.Append
 	return f, nil
 }
 
-// following builds the request that follows r, with entries up to the given end index. It returns nil if no entries remain or if this node
-// is no longer the leader.
+// following builds the request after r, with about requestBytes of the entries up to index end. It returns nil if there are
+// none, or if this node is no longer the leader.
 func (t *Transport) following(r *raft.AppendEntriesRequest, end uint64) *raft.AppendEntriesRequest {
 	if len(r.Entries) == 0 {
 		return nil
@@ -113,12 +113,13 @@ func (t *Transport) following(r *raft.AppendEntriesRequest, end uint64) *raft.Ap
 	next := shallow(r)
 	next.LeaderCommitIndex, next.PrevLogEntry, next.PrevLogTerm = leader.CommitIndex(), last.Index, last.Term
 	next.Entries = make([]*raft.Log, 0, end-last.Index)
-	for i := last.Index + 1; i <= end; i++ {
+	for i, size := last.Index+1, 0; i <= end && size < requestBytes; i++ {
 		e := new(raft.Log)
 		if err := t.entries.GetLog(i, e); err != nil {
 			return nil // Raft will hit the same error and handle it
 		}
 		next.Entries = append(next.Entries, e)
+		size += len(e.Data)
 	}
 	if leader.CurrentTerm() != r.Term || leader.State() != raft.Leader {
 		return nil // a new leader may have overwritten the entries just read

@@ -11,6 +11,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/cluster/internal/overdraft"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -37,6 +39,8 @@ type TransportsConfig struct {
 	// SnapshotRate limits the total rate of this node's outgoing snapshots, in bytes per second. The default is 128 MiB/s.
 	SnapshotRate int64
 	Logger       *slog.Logger // default slog.Default()
+	// Memory, if set, is the budget that limits how many large entries are replicated at once.
+	Memory *quota.Memory
 }
 
 // Transports holds a node's Raft transports, one per group. ServerIDs serve as Raft addresses.
@@ -46,6 +50,9 @@ type Transports struct {
 	started  time.Time
 	dead     chan string // peers whose process is probably gone
 	throttle throttle
+
+	loading   overdraft.Gate // large entries that are read from disk for a follower
+	receiving overdraft.Gate // large requests that are arriving from a leader
 
 	mu     sync.Mutex
 	groups map[uint64]*Transport
@@ -72,6 +79,7 @@ func NewTransports(cfg TransportsConfig, server *Server) (*Transports, error) {
 	}
 	ts := &Transports{
 		cfg: cfg, started: time.Now(),
+		loading: overdraft.NewGate(cfg.Memory), receiving: overdraft.NewGate(cfg.Memory),
 		dead:     make(chan string, 64),
 		throttle: throttle{perSecond: cfg.SnapshotRate},
 		groups:   make(map[uint64]*Transport),

@@ -46,6 +46,16 @@ func (a *Account) TryAcquire(n int64) bool {
 	return a.tryAcquire(n)
 }
 
+// TryAcquireFree is like TryAcquire, but never overdraws the budget. It is for callers that limit their overdraft themselves.
+func (a *Account) TryAcquireFree(n int64) bool {
+	if a == nil {
+		return true
+	}
+	a.budget.mu.Lock()
+	defer a.budget.mu.Unlock()
+	return a.budget.hasRoom(a, n) && a.tryAcquire(n)
+}
+
 // Acquire takes n bytes, and waits until they are available. After an error, it has taken nothing.
 func (a *Account) Acquire(ctx context.Context, n int64) error {
 	if a.TryAcquire(n) {

@@ -102,19 +102,24 @@ func (b *Budget) free() int64 { return max(b.limit-b.longLived, b.limit/4) - b.t
 
 // take adds n bytes to an account if the rules in the package comment allow it.
 func (b *Budget) take(a *Account, n int64) bool {
-	p := a.pool()
-	mustStayFree := a.vhost.traffic/8 + p.held
-	if a.staysSmall(n) {
-		mustStayFree = a.vhost.traffic/8 + p.held/4
-	}
-	if (b.free()-n < mustStayFree || b.exceedsBufferLimit(a, n)) && p.held+n > SmallBytes {
-		if a.staysSmall(n) || p.largeAccounts > 0 || b.overdrawn[a.use] != nil {
+	if !b.hasRoom(a, n) {
+		if a.staysSmall(n) || a.pool().largeAccounts > 0 || b.overdrawn[a.use] != nil {
 			return false
 		}
 		b.overdrawn[a.use] = a
 	}
 	b.add(a, n)
 	return true
+}
+
+// hasRoom reports whether an account can take n bytes without overdrawing the budget.
+func (b *Budget) hasRoom(a *Account, n int64) bool {
+	p := a.pool()
+	mustStayFree := a.vhost.traffic/8 + p.held
+	if a.staysSmall(n) {
+		mustStayFree = a.vhost.traffic/8 + p.held/4
+	}
+	return (b.free()-n >= mustStayFree && !b.exceedsBufferLimit(a, n)) || p.held+n <= SmallBytes
 }
 
 // add changes an account and all totals by n bytes, which may be negative.

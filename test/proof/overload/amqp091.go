@@ -17,9 +17,11 @@ var amqp091 = protocol{
 	subscribe: subscribe091, publish: publish091, transact: transact091, define: define091,
 }
 
+// connect091 uses the server's default heartbeat. While a write is blocked, the client library ignores the heartbeats that it
+// receives, so with a short interval it would close a connection that is only waiting for memory.
 func connect091(conn net.Conn, vhost string) (*amqp.Connection, error) {
 	login := &amqp.PlainAuth{Username: "guest", Password: "guest"}
-	return amqp.Open(conn, amqp.Config{SASL: []amqp.Authentication{login}, Vhost: vhost, Heartbeat: 10 * time.Second, Locale: "en_US"})
+	return amqp.Open(conn, amqp.Config{SASL: []amqp.Authentication{login}, Vhost: vhost, Heartbeat: time.Minute, Locale: "en_US"})
 }
 
 func onChannel(conn net.Conn, vhost string, do func(*amqp.Channel) error) error {

@@ -61,6 +61,8 @@ func misuses() []misuse {
 		{"publishers", largePublishers, all},
 		{"partial", partialMessages, all},
 		{"transactions", openTransactions, withoutMQTT},
+		{"commits", largeCommits, all[:1]}, // all protocols share the commit path
+		{"shovels", largeShovels, all[:1]},
 		{"unacked", unackedDeliveries, withoutMQTT},
 		{"bindings", bindings.load, []protocol{amqp091, amqp10}},
 		{"queues", queues.load, []protocol{amqp091, amqp10}},

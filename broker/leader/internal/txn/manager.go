@@ -142,6 +142,12 @@ func (m *Manager) preparedMessages(id queue.TxID) ([]byte, error) {
 		return nil, nil
 	}
 	var b queue.Builder
+	const usualOverhead = 256 // an estimate of a message's bytes beside its body
+	size := 0
+	for _, s := range p.Sections {
+		size += int(s.Bytes) + usualOverhead*int(s.Count)
+	}
+	b.Expect(size)
 	for _, s := range p.Sections {
 		for i := range s.Count {
 			encoded, err := m.Log.Encoded(queue.Ref{Index: p.Index, Ordinal: s.First + i})

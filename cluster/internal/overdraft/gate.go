@@ -1,0 +1,76 @@
+// Package overdraft limits the memory of messages on their way into the replicated logs.
+//
+// Storing a message is what releases its memory, so that work must continue when the node's memory budget is used up. Work
+// that does not fit therefore does not wait for free memory. It waits for its turn to overdraw the budget.
+package overdraft
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/quota"
+)
+
+const (
+	// TurnTimeout ends a turn, so that a silent node or a group without a leader does not block the other groups.
+	TurnTimeout = 5 * time.Second
+	// slowBytesPerSecond extends the turn for data that would take longer than TurnTimeout at this rate.
+	slowBytesPerSecond = 4 << 20
+)
+
+// Gate admits one stage of the work. Each stage needs its own Gate, because a turn in one stage lasts until the later
+// stages have finished.
+type Gate struct {
+	account *quota.MemoryAccount
+	turn    chan struct{} // holds a value while the turn is taken
+}
+
+// NewGate returns a gate that counts its memory as publishing. With a nil budget, the gate admits everything at once.
+func NewGate(m *quota.Memory) Gate {
+	return Gate{account: m.Account(quota.MemoryPublishing, ""), turn: make(chan struct{}, 1)}
+}
+
+// Charge counts n bytes without waiting, and reports whether the budget had room for them.
+func (g Gate) Charge(n int) (fits bool) {
+	if n == 0 || g.account.TryAcquireFree(int64(n)) {
+		return true
+	}
+	g.account.Charge(int64(n))
+	return false
+}
+
+// Reserve waits until n bytes may be allocated, and counts them. If they overdraw the budget, endTurn is not nil, and the
+// caller must pass it to Release.
+func (g Gate) Reserve(ctx context.Context, n int) (endTurn func(), err error) {
+	if g.account.TryAcquireFree(int64(n)) {
+		return nil, nil
+	}
+	select {
+	case g.turn <- struct{}{}:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	end := sync.OnceFunc(func() { <-g.turn })
+	fits := g.Charge(n)
+	if fits {
+		end()
+		return nil, nil
+	}
+	timer := time.AfterFunc(max(TurnTimeout, time.Duration(n/slowBytesPerSecond)*time.Second), end)
+	return func() {
+		timer.Stop()
+		end()
+	}, nil
+}
+
+// Release returns n bytes, and then calls endTurn unless it is nil.
+func (g Gate) Release(n int, endTurn func()) {
+	g.account.Release(int64(n))
+	if endTurn != nil {
+		endTurn()
+	}
+}
+
+// Held returns the bytes that are counted now.
+func (g Gate) Held() int64 { return g.account.Held() }

@@ -1,0 +1,53 @@
+package peer
+
+import (
+	"context"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/overdraft"
+)
+
+// appendMemory is the memory of the request that a follower is receiving on one stream. A request of one chunk is not
+// counted, so ordinary replication never waits.
+type appendMemory struct {
+	gate    overdraft.Gate
+	bytes   int
+	endTurn func()
+}
+
+// reserveChunk waits until the follower may read another chunk. With the turn to overdraw, it reads the rest of the request.
+func (m *appendMemory) reserveChunk(ctx context.Context) (err error) {
+	const bytes = 2 * chunkBytes // decoding copies the chunk
+	if m.endTurn != nil {
+		m.gate.Charge(bytes)
+	} else {
+		m.endTurn, err = m.gate.Reserve(ctx, bytes)
+	}
+	if err == nil {
+		m.bytes += bytes
+	}
+	return err
+}
+
+func (m *appendMemory) release() { m.gate.Release(m.bytes, m.endTurn) }
+
+// releaseAtResponse makes m ready for the next request. It returns a channel for Raft's response to the current request.
+// When that response arrives, the request's memory is released and the response is passed on to the given buffered channel.
+// The memory is also released when ctx ends.
+func (m *appendMemory) releaseAtResponse(ctx context.Context, to chan<- raft.RPCResponse) chan<- raft.RPCResponse {
+	if m.bytes == 0 {
+		return to
+	}
+	held, from := *m, make(chan raft.RPCResponse, 1)
+	*m = appendMemory{gate: m.gate}
+	go func() {
+		defer held.release()
+		select {
+		case response := <-from:
+			to <- response
+		case <-ctx.Done():
+		}
+	}()
+	return from
+}
