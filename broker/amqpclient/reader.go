@@ -130,7 +130,7 @@ func (in *incoming) reset() {
 	*in = incoming{}
 }
 
-// bodyReserveMax is the maximum memory preallocated for a message body.
+// bodyReserveMax is the maximum memory preallocated for a message body on a connection without a memory budget.
 const bodyReserveMax = 1 << 20
 
 // add adds a header or body frame, and reports whether the message is complete.
@@ -147,7 +147,11 @@ func (in *incoming) add(f wire.Frame, sizeMax int, uncheckedProperties bool) (co
 		in.hasHeader, in.size = true, int(h.BodySize)
 		in.memory.reserve(in.size)
 		n := len(h.Properties)
-		buf := append(make([]byte, 0, n+min(in.size, bodyReserveMax)), h.Properties...)
+		capacity := min(in.size, bodyReserveMax)
+		if in.memory != nil {
+			capacity = in.size // the budget has granted the whole size, so avoid the copies of a growing buffer
+		}
+		buf := append(make([]byte, 0, n+capacity), h.Properties...)
 		in.Properties, in.Body = buf[:n:n], buf[n:]
 	case in.hasHeader && f.Type == wire.FrameBody && len(in.Body)+len(f.Payload) <= in.size:
 		if need := len(in.Body) + len(f.Payload); need > cap(in.Body) {

@@ -15,6 +15,8 @@ type bufferUse struct {
 	memory   *budget.Buffer // nil until the client has needed bufferStep bytes
 	reported budget.Need    // the latest argument of memory.Resize
 	short    bool           // the budget has not granted the reported need yet
+
+	commits []runningCommit
 }
 
 // bufferStep is the unit in which a client takes memory from the budget. Sizes are rounded down, so that a small message
@@ -153,8 +155,61 @@ func (c *Client) reportBuffered() {
 	b.reported, b.short = need, !b.memory.Resize(need)
 }
 
+// runningCommit is a commit that continues after its session or its connection has ended. Its messages stay reserved.
+// Otherwise clients that give up and reconnect could pile up commits without limit.
+type runningCommit struct {
+	done  <-chan struct{}
+	bytes uint64
+}
+
+func (r runningCommit) ended() bool {
+	select {
+	case <-r.done:
+		return true
+	default:
+		return r.done == nil
+	}
+}
+
+// unreserveAfter calls Unreserve once done is closed, or at once if done is nil. It does not block.
+func (c *Client) unreserveAfter(done <-chan struct{}, bytes uint64) {
+	commit := runningCommit{done, bytes}
+	if commit.ended() {
+		c.Unreserve(bytes)
+		return
+	}
+	c.buffer.commits = append(c.buffer.commits, commit)
+	go func() {
+		<-done
+		c.Wake() // Attend then calls unreserveEndedCommits
+	}()
+}
+
+func (c *Client) unreserveEndedCommits() {
+	var running []runningCommit
+	for _, commit := range c.buffer.commits {
+		if commit.ended() {
+			c.Unreserve(commit.bytes)
+		} else {
+			running = append(running, commit)
+		}
+	}
+	c.buffer.commits = running
+}
+
+// close releases the client's memory, after its running commits have ended.
 func (b *bufferUse) close() {
-	if b.memory != nil {
-		b.memory.Close()
+	memory, commits := b.memory, b.commits
+	switch {
+	case memory == nil:
+	case len(commits) == 0:
+		memory.Close()
+	default:
+		go func() {
+			for _, commit := range commits {
+				<-commit.done
+			}
+			memory.Close()
+		}()
 	}
 }

@@ -213,6 +213,7 @@ func (c *Client) TakeWake() bool { return c.woken.Swap(false) }
 // Attend runs the pending work signaled by Wake.
 func (c *Client) Attend(ctx context.Context) {
 	c.flushSettlements()
+	c.unreserveEndedCommits()
 	changed := c.permissionsChanged.Swap(false)
 	if changed {
 		c.CheckConsumers(ctx)

@@ -78,10 +78,14 @@ type CommitHooks struct {
 // Commit returns when the transaction's messages and settlements are applied. The transaction is empty afterward.
 func (tx *Transaction) Commit(ctx context.Context, hooks CommitHooks) error {
 	s, messages, settlements, optional := tx.s, tx.messages, tx.settlements, tx.optional
-	defer s.c.Unreserve(tx.bytes) // the messages stay in memory until the commit ends
+	reserved := tx.bytes
+	var running <-chan struct{}
+	defer func() { s.c.unreserveAfter(running, reserved) }() // the messages stay in memory until the commit ends
 	*tx = Transaction{s: s}
 	if s.c.commitsAtomically() {
-		if err := s.commitAtomically(ctx, messages, settlements, optional, hooks); err != nil {
+		var err error
+		running, err = s.commitAtomically(ctx, messages, settlements, optional, hooks)
+		if err != nil {
 			return err
 		}
 		s.committed = true

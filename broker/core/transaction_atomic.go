@@ -73,16 +73,18 @@ func (c *Client) commitsAtomically() (yes bool) {
 	return yes
 }
 
-// commitAtomically commits all of the messages and settlements, or none.
-func (s *Session) commitAtomically(ctx context.Context, messages []Publication, settlements []Settlement, optional optionalTargets, hooks CommitHooks) error {
+// commitAtomically commits all of the messages and settlements, or none. If ctx ends first, the commit continues, and the
+// returned channel is closed when it is over. In all other cases the channel is nil.
+func (s *Session) commitAtomically(ctx context.Context, messages []Publication, settlements []Settlement, optional optionalTargets,
+	hooks CommitHooks) (<-chan struct{}, error) {
 	c := s.c
 	c.Flush() // send earlier buffered settlements, which are not part of the transaction
 	if slices.ContainsFunc(settlements, func(t Settlement) bool { return t.Subscription == nil }) {
-		return txAborted("a message in it was requeued because its acknowledgement timed out", nil)
+		return nil, txAborted("a message in it was requeued because its acknowledgement timed out", nil)
 	}
 	routed, ordered := s.routedMessages(messages, hooks)
 	if len(routed)+len(settlements) == 0 {
-		return nil
+		return nil, nil
 	}
 	c.watchFlow()
 	began := time.Now()
@@ -90,23 +92,25 @@ func (s *Session) commitAtomically(ctx context.Context, messages []Publication, 
 	defer c.flow.commit.End()
 	if ordered {
 		if err := s.awaitEarlierPublishes(ctx); err != nil {
-			return txAborted("timed out waiting for messages that were published before it", err)
+			return nil, txAborted("timed out waiting for messages that were published before it", err)
 		}
 	}
-	done := make(chan error, 1)
+	var result error
+	done := make(chan struct{})
 	go func() {
-		// Finish the commit even if the client disconnects. Otherwise the queue groups would hold the prepared transaction until a timeout.
-		done <- optional.commit(context.WithoutCancel(ctx), c, routed, settlements)
+		// Finish the commit even if the client disconnects. Otherwise groups that have prepared it would wait for a timeout.
+		result = optional.commit(context.WithoutCancel(ctx), c, routed, settlements)
+		close(done)
 		c.Wake()
 	}()
 	if len(routed) > 0 && hooks.Waiting != nil {
 		hooks.Waiting()
 	}
 	select {
-	case err := <-done:
-		return c.commitError(err)
+	case <-done:
+		return nil, c.commitError(result)
 	case <-ctx.Done():
-		return ctx.Err()
+		return done, ctx.Err()
 	}
 }
 

@@ -83,7 +83,7 @@ func (b *BackgroundCommit) Done() <-chan struct{} { return b.done }
 func (b *BackgroundCommit) Finish(settle func()) error {
 	s := b.s
 	b.cancel()
-	s.c.Unreserve(b.bytes)
+	s.c.unreserveAfter(b.done, b.bytes)
 	select {
 	case <-b.done:
 	default:

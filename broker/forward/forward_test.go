@@ -234,6 +234,7 @@ func TestForwarding(t *testing.T) {
 		w.size, w.silent = 100, true
 		w.start(Config{MaxBytes: 2000})
 		w.want("pending", w.stats.Pending, 20)
+		w.want("taken from the source", w.delivered, 20)
 		w.do(func() { w.silent = false })
 		synctest.Wait()
 		w.wantMoved(500)

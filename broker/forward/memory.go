@@ -18,11 +18,25 @@ func (c *Config) maxBytes() int {
 }
 
 // receiveCharged reads from the source, and counts the messages against the memory budget. It does not wait for the budget,
-// because the source's connection has done that.
+// because the source's connection has done that. While the window is full, it takes nothing, so that a blocked link
+// does not hold another batch.
 func (f *forwarder) receiveCharged(ctx context.Context) ([]Message, error) {
+	select {
+	case <-f.demand:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
 	messages, err := f.source.Receive(ctx)
 	f.memory.Charge(int64(totalSize(messages)))
 	return messages, err
+}
+
+// requestBatch lets receiveCharged read one batch, unless it is already doing so.
+func (f *forwarder) requestBatch() {
+	if !f.requested {
+		f.requested = true
+		f.demand <- struct{}{}
+	}
 }
 
 // releaseMemory releases the memory of the messages that have left the window.

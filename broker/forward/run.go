@@ -36,6 +36,7 @@ func Run(ctx context.Context, from OpenSource, to OpenDestination, cfg Config) (
 	f := &forwarder{
 		cfg: cfg, open: to, prefetch: cfg.prefetch(), maxBytes: cfg.maxBytes(),
 		memory:         cfg.Memory.Account(budget.Publishing, cfg.MemoryVHost),
+		demand:         make(chan struct{}, 1),
 		window:         window{inFlight: make(map[uint64]*entry)},
 		pacer:          pacer{messageRate: cfg.MessageRate, byteRate: cfg.ByteRate},
 		retryDelay:     backoff{first: firstRetryDelay, limit: maxRetryDelay},
@@ -97,6 +98,8 @@ type forwarder struct {
 
 	source     Source
 	deliveries <-chan batch[Message] // nil after the last delivery
+	demand     chan struct{}         // permits one read of the source
+	requested  bool                  // a read was permitted, and its batch has not arrived yet
 	received   int64
 	acks       []uint64
 	canceled   bool
@@ -135,6 +138,8 @@ func (f *forwarder) loop(ctx, work context.Context, wg *sync.WaitGroup) error {
 		deliveries := f.deliveries
 		if f.window.len() > f.prefetch || f.window.bytes >= f.maxBytes {
 			deliveries = nil
+		} else {
+			f.requestBatch()
 		}
 		// When stopping, do not wait for refused (held) messages, because the destination may never accept them.
 		if left := f.window.len(); deliveries == nil && (left == 0 || (stopping && left == len(f.window.held))) {
@@ -222,6 +227,7 @@ func (f *forwarder) loseSource(err error) {
 }
 
 func (f *forwarder) receive(b batch[Message]) error {
+	f.requested = false
 	f.charged += totalSize(b.items)
 	for _, m := range b.items {
 		if f.limitReached() && f.cfg.AckMode != NoAck {

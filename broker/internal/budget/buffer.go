@@ -13,7 +13,7 @@ import (
 // To prevent that, one buffer at a time, the finisher, gets all the memory that it asks for. The next waiting buffer becomes
 // the finisher when that overdraft is released. The caller must limit the size of each buffer.
 //
-// Only the client's goroutine may call the methods.
+// Only one goroutine at a time may wait for the buffer.
 type Buffer struct {
 	budget  *Budget
 	ready   chan struct{}
@@ -52,10 +52,10 @@ type buffers struct {
 	waiting   list.List // the waiting *Buffer values, oldest first
 	overdraft int64     // total of all buffers
 
-	finisher       *Buffer
-	finisherVHost  *vhost // the virtual host of the latest finisher
-	finisherChecks int    // checks since the finisher was chosen
-	checking       bool   // a call of checkBuffers is scheduled
+	turn                 // the current turn
+	interrupted   turn   // a turn that continues after the current one; see lendTurn
+	finisherVHost *vhost // the virtual host of the latest finisher
+	checking      bool   // a call of checkBuffers is scheduled
 }
 
 // LimitBuffers makes large requests for Receiving and Transactions wait while these uses together would exceed n bytes.
@@ -94,16 +94,16 @@ func (f *Buffer) Resize(need Need) bool {
 	if f.receiving.closed {
 		return true
 	}
+	if b.buffers.finisher == f {
+		b.buffers.record(f.need, need)
+	}
 	f.need = need
 	if need == (Need{}) {
 		f.resetProgress()
 	}
 	// A message that moves into a transaction stays counted as Receiving until Transactions has room for it.
 	complete := f.resize(&f.transactions, need.Transactions) && f.resize(&f.receiving, need.Partial+need.Blocked)
-	if b.buffers.finisher == f && f.receiving.overdraft+f.transactions.overdraft == 0 {
-		b.buffers.finisher = nil
-	}
-	b.chooseFinisher()
+	b.passTurn()
 	return complete
 }
 
@@ -162,38 +162,4 @@ func (a *bufferAccount) overdraw(n int64) {
 func (a *bufferAccount) addOverdraft(n int64) {
 	a.overdraft += n
 	a.budget.buffers.overdraft += n
-}
-
-// chooseFinisher grants the request of a waiting buffer, unless there already is a finisher.
-func (b *Budget) chooseFinisher() {
-	s := &b.buffers
-	if s.finisher != nil {
-		return
-	}
-	f := s.nextFinisher()
-	if f == nil {
-		return
-	}
-	s.finisher, s.finisherVHost, s.finisherChecks = f, f.receiving.vhost, 0
-	a := &f.receiving
-	if f.request.account == f.transactions.Account {
-		a = &f.transactions
-	}
-	a.overdraw(f.request.bytes)
-	b.finish(f.request, nil)
-	b.grantWaiting()
-}
-
-// nextFinisher returns the buffer that has waited longest, or nil. It prefers the virtual hosts that did not have the last turn.
-func (s *buffers) nextFinisher() (oldest *Buffer) {
-	for e := s.waiting.Front(); e != nil; e = e.Next() {
-		switch f := e.Value.(*Buffer); {
-		case f.need.Blocked > 0:
-		case f.receiving.vhost != s.finisherVHost:
-			return f
-		case oldest == nil:
-			oldest = f
-		}
-	}
-	return oldest
 }

@@ -47,11 +47,9 @@ func (b *Budget) checkBuffers() {
 	defer b.mu.Unlock()
 	s := &b.buffers
 	s.checking = false
-	s.finisherChecks++
-	if s.finisherChecks >= turnChecks && s.overdraft <= b.smallOverdraft() {
-		s.finisher = nil
-		b.chooseFinisher()
-	}
+	s.checks++
+	s.checksSincePeak++
+	b.passTurn()
 	waiting := map[*vhost]bool{}
 	for e := s.waiting.Front(); e != nil; e = e.Next() {
 		if f := e.Value.(*Buffer); f.need.Blocked == 0 {
@@ -61,6 +59,10 @@ func (b *Budget) checkBuffers() {
 	for f := range s.open {
 		blocksTurn := f == s.finisher && len(waiting) > 0
 		switch {
+		case f == s.interrupted.finisher: // its checks continue when its turn does
+		case blocksTurn && s.overlaps():
+			s.checksSincePeak = 0
+			go f.stalled()
 		case f.need.Partial > 0 && (blocksTurn || waiting[f.receiving.vhost]):
 			f.checkProgress(f.need.Partial, partialTimeout)
 		case f.transactions.overdraft > 0 && f.need.Blocked == 0 && blocksTurn:
@@ -69,6 +71,7 @@ func (b *Budget) checkBuffers() {
 			f.resetProgress()
 		}
 	}
+	b.lendTurn()
 	if s.waiting.Len() > 0 {
 		b.scheduleCheck()
 	}

@@ -91,3 +91,55 @@ func TestAClientIsDisconnectedOnlyIfItStallsWhileOthersWait(t *testing.T) {
 		})
 	}
 }
+
+// withFinisher uses up a budget of 16 MiB, and passes the test a buffer with an overdraft of 4 MiB.
+func withFinisher(t *testing.T, stalled func(), test func(t *testing.T, b *Budget, finisher *Buffer)) {
+	synctest.Test(t, func(t *testing.T) {
+		b := New(16 << 20)
+		awaitResize(b.Buffer("v", nil), Need{Transactions: 17 << 20})
+		finisher := b.Buffer("v", stalled)
+		defer finisher.Close()
+		awaitResize(finisher, Need{Transactions: 4 << 20})
+		test(t, b, finisher)
+	})
+}
+
+func TestOverlappingTransactionsCannotKeepTheTurn(t *testing.T) {
+	for kept, wantStalled := range map[int64]bool{1 << 20: false, 3 << 20: true} {
+		var stalled atomic.Bool
+		withFinisher(t, func() { stalled.Store(true) }, func(t *testing.T, b *Budget, finisher *Buffer) {
+			waiter, need := b.Buffer("v", nil), Need{Transactions: 1 << 20}
+			defer waiter.Close()
+			for i := 0; !waiter.Resize(need) && !stalled.Load(); i++ {
+				if i == 60 {
+					t.Fatalf("a client that always holds %d bytes has kept the turn", kept)
+				}
+				time.Sleep(900 * time.Millisecond)
+				finisher.Resize(Need{Transactions: kept})
+				finisher.Resize(Need{Transactions: 4 << 20})
+				finisher.Progress(4<<20 - kept)
+			}
+			if stalled.Load() != wantStalled {
+				t.Errorf("with %d bytes kept, disconnected is %v", kept, !wantStalled)
+			}
+		})
+	}
+}
+
+func TestABlockedFinisherLendsItsTurnToAnotherVirtualHost(t *testing.T) {
+	withFinisher(t, nil, func(t *testing.T, b *Budget, finisher *Buffer) {
+		same, other, need := b.Buffer("v", nil), b.Buffer("other", nil), Need{Transactions: 5 << 20}
+		defer same.Close()
+		defer other.Close()
+		same.Resize(need)
+		other.Resize(need)
+		time.Sleep(3 * time.Second)
+		if !other.Resize(need) || finisher.Resize(need) {
+			t.Fatal("the other virtual host did not get the turn")
+		}
+		other.Close()
+		if !finisher.Resize(need) || same.Resize(need) {
+			t.Error("the turn did not return to the interrupted buffer")
+		}
+	})
+}

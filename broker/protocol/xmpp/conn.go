@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/protocol/socket"
@@ -24,6 +25,8 @@ const (
 	tickInterval = time.Second
 	// readAhead is the maximum number of parsed stanzas waiting to be handled.
 	readAhead = 8
+	// readAheadBytes lowers that number if xmpp.max_stanza_size allows large stanzas.
+	readAheadBytes = 4 << 20
 )
 
 // conn is a connection to the XMPP server. It implements core.Conn. One goroutine parses the input, and another writes the output.
@@ -51,6 +54,9 @@ type conn struct {
 	wake      chan struct{}
 	stop      chan error // the reason for an orderly disconnect
 	abort     context.CancelCauseFunc
+	// received counts the stanzas that wait to be handled. The gateway does not wait for this memory: it has only one
+	// connection, which also carries the acknowledgements of all its subscribers.
+	received *budget.Account
 }
 
 func newConn(g *Gateway, nc net.Conn, state *tls.ConnectionState) *conn {
@@ -122,7 +128,9 @@ func (c *conn) serve(ctx context.Context) error {
 	ctx = c.client.Start(ctx)
 	c.client.Logger().Info("XMPP gateway connected", "user", c.cfg.User, "vhost", c.cfg.VHost)
 
-	inputs := make(chan input, readAhead)
+	c.received = c.host.Broker.Config().Memory.Account(budget.Receiving, c.cfg.VHost)
+	defer c.received.Close()
+	inputs := make(chan input, max(min(readAhead, readAheadBytes/c.cfg.MaxStanzaSize), 1))
 	var running sync.WaitGroup
 	running.Go(func() { c.read(inputs) })
 	stopping := make(chan error, 1)
@@ -147,6 +155,7 @@ func (c *conn) read(inputs chan<- input) {
 	for {
 		e, err := c.reader.Next()
 		if refusal, skipped := errors.AsType[*stanza.Error](err); skipped || err == nil {
+			c.received.Charge(int64(c.reader.Size()))
 			inputs <- input{element: e, size: c.reader.Size(), refusal: refusal}
 			continue
 		}
@@ -177,6 +186,7 @@ func (c *conn) run(ctx context.Context, inputs <-chan input, stopping <-chan err
 			}
 			c.client.Received(in.size)
 			c.handle(ctx, in)
+			c.received.Release(int64(in.size))
 			c.writer.AwaitRoom(ctx)
 			c.pings.heardAt = time.Now()
 		case <-c.wake:

@@ -1,0 +1,30 @@
+package stomp
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/budget/budgettest"
+	"github.com/warrenmq/warren/broker/listener"
+)
+
+// The publish must not wait for consumers to free memory, because their acknowledgements can be behind it in the socket.
+func TestAPublishAndTheAckBehindItWaitOnlyForOtherPublishers(t *testing.T) {
+	for _, webSocket := range []bool{false, true} {
+		run(t, func(t *testing.T, r *rig) {
+			memory, passTurn := budgettest.Exhausted(t)
+			r.coreCfg.Memory = memory
+			r.accept = func(c *listener.Conn) { c.WebSocket = webSocket }
+			a := r.connect()
+			a.send("SEND|destination:in", "SUBSCRIBE|id:1|destination:in|ack:client")
+			id := a.expect("MESSAGE").Header("ack")
+			a.send("SEND|destination:q|receipt:sent||"+strings.Repeat("x", 100_000), "ACK|receipt:acked|id:"+id)
+			time.Sleep(2 * time.Minute)
+			a.expectNothing()
+			passTurn()
+			a.expect("RECEIPT|receipt-id:sent")
+			a.expect("RECEIPT|receipt-id:acked")
+		})
+	}
+}
