@@ -28,9 +28,11 @@ type RosterCountRequest struct {
 	Vhost string                 `protobuf:"bytes,1,opt,name=vhost,proto3" json:"vhost,omitempty"` // counted if user is empty
 	User  string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`   // if set, counts this user's connections and channels in all virtual hosts
 	// If set, the request only asks whether an AMQP 1.0 connection to the virtual host has claimed this container ID.
-	ContainerId   string `protobuf:"bytes,3,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ContainerId string `protobuf:"bytes,3,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
+	// If set, the request only waits until the virtual host's replaced retained MQTT messages that match a filter are routed.
+	RetainedFilters []string `protobuf:"bytes,4,rep,name=retained_filters,json=retainedFilters,proto3" json:"retained_filters,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *RosterCountRequest) Reset() {
@@ -84,11 +86,19 @@ func (x *RosterCountRequest) GetContainerId() string {
 	return ""
 }
 
+func (x *RosterCountRequest) GetRetainedFilters() []string {
+	if x != nil {
+		return x.RetainedFilters
+	}
+	return nil
+}
+
 type RosterCountReply struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Connections      uint64                 `protobuf:"varint,1,opt,name=connections,proto3" json:"connections,omitempty"`
 	Channels         uint64                 `protobuf:"varint,2,opt,name=channels,proto3" json:"channels,omitempty"`
 	ContainerClaimed bool                   `protobuf:"varint,3,opt,name=container_claimed,json=containerClaimed,proto3" json:"container_claimed,omitempty"`
+	RetainedPending  bool                   `protobuf:"varint,4,opt,name=retained_pending,json=retainedPending,proto3" json:"retained_pending,omitempty"` // the wait for retained_filters has timed out
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -140,6 +150,13 @@ func (x *RosterCountReply) GetChannels() uint64 {
 func (x *RosterCountReply) GetContainerClaimed() bool {
 	if x != nil {
 		return x.ContainerClaimed
+	}
+	return false
+}
+
+func (x *RosterCountReply) GetRetainedPending() bool {
+	if x != nil {
+		return x.RetainedPending
 	}
 	return false
 }
@@ -489,15 +506,17 @@ var File_roster_proto protoreflect.FileDescriptor
 
 const file_roster_proto_rawDesc = "" +
 	"\n" +
-	"\froster.proto\x12\twarren.v1\"a\n" +
+	"\froster.proto\x12\twarren.v1\"\x8c\x01\n" +
 	"\x12RosterCountRequest\x12\x14\n" +
 	"\x05vhost\x18\x01 \x01(\tR\x05vhost\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12!\n" +
-	"\fcontainer_id\x18\x03 \x01(\tR\vcontainerId\"}\n" +
+	"\fcontainer_id\x18\x03 \x01(\tR\vcontainerId\x12)\n" +
+	"\x10retained_filters\x18\x04 \x03(\tR\x0fretainedFilters\"\xa8\x01\n" +
 	"\x10RosterCountReply\x12 \n" +
 	"\vconnections\x18\x01 \x01(\x04R\vconnections\x12\x1a\n" +
 	"\bchannels\x18\x02 \x01(\x04R\bchannels\x12+\n" +
-	"\x11container_claimed\x18\x03 \x01(\bR\x10containerClaimed\"w\n" +
+	"\x11container_claimed\x18\x03 \x01(\bR\x10containerClaimed\x12)\n" +
+	"\x10retained_pending\x18\x04 \x01(\bR\x0fretainedPending\"w\n" +
 	"\x12RosterCloseRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x125\n" +

@@ -70,13 +70,21 @@ func (c *coder) countSince2(n *uint64) {
 }
 
 func (s *Session) codeExchanges(c *coder) {
-	present := s.Exchanges != nil
+	const absent, withoutReplay, withReplay = 0, 1, 2
+	var form uint8
+	if s.Exchanges != nil {
+		form = withoutReplay
+		if len(s.Exchanges.Replay) > 0 {
+			form = withReplay
+		}
+	}
 	if c.version < Version2 {
-		c.require(!present)
+		c.require(form == absent)
 		return
 	}
-	c.flag(&present)
-	if !present {
+	number(c, &form)
+	c.require(form <= withReplay)
+	if form == absent {
 		return
 	}
 	if c.decoding {
@@ -94,6 +102,13 @@ func (s *Session) codeExchanges(c *coder) {
 		number(c, &p.Seq)
 		number(c, &p.QoS)
 	})
+	if form == withReplay {
+		list(c, &x.Replay, func(c *coder, n *mqttstate.ReplayNote) {
+			number(c, &n.Number)
+			c.text(&n.Data)
+		})
+		c.require(len(x.Replay) > 0)
+	}
 	c.require(x.Validate() == nil)
 }
 

@@ -55,6 +55,14 @@ func TestGoldenFileOfVersion2(t *testing.T) {
 	}
 }
 
+func TestSessionKeepsItsReplayNotes(t *testing.T) {
+	x := &mqttstate.Exchanges{NextNumber: 1, Replay: []mqttstate.ReplayNote{{Number: 3, Data: "\xff\x00note"}}}
+	records := []Record{&Session{VHost: "/", ClientID: "c", Exchanges: x}}
+	written, err := encodeVersion(Version2, sampleHeader(), records...)
+	must(t, err)
+	checkDecodes(t, bytes.NewReader(written), records)
+}
+
 func TestVersion1RejectsVersion2Records(t *testing.T) {
 	for _, r := range stateRecords() {
 		w, err := NewWriter(io.Discard, sampleHeader())

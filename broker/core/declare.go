@@ -165,7 +165,9 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 		if existing != nil {
 			command = topology.ReviseQueue{Queue: *q}
 		}
-		c.ownsQueues = c.ownsQueues || q.Exclusive // set before apply, which may create the queue even if it fails; Close must then delete the queue
+		if q.Exclusive {
+			c.ownsQueues = true // set beforehand, because a failed command may still take effect
+		}
 		result, err := c.apply(ctx, command)
 		// Another client may have created or deleted the queue since the lookup. With ReviseQueues, retry once in that case.
 		raced := (errors.Is(err, topology.ErrNotFound) && existing != nil) || (errors.Is(err, topology.ErrPreconditionFailed) && existing == nil)

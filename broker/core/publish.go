@@ -15,6 +15,9 @@ func (s *Session) Publish(ctx context.Context, p *Publication, tag uint64) error
 	s.countPublish(p, tag != 0)
 	s.tracePublish(p)
 	r := s.receipt(tag)
+	if p.Finished != nil {
+		r.Confirms = &watchedOutcome{r.Confirms, p.Finished}
+	}
 	if w := p.Waiter; w != nil {
 		r.Admitted = true
 		if w.failed != nil {
@@ -93,4 +96,15 @@ func (o unconfirmedOutcomes) Confirmed(tags []uint64, err error) {
 	}
 	o.s.publishes.done.Add(uint64(len(tags)))
 	o.s.publishes.notify()
+}
+
+// watchedOutcome calls Publication.Finished before it passes the outcome on.
+type watchedOutcome struct {
+	next     confirm.Hearer
+	finished func()
+}
+
+func (o *watchedOutcome) Confirmed(tags []uint64, err error) {
+	o.finished()
+	o.next.Confirmed(tags, err)
 }

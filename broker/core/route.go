@@ -33,6 +33,9 @@ type Publication struct {
 	AliasKeys []string
 	// Waiter, if set, makes Route return ErrWouldWait if Route or Publish would otherwise block.
 	Waiter *Waiter
+	// Finished, if set, is called when the publish is committed or has failed, with or without a tag. It must not block. If
+	// Publish itself returns an error, Finished may never be called.
+	Finished func()
 
 	// Route is set by Session.Route. Its slices are valid until the session routes again.
 	Route routing.Result

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/filter"
 	"github.com/warrenmq/warren/broker/format10"
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/internal/inflight"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
@@ -131,7 +132,7 @@ func (s *Session) NewSubscriber(ctx context.Context, name string, o ConsumeOptio
 	}
 	c := s.c
 	if err := c.footprint.CheckFit(consumerBytes); err != nil {
-		return nil, errorf(PreconditionFailed, "cannot add the consumer: %v", err)
+		return nil, &Error{Kind: PreconditionFailed, Text: "cannot add the consumer: " + err.Error(), Cause: budget.ErrFull}
 	}
 	k := &Subscriber{ConsumeOptions: o, session: s, Replies: name == topology.ReplyTo, Memory: c.deliveries.Holder(1)}
 	var q *topology.Queue

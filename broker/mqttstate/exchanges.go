@@ -26,6 +26,7 @@ type Exchanges struct {
 	Inbound    []Inbound // numbered by RestoredStamp
 	Released   []Delivery
 	Pinned     []Pinned
+	Replay     []ReplayNote
 }
 
 // IsRestored reports whether an inbound QoS flow was restored from a backup, given its deduplication number.
@@ -39,12 +40,12 @@ func RestoredStamp(producer queue.ProducerID, number uint64) queue.StoredStamp {
 
 // Exchanges returns a copy of the session's unfinished QoS flows, or nil if there are none.
 func (s *Session) Exchanges() *Exchanges {
-	if len(s.Inbound)+len(s.Released)+len(s.Pinned) == 0 {
+	if len(s.Inbound)+len(s.Released)+len(s.Pinned)+len(s.Replay) == 0 {
 		return nil
 	}
 	x := &Exchanges{
 		Producer: RestoredStamp(s.Producer, 0).Producer, NextNumber: s.NextNumber,
-		Inbound: slices.Clone(s.Inbound), Released: slices.Clone(s.Released), Pinned: slices.Clone(s.Pinned),
+		Inbound: slices.Clone(s.Inbound), Released: slices.Clone(s.Released), Pinned: slices.Clone(s.Pinned), Replay: slices.Clone(s.Replay),
 	}
 	for i := range x.Inbound {
 		x.Inbound[i].Number |= restoredNumber
@@ -68,7 +69,7 @@ func (x *Exchanges) MoveOutbound(from, to queue.ID) {
 func (x *Exchanges) Validate() error {
 	switch {
 	case x == nil:
-	case max(len(x.Inbound), len(x.Released), len(x.Pinned)) > MaxInFlight:
+	case max(len(x.Inbound), len(x.Released), len(x.Pinned), len(x.Replay)) > MaxInFlight:
 		return fmt.Errorf("%w: a session has more than %d unfinished exchanges", ErrLimit, MaxInFlight)
 	case x.NextNumber == 0 || x.NextNumber >= restoredNumber/2,
 		slices.ContainsFunc(x.Inbound, func(in Inbound) bool { return in.PacketID == 0 || !IsRestored(in.Number) }),
@@ -91,7 +92,7 @@ func (x *Exchanges) addTo(s *Session) {
 	}
 	Update{Receive: x.Inbound, Release: x.Released, Pin: x.Pinned}.editInFlight(s)
 	copy(s.Producer[:sharedProducerBytes], x.Producer[:])
-	s.NextNumber = x.NextNumber
+	s.NextNumber, s.Replay = x.NextNumber, slices.Clone(x.Replay)
 }
 
 // RestoresExchanges reports whether the batch restores a session that has unfinished QoS flows.
@@ -105,4 +106,5 @@ func (c *coder) exchanges(v *Exchanges) {
 	list(c, &v.Inbound, (*coder).inbound)
 	list(c, &v.Released, (*coder).delivery)
 	list(c, &v.Pinned, (*coder).pinned)
+	list(c, &v.Replay, (*coder).replayNote)
 }

@@ -55,7 +55,7 @@ func (m MoveFlows) apply(c *change) (Result, error) {
 	if m.To.Group == 0 || (s.Flows.Group != 0 && s.Flows != m.To) {
 		return Result{}, fmt.Errorf("%w: the flows of client %q cannot move from group %d to group %d", ErrInvalid, m.ClientID, s.Flows.Group, m.To.Group)
 	}
-	s.Flows, s.Inbound, s.Released, s.Pinned = m.To, nil, nil, nil
+	s.Flows, s.Inbound, s.Released, s.Pinned, s.Replay = m.To, nil, nil, nil, nil
 	return Result{}, nil
 }
 
@@ -82,7 +82,11 @@ func (s *Session) FlowSession() queue.FlowSession {
 // CopyFlows returns the change that copies the flows in the session's record to a queue group.
 func (s *Session) CopyFlows() queue.FlowChange {
 	all := Update{Receive: s.Inbound, Release: s.Released, Pin: s.Pinned}
-	return queue.FlowChange{Action: queue.FlowCreate, Session: s.FlowSession(), Add: all.FlowChange().Add}
+	flows := all.FlowChange().Add
+	for _, n := range s.Replay {
+		flows = append(flows, n.Flow())
+	}
+	return queue.FlowChange{Action: queue.FlowCreate, Session: s.FlowSession(), Add: flows}
 }
 
 // LoadFlows fills a copy of a session's record with the flows from its queue group.
@@ -102,6 +106,8 @@ func (s *Session) LoadFlows(r *queue.FlowRecord) (staleBelow uint64) {
 			s.Released = append(s.Released, d)
 		case queue.FlowPinned:
 			s.Pinned = append(s.Pinned, Pinned{d, uint8(f.Value)})
+		case queue.FlowReplay:
+			s.Replay = append(s.Replay, ReplayNote{f.ID, f.Data})
 		}
 	}
 	return staleBelow
@@ -143,10 +149,10 @@ func (c *coder) flowLocation(v *FlowLocation) {
 	number(c, &v.Epoch)
 }
 
-// sessionFlags encodes or decodes HasQueue and the location of the flows. Without a location, the encoding equals that of
-// HasQueue alone, which earlier releases read.
+// sessionFlags encodes or decodes HasQueue, the location of the flows and the replay notes. Without a location and notes, the
+// encoding equals that of HasQueue alone, which earlier releases read.
 func (c *coder) sessionFlags(v *Session) {
-	const hasQueue, hasLocation = 1, 2
+	const hasQueue, hasLocation, hasReplay = 1, 2, 4
 	var flags uint8
 	if v.HasQueue {
 		flags |= hasQueue
@@ -154,8 +160,11 @@ func (c *coder) sessionFlags(v *Session) {
 	if v.Flows.Group != 0 {
 		flags |= hasLocation
 	}
+	if len(v.Replay) > 0 {
+		flags |= hasReplay
+	}
 	number(c, &flags)
-	if flags > hasQueue|hasLocation {
+	if flags > hasQueue|hasLocation|hasReplay {
 		c.fail()
 	}
 	if c.decoding {
@@ -163,5 +172,8 @@ func (c *coder) sessionFlags(v *Session) {
 	}
 	if flags&hasLocation != 0 {
 		c.flowLocation(&v.Flows)
+	}
+	if flags&hasReplay != 0 {
+		list(c, &v.Replay, (*coder).replayNote)
 	}
 }

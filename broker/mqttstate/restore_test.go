@@ -55,7 +55,7 @@ func TestReplicasAgreeOnRestores(t *testing.T) {
 		batch.Commands = append(batch.Commands, pick[Command](rng,
 			RestoreRetained{key.VHost, Retained{Message{Topic: key.ClientID, Payload: []byte("r"), Expiry: 3}, batch.Now}, overwrite},
 			RestoreSession{key, "user", pick(rng, 5, NeverExpires), pick(rng, time.Time{}, batch.Now), true, []Share{{Name: "g", Filter: "f"}}, overwrite,
-				pick(rng, nil, (&Session{NextNumber: 3, Inbound: []Inbound{{1, 2}}, Released: []Delivery{{4, 5}}}).Exchanges())}))
+				pick(rng, nil, (&Session{NextNumber: 3, Inbound: []Inbound{{1, 2}}, Released: []Delivery{{4, 5}}, Replay: []ReplayNote{{6, "n"}}}).Exchanges())}))
 		decoded, err := DecodeBatch(encodeBatch(batch))
 		if err != nil || !decoded.Restores() {
 			t.Fatalf("step %d: %+v, %v", step, decoded, err)

@@ -249,6 +249,6 @@ func (s *State) Sessions(from Key) iter.Seq[*Session] {
 func (s *Session) Clone() *Session {
 	c := *s
 	c.Inbound, c.Released, c.Shares = slices.Clone(s.Inbound), slices.Clone(s.Released), slices.Clone(s.Shares)
-	c.Pinned = slices.Clone(s.Pinned)
+	c.Pinned, c.Replay = slices.Clone(s.Pinned), slices.Clone(s.Replay)
 	return &c
 }

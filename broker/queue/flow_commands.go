@@ -18,12 +18,13 @@ const (
 	FlowInbound  FlowKind = iota + 1 // awaits PUBREL; ID is the packet ID, and Value the publish number
 	FlowReleased                     // awaits PUBCOMP; ID is the message's sequence number
 	FlowPinned                       // must be resent with the QoS in Value; ID is the message's sequence number
+	FlowReplay                       // Data is a note on the replay of retained messages; ID is the note's number
 )
 
 // FlowKey identifies a flow within a session.
 type FlowKey struct {
 	Kind  FlowKind
-	Queue ID // 0 for an inbound flow
+	Queue ID // 0 for FlowInbound and FlowReplay
 	ID    uint64
 }
 
@@ -31,6 +32,7 @@ type FlowKey struct {
 type Flow struct {
 	FlowKey
 	Value uint64
+	Data  string // only for FlowReplay
 }
 
 func compareFlows(a, b Flow) int {

@@ -100,12 +100,24 @@ func (k *FlowKey) append(dst []byte) []byte {
 }
 
 func (r *reader) flowKey() FlowKey {
-	return FlowKey{Kind: readEnum(r, FlowPinned), Queue: ID(r.uvarint()), ID: r.uvarint()}
+	return FlowKey{Kind: readEnum(r, FlowReplay), Queue: ID(r.uvarint()), ID: r.uvarint()}
 }
 
-func (f *Flow) append(dst []byte) []byte { return appendUvarints(f.FlowKey.append(dst), f.Value) }
+func (f *Flow) append(dst []byte) []byte {
+	dst = appendUvarints(f.FlowKey.append(dst), f.Value)
+	if f.Kind == FlowReplay {
+		dst = appendFlowName(dst, f.Data)
+	}
+	return dst
+}
 
-func (r *reader) flow() Flow { return Flow{r.flowKey(), r.uvarint()} }
+func (r *reader) flow() Flow {
+	f := Flow{FlowKey: r.flowKey(), Value: r.uvarint()}
+	if f.Kind == FlowReplay {
+		f.Data = r.flowName()
+	}
+	return f
+}
 
 func (s *FlowSession) append(dst []byte) []byte {
 	dst = appendUvarints(append(dst, s.Producer[:]...), s.Generation)

@@ -25,6 +25,8 @@ type flowRecord struct {
 	updates    uint64 // the Number of the connection's last FlowUpdate
 	nextNumber uint64
 	flows      map[FlowKey]uint64 // nil while there are none
+	data       map[FlowKey]string // the Data of each FlowReplay
+	dataBytes  int
 }
 
 func (t *flowRecords) find(producer ProducerID) *flowRecord {
@@ -95,9 +97,13 @@ func (r *flowRecord) update(c *FlowChange) FlowStatus {
 	r.updates = c.Number
 	for _, key := range c.Remove {
 		delete(r.flows, key)
+		r.dataBytes -= len(r.data[key])
+		delete(r.data, key)
 	}
 	if c.Queue != 0 {
-		maps.DeleteFunc(r.flows, func(k FlowKey, _ uint64) bool { return k.Kind != FlowInbound && (k.Queue != c.Queue || k.ID < c.Seq) })
+		maps.DeleteFunc(r.flows, func(k FlowKey, _ uint64) bool {
+			return (k.Kind == FlowReleased || k.Kind == FlowPinned) && (k.Queue != c.Queue || k.ID < c.Seq)
+		})
 	}
 	r.add(c.Add)
 	for _, f := range c.Add {
@@ -106,7 +112,7 @@ func (r *flowRecord) update(c *FlowChange) FlowStatus {
 		}
 	}
 	if len(r.flows) == 0 {
-		r.flows = nil
+		r.flows, r.data = nil, nil
 	}
 	return FlowApplied
 }
@@ -117,6 +123,14 @@ func (r *flowRecord) add(flows []Flow) {
 	}
 	for _, f := range flows {
 		r.flows[f.FlowKey] = f.Value
+		if f.Kind != FlowReplay {
+			continue
+		}
+		if r.data == nil {
+			r.data = make(map[FlowKey]string)
+		}
+		r.dataBytes += len(f.Data) - len(r.data[f.FlowKey])
+		r.data[f.FlowKey] = f.Data
 	}
 }
 
@@ -126,13 +140,13 @@ func (r *flowRecord) memory() int64 {
 	if r == nil {
 		return 0
 	}
-	return int64(recordBytes + len(r.VHost) + len(r.ClientID) + flowBytes*len(r.flows))
+	return int64(recordBytes + len(r.VHost) + len(r.ClientID) + flowBytes*(len(r.flows)+len(r.data)) + r.dataBytes)
 }
 
 func (r *flowRecord) export() FlowRecord {
 	record := FlowRecord{FlowSession: r.FlowSession, Epoch: r.epoch, NextNumber: r.nextNumber}
 	for key, value := range r.flows {
-		record.Flows = append(record.Flows, Flow{key, value})
+		record.Flows = append(record.Flows, Flow{key, value, r.data[key]})
 	}
 	slices.SortFunc(record.Flows, compareFlows)
 	return record

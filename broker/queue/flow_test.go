@@ -47,15 +47,21 @@ func TestFlowRecordsIgnoreRepeatedAndFencedChanges(t *testing.T) {
 		epoch, updates uint64
 		flows          map[FlowKey]uint64
 	}
+	flow := func(k FlowKey, value uint64) Flow {
+		if k.Kind == FlowReplay {
+			return Flow{k, value, "some data"[value%9:]}
+		}
+		return Flow{k, value, ""}
+	}
 	for seed := range uint64(20) {
 		rng, g := rand.New(rand.NewPCG(seed, 0)), newFlowGroup(t)
-		key := func() FlowKey { return FlowKey{FlowKind(1 + rng.IntN(3)), ID(1 + rng.IntN(2)), rng.Uint64N(4)} }
+		key := func() FlowKey { return FlowKey{FlowKind(1 + rng.IntN(4)), ID(1 + rng.IntN(2)), rng.Uint64N(4)} }
 		var owners [3]owner
 		var sent []FlowChange
 		for step := range uint64(300) {
 			i := rng.IntN(len(owners))
 			o, want := &owners[i], FlowApplied
-			c := FlowChange{Action: FlowUpdate, Session: o.session, Number: o.updates + 1, Remove: []FlowKey{key()}, Add: []Flow{{key(), step}}}
+			c := FlowChange{Action: FlowUpdate, Session: o.session, Number: o.updates + 1, Remove: []FlowKey{key()}, Add: []Flow{flow(key(), step)}}
 			switch choice := rng.IntN(12); {
 			case choice < 2 || o.flows == nil: // a new connection
 				o.session, o.epoch, o.updates = FlowSession{ProducerID{byte(i + 1)}, step + 2, "/", "c"}, g.epoch, 0
@@ -77,7 +83,9 @@ func TestFlowRecordsIgnoreRepeatedAndFencedChanges(t *testing.T) {
 				delete(o.flows, c.Remove[0])
 				if choice == 5 {
 					c.Queue, c.Seq = 1, 2
-					maps.DeleteFunc(o.flows, func(k FlowKey, _ uint64) bool { return k.Kind > FlowInbound && (k.Queue == 2 || k.ID < 2) })
+					maps.DeleteFunc(o.flows, func(k FlowKey, _ uint64) bool {
+						return k.Kind > FlowInbound && k.Kind < FlowReplay && (k.Queue == 2 || k.ID < 2)
+					})
 				}
 				o.flows[c.Add[0].FlowKey] = step
 			}
@@ -91,6 +99,9 @@ func TestFlowRecordsIgnoreRepeatedAndFencedChanges(t *testing.T) {
 			got := make(map[FlowKey]uint64)
 			for _, f := range g.two.UnfinishedFlows(o.session.Producer, 1).Records[0].Flows {
 				got[f.FlowKey] = f.Value
+				if f != flow(f.FlowKey, f.Value) {
+					t.Fatalf("seed %d, step %d: %+v has the wrong data", seed, step, f)
+				}
 			}
 			if !maps.Equal(got, o.flows) {
 				t.Fatalf("seed %d, step %d: the record has %v, want %v", seed, step, got, o.flows)
@@ -164,8 +175,8 @@ func TestLeftoverClaimDoesNotHoldTheFloorDown(t *testing.T) {
 func FuzzFlowDecoders(f *testing.F) {
 	g, session, key := newFlowGroup(f), FlowSession{ProducerID{1}, 2, "/", "c"}, FlowKey{FlowReleased, 1, 7}
 	changes := FlowChanges{
-		{Action: FlowCreate, Session: session, Add: []Flow{{key, 0}}},
-		{Action: FlowUpdate, Session: session, Number: 1, Remove: []FlowKey{key}, Add: []Flow{{FlowKey{FlowInbound, 0, 5}, 9}}},
+		{Action: FlowCreate, Session: session, Add: []Flow{{key, 0, ""}, {FlowKey{FlowReplay, 0, 1}, 0, "note"}}},
+		{Action: FlowUpdate, Session: session, Number: 1, Remove: []FlowKey{key}, Add: []Flow{{FlowKey{FlowInbound, 0, 5}, 9, ""}}},
 		{Action: FlowClaim, Session: session, Queue: 1, Seq: 3},
 	}
 	g.apply(Configure{Queue: 1})

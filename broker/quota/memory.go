@@ -21,6 +21,7 @@ const (
 	MemoryPublishing   = budget.Publishing
 	MemoryReading      = budget.Reading
 	MemoryDelivering   = budget.Delivering
+	MemoryReplaying    = budget.Replaying
 	MemoryUnacked      = budget.Unacked
 	MemoryCaches       = budget.Caches
 	MemoryQueued       = budget.Queued

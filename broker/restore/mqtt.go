@@ -41,6 +41,9 @@ func (l *mqttLoader) addSession(ctx context.Context, s *backup.Session) error {
 	}
 	if x := s.Exchanges; x != nil {
 		size += exchangeBytes * (len(x.Inbound) + len(x.Released) + len(x.Pinned))
+		for _, note := range x.Replay {
+			size += len(note.Data)
+		}
 		if err := l.attachOutbound(ctx, s); err != nil {
 			return fmt.Errorf("MQTT session %q in virtual host %q: %w", s.ClientID, s.VHost, err)
 		}

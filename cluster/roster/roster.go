@@ -58,6 +58,8 @@ type Config struct {
 	// Yield closes the local MQTT connection with the given client ID, because that client has connected to another node, and waits for the
 	// close. If the local connection has the higher rank, it stays open and Yield returns false. Yield may be nil without MQTT.
 	Yield func(ctx context.Context, vhost, clientID string, rank uint64) bool
+	// AwaitRouted serves another node's Roster.AwaitRouted. It returns false if it times out. Nil means no MQTT connections.
+	AwaitRouted func(ctx context.Context, vhost string, filters []string) bool
 }
 
 // Roster counts this node's connections and queries the rosters of the other nodes.
@@ -185,7 +187,16 @@ func (r *Roster) TakeOver(ctx context.Context, vhost, clientID string, rank uint
 	return !slices.ContainsFunc(replies, (*pb.RosterCloseReply).GetOutranked)
 }
 
-// AskAll sends a query to all nodes and returns the responses, omitting unresponsive nodes. This node's response comes first.
+// AwaitRouted waits until the other responding nodes have routed their replaced retained MQTT messages that match a filter. It
+// returns false if a node needs more time.
+func (r *Roster) AwaitRouted(ctx context.Context, vhost string, filters []string) bool {
+	replies := queryOthers(ctx, r, func(ctx context.Context, c pb.RosterClient) (*pb.RosterCountReply, error) {
+		return c.Count(ctx, &pb.RosterCountRequest{Vhost: vhost, RetainedFilters: filters})
+	})
+	return !slices.ContainsFunc(replies, (*pb.RosterCountReply).GetRetainedPending)
+}
+
+// AskAll sends a query to all nodes and returns the responses that arrive, starting with this node's.
 func (r *Roster) AskAll(ctx context.Context, question []byte) [][]byte {
 	theirs := make(chan [][]byte, 1)
 	go func() {
@@ -246,7 +257,11 @@ func queryOthers[T any](ctx context.Context, r *Roster, question func(context.Co
 }
 
 // Count returns this node's counts to another node.
-func (r *Roster) Count(_ context.Context, q *pb.RosterCountRequest) (*pb.RosterCountReply, error) {
+func (r *Roster) Count(ctx context.Context, q *pb.RosterCountRequest) (*pb.RosterCountReply, error) {
+	if filters := q.GetRetainedFilters(); len(filters) > 0 && r.cfg.AwaitRouted != nil {
+		routed := r.cfg.AwaitRouted(ctx, q.GetVhost(), filters)
+		return &pb.RosterCountReply{RetainedPending: !routed}, nil
+	}
 	if id := q.GetContainerId(); id != "" {
 		_, claimed := r.containers.Load(container{q.GetVhost(), id})
 		return &pb.RosterCountReply{ContainerClaimed: claimed}, nil

@@ -30,7 +30,7 @@ func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
 	b.clients = clients.New(b.cfg.Name, b.cluster.Meta)
 	b.roster, err = roster.New(roster.Config{
 		Conns: b.conns, Others: b.view.Others, Limits: adapt.Limits{Meta: b.cluster.Meta},
-		Local: b.Node, Yield: b.frontEnds.yieldClientID, Logger: b.cfg.Logger,
+		Local: b.Node, Yield: b.frontEnds.yieldClientID, AwaitRouted: b.frontEnds.awaitRouted, Logger: b.cfg.Logger,
 	})
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 // outlive the listeners.
 func (b *builder) startMQTT(p *parts, broker *core.Broker) (listener.Handler, error) {
 	settings := validOr(b.cfg.Protocols.MQTTSettings, mqtt.DefaultConfig())
-	server, err := mqtt.New(broker, mqtt.Cluster{Store: b.cluster.Meta.MQTT(), Flows: b.mqttFlows, TakeOver: b.roster.TakeOver, CertName: b.cfg.Auth.CertLogin}, settings)
+	server, err := mqtt.New(broker, mqtt.Cluster{Store: b.cluster.Meta.MQTT(), Flows: b.mqttFlows, TakeOver: b.roster.TakeOver, AwaitRouted: b.roster.AwaitRouted, CertName: b.cfg.Auth.CertLogin}, settings)
 	if err != nil {
 		return nil, err
 	}
@@ -32,6 +32,12 @@ func (b *builder) startMQTT(p *parts, broker *core.Broker) (listener.Handler, er
 func (f *frontEnds) yieldClientID(ctx context.Context, vhost, clientID string, rank uint64) bool {
 	server := f.mqtt.Load()
 	return server == nil || server.Yield(ctx, vhost, clientID, rank)
+}
+
+// awaitRouted handles the request of another node that is about to replay retained messages.
+func (f *frontEnds) awaitRouted(ctx context.Context, vhost string, filters []string) bool {
+	server := f.mqtt.Load()
+	return server == nil || server.AwaitRouted(ctx, vhost, filters)
 }
 
 func (b *builder) mqttConverter() convert.Converter {

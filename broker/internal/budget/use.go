@@ -11,6 +11,7 @@ const (
 	Publishing              // batches that wait for their commit
 	Reading                 // bodies on a queue's leader, on their way to an edge
 	Delivering              // deliveries that are not yet written to their client
+	Replaying               // retained MQTT messages on their way to a new subscription
 	Unacked                 // records of unacknowledged messages
 	Caches                  // cached log entries
 	Queued                  // messages of transient queues, and indexes of stored messages
@@ -21,7 +22,7 @@ const (
 )
 
 var useNames = [numUses]string{
-	"receiving", "transactions", "publishing", "reading", "delivering", "unacked", "caches", "queued", "definitions", "connections",
+	"receiving", "transactions", "publishing", "reading", "delivering", "replaying", "unacked", "caches", "queued", "definitions", "connections",
 }
 
 // String returns the name of the use in metrics and in the HTTP API.

@@ -54,6 +54,7 @@ func (c *conn) startCommit(ctx context.Context) error {
 	c.batch, c.committing = nil, b
 	b.nextNumber = c.acks.peekNumber()
 	c.client.Flush()
+	c.server.unrouted.begin(c.key.VHost, b.messages)
 	err := c.storeRetained(ctx, b.messages)
 	if err == nil {
 		err = c.submitSteps(ctx, b)
@@ -108,6 +109,7 @@ func (c *conn) finishCommit(ctx context.Context) error {
 		return err
 	}
 	c.committing = nil
+	b.abandonUnrouted()
 	b.releaseMemory()
 	clear(b.messages)
 	*b = batch{messages: b.messages[:0]} // the Store may keep the update's slices
@@ -170,6 +172,7 @@ func (c *conn) keep(b *batch) bool {
 // discardBatches drops the pending packets of a connection that is about to close.
 func (c *conn) discardBatches() {
 	c.batch.releaseMemory()
+	c.committing.abandonUnrouted()
 	c.committing.releaseMemory()
 	c.batch, c.committing = nil, nil
 }

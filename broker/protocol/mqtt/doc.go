@@ -16,8 +16,9 @@
 //   - Outbound, the packet ID is derived from the message's sequence number in the session's queue. The record marks
 //     the message as released before PUBREL is sent, and keeps the mark until the queue has committed the
 //     acknowledgement (sessionqueue.go).
-//   - Retained messages and QoS 2 messages of shared subscriptions pass through the session's queue, so they need no
-//     state of their own (retained.go, handover.go).
+//   - QoS 2 messages of shared subscriptions pass through the session's queue, so they need no state of their own
+//     (handover.go).
+//   - The packet ID of a retained message is recorded before the message is sent (replayjournal.go).
 //
 // A connection has one goroutine, which reads packets and makes all blocking calls for them. Locks are taken in
 // this order: feed.mu, outbox.mu, flowWriter.mu, acks.mu, the writer's lock.

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
@@ -33,6 +34,7 @@ var reasons = [...]struct {
 	{core.ErrShutdown, packet.ServerShuttingDown},
 	{auth.ErrRefused, packet.NotAuthorized},
 	{auth.ErrNotAllowed, packet.NotAuthorized},
+	{budget.ErrFull, packet.QuotaExceeded},
 	{confirm.ErrRefused, packet.QuotaExceeded},
 	{mqttstate.ErrFenced, packet.SessionTakenOver},
 	{mqttstate.ErrLimit, packet.QuotaExceeded},

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"context"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -21,6 +22,8 @@ const (
 	feedMaxBytes = 64 << 20
 	// feedMaxLength limits the number of messages in a feed's queue. Small messages reach this limit before feedMaxBytes.
 	feedMaxLength = 1_000_000
+	// feedPoll is how often catchUp checks on a feed that is behind.
+	feedPoll = 5 * time.Millisecond
 )
 
 // A feed serves QoS 0 subscriptions for clean sessions. A node has one feed per virtual host. The feed receives each message once through a
@@ -154,6 +157,29 @@ func (f *feed) Deliver(ds []leader.Delivery) {
 		})
 	}
 	f.sub.Credit(0, bytes)
+}
+
+// catchUp waits until the feed has offered its clients all messages that were in its queue at the time of the call.
+func (f *feed) catchUp(ctx context.Context) error {
+	type position struct{ offered, ready uint64 }
+	for target := uint64(math.MaxUint64); ; {
+		response := make(chan position, 1)
+		f.sub.Drain(true, func(d leader.Drained) {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			response <- position{f.serial, d.Ready}
+		})
+		select {
+		case p := <-response:
+			target = min(target, p.offered+p.ready)
+			if p.offered >= target {
+				return nil
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		core.Sleep(ctx, feedPoll)
+	}
 }
 
 // Cancelled implements core.Deliveries. It disconnects the feed's clients. A new feed is created when they subscribe again.

@@ -11,21 +11,22 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
 
-// queueIDs is the highest packet ID reserved for the session's queue. These IDs start at 1 and are derived from the queue's sequence
-// numbers, so a resumed session resends each message with its original ID. Higher IDs are "local": they are used for deliveries that do not
-// outlive the connection.
+// queueIDs is the number of packet IDs, starting at 1, reserved for the session's queue. A message's packet ID is derived from its sequence
+// number in the queue, so a resumed session resends it with the same ID. The remaining "local" IDs are for shared subscriptions and
+// retained messages.
 const queueIDs = 3 << 14
 
 func queueID(seq uint64) uint16 { return uint16((seq-1)%queueIDs) + 1 }
 
-// localID returns an unused packet ID above queueIDs. It cannot fail, because there are more than maxPrefetch such IDs.
+// localID returns an unused packet ID above queueIDs. One is always free, because that range is larger than maxPrefetch plus a
+// page of retained messages.
 func (b *outbox) localID() uint16 {
 	for {
 		if b.lastLocalID == math.MaxUint16 {
 			b.lastLocalID = 0
 		}
 		b.lastLocalID = max(b.lastLocalID, queueIDs) + 1
-		if _, used := b.flights[b.lastLocalID]; !used {
+		if _, used := b.flights[b.lastLocalID]; !used && b.replay.noteOf(b.lastLocalID) == nil {
 			return b.lastLocalID
 		}
 	}
@@ -108,6 +109,9 @@ func (b *outbox) received(ack *packet.Ack, f flight) {
 		f.step, f.noted = releasing, true
 		u := &c.openBatch().update
 		u.Release = append(u.Release, b.queue.delivery(f.seq))
+	case f.step == published && b.replay.noteOf(ack.ID) != nil:
+		f.step = releasing
+		b.replay.journal.release(b.replay.noteOf(ack.ID))
 	default:
 		f.step = released
 		c.out.sendAck(packet.PUBREL, ack.ID, packet.Success)
@@ -120,18 +124,24 @@ func (b *outbox) released(deliveries []mqttstate.Delivery) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, d := range deliveries {
-		id := queueID(d.Seq)
-		f := b.flights[id]
-		f.step = released
-		b.flights[id] = f
-		b.conn.out.sendAck(packet.PUBREL, id, packet.Success)
+		b.sendPubrel(queueID(d.Seq))
 	}
 }
 
-// resendPubrels resumes the previous connection's QoS 2 handshakes in their original order.
+func (b *outbox) sendPubrel(id uint16) {
+	f := b.flights[id]
+	f.step = released
+	b.flights[id] = f
+	b.conn.out.sendAck(packet.PUBREL, id, packet.Success)
+}
+
+// resendPubrels continues the exchanges of the previous connection, in their original order.
 func (b *outbox) resendPubrels() {
-	for _, f := range slices.SortedFunc(maps.Values(b.flights), func(x, y flight) int { return cmp.Compare(x.seq, y.seq) }) {
-		b.conn.out.sendAck(packet.PUBREL, queueID(f.seq), packet.Success)
+	bySeq := func(x, y uint16) int {
+		return cmp.Or(cmp.Compare(b.flights[x].seq, b.flights[y].seq), cmp.Compare(x, y))
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(b.flights), bySeq) {
+		b.sendPubrel(id)
 	}
 }
 
@@ -140,6 +150,9 @@ func (b *outbox) finish(id uint16, f flight, rejected bool) {
 	delete(b.flights, id)
 	s := f.from
 	if s == nil {
+		if n := b.replay.noteOf(id); n != nil {
+			b.replay.journal.remove(n)
+		}
 		return
 	}
 	s.inFlight--

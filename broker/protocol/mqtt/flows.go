@@ -11,18 +11,18 @@ import (
 )
 
 // flowWriter stores the unfinished QoS flows of a durable session. The flows start in the session's record in the meta
-// group. From cluster level 4, the session's first QoS 2 step moves them to a queue group for the rest of the session. A
-// session that never uses QoS 2 therefore never waits for that group.
+// group. From cluster level 4, the session's first QoS 2 step or replay note moves them to a queue group for the rest of the
+// session. A session that needs neither therefore never waits for that group.
 type flowWriter struct {
 	conn   *conn
 	inMeta atomic.Int32 // the number of updates that wait for the meta group
 
 	mu      sync.Mutex
-	group   uint64 // 0 for the meta group; only the connection's goroutine changes it
-	updates uint64 // the number of updates that were sent to the queue group
-	moving  bool
-	held    []heldUpdate // submitted during the move
-	failed  error        // the move has failed, so the location of the flows is unknown
+	group   uint64        // 0 for the meta group
+	updates uint64        // the number of updates that were sent to the queue group
+	moving  chan struct{} // set during the move, and closed at its end
+	held    []heldUpdate  // submitted during the move
+	failed  error         // the move has failed, so the location of the flows is unknown
 }
 
 type heldUpdate struct {
@@ -85,7 +85,7 @@ func (w *flowWriter) submitLocked(u mqttstate.Update, done func(error)) {
 	switch {
 	case w.failed != nil:
 		done(w.failed)
-	case w.moving:
+	case w.moving != nil:
 		w.held = append(w.held, heldUpdate{u, done})
 	case w.group == 0:
 		u.Key, u.Generation = c.key, c.session.generation
@@ -95,11 +95,31 @@ func (w *flowWriter) submitLocked(u mqttstate.Update, done func(error)) {
 			done(err)
 		})
 	default:
-		w.updates++
-		change := u.FlowChange()
-		change.Session, change.Number = queue.FlowSession{Producer: c.session.producer, Generation: c.session.generation}, w.updates
-		c.server.cluster.Flows.Submit(w.group, change, func(r queue.FlowResult, err error) { done(flowError(r, err)) })
+		w.submitToGroup(u.FlowChange(), done)
 	}
+}
+
+func (w *flowWriter) submitToGroup(change queue.FlowChange, done func(error)) {
+	c := w.conn
+	w.updates++
+	change.Session, change.Number = queue.FlowSession{Producer: c.session.producer, Generation: c.session.generation}, w.updates
+	c.server.cluster.Flows.Submit(w.group, change, func(r queue.FlowResult, err error) { done(flowError(r, err)) })
+}
+
+// applyInGroup applies a FlowUpdate that the meta group cannot store. Call moveIfPossible first.
+func (w *flowWriter) applyInGroup(ctx context.Context, change queue.FlowChange) error {
+	outcome := make(chan error, 1)
+	w.mu.Lock()
+	switch {
+	case w.failed != nil:
+		outcome <- w.failed
+	case w.group == 0:
+		outcome <- fmt.Errorf("%w: no queue group can store this session's progress", mqttstate.ErrUnavailable)
+	default:
+		w.submitToGroup(change, func(err error) { outcome <- err })
+	}
+	w.mu.Unlock()
+	return awaitAll(ctx, outcome, 1)
 }
 
 // apply is like submit, but waits for the outcome.
@@ -109,27 +129,52 @@ func (w *flowWriter) apply(ctx context.Context, u mqttstate.Update) error {
 	return awaitAll(ctx, outcome, 1)
 }
 
-// moveIfPossible moves the flows out of the meta group. The connection's goroutine calls it before each QoS 2 step.
+// moveIfPossible moves the flows out of the meta group. It is called before each QoS 2 step and each replay note.
 func (w *flowWriter) moveIfPossible(ctx context.Context) error {
-	if w.group != 0 || !w.conn.server.flowsInGroups() {
+	w.mu.Lock()
+	moved := w.group != 0
+	w.mu.Unlock()
+	if moved || !w.conn.server.flowsInGroups() {
 		return nil
 	}
 	group, ok := w.chooseGroup()
 	if !ok {
 		return nil
 	}
-	w.mu.Lock()
-	w.moving = true
-	w.mu.Unlock()
-	err := onOwnStack(func() error { return w.move(ctx, group) })
+	began, err := w.beginMove(ctx)
+	if !began {
+		return err
+	}
+	err = onOwnStack(func() error { return w.move(ctx, group) })
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.moving, w.group, w.failed = false, group, err
+	close(w.moving)
+	w.moving, w.group, w.failed = nil, group, err
 	for _, h := range w.held {
 		w.submitLocked(h.update, h.done)
 	}
 	w.held = nil
 	return err
+}
+
+// beginMove reports whether the caller must move the flows. If another goroutine is moving them, it waits for that move.
+func (w *flowWriter) beginMove(ctx context.Context) (began bool, _ error) {
+	w.mu.Lock()
+	other := w.moving
+	began = other == nil && w.group == 0
+	if began {
+		w.moving = make(chan struct{})
+	}
+	w.mu.Unlock()
+	if other == nil {
+		return began, nil
+	}
+	select {
+	case <-other:
+		return false, nil
+	case <-ctx.Done():
+		return false, ctx.Err()
+	}
 }
 
 // chooseGroup prefers the group of the session's queue, on which the session depends anyway.

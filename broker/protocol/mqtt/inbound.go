@@ -28,6 +28,7 @@ type incoming struct {
 	convert.Message
 	at time.Time // arrival time; set only if the message has an expiry
 	receipt
+	unrouted *unroutedUpdate // set for a retained message, from before it is stored until it is published
 }
 
 func (c *conn) handlePublish(ctx context.Context, flags uint8, body []byte) error {
@@ -146,7 +147,15 @@ func (c *conn) publish(ctx context.Context, in *incoming, stamp *queue.Stamp) er
 	if in.QoS > 0 && p.Route.Unroutable() {
 		c.acks.markUnroutable(in.tag)
 	}
-	return c.core.Publish(ctx, p, in.tag)
+	p.Finished = nil
+	if in.unrouted != nil {
+		p.Finished = in.unrouted.finish
+	}
+	if err := c.core.Publish(ctx, p, in.tag); err != nil {
+		return err
+	}
+	in.unrouted = nil
+	return nil
 }
 
 // reject handles a routing failure. It returns the error if the connection must close.

@@ -29,6 +29,7 @@ type outbox struct {
 	flights     map[uint16]flight // by packet ID
 	lastLocalID uint16
 	backlog     backlog
+	replay      *replay // nil until a subscription asks for retained messages
 }
 
 // start begins deliveries after CONNACK.
@@ -36,7 +37,7 @@ func (b *outbox) start() {
 	b.mu.Lock()
 	b.resendPubrels()
 	b.mu.Unlock()
-	b.resume(nil)
+	b.resume()
 }
 
 // pause holds back deliveries until resume.
@@ -46,12 +47,12 @@ func (b *outbox) pause() {
 	b.running = false
 }
 
-// resume continues deliveries, starting with the given retained messages.
-func (b *outbox) resume(retained []retainedMessage) {
+// resume continues deliveries.
+func (b *outbox) resume() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.running = true
-	b.backlog.resume(b, retained)
+	b.replay.start()
 	b.pump()
 }
 
@@ -102,11 +103,13 @@ func (b *outbox) pump() {
 	if b.closed {
 		return
 	}
-	retainedSent := false
 	if b.running {
-		retainedSent = b.backlog.sendRetained(b)
+		b.replay.sendOlder()
+		b.backlog.sendHeldUpdates(b)
+		b.replay.sendPage()
+		b.backlog.sendHeld(b)
 	}
-	if retainedSent {
+	if b.running && !b.replay.holdsQueues() {
 		for idle := 0; idle < len(b.sources) && b.hasRoom(); idle++ {
 			b.turn = (b.turn + 1) % len(b.sources)
 			if b.sources[b.turn].sendNext() {
@@ -151,7 +154,10 @@ func (b *outbox) release(ctx context.Context, requeue leader.Answer) (err error)
 		err = unlessFenced(q.sweep(ctx))
 	}
 	if errors.Is(err, leader.ErrNoQueue) {
-		return nil
+		err = nil
+	}
+	if b.replay != nil {
+		err = errors.Join(err, unlessFenced(b.replay.journal.commit(ctx)))
 	}
 	return err
 }

@@ -20,6 +20,8 @@ type item struct {
 	// The other fields belong to PUBLISH.
 	qos         uint8
 	dup, retain bool
+	update      bool // the message was published with the retain flag, and is delivered live
+	replayed    bool // the message comes from the retained store
 	expires     bool
 	expiry      uint32 // in seconds
 	ids         subscriptionIDs
@@ -36,7 +38,8 @@ const itemBytes = 160
 func publishItem(m *convert.Message, g grant, clock leader.TimeSource) item {
 	it := item{
 		kind: packet.PUBLISH, qos: g.qos, retain: g.retain, ids: g.ids, topic: m.Topic, properties: m.Properties, payload: m.Payload,
-		cost: int64(itemBytes + len(m.Topic) + len(m.Properties) + len(m.Payload)),
+		update: m.Retain && m.Direct.Queue == 0,
+		cost:   int64(itemBytes + len(m.Topic) + len(m.Properties) + len(m.Payload)),
 	}
 	if !m.ExpiresAt.IsZero() {
 		it.expires, it.expiry = true, m.Remaining(clock.Now())
@@ -132,10 +135,10 @@ func (o *output) addAlias(p *packet.Publish, topic string) {
 // Written implements socket.Encoder. It counts the deliveries and releases their credit or backlog space.
 func (o *output) Written(items []item) {
 	for len(items) > 0 {
-		from := items[0].from
+		from, replayed := items[0].from, items[0].replayed
 		var messages, redelivered int
 		var bytes int64
-		for ; len(items) > 0 && items[0].from == from; items = items[1:] {
+		for ; len(items) > 0 && items[0].from == from && items[0].replayed == replayed; items = items[1:] {
 			if it := &items[0]; it.kind == packet.PUBLISH {
 				messages, bytes = messages+1, bytes+it.cost
 				if it.dup {
@@ -148,7 +151,11 @@ func (o *output) Written(items []item) {
 			from.written(bytes)
 		} else if messages > 0 {
 			o.conn.core.Count(stats.MQTTQoS0, stats.DeliverNoAck, messages)
-			o.conn.box.written(messages, bytes)
+			if replayed {
+				o.conn.box.replay.written(messages)
+			} else {
+				o.conn.box.written(messages, bytes)
+			}
 		}
 	}
 }

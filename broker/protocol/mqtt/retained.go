@@ -11,63 +11,82 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// maxPendingRetained limits the number of unsent retained messages per client.
-const maxPendingRetained = 1 << 20
+// afterAllTopics sorts after every topic, because UTF-8 never contains this byte.
+const afterAllTopics = "\xff"
 
-// retainedMessage is a retained message for a new subscription.
-type retainedMessage struct {
-	*mqttstate.Retained
-	qos            uint8
-	subscriptionID uint32
+// replayRetained starts to send the retained messages of new subscriptions. The outbox is paused, and SUBACK follows.
+func (c *conn) replayRetained(ctx context.Context, subs []*subscription) error {
+	var searches []*search
+	for _, sub := range subs {
+		s := &search{replayNote: replayNote{kind: noteSearch, filter: sub.filter, options: sub.options, subscriptionID: sub.id}}
+		reliable := c.session.durable && sub.options.QoS() > 0
+		s.journaled = reliable && c.server.flowsInGroups()
+		if reliable && !s.journaled {
+			complete, err := c.enqueueRetained(ctx, s)
+			if err != nil {
+				return err
+			}
+			if complete {
+				continue
+			}
+		}
+		searches = append(searches, s)
+	}
+	if len(searches) == 0 {
+		return nil
+	}
+	r, err := c.box.addSearches(searches)
+	if err != nil {
+		return err
+	}
+	r.awaitFirstPage(ctx)
+	return r.journal.commit(ctx)
 }
 
-func (r retainedMessage) message() convert.Message {
-	m := convert.FromState(&r.Message, true, r.Stored)
-	m.QoS, m.Direct.SubscriptionID = r.qos, r.subscriptionID
-	return m
+// enqueueRetained is used below cluster level 4, where a replay cannot store its progress. It copies the QoS 1 and 2 messages
+// of a search into the session's queue, so that their delivery survives a disconnect. If other messages remain, it returns false
+// and leaves them to the search.
+//
+// It stops at a resource alarm. Waiting would block the connection, and keep the subscriber from draining its queue.
+func (c *conn) enqueueRetained(ctx context.Context, s *search) (complete bool, _ error) {
+	q := mqttstate.RetainedQuery{Filter: s.filter, MaxMessages: pageMessages, MaxBytes: mqttstate.MaxMessageBytes}
+	complete = true
+	for s.enqueuedBelow != afterAllTopics && !c.queueHasAlarm() {
+		page, err := c.readRetained(ctx, q)
+		if err != nil {
+			return false, err
+		}
+		copies := c.newCopier(len(page.Messages))
+		for _, stored := range page.Messages {
+			m, wanted := s.message(stored, c.key.ClientID)
+			if !wanted || m.QoS == 0 {
+				complete = false
+				continue
+			}
+			m.Direct.Queue = c.box.queue.subscriber.Queue.ID
+			if err := copies.send(ctx, &m, nil); err != nil {
+				return false, err
+			}
+		}
+		if err := copies.wait(ctx); err != nil {
+			return false, err
+		}
+		q.From, q.MaxBytes = page.Next, max(q.MaxBytes, page.NeedBytes)
+		s.enqueuedBelow = cmp.Or(page.Next, afterAllTopics)
+	}
+	s.options = s.options&packet.NoLocal | 1 // a QoS 2 exchange that is only in memory could not resume after a reconnect
+	return complete && s.enqueuedBelow == afterAllTopics, nil
 }
 
-// appendRetained appends the retained messages that match a subscription.
-func (c *conn) appendRetained(ctx context.Context, list []retainedMessage, s *subscription) ([]retainedMessage, error) {
-	store := c.server.cluster.Store
+// readRetained reads a page in the connection's virtual host.
+func (c *conn) readRetained(ctx context.Context, q mqttstate.RetainedQuery) (mqttstate.RetainedPage, error) {
+	if err := ctx.Err(); err != nil { // a local read may ignore ctx, and one SUBSCRIBE can cause thousands of reads
+		return mqttstate.RetainedPage{}, err
+	}
 	ctx, cancel := c.client.CallContext(ctx)
 	defer cancel()
-	if err := cmp.Or(ctx.Err(), store.Sync(ctx)); err != nil { // check ctx for each filter, since one SUBSCRIBE can trigger thousands of these searches
-		return list, err
-	}
-	limit := maxPendingRetained - c.box.pendingRetained()
-	for r := range mqttstate.MatchRetained(store, c.key.VHost, s.filter, c.server.node.Clock.Now()) {
-		if len(list) >= limit {
-			return list, packet.Errorf(packet.QuotaExceeded, "more than %d retained messages wait for this client; subscribe to fewer topics", maxPendingRetained)
-		}
-		if r.ClientID != c.key.ClientID || !s.options.Has(packet.NoLocal) {
-			list = append(list, retainedMessage{r, min(r.QoS, s.options.QoS()), s.id})
-		}
-	}
-	return list, nil
-}
-
-// enqueueRetained puts retained messages with QoS 1 or 2 into a durable session's queue, so that they survive a disconnect. It returns the
-// other messages, which the caller sends from memory. During a resource alarm it enqueues nothing, because enqueuing would block the
-// connection until the alarm clears, and a blocked subscriber cannot drain its queue.
-func (c *conn) enqueueRetained(ctx context.Context, list []retainedMessage) (others []retainedMessage, err error) {
-	if !c.session.durable || len(list) == 0 {
-		return list, nil
-	}
-	copies := c.newCopier(len(list))
-	for _, r := range list {
-		if r.qos == 0 || c.queueHasAlarm() {
-			r.qos = min(r.qos, 1) // downgrade QoS 2: a message sent from memory is gone after a reconnect, so its handshake could not resume
-			others = append(others, r)
-			continue
-		}
-		m := r.message()
-		m.Direct.Queue = c.box.queue.subscriber.Queue.ID
-		if err := copies.send(ctx, &m, nil); err != nil {
-			return nil, err
-		}
-	}
-	return others, copies.wait(ctx)
+	q.VHost = c.key.VHost
+	return c.server.cluster.Retained.ReadRetained(ctx, q)
 }
 
 func (c *conn) queueHasAlarm() (blocked bool) {

@@ -21,7 +21,10 @@ type Cluster struct {
 	// TakeOver calls Server.Yield on the other nodes and returns false if any call returns false. It applies its own timeout. TakeOver is
 	// nil if there are no other nodes.
 	TakeOver func(ctx context.Context, vhost, clientID string, rank uint64) bool
-	// CertName selects the user name from a client's certificate. That name is looked up in the mqtt_default_vhosts parameter.
+	// AwaitRouted calls Server.AwaitRouted on the other nodes, within its own timeout. It returns false if any call returns
+	// false. Nil means that there are no other nodes.
+	AwaitRouted func(ctx context.Context, vhost string, filters []string) bool
+	// CertName selects the user name in a client's certificate, for the parameter mqtt_default_vhosts.
 	CertName auth.CertLogin
 	// Flows stores QoS 2 steps in the queue groups. It is required if Store can reach cluster level 4.
 	Flows mqttstate.FlowStore
@@ -41,8 +44,11 @@ type Server struct {
 	feeds   feeds
 	queues  socket.Pool[item]
 
-	open, openWeb    atomic.Int64
-	denials, dropLog auth.Refusals
+	unrouted unroutedUpdates
+	workers  filterWorkers
+
+	open, openWeb               atomic.Int64
+	denials, dropLog, replayLog auth.Refusals
 }
 
 // New returns a Server. Call Close after its listeners have stopped.

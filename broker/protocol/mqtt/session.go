@@ -185,7 +185,10 @@ func (c *conn) resume(ctx context.Context, record *mqttstate.Session, imported *
 		}
 		c.box.put(s)
 	}
-	return c.checkSubscriptions()
+	if err := c.checkSubscriptions(); err != nil {
+		return err
+	}
+	return c.box.restoreReplay(record.Replay)
 }
 
 // update changes the session's record. Changes to QoS flows must use c.flows instead.

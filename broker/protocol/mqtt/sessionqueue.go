@@ -38,7 +38,9 @@ type sessionQueue struct {
 	// floor is the lowest sequence number of a sent message that the queue may still redeliver, or 0 before the first send. Packet IDs are
 	// derived from sequence numbers and wrap around, so an ID can be reused only once the last message that had it is below the floor.
 	floor     uint64
-	nextFloor uint64 // the value that floor takes once the queue has committed the pending acknowledgements
+	nextFloor uint64 // the floor that the next sweep will set
+
+	highest uint64 // the highest sequence number that this connection has sent or discarded
 }
 
 type completion struct {
@@ -139,6 +141,7 @@ func (q *sessionQueue) send(d *leader.Delivery) bool {
 		g.matched, g.qos, dup = true, qos, true
 		delete(q.pinned, d.Seq)
 	}
+	q.highest = max(q.highest, d.Seq)
 	q.lowerFloor(d.Seq)
 	q.source.send(d, &m, g, dup, noted)
 	if noted && q.finished.has(d.Seq) {

@@ -15,17 +15,19 @@ func (s *subscription) asShare() []mqttstate.Share {
 	return []mqttstate.Share{{Name: s.share, Filter: s.filter, Options: uint8(s.options), ID: s.id}}
 }
 
-// joinShare adds the session to a shared subscription. If the session is already a member (old is not nil), it only updates the options. It
-// records the membership before declaring the queue, because a queue without members could be deleted as unused.
-func (c *conn) joinShare(ctx context.Context, old, s *subscription) error {
+// prepareShare gives the session the record and the queue that joinShare needs.
+func (c *conn) prepareShare(ctx context.Context, s *subscription) error {
 	if c.session.generation == 0 {
 		if _, err := c.openRecord(ctx, mqttstate.Open{IfAbsent: true}); err != nil {
 			return err
 		}
 	}
-	if err := c.prepareHandovers(ctx, s); err != nil {
-		return err
-	}
+	return c.prepareHandovers(ctx, s)
+}
+
+// joinShare adds the session to a shared subscription, or updates the options of its existing membership, old. The membership
+// is recorded first, because a shared queue without members is deleted.
+func (c *conn) joinShare(ctx context.Context, old, s *subscription) error {
 	if err := c.update(ctx, mqttstate.Update{Join: s.asShare()}); err != nil {
 		return err
 	}
@@ -34,7 +36,6 @@ func (c *conn) joinShare(ctx context.Context, old, s *subscription) error {
 	} else if err := c.openShare(ctx, s); err != nil {
 		return errors.Join(err, c.update(ctx, mqttstate.Update{Leave: s.asShare()}))
 	}
-	c.box.put(s)
 	return nil
 }
 

@@ -109,6 +109,7 @@ func (s *source) tryAttach(ctx context.Context) error {
 		s.release()
 		return nil
 	}
+	s.box.replay.notify()
 	s.receive(early.items)
 	return nil
 }
@@ -226,8 +227,7 @@ func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, note
 	case !dup && b.expired(m.ExpiresAt), !b.conn.out.fits(&it):
 		s.discard(d, leader.Reject)
 	case g.qos == 0:
-		b.conn.core.TraceDelivery(s.subscriber.Queue.Name, &d.Message, d.Redelivered)
-		b.conn.out.Send(it, 0)
+		s.write(d, &it)
 		s.finished.add(d.Seq)
 		s.settle(d.Seq, leader.Ack)
 		s.credit++
@@ -240,12 +240,18 @@ func (s *source) send(d *leader.Delivery, m *convert.Message, g grant, dup, note
 			it.id = b.localID()
 		}
 		b.addFlight(it.id, flight{from: s, seq: d.Seq, lease: d.Lease, qos: g.qos, held: true, noted: noted})
-		b.conn.core.TraceDelivery(s.subscriber.Queue.Name, &d.Message, d.Redelivered)
-		b.conn.out.Send(it, 0)
+		s.write(d, &it)
 	}
 }
 
-// discard settles a message without sending it, and refunds the message's credit.
+func (s *source) write(d *leader.Delivery, it *item) {
+	b := s.box
+	b.replay.observe(it)
+	b.conn.core.TraceDelivery(s.subscriber.Queue.Name, &d.Message, d.Redelivered)
+	b.conn.out.Send(*it, 0)
+}
+
+// discard settles a message that is not sent, and returns its credit.
 func (s *source) discard(d *leader.Delivery, outcome leader.Answer) {
 	if outcome != leader.Interrupt {
 		s.finished.add(d.Seq)

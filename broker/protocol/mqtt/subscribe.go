@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
+	"sync"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 	"github.com/warrenmq/warren/broker/topicfilter"
@@ -21,27 +24,29 @@ func (c *conn) handleSubscribe(ctx context.Context, p *packet.Subscribe) error {
 		return err
 	}
 	c.box.pause()
-	reply := packet.Suback{Type: packet.SUBACK, ID: p.ID, Reasons: make([]packet.Reason, len(subs))}
-	var retained []retainedMessage
+	reply := packet.Suback{Type: packet.SUBACK, ID: p.ID}
+	var replayed []*subscription
 	var fatal error
-	for i, s := range subs {
-		err := fatal
-		if err == nil {
-			retained, err = c.subscribe(ctx, s, retained)
-		}
-		reply.Reasons[i] = packet.Reason(s.options.QoS())
-		if err != nil {
-			reply.Reasons[i], fatal = reasonOf(err).In(packet.SUBACK), c.subscriptionError(err)
+	for changes := range c.batchFilters(subs) {
+		c.subscribe(ctx, changes, fatal)
+		for _, f := range changes {
+			reason := packet.Reason(f.requested.options.QoS())
+			if f.err != nil {
+				reason, fatal = reasonOf(f.err).In(packet.SUBACK), cmp.Or(fatal, c.subscriptionError(f.err))
+			} else if f.wantsRetained() {
+				replayed = append(replayed, f.requested)
+			}
+			reply.Reasons = append(reply.Reasons, reason)
 		}
 	}
 	if fatal == nil {
-		if retained, err = c.enqueueRetained(ctx, retained); err != nil {
+		if err := c.replayRetained(ctx, replayed); err != nil {
 			return err
 		}
 	}
 	c.out.sendEncoded(reply.Append(nil, c.version))
 	if fatal == nil {
-		c.box.resume(retained)
+		c.box.resume()
 	}
 	return fatal
 }
@@ -71,67 +76,113 @@ func (c *conn) parseFilters(p *packet.Subscribe) ([]*subscription, error) {
 
 // subscriptionError returns err if this failure of one topic filter must close the whole connection, and nil otherwise.
 func (c *conn) subscriptionError(err error) error {
-	if reasonOf(err) == packet.TopicFilterInvalid || (denied(err) && !c.server.cfg.DisconnectOnUnauthorized) {
-		c.deny("subscription", err)
-		return nil
+	if c.isFatal(err) {
+		return err
 	}
-	return err
+	c.deny("subscription", err)
+	return nil
 }
 
-// subscribe adds or replaces one subscription. It appends the subscription's retained messages to the given slice.
-func (c *conn) subscribe(ctx context.Context, s *subscription, retained []retainedMessage) ([]retainedMessage, error) {
-	old := c.box.subs.find(s.share, s.filter)
-	if n := max(len(s.filter), len(c.server.converter.BindingKey(s.filter))); n > topicfilter.MaxLength {
-		return retained, packet.Errorf(packet.TopicFilterInvalid, "topic filter %.64q has %d bytes; the limit is %d", s.filter, n, topicfilter.MaxLength)
+// isFatal reports whether a filter's error closes the connection. err may be nil.
+func (c *conn) isFatal(err error) bool {
+	if err == nil || errors.Is(err, budget.ErrFull) || reasonOf(err) == packet.TopicFilterInvalid {
+		return false
 	}
-	if old == nil && c.box.subs.len() >= maxSubscriptions {
-		return retained, packet.Errorf(packet.QuotaExceeded, "the session has reached its limit of %d subscriptions", maxSubscriptions)
-	}
-	if err := c.checkSubscription(s, auth.Configure, auth.Write, auth.Read); err != nil {
-		return retained, err
-	}
-	if old == nil || old.options != s.options || old.id != s.id {
-		if err := c.replace(ctx, old, s); err != nil {
-			return retained, err
+	return !denied(err) || c.server.cfg.DisconnectOnUnauthorized
+}
+
+// subscribe adds or replaces subscriptions, and sets the error of each change. fatal is the error of an earlier filter that
+// closes the connection, or nil. A new subscription starts before the old one ends, so that no message is missed.
+func (c *conn) subscribe(ctx context.Context, changes []*filterChange, fatal error) {
+	var needed []*filterChange
+	count := c.box.subs.len()
+	for _, f := range changes {
+		f.err = fatal
+		if fatal == nil {
+			f.err = c.prepareSubscription(ctx, f, count)
+		}
+		if c.isFatal(f.err) {
+			fatal = f.err
+		}
+		if f.err == nil && !f.keepsOptions() {
+			needed = append(needed, f)
+			if f.old == nil {
+				count++
+			}
 		}
 	}
-	if s.share != "" || s.options.Has(packet.NoRetained) || (s.options.Has(packet.RetainedIfNew) && old != nil) {
-		return retained, nil
+	c.changeConcurrently(needed, func(f *filterChange) error { return c.startSubscription(ctx, f.old, f.requested) })
+	needed = slices.DeleteFunc(needed, func(f *filterChange) bool { return f.err != nil })
+	c.skipOwnPublishes(ctx, needed)
+	var replaced []*filterChange
+	for _, f := range needed {
+		c.box.put(f.requested)
+		if f.old != nil {
+			f.old.entry.remove()
+			replaced = append(replaced, f)
+		}
 	}
-	return c.appendRetained(ctx, retained, s)
+	c.changeConcurrently(replaced, func(f *filterChange) error { return c.unbind(ctx, f.old, f.requested) })
 }
 
-// replace starts subscription s before ending the old one (which may be nil), so that no message is missed.
-func (c *conn) replace(ctx context.Context, old, s *subscription) (err error) {
+// prepareSubscription checks a change, and takes the steps that concern the whole session and so cannot run concurrently. count
+// is the number of subscriptions before the change.
+func (c *conn) prepareSubscription(ctx context.Context, f *filterChange, count int) error {
+	s := f.requested
+	if n := max(len(s.filter), len(c.server.converter.BindingKey(s.filter))); n > topicfilter.MaxLength {
+		return packet.Errorf(packet.TopicFilterInvalid, "topic filter %.64q has %d bytes; the limit is %d", s.filter, n, topicfilter.MaxLength)
+	}
+	if f.old == nil && count >= maxSubscriptions {
+		return packet.Errorf(packet.QuotaExceeded, "the session has reached its limit of %d subscriptions", maxSubscriptions)
+	}
+	if err := c.checkSubscription(s, auth.Configure, auth.Write, auth.Read); err != nil || f.keepsOptions() {
+		return err
+	}
+	if s.share != "" {
+		return c.prepareShare(ctx, s)
+	}
+	if f.old != nil {
+		if err := c.pinInFlight(ctx); err != nil {
+			return err
+		}
+	}
+	if s.queued {
+		return c.ensureQueue(ctx)
+	}
+	return nil
+}
+
+// startSubscription makes the messages of s reach this connection. old may be nil.
+func (c *conn) startSubscription(ctx context.Context, old, s *subscription) (err error) {
 	switch {
 	case s.share != "":
 		return c.joinShare(ctx, old, s)
-	case old != nil:
-		err = c.pinInFlight(ctx)
+	case s.queued:
+		return c.subscribeQueue(ctx, s)
+	}
+	s.entry, err = c.server.feeds.subscribe(ctx, c, s.filter)
+	return err
+}
+
+// skipOwnPublishes waits until the client's earlier messages have passed through the feed. The feed matches a message when it
+// delivers it, so a new subscription would otherwise get them. The wait is bounded, because an unrelated queue can delay a publish.
+func (c *conn) skipOwnPublishes(ctx context.Context, changes []*filterChange) {
+	i := slices.IndexFunc(changes, func(f *filterChange) bool { return f.requested.entry != nil })
+	if i < 0 || c.publisher == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, core.CatchUpTimeout)
+	defer cancel()
+	err := c.core.AwaitEffects(ctx)
+	if err == nil {
+		err = changes[i].requested.entry.feed.catchUp(ctx)
 	}
 	if err != nil {
-		return err
+		c.log(slog.LevelDebug, "subscribing before the client's earlier messages are delivered", "error", err)
 	}
-	if s.queued {
-		err = c.subscribeQueue(ctx, s)
-	} else {
-		s.entry, err = c.server.feeds.subscribe(ctx, c, s.filter)
-	}
-	if err != nil {
-		return err
-	}
-	c.box.put(s)
-	if old == nil {
-		return nil
-	}
-	old.entry.remove()
-	return c.unbind(ctx, old, s)
 }
 
 func (c *conn) subscribeQueue(ctx context.Context, s *subscription) error {
-	if err := c.ensureQueue(ctx); err != nil {
-		return err
-	}
 	b, err := c.bind(ctx, s, mqttstate.QueueName(c.key.ClientID))
 	s.bindings = []topology.Binding{b}
 	return err
@@ -180,8 +231,9 @@ func (c *conn) declareQueue(ctx context.Context, name string, durable bool) erro
 }
 
 // quotaError maps a failed precondition to Quota Exceeded. When a new queue is declared, the only precondition is the queue limit.
+// A lack of memory keeps its own error, because it does not close the connection.
 func quotaError(err error) error {
-	if errors.Is(err, topology.ErrPreconditionFailed) {
+	if errors.Is(err, topology.ErrPreconditionFailed) && !errors.Is(err, budget.ErrFull) {
 		return packet.Errorf(packet.QuotaExceeded, "%s", core.Classify(err).Text)
 	}
 	return err
@@ -193,14 +245,18 @@ func (c *conn) handleUnsubscribe(ctx context.Context, p *packet.Subscribe) error
 		return err
 	}
 	c.box.pause()
-	reply := packet.Suback{Type: packet.UNSUBACK, ID: p.ID, Reasons: make([]packet.Reason, len(subs))}
+	reply := packet.Suback{Type: packet.UNSUBACK, ID: p.ID}
 	var fatal error
-	for i, named := range subs {
-		s := c.box.subs.find(named.share, named.filter)
-		if s == nil {
-			reply.Reasons[i] = packet.NoSubscriptionExisted
-		} else if err := c.unsubscribe(ctx, s); err != nil {
-			reply.Reasons[i], fatal = reasonOf(err).In(packet.UNSUBACK), cmp.Or(fatal, c.subscriptionError(err))
+	for changes := range c.batchFilters(subs) {
+		c.unsubscribe(ctx, changes)
+		for _, f := range changes {
+			reason := packet.Success
+			if f.old == nil {
+				reason = packet.NoSubscriptionExisted
+			} else if f.err != nil {
+				reason, fatal = reasonOf(f.err).In(packet.UNSUBACK), cmp.Or(fatal, c.subscriptionError(f.err))
+			}
+			reply.Reasons = append(reply.Reasons, reason)
 		}
 	}
 	if c.version != packet.V5 && slices.ContainsFunc(reply.Reasons, packet.Reason.Failed) {
@@ -208,24 +264,33 @@ func (c *conn) handleUnsubscribe(ctx context.Context, p *packet.Subscribe) error
 	}
 	c.out.sendEncoded(reply.Append(nil, c.version))
 	if fatal == nil {
-		c.box.resume(nil)
+		c.box.resume()
 	}
 	return fatal
 }
 
-func (c *conn) unsubscribe(ctx context.Context, s *subscription) error {
-	if s.share != "" {
-		return c.leaveShare(ctx, s)
+// unsubscribe ends subscriptions, and sets the error of each change.
+func (c *conn) unsubscribe(ctx context.Context, changes []*filterChange) {
+	existing := slices.DeleteFunc(slices.Clone(changes), func(f *filterChange) bool { return f.old == nil })
+	pin := sync.OnceValue(func() error { return c.pinInFlight(ctx) })
+	c.changeConcurrently(existing, func(f *filterChange) error {
+		if f.old.share != "" {
+			return c.leaveShare(ctx, f.old)
+		}
+		if err := pin(); err != nil {
+			return err
+		}
+		return c.unbind(ctx, f.old, nil)
+	})
+	ended := make(map[string]bool)
+	for _, f := range existing {
+		if f.err == nil && f.old.share == "" {
+			c.box.remove(f.old)
+			f.old.entry.remove()
+			ended[f.old.filter] = true
+		}
 	}
-	if err := c.pinInFlight(ctx); err != nil {
-		return err
-	}
-	if err := c.unbind(ctx, s, nil); err != nil {
-		return err
-	}
-	c.box.remove(s)
-	s.entry.remove()
-	return nil
+	c.box.cancelSearches(ended)
 }
 
 func (c *conn) leaveFeed() {

@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"sync"
@@ -94,7 +95,7 @@ func (d *Definitions) CheckDefinition(c topology.Command) error {
 		return nil
 	}
 	if err := d.accountsOf(g.vhost).topology.CheckFit(g.bytes); err != nil {
-		return &topology.Error{Kind: topology.ErrPreconditionFailed, Text: fmt.Sprintf("cannot create the %s: %v", g.object, err)}
+		return &topology.Error{Kind: errors.Join(topology.ErrPreconditionFailed, err), Text: fmt.Sprintf("cannot create the %s: %v", g.object, err)}
 	}
 	return nil
 }
@@ -112,7 +113,7 @@ func (d *Definitions) CheckSession(o mqttstate.Open) error {
 		return nil
 	}
 	if err := account.CheckFit(bytes); err != nil {
-		return &topology.Error{Kind: mqttstate.ErrLimit, Text: fmt.Sprintf("cannot create the session: %v", err)}
+		return &topology.Error{Kind: errors.Join(mqttstate.ErrLimit, err), Text: fmt.Sprintf("cannot create the session: %v", err)}
 	}
 	return nil
 }

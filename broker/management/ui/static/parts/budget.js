@@ -19,6 +19,7 @@ const meanings = {
   publishing: "Messages that wait for their commit",
   reading: "Messages that are read for consumers",
   delivering: "Deliveries that are not yet written to their client",
+  replaying: "Retained MQTT messages on their way to a new subscription",
   unacked: "Records of unacknowledged messages",
   caches: "Recently written and read messages",
   queued: "Non-durable queues and indexes of stored messages",

@@ -1,0 +1,273 @@
+package mqtt
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+const (
+	// pageBytes limits the messages of a page. A larger message gets a page of its own size.
+	pageBytes    = 64 << 10
+	pageMessages = 256
+	// journaledPageMessages is lower, because a resumed session looks up each noted message separately.
+	journaledPageMessages = 64
+	// pageReads limits the queries for one page, and so the delay of SUBACK.
+	pageReads = 16
+	// entryBytes is the approximate memory of a page's entry without its contents. It includes entryGrowth.
+	entryBytes = 640
+	// entryGrowth is how many bytes a live update may add to an entry.
+	entryGrowth = 128
+)
+
+// replayPage holds the next retained messages for a client. They are either all resends, or all found by searches.
+type replayPage struct {
+	entries   []*pageEntry // not sent yet
+	free      int64        // the reserved bytes that no message uses
+	needBytes int64        // the size of the message that did not fit
+
+	resends  []*replayNote // the resends that the page covers
+	obsolete []*replayNote // the resends whose message is no longer stored
+	searches []searchProgress
+
+	// See replayorder.go.
+	unordered bool   // a live message that is older than an entry may remain to be sent
+	unrouted  bool   // such a message may not even have reached its queue
+	older     uint64 // the number of messages in the session's queue that precede the page
+	overtaken bool   // a live message has changed or removed an entry
+}
+
+type pageEntry struct {
+	convert.Message
+	maxBytes int         // limits the payload and properties of a live update that replaces the message
+	search   *search     // nil for a resend
+	note     *replayNote // nil unless the message is in the journal
+}
+
+type searchProgress struct {
+	search  *search
+	next    string // where the search continues, or "" if it is complete
+	version uint64 // the version of the store at the read
+}
+
+// readPage reads the next page and makes it the current one. The searches do not advance yet, so the page may be read again.
+func (r *replay) readPage(ctx context.Context, memory *budget.Account) (*replayPage, error) {
+	for limit := int64(pageBytes); ; {
+		if err := r.reserve(ctx, memory, limit+pageMessages*entryBytes); err != nil {
+			return nil, err
+		}
+		var resends []*replayNote
+		var searches []*search
+		r.update(func() {
+			r.phase, resends = replayReading, r.resends[:min(len(r.resends), pageReads)]
+			searches = slices.Clone(r.searches[:min(len(r.searches), pageReads)])
+		})
+		p := &replayPage{free: limit}
+		var err error
+		if len(resends) > 0 {
+			err = p.readResends(ctx, r.box.conn, resends)
+		} else {
+			err = p.readSearches(ctx, r.box.conn, searches)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if len(p.entries) == 0 && p.needBytes > limit {
+			limit = p.needBytes
+			continue
+		}
+		memory.Set(limit - p.free + int64(len(p.entries))*entryBytes)
+		r.update(func() {
+			r.phase, r.page = replayOrdering, p
+			r.dropEntries(func(e *pageEntry) bool { return e.search != nil && e.search.ended })
+			p.unordered = p.unordered && len(p.entries) > 0
+		})
+		return p, nil
+	}
+}
+
+// reserve drops the current page and takes the memory for the next one. It holds no memory while it waits.
+func (r *replay) reserve(ctx context.Context, memory *budget.Account, bytes int64) error {
+	r.update(func() { r.page = nil })
+	memory.Set(0)
+	acquired := memory.TryAcquire(bytes)
+	if acquired {
+		return nil
+	}
+	r.update(func() { r.phase = replayWaiting })
+	return memory.Acquire(ctx, bytes)
+}
+
+// readResends looks up the first messages that follow the same position in the session's queue.
+func (p *replayPage) readResends(ctx context.Context, c *conn, notes []*replayNote) error {
+	p.unordered = true
+	for _, n := range notes {
+		if n.after != notes[0].after || p.free <= 0 {
+			break
+		}
+		q := n.query()
+		q.MaxMessages, q.MaxBytes = 1, p.free
+		result, err := c.readRetained(ctx, q)
+		if err != nil || result.NeedBytes > 0 {
+			p.needBytes = result.NeedBytes
+			return err
+		}
+		p.resends = append(p.resends, n)
+		if len(result.Messages) == 0 {
+			p.obsolete = append(p.obsolete, n)
+		} else if m, _ := n.message(result.Messages[0], c.key.ClientID); digestOf(&m) != n.digest {
+			p.obsolete = append(p.obsolete, n)
+		} else {
+			p.add(&pageEntry{Message: m, note: n}, result.Messages[0])
+		}
+	}
+	return nil
+}
+
+// readSearches continues the searches in order, until the page is full or a search has more to read.
+func (p *replayPage) readSearches(ctx context.Context, c *conn, searches []*search) error {
+	for _, s := range searches {
+		q := s.query()
+		q.MaxMessages, q.MaxBytes = pageMessages-len(p.entries), p.free
+		if s.journaled {
+			q.MaxMessages = journaledPageMessages - len(p.entries)
+		}
+		if q.MaxMessages <= 0 || q.MaxBytes <= 0 {
+			break
+		}
+		result, err := c.readRetained(ctx, q)
+		if err != nil {
+			return err
+		}
+		p.searches = append(p.searches, searchProgress{s, result.Next, result.Version})
+		p.checkOrder(s, &result, c.server.node.Clock.Now())
+		for _, stored := range result.Messages {
+			m, wanted := s.message(stored, c.key.ClientID)
+			if wanted && (m.QoS == 0 || m.Topic >= s.enqueuedBelow) {
+				p.add(&pageEntry{Message: m, search: s}, stored)
+			}
+		}
+		if result.Next != "" {
+			p.needBytes = result.NeedBytes
+			break
+		}
+	}
+	return nil
+}
+
+func (p *replayPage) add(e *pageEntry, stored *mqttstate.Retained) {
+	e.maxBytes = len(e.Payload) + len(e.Properties) + entryGrowth
+	p.entries = append(p.entries, e)
+	p.free -= int64(stored.Size())
+}
+
+// advance moves the replay past a page. It reports whether the journal must be committed before the page is sent.
+func (r *replay) advance(p *replayPage) (noted bool) {
+	r.resends = r.resends[len(p.resends):]
+	for _, n := range p.obsolete {
+		r.replaceResend(n)
+	}
+	var complete []*search
+	for _, progress := range p.searches {
+		s := progress.search
+		if progress.next == "" || s.ended || s.kind == noteLookup {
+			complete = append(complete, s)
+			continue
+		}
+		s.topic = progress.next
+		if p.unordered {
+			s.ordered = progress.version
+		}
+		if s.journaled {
+			r.journal.put(&s.replayNote)
+		}
+	}
+	r.endSearches(func(s *search) bool { return slices.Contains(complete, s) })
+	for _, e := range p.entries {
+		s := e.search
+		if s == nil || !s.journaled {
+			continue
+		}
+		noted = true // even for QoS 0, because the search must not find the message again after a node failure
+		if e.QoS > 0 {
+			e.note = &replayNote{
+				kind: noteSent, options: s.options&packet.NoLocal | packet.Options(e.QoS), subscriptionID: s.subscriptionID, filter: s.filter,
+				topic: strings.Clone(e.Topic), packetID: r.box.localID(), after: r.box.queue.highest, digest: digestOf(&e.Message),
+			}
+			r.journal.put(e.note)
+		}
+	}
+	return noted
+}
+
+// replaceResend handles an unacknowledged message that was replaced or deleted while the client was offline. The client gets
+// the topic's current message instead. With QoS 2, the client may still hold the packet ID, which PUBREL frees.
+func (r *replay) replaceResend(n *replayNote) {
+	if s := r.box.subs.find("", n.filter); s != nil {
+		r.add(&search{journaled: true, replayNote: replayNote{kind: noteLookup, options: s.options, subscriptionID: s.id, filter: n.filter, topic: n.topic}})
+	}
+	if n.options.QoS() < 2 {
+		r.journal.remove(n)
+		return
+	}
+	r.box.addFlight(n.packetID, flight{qos: 2, step: releasing})
+	r.journal.release(n)
+}
+
+func (r *replay) dropEntries(selected func(*pageEntry) bool) {
+	r.page.entries = slices.DeleteFunc(r.page.entries, func(e *pageEntry) bool {
+		drop := selected(e)
+		if drop {
+			r.drop(e)
+		}
+		return drop
+	})
+}
+
+// drop forgets an entry that will not be sent.
+func (r *replay) drop(e *pageEntry) {
+	if e.note != nil {
+		r.journal.remove(e.note)
+	}
+	r.notify()
+}
+
+// sendPage sends as many of the page's messages as the client's window allows.
+func (r *replay) sendPage() {
+	if r == nil || r.phase != replaySending || r.page == nil {
+		return
+	}
+	for p := r.page; len(p.entries) > 0 && (p.entries[0].QoS == 0 || r.box.hasRoom()); p.entries = p.entries[1:] {
+		r.send(p.entries[0])
+	}
+}
+
+func (r *replay) send(e *pageEntry) {
+	b, c := r.box, r.box.conn
+	it := publishItem(&e.Message, directGrant(&e.Message), c.server.node.Clock)
+	it.replayed, it.update, it.dup = true, false, e.search == nil
+	switch {
+	case !it.dup && b.expired(e.ExpiresAt):
+		r.drop(e)
+		return
+	case !c.out.fits(&it):
+		c.client.CountUnsent(stats.UnsentTooLarge)
+		r.drop(e)
+		return
+	case e.note != nil:
+		it.id = e.note.packetID
+	case it.qos > 0:
+		it.id = b.localID()
+	}
+	if it.qos > 0 {
+		b.addFlight(it.id, flight{qos: it.qos})
+	}
+	r.unwritten++
+	c.out.Send(it, 0)
+}

@@ -1,0 +1,105 @@
+package mqtt
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/topicfilter"
+)
+
+// routedTimeout limits one call of AwaitRouted. It is shorter than the timeout of a query between nodes.
+const routedTimeout = time.Second
+
+// unroutedUpdates tracks the retained messages that this node stores, until they have reached their queues.
+//
+// A publisher that does not wait for acknowledgements can store the values 1 and 2 of a topic before value 1 is routed. If a
+// replay sent value 2 at that moment, the subscriber would get value 1 after it. A replay therefore waits for the updates that
+// have been replaced. It need not wait for a topic's latest update, which cannot be older than the stored value.
+type unroutedUpdates struct {
+	mu       sync.Mutex
+	latest   map[topicKey]*unroutedUpdate
+	replaced map[*unroutedUpdate]chan struct{} // the channel is closed when the update finishes
+}
+
+type topicKey struct{ vhost, topic string }
+
+type unroutedUpdate struct {
+	topicKey
+	set *unroutedUpdates
+}
+
+// begin tracks the retained messages of a batch. Call it before they are stored.
+func (s *unroutedUpdates) begin(vhost string, messages []staged) {
+	for i := range messages {
+		if m := &messages[i]; m.Retain {
+			m.unrouted = s.add(topicKey{vhost, m.Topic})
+		}
+	}
+}
+
+func (s *unroutedUpdates) add(key topicKey) *unroutedUpdate {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.latest == nil {
+		s.latest, s.replaced = make(map[topicKey]*unroutedUpdate), make(map[*unroutedUpdate]chan struct{})
+	}
+	if previous := s.latest[key]; previous != nil {
+		s.replaced[previous] = make(chan struct{})
+	}
+	u := &unroutedUpdate{key, s}
+	s.latest[key] = u
+	return u
+}
+
+// finish records that the update has reached its queues, or never will. It is idempotent.
+func (u *unroutedUpdate) finish() {
+	s := u.set
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.latest[u.topicKey] == u {
+		delete(s.latest, u.topicKey)
+	} else if done := s.replaced[u]; done != nil {
+		delete(s.replaced, u)
+		close(done)
+	}
+}
+
+// abandonUnrouted finishes the batch's updates that were not published. b may be nil.
+func (b *batch) abandonUnrouted() {
+	if b == nil {
+		return
+	}
+	for i := range b.messages {
+		if u := b.messages[i].unrouted; u != nil {
+			u.finish()
+		}
+	}
+}
+
+func (s *unroutedUpdates) matchReplaced(vhost string, filters []string) (pending []chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for u, done := range s.replaced {
+		if u.vhost == vhost && slices.ContainsFunc(filters, func(filter string) bool { return topicfilter.Match(filter, u.topic) }) {
+			pending = append(pending, done)
+		}
+	}
+	return pending
+}
+
+// AwaitRouted waits until this node has routed the retained messages that match a filter and were replaced before the call. It
+// returns false if that takes more than a second.
+func (s *Server) AwaitRouted(ctx context.Context, vhost string, filters []string) bool {
+	ctx, cancel := context.WithTimeout(ctx, routedTimeout)
+	defer cancel()
+	for _, done := range s.unrouted.matchReplaced(vhost, filters) {
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
