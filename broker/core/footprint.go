@@ -59,6 +59,14 @@ func (m *TableMemory) Grow(c *Client, bytes int) error {
 	return nil
 }
 
+// Set changes the charge to bytes, even if they do not fit. It is for a table that already exists.
+func (m *TableMemory) Set(c *Client, bytes int) {
+	if change := int64(bytes)/tableStep*tableStep - m.charged; change != 0 {
+		c.footprint.Charge(change)
+		m.charged += change
+	}
+}
+
 // Shrink lowers the charge to bytes.
 func (m *TableMemory) Shrink(c *Client, bytes int) {
 	if less := m.charged - int64(bytes)/tableStep*tableStep; less > 0 {

@@ -26,6 +26,8 @@ type outbox struct {
 	closed  bool
 	counted bool // whether the metrics count this client as a subscriber
 
+	subsMemory core.TableMemory // the charge for subs; used only by the connection's goroutine
+
 	flights     map[uint16]flight // by packet ID
 	lastLocalID uint16
 	backlog     backlog
@@ -37,8 +39,12 @@ func (b *outbox) start() {
 	b.mu.Lock()
 	b.resendPubrels()
 	b.mu.Unlock()
+	b.chargeSubscriptions()
 	b.resume()
 }
+
+// chargeSubscriptions makes the memory budget reflect the current subscriptions.
+func (b *outbox) chargeSubscriptions() { b.subsMemory.Set(b.conn.client, b.subs.bytes) }
 
 // pause holds back deliveries until resume.
 func (b *outbox) pause() {

@@ -264,6 +264,27 @@ func TestSubscriptionThatDoesNotFitKeepsTheConnection(t *testing.T) {
 	})
 }
 
+func TestFeedSubscriptionsAreChargedToTheBudget(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.coreCfg.Memory = budget.New(256 << 10)
+		p := &packet.Subscribe{Type: packet.SUBSCRIBE, ID: 1}
+		for i := range 400 {
+			p.Filters = append(p.Filters, packet.Filter{Filter: fmt.Sprint("a/", i)})
+		}
+		charged := func() int64 { return r.coreCfg.Memory.Status().Uses[budget.Connections].Bytes }
+		c := r.connect(v5, mc.Clean("c"))
+		before := charged()
+		if reasons := c.send(p).next().Reasons; reasons[0] != packet.Success || reasons[399] != packet.QuotaExceeded {
+			t.Errorf("SUBACK has %v", reasons)
+		}
+		p.Type = packet.UNSUBSCRIBE
+		c.send(p).next()
+		if charged() != before {
+			t.Errorf("%d bytes are charged, want %d", charged(), before)
+		}
+	})
+}
+
 func TestSubscriptionMissesTheClientsEarlierPublish(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.subscriber(v5, mc.Clean("watcher"), "a", 0)

@@ -95,11 +95,12 @@ func (c *conn) isFatal(err error) bool {
 // closes the connection, or nil. A new subscription starts before the old one ends, so that no message is missed.
 func (c *conn) subscribe(ctx context.Context, changes []*filterChange, fatal error) {
 	var needed []*filterChange
-	count := c.box.subs.len()
+	defer c.box.chargeSubscriptions()
+	count, bytes := c.box.subs.len(), c.box.subs.bytes
 	for _, f := range changes {
 		f.err = fatal
 		if fatal == nil {
-			f.err = c.prepareSubscription(ctx, f, count)
+			f.err = c.prepareSubscription(ctx, f, count, bytes)
 		}
 		if c.isFatal(f.err) {
 			fatal = f.err
@@ -107,7 +108,7 @@ func (c *conn) subscribe(ctx context.Context, changes []*filterChange, fatal err
 		if f.err == nil && !f.keepsOptions() {
 			needed = append(needed, f)
 			if f.old == nil {
-				count++
+				count, bytes = count+1, bytes+f.requested.memory()
 			}
 		}
 	}
@@ -126,8 +127,8 @@ func (c *conn) subscribe(ctx context.Context, changes []*filterChange, fatal err
 }
 
 // prepareSubscription checks a change, and takes the steps that concern the whole session and so cannot run concurrently. count
-// is the number of subscriptions before the change.
-func (c *conn) prepareSubscription(ctx context.Context, f *filterChange, count int) error {
+// and bytes are the number and the memory of the subscriptions before the change.
+func (c *conn) prepareSubscription(ctx context.Context, f *filterChange, count, bytes int) error {
 	s := f.requested
 	if n := max(len(s.filter), len(c.server.converter.BindingKey(s.filter))); n > topicfilter.MaxLength {
 		return packet.Errorf(packet.TopicFilterInvalid, "topic filter %.64q has %d bytes; the limit is %d", s.filter, n, topicfilter.MaxLength)
@@ -137,6 +138,11 @@ func (c *conn) prepareSubscription(ctx context.Context, f *filterChange, count i
 	}
 	if err := c.checkSubscription(s, auth.Configure, auth.Write, auth.Read); err != nil || f.keepsOptions() {
 		return err
+	}
+	if f.old == nil {
+		if err := c.box.subsMemory.Grow(c.client, bytes+s.memory()); err != nil {
+			return err
+		}
 	}
 	if s.share != "" {
 		return c.prepareShare(ctx, s)
@@ -291,6 +297,7 @@ func (c *conn) unsubscribe(ctx context.Context, changes []*filterChange) {
 		}
 	}
 	c.box.cancelSearches(ended)
+	c.box.chargeSubscriptions()
 }
 
 func (c *conn) leaveFeed() {

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"iter"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
@@ -23,7 +24,13 @@ type subscription struct {
 	source   *source // set for a shared subscription
 }
 
-// subscriptionIDs is a list of MQTT 5.0 Subscription Identifiers. A list with one element needs no allocation.
+// memory estimates the bytes of a subscription, with its nodes in the filter trees of the connection and the feed.
+func (s *subscription) memory() int {
+	const baseBytes, levelBytes = 768, 512
+	return baseBytes + len(s.share) + 2*len(s.filter) + levelBytes*strings.Count(s.filter, "/")
+}
+
+// subscriptionIDs lists subscription identifiers, without allocating for the first.
 type subscriptionIDs struct {
 	first uint32
 	more  []uint32
@@ -78,6 +85,7 @@ const (
 type subscriptions struct {
 	plain, shared []*subscription
 	index         *topicfilter.Filters[*subscription] // index of the non-shared subscriptions; nil while there are only a few
+	bytes         int                                 // estimated memory
 }
 
 func (t *subscriptions) len() int { return len(t.plain) + len(t.shared) }
@@ -114,6 +122,7 @@ func (t *subscriptions) put(s *subscription) {
 	}
 	list := t.list(s.share)
 	*list = append(*list, s)
+	t.bytes += s.memory()
 	switch {
 	case s.share != "":
 	case t.index != nil:
@@ -129,6 +138,7 @@ func (t *subscriptions) put(s *subscription) {
 func (t *subscriptions) remove(s *subscription) {
 	list := t.list(s.share)
 	*list = slices.DeleteFunc(*list, func(other *subscription) bool { return other == s })
+	t.bytes -= s.memory()
 	if s.share == "" && t.index != nil {
 		t.index.Delete(s.filter)
 	}
