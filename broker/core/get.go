@@ -3,6 +3,7 @@ package core
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/inflight"
 )
@@ -31,7 +32,7 @@ func (s *Session) NewGet(ctx context.Context, name string, noAck bool) *PendingG
 
 // Get takes the next message of a queue, and waits for memory if necessary. ok is false if no message is ready.
 func (s *Session) Get(ctx context.Context, name string, noAck bool) (f Fetched, ok bool, err error) {
-	return s.NewGet(ctx, name, noAck).Await(ctx)
+	return s.NewGet(ctx, name, noAck).Await(ctx, nil)
 }
 
 // Try takes the next message. ok is false if none is ready. After ErrAwaitsMemory, the client is woken once the memory is
@@ -59,8 +60,9 @@ func (g *PendingGet) Try(ctx context.Context) (f Fetched, ok bool, err error) {
 	return f, ok, err
 }
 
-// Await is like Try, but blocks while there is no memory. If ctx ends first, it cancels the get.
-func (g *PendingGet) Await(ctx context.Context) (f Fetched, ok bool, err error) {
+// Await is like Try, but blocks while there is no memory. It cancels the get if ctx ends or the timeout fires first. After
+// the timeout, which may be nil, the error is ErrAwaitsMemory.
+func (g *PendingGet) Await(ctx context.Context, timeout <-chan time.Time) (f Fetched, ok bool, err error) {
 	for {
 		f, ok, err = g.Try(ctx)
 		if !errors.Is(err, ErrAwaitsMemory) {
@@ -68,6 +70,9 @@ func (g *PendingGet) Await(ctx context.Context) (f Fetched, ok bool, err error) 
 		}
 		select {
 		case <-g.reserved:
+		case <-timeout:
+			g.Cancel()
+			return f, false, err
 		case <-ctx.Done():
 			g.Cancel()
 			return f, false, &Error{Kind: ResourceError, Text: err.Error(), Cause: ctx.Err()}

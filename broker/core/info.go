@@ -99,6 +99,8 @@ type ConsumerInfo struct {
 	Active     bool           // false while another consumer is the queue's single active consumer
 	Filter     string         // x-filter
 	Browse     bool
+
+	WaitingForMemory bool // the next delivery does not fit in the node's memory budget
 }
 
 // Connections returns the named open connection. If name is "", it returns all open connections, sorted by name.
@@ -203,7 +205,7 @@ func (b *Broker) Consumers() (list []ConsumerInfo) {
 			list = append(list, ConsumerInfo{
 				Connection: &c.Info, Channel: k.session.options.Channel, Queue: k.Queue.ID, Tag: k.Tag, NoAck: k.NoAck || k.Presettled,
 				Exclusive: k.Exclusive, Prefetch: k.Prefetch, Timeout: k.Timeout, Arguments: k.Arguments, Active: k.sub.Active(),
-				Filter: filter, Browse: k.Browse,
+				Filter: filter, Browse: k.Browse, WaitingForMemory: k.Memory.Waiting(),
 			})
 		}
 	}

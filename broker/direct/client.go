@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
@@ -89,7 +90,21 @@ func (c *Client) Get(queue string, noAck bool) (m Message, ok bool, err error) {
 	if err := c.gets.Check(noAck); err != nil {
 		return m, false, c.explain(err)
 	}
-	f, ok, err := c.session.Get(c.ctx, queue, noAck)
+	return c.fetched(c.session.Get(c.ctx, queue, noAck))
+}
+
+// GetWithin is like Get, but limits the wait for the node's memory budget. If the time runs out, it returns core.ErrAwaitsMemory.
+// The client remains usable after that error.
+func (c *Client) GetWithin(wait time.Duration, queue string, noAck bool) (m Message, ok bool, err error) {
+	f, ok, err := c.session.NewGet(c.ctx, queue, noAck).Await(c.ctx, time.After(wait))
+	if errors.Is(err, core.ErrAwaitsMemory) {
+		return m, false, err
+	}
+	return c.fetched(f, ok, err)
+}
+
+// fetched converts the result of a get, and records the message if it needs a settlement.
+func (c *Client) fetched(f core.Fetched, ok bool, err error) (m Message, _ bool, _ error) {
 	if err != nil {
 		return m, false, c.explain(err)
 	}

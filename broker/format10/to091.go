@@ -30,6 +30,7 @@ func To091(m *queue.Message, maxPropertyBytes int) {
 	m.Extensions = m.Extensions.Without(queue.ExtensionAMQP10)
 	if s.form == dataSections {
 		m.Body = concatenate(m.Body)
+		m.Extensions = append(queue.Extensions(nil), m.Extensions...) // the copy lets the buffer with the original body be freed
 	}
 }
 

@@ -65,26 +65,38 @@ func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s Sight, er
 			scanned++
 			m := &page[i]
 			b.After = m.Number
-			m.Message, _, err = e.store.Message(&m.Item)
+			matches, err := e.readBrowsed(m, &b)
 			if err != nil {
 				if e.settledMeanwhile(id, m, b.Letters) {
 					continue
 				}
 				return s, err
 			}
-			if b.Match != nil && !b.Match(&m.Message) {
+			if !matches {
 				continue
 			}
-			m.Message = message.Converted(&m.Message) // convert before truncating the body
-			m.BodyBytes = len(m.Message.Body)
-			m.Message.Body = m.Message.Body[:min(b.Bytes, m.BodyBytes)]
 			bytes += m.Message.PayloadSize()
 			s.Messages = append(s.Messages, *m)
 		}
 	}
 }
 
-// settledMeanwhile reports whether a message has left the queue since it was listed. If so, a failure to read it is not an error.
+// readBrowsed reads a message. If the message matches, a truncated copy is stored in m.
+func (e *Engine) readBrowsed(m *Browsed, b *Browse) (matches bool, err error) {
+	e.browsing <- struct{}{}
+	defer func() { <-e.browsing }()
+	whole, _, err := e.store.Message(&m.Item)
+	if err != nil || (b.Match != nil && !b.Match(&whole)) {
+		return false, err
+	}
+	m.Message = message.Converted(&whole) // convert before truncating the body
+	m.BodyBytes = len(m.Message.Body)
+	m.Message.Body = m.Message.Body[:min(b.Bytes, m.BodyBytes)]
+	m.Message.Detach(nil)
+	return true, nil
+}
+
+// settledMeanwhile reports whether a message was removed after it was listed, which would explain a failed read.
 func (e *Engine) settledMeanwhile(id queue.ID, m *Browsed, dead bool) (gone bool) {
 	e.cfg.Log.Locked(func(s *queue.State) {
 		sq := s.Queue(id)

@@ -19,7 +19,9 @@ type Engine struct {
 	cfg  Config
 	loop *loop.Loop
 
-	// Only Run's goroutine may use the remaining fields, except for any atomic values in them.
+	browsing chan struct{} // holds a value while a Browse has a whole message in memory, so that only one does
+
+	// Except for their atomic values, the remaining fields belong to the goroutine of Run.
 	queues     map[queue.ID]*queueRuntime
 	edges      map[EdgeID]*attachment
 	dirty      map[queue.ID]struct{} // queues scheduled for processing
@@ -48,6 +50,7 @@ func New(cfg Config) *Engine {
 	cfg = cfg.withDefaults()
 	e := &Engine{
 		cfg:        cfg,
+		browsing:   make(chan struct{}, 1),
 		loop:       loop.New(cfg.Logger, ErrNotLeading),
 		queues:     make(map[queue.ID]*queueRuntime),
 		edges:      make(map[EdgeID]*attachment),
@@ -60,7 +63,7 @@ func New(cfg Config) *Engine {
 	e.store = store.NewReader(cfg.Log, e.loop)
 	e.trackerEnv = tracker.Env{Loop: e.loop, Memory: cfg.Memory, Store: e.store, Batch: batch, Now: now, CountReturns: cfg.CountReturns}
 	e.dispatchEnv = dispatch.Env{Loop: e.loop, Store: e.store, Now: now, Filters: cfg.Filters}
-	e.deadLetterEnv = dlx.Env{Loop: e.loop, Store: e.store, Batch: batch, Router: &e.router}
+	e.deadLetterEnv = dlx.Env{Loop: e.loop, Store: e.store, Batch: batch, Router: &e.router, Memory: cfg.Memory}
 	e.releaser = schedule.NewReleaser(e.loop, cfg.Log, now, cfg.Releases, e.touched)
 	e.txs = txn.Manager{Loop: e.loop, Log: cfg.Log, Store: e.store, Batch: batch, Host: txHost{e}, Peers: cfg.TxPeers}
 	e.stats = statistics{log: cfg.Log, queues: e.queues}
@@ -189,6 +192,7 @@ func (e *Engine) forget(q *queueRuntime) {
 	delete(e.dirty, q.id)
 	q.msgs.Close()
 	e.loop.Cancel(&q.timer)
+	q.deadLetters.Close()
 	q.dismiss()
 }
 

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"slices"
@@ -46,8 +47,8 @@ func (e *Engine) Heads(ctx context.Context, ids []queue.ID) (heads []Head, err e
 		if ctx.Err() != nil {
 			break
 		}
-		if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // skip an unreadable message: it was just settled, or the error will be reported when it is delivered
-			heads = append(heads, Head{f.queue, m.Properties})
+		if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // ignore errors: the message was just settled, or its delivery will report them
+			heads = append(heads, Head{f.queue, bytes.Clone(m.Properties)}) // the copy lets the log entry be freed
 		}
 	}
 	return heads, err

@@ -161,6 +161,7 @@ func (o *operation) send(q *queueRuntime, d Dead, it *queue.Item, begin func(byt
 		return false
 	}
 	begin(len(m.Body))
+	m.Unpin()
 	size := m.PayloadSize()
 	o.inFlight++
 	o.bytes += size

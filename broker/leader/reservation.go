@@ -290,4 +290,7 @@ func (e *Engine) releaseMemory() {
 	for _, at := range e.edges {
 		at.memory.close()
 	}
+	for _, q := range e.queues {
+		q.deadLetters.Close()
+	}
 }

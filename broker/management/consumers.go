@@ -28,6 +28,8 @@ type Consumer struct {
 	Arguments      map[string]any `json:"arguments"`
 	Filter         string         `json:"filter"` // x-filter; empty: none
 	Browse         bool           `json:"browse"` // the consumer reads without removing messages
+
+	WaitingForMemory bool `json:"waiting_for_memory,omitempty"` // the next delivery does not fit in the node's memory budget
 }
 
 // names returns the fields matched by the "name" query parameter.
@@ -57,6 +59,7 @@ func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *core
 	c := Consumer{
 		Queue: QueueName{q.Name, q.VHost}, Tag: i.Tag, Timeout: i.Timeout.Milliseconds(), Exclusive: i.Exclusive, AckRequired: !i.NoAck,
 		Prefetch: i.Prefetch, Active: true, ActivityStatus: "up", Arguments: message.JSONTable(i.Arguments), Filter: i.Filter, Browse: i.Browse,
+		WaitingForMemory: i.WaitingForMemory,
 		ChannelDetails: ChannelDetails{
 			Number: i.Channel, User: i.Connection.User, ConnectionName: i.Connection.Name, Node: node,
 		},

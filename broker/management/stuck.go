@@ -54,6 +54,8 @@ type stuckJSON struct {
 	Transactional  []stuckChannel      `json:"transactional"`
 	ChurnRate      float64             `json:"turnover" renamed:"connection_churn_rate"` // connections opened and closed per second; 0 if below minChurnRate
 	Recent         []recentConnections `json:"newcomers" renamed:"recent_connections"`
+
+	WaitingForMemory []Consumer `json:"waiting_for_memory,omitempty"`
 }
 
 type stuckClient struct {
@@ -128,6 +130,7 @@ func (j *stuckJSON) add(part *stuckJSON) {
 	j.Transactional = append(j.Transactional, part.Transactional...)
 	j.ChurnRate += part.ChurnRate
 	j.Recent = append(j.Recent, part.Recent...)
+	j.WaitingForMemory = append(j.WaitingForMemory, part.WaitingForMemory...)
 }
 
 // cut truncates each category to its worst entries.
@@ -138,6 +141,7 @@ func (j *stuckJSON) cut() {
 	worst(&j.Unacknowledged, &j.Unconsumed, &j.Undelivered, &j.Paused)
 	worst(&j.Unroutable, &j.Transactional)
 	worst(&j.Recent)
+	worst(&j.WaitingForMemory)
 }
 
 // mergeByOrigin merges the entries with the same user and host.
@@ -167,7 +171,9 @@ func worst[T interface{ rank() (float64, string) }](lists ...*[]T) {
 
 func (c stuckClient) rank() (float64, string) { return 0, c.Name }
 
-// rank returns the queue's severity and name. The severity is the number of additional replicas needed for a majority.
+func (c Consumer) rank() (float64, string) { return 0, c.ChannelDetails.ConnectionName + " " + c.Tag }
+
+// rank orders a queue by the number of replicas that must return before it can elect a leader.
 func (q leaderlessQueue) rank() (float64, string) {
 	return float64(len(q.Members)/2 + 1 - len(q.Online)), q.VHost + "/" + q.Name
 }
@@ -237,6 +243,11 @@ func (s *stuckAPI) localStuck(ctx context.Context, req *nodequery.Request) (j st
 		}
 		if c.Transactional {
 			j.Transactional = append(j.Transactional, channel)
+		}
+	}
+	for _, c := range s.local.Consumers("") {
+		if c.WaitingForMemory && (req.Name == "" || req.Name == c.ChannelDetails.User) {
+			j.WaitingForMemory = append(j.WaitingForMemory, c)
 		}
 	}
 	churn := s.observer.Totals(ctx, &stats.Ranges{}).Churn

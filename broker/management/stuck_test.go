@@ -114,3 +114,16 @@ func TestReportOfStuckClientsIsLimitedInSize(t *testing.T) {
 		t.Errorf("nodes sent %d bytes", w.told)
 	}
 }
+
+func TestStuckReportListsTheUsersConsumersThatWaitForMemory(t *testing.T) {
+	w := stalled(t)
+	w.consumers = []Consumer{
+		{Tag: "running", ChannelDetails: ChannelDetails{User: "clerk"}},
+		{Tag: "own", ChannelDetails: ChannelDetails{User: "clerk"}, WaitingForMemory: true},
+		{Tag: "foreign", ChannelDetails: ChannelDetails{User: "boss"}, WaitingForMemory: true},
+	}
+	body := w.as("clerk", "GET /api/warren/stuck").Body.String()
+	if strings.Count(body, `"consumer_tag"`) != 1 || !strings.Contains(body, `"consumer_tag":"own"`) {
+		t.Errorf("got %s, want only the consumer with the tag own", body)
+	}
+}

@@ -16,3 +16,8 @@ type (
 
 // DeliveryMemoryOf returns the DeliveryMemory that a context carries, or nil.
 func DeliveryMemoryOf(ctx context.Context) *DeliveryMemory { return inflight.HolderOf(ctx) }
+
+// NewDeliveryMemory returns the DeliveryMemory for a consumer that has no client connection.
+func NewDeliveryMemory(m *Memory, vhost string) *DeliveryMemory {
+	return inflight.NewHolder(m, vhost, 1)
+}

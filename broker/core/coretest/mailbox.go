@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/inflight"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
@@ -25,6 +27,7 @@ type mailbox struct {
 
 // sub is a consumer, or the owner of a message fetched with basic.get.
 type sub struct {
+	memory   *inflight.Holder
 	q        *mailbox
 	consumer leader.Consumer
 	sink     core.Deliveries // nil for basic.get
@@ -63,7 +66,10 @@ func (q *mailbox) dispatch() {
 			best.held[d.Seq] = d
 		}
 		sink := best.sink
-		q.b.later(func() { sink.Deliver([]leader.Delivery{d}) })
+		q.b.later(func() {
+			best.memory.Arrive(1, d.Cost(), new(atomic.Int64))
+			sink.Deliver([]leader.Delivery{d})
+		})
 	}
 }
 
@@ -94,7 +100,7 @@ func (q *mailbox) unused() {
 }
 
 // Subscribe adds a consumer.
-func (b *Broker) Subscribe(_ context.Context, id queue.ID, c leader.Consumer, sink core.Deliveries) (core.Subscription, error) {
+func (b *Broker) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink core.Deliveries) (core.Subscription, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	q := b.queues[id]
@@ -108,13 +114,13 @@ func (b *Broker) Subscribe(_ context.Context, id queue.ID, c leader.Consumer, si
 	}
 	s := &sub{q: q, consumer: c, sink: sink, messages: c.Messages, bytes: c.Bytes, held: make(map[uint64]leader.Delivery), active: true}
 	q.subs = append(q.subs, s)
-	q.used = true
+	q.used, s.memory = true, inflight.HolderOf(ctx)
 	q.dispatch()
 	return handle{b, s}, nil
 }
 
 // Get takes one message.
-func (b *Broker) Get(_ context.Context, id queue.ID, noAck bool) (d leader.Delivery, remaining uint64, held core.Subscription, ok bool, err error) {
+func (b *Broker) Get(ctx context.Context, id queue.ID, noAck bool) (d leader.Delivery, remaining uint64, held core.Subscription, ok bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	q := b.queues[id]
@@ -125,6 +131,12 @@ func (b *Broker) Get(_ context.Context, id queue.ID, noAck bool) (d leader.Deliv
 		return d, 0, nil, false, nil
 	}
 	d = q.ready[0]
+	memory := inflight.HolderOf(ctx)
+	reserved := memory.TryReserve(d.Cost(), d.Cost())
+	if reserved == 0 {
+		return leader.Delivery{}, 0, nil, false, &inflight.Shortage{Cost: d.Cost()}
+	}
+	memory.Arrive(1, d.Cost(), new(atomic.Int64))
 	q.ready = q.ready[1:]
 	if noAck {
 		return d, uint64(len(q.ready)), nil, true, nil

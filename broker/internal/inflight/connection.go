@@ -10,6 +10,7 @@
 package inflight
 
 import (
+	"math"
 	"slices"
 	"sync"
 
@@ -49,6 +50,14 @@ func NewConnection(b *budget.Budget, vhost string) *Connection {
 	return &Connection{budget: b, vhost: vhost, limit: b.Status().Limit / connectionShare}
 }
 
+// NewHolder returns a Holder that belongs to no connection. The caller must finish with ReleaseAll and End.
+func NewHolder(b *budget.Budget, vhost string, copies int64) *Holder {
+	if b == nil {
+		return nil
+	}
+	return (&Connection{budget: b, vhost: vhost, limit: math.MaxInt64}).Holder(copies)
+}
+
 // Holder returns a new Holder. The argument is the number of copies of each message that will be in memory at once.
 func (c *Connection) Holder(copies int64) *Holder {
 	if c == nil {
@@ -65,16 +74,6 @@ func (c *Connection) Sent(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.sent += int64(n)
-}
-
-// Waiting reports whether any Holder waits for memory.
-func (c *Connection) Waiting() bool {
-	if c == nil {
-		return false
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.requested > 0 || len(c.postponed) > 0
 }
 
 // Close releases the memory of all Holders, and drops their requests.

@@ -149,6 +149,16 @@ func (h *Holder) Reserve(cost int64, granted func()) {
 	h.afterRelease()
 }
 
+// Waiting reports whether the Holder waits for a reservation.
+func (h *Holder) Waiting() bool {
+	if h == nil {
+		return false
+	}
+	h.c.mu.Lock()
+	defer h.c.mu.Unlock()
+	return h.request != nil
+}
+
 // Unreserve frees the unused part of the reservation, or stops waiting for the reservation.
 func (h *Holder) Unreserve() {
 	if h == nil {

@@ -139,6 +139,12 @@ func (ch *channel) complete(ctx context.Context, body []byte) error {
 	c.state = contentNone
 	err := ch.publish(ctx, body)
 	ch.c.publication.Message.Body = nil
+	if err == nil && len(body) >= maxResponseBytes && ch.c.publication.Returned() {
+		// The reader must wait anyway until this much output is written. Waiting here keeps the returned message in the budget.
+		c.body = nil
+		ch.c.client.Flush()
+		ch.c.out.awaitRoom(ctx)
+	}
 	ch.c.client.ReleasePartial(&c.reserved)
 	c.capacity = 0
 	if cap(c.body) <= bodyKept && cap(c.body) > cap(ch.c.spareBody) {

@@ -45,7 +45,7 @@ func (ch *channel) finishGetBefore(ctx context.Context, next wire.Method) error 
 	case *wire.BasicNack, *wire.BasicReject, *wire.BasicCancelOk, *wire.ChannelClose:
 		return nil
 	}
-	return causedBy(new(wire.BasicGet), ch.respondToGet(ch.waitingGet.Await(ctx)))
+	return causedBy(new(wire.BasicGet), ch.respondToGet(ch.waitingGet.Await(ctx, nil)))
 }
 
 func (ch *channel) cancelGet() {

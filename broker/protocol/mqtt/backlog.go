@@ -21,13 +21,13 @@ type backlog struct {
 	bytes      int64
 	progressed time.Time // when the last write ended, or the backlog became nonempty
 	dropped    uint64
+	memory     feedMemory
 
 	held []item // feed messages that wait until feedFlows returns true
 }
 
-// offer passes the client a message from the node's shared QoS 0 feed, and reports whether it was accepted. The message is skipped if no
-// subscription matches, the session's queue will deliver it, it is too large, or the client reads too slowly.
-func (b *outbox) offer(m *convert.Message, now time.Time) bool {
+// offer sends a message from the feed, if it is for this client and the client keeps up, and reports whether it did.
+func (b *outbox) offer(m *convert.Message, shared *sharedPayload, now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c, l := b.conn, &b.backlog
@@ -42,10 +42,13 @@ func (b *outbox) offer(m *convert.Message, now time.Time) bool {
 	}
 	limit := c.server.cfg.MailboxSoftLimit
 	stalled := limit > 0 && l.messages >= limit && b.feedFlows() && now.Sub(l.progressed) > busyAfter
-	if l.bytes > maxBacklogBytes || stalled {
+	busy := l.messages > 0 && now.Sub(l.progressed) > busyAfter
+	fits := l.bytes <= maxBacklogBytes && !stalled && l.memory.hold(c.server.node.Memory, c.client.Info.VHost, &it, shared, busy)
+	if !fits {
 		c.server.node.Stats.AddDeadLetters(stats.MQTTQoS0, stats.Disabled, stats.MaxLen, 1)
 		if l.dropped == 0 {
-			c.server.dropLog.Log(c.client.Logger(), "dropping QoS 0 messages for an MQTT client that reads too slowly", "client_id", c.key.ClientID)
+			c.server.dropLog.Log(c.client.Logger(), "dropping QoS 0 messages for an MQTT client that reads too slowly", "client_id", c.key.ClientID,
+				"memory_budget_used_up", l.bytes <= maxBacklogBytes && !stalled)
 		}
 		l.dropped++
 		return false
@@ -103,6 +106,7 @@ func (b *outbox) written(messages int, bytes int64) {
 	defer b.mu.Unlock()
 	l := &b.backlog
 	l.messages, l.bytes = l.messages-messages, l.bytes-bytes
+	l.memory.release(bytes)
 	if l.messages > 0 {
 		l.progressed = time.Now()
 	}

@@ -143,18 +143,20 @@ func (f *feed) Deliver(ds []leader.Delivery) {
 	var bytes int64
 	for i := range ds {
 		bytes += ds[i].Cost()
+		shared := sharePayload(f.server.node.Memory, f.vhost, ds[i].Cost())
 		m, now := f.decoder.Decode(&ds[i].Message), time.Now()
 		f.serial++
 		f.filters.Match(m.Topic, func(list *[]*feedEntry) {
 			for _, e := range *list {
 				if c := e.conn; c.feedSerial != f.serial {
 					c.feedSerial = f.serial
-					if c.box.offer(&m, now) {
+					if c.box.offer(&m, shared, now) {
 						c.core.TraceDelivery(f.queue.Name, &ds[i].Message, false)
 					}
 				}
 			}
 		})
+		shared.release()
 	}
 	f.sub.Credit(0, bytes)
 }

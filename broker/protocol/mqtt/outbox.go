@@ -134,6 +134,7 @@ func (b *outbox) close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.closed, b.running = true, false
+	b.backlog.memory.close()
 	b.countSubscriber()
 }
 

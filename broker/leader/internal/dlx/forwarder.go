@@ -3,6 +3,7 @@ package dlx
 import (
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/leader/internal/control"
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/leader/internal/store"
@@ -29,6 +30,7 @@ type Env struct {
 	Store  *store.Reader
 	Batch  *control.Batch
 	Router Router
+	Memory *budget.Budget // nil means unlimited
 }
 
 // Router sends messages to their targets.
@@ -77,6 +79,7 @@ type Forwarder struct {
 	host     Host
 	id       queue.ID
 	settings *queue.Settings
+	memory   memory
 
 	pending     uint64 // number of pending messages in the state machine
 	after       uint64 // number of the latest dead-lettered message that was sent
@@ -138,6 +141,7 @@ func (f *Forwarder) EndMove(number uint64) { delete(f.moving, number) }
 
 // Forward sends as many pending dead-lettered messages as the in-flight limits allow.
 func (f *Forwarder) Forward() {
+	f.sendWaiting()
 	if f.pending == 0 {
 		return
 	}
@@ -171,9 +175,10 @@ func (f *Forwarder) hasCapacity() bool {
 	return f.inFlight+len(f.failing) < maxInFlight && f.bytes < MaxBytesInFlight
 }
 
-// nodeLimitReached reports whether the node's in-flight limit blocks the next message. A queue may always have one message in flight.
+// nodeLimitReached reports whether the memory budget or the node-wide limit makes a queue wait before it sends its next
+// dead-lettered message.
 func (f *Forwarder) nodeLimitReached() bool {
-	return f.inFlight > 0 && f.env.Router.Saturated()
+	return f.memory.waiting != nil || (f.inFlight > 0 && f.env.Router.Saturated())
 }
 
 // sendAgain resends the failed dead-lettered messages whose backoff has elapsed.
@@ -220,8 +225,9 @@ func (f *Forwarder) sendLater(m *attempt) {
 	f.host.ScheduleBy(m.due)
 }
 
-// send passes m to the router, or postpones it if an operator is moving m. retrying identifies the retry queue that m came from, and is
-// zero if there is none. send returns false if m cannot be read from the log.
+// send sends one message, and returns false if the message cannot be read or must wait for memory. The second argument
+// identifies the retry queue that the message came from, or is zero. If an operator is moving the message,
+// send skips it and checks again later.
 func (f *Forwarder) send(m *attempt, retrying retryTarget) bool {
 	if _, moving := f.moving[m.Number]; moving {
 		if from := f.retryQueues[retrying]; from != nil {
@@ -238,6 +244,11 @@ func (f *Forwarder) send(m *attempt, retrying retryTarget) bool {
 	}
 	m.hops, m.aside = msg.Hops, false
 	size := msg.PayloadSize()
+	fits := f.reserve(m, retrying, int64(size))
+	if !fits {
+		return false
+	}
+	msg.Unpin()
 	f.inFlight++
 	f.bytes += size
 	dead := Message{Reason: m.Reason, Died: m.Died, Message: msg, Safe: m.safe, Avoid: f.avoid(m, retrying)}
@@ -271,6 +282,7 @@ func (f *Forwarder) handleResult(m *attempt, size int, from retryTarget, err err
 	if result.Overdue {
 		return
 	}
+	f.release(int64(size))
 	f.blocked.release(m.skipped)
 	if err == nil {
 		f.env.Batch.EndDeadLetter(f.id, m.Number, m.outcome)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
@@ -23,6 +24,8 @@ type Browser struct {
 	Audit *auditlog.Log
 	Store Store
 	Now   func() time.Time
+
+	Memory *budget.Budget // nil means unlimited
 }
 
 // Routes returns the route table.
@@ -196,6 +199,11 @@ func (s *Browser) browseMessages(w http.ResponseWriter, r *http.Request, p api.P
 	case encoding != "auto" && encoding != "base64":
 		return api.BadRequest("Unsupported encoding. Please use auto or base64.")
 	}
+	memory, err := s.reservePage(w, r, limit, payload)
+	if err != nil {
+		return err
+	}
+	defer memory.Close()
 	request := leader.Browse{After: after, Limit: int(limit), Bytes: int(payload), Letters: state == stateDead, Held: state == stateUnacked}
 	found, err := s.Store.Browse(r.Context(), q.ID, request, filter)
 	if err != nil {
@@ -205,7 +213,7 @@ func (s *Browser) browseMessages(w http.ResponseWriter, r *http.Request, p api.P
 	for i := range list {
 		list[i] = showBrowsed(&found.Messages[i], request.Letters, encoding)
 	}
-	return api.Reply(w, browsedJSON{list, next(found.Next)})
+	return replyPage(w, list, next(found.Next))
 }
 
 type browsedJSON struct {

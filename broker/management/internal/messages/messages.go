@@ -2,6 +2,7 @@
 package messages
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -12,8 +13,10 @@ import (
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/direct"
 	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/broker/internal/inflight"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/message"
@@ -65,6 +68,9 @@ func (s *Client) withChannel(w http.ResponseWriter, r *http.Request, vhost strin
 	if err != nil {
 		return refuse(w, r, err)
 	}
+	if list, ok := response.([]gotten); ok {
+		return replyMessages(w, "", list, "")
+	}
 	return api.Reply(w, response)
 }
 
@@ -72,9 +78,11 @@ func (s *Client) withChannel(w http.ResponseWriter, r *http.Request, vhost strin
 type refusal func(w http.ResponseWriter, r *http.Request, err error) error
 
 // brokerError converts an AMQP error to an HTTP error.
-func brokerError(_ http.ResponseWriter, r *http.Request, err error) error {
+func brokerError(w http.ResponseWriter, r *http.Request, err error) error {
 	closed, _ := errors.AsType[*direct.Closed](err)
 	switch {
+	case errors.Is(err, core.ErrAwaitsMemory):
+		return noMemoryForResponse(w)
 	case closed == nil:
 		return timeoutOr(r, err)
 	case closed.Code == wire.NotFound:
@@ -165,16 +173,26 @@ func (s *Client) getMessages(w http.ResponseWriter, r *http.Request, p api.Param
 	case !cut:
 		most = math.MaxInt64
 	}
-	return s.withChannel(w, r, p["vhost"], func(c *direct.Client) (any, error) {
-		return take(c, p["queue"], count, mode, func(m *direct.Message) content { return contentOf(m.Properties, m.Body, most, encoding) })
+	memory := inflight.NewHolder(s.Memory, p["vhost"], responseCopies)
+	defer memory.End()
+	defer memory.ReleaseAll()
+	return s.withChannel(w, r.WithContext(memory.Context(r.Context())), p["vhost"], func(c *direct.Client) (any, error) {
+		return take(c, p["queue"], count, mode, func(m *direct.Message) content {
+			memory.Release(max(int64(len(m.Body))-most, 0)) // the response keeps only the truncated payload
+			return contentOf(bytes.Clone(m.Properties), m.Body, most, encoding)
+		})
 	}, brokerError)
 }
 
-// take gets up to count messages, or all messages if count is negative.
+// take gets up to count messages, or all messages if count is negative. Only the first message waits for memory,
+// because later ones might wait for the memory that this request holds.
 func take(c *direct.Client, queue string, count int64, mode ackMode, show func(*direct.Message) content) (any, error) {
 	list, tags := []gotten{}, []uint64{}
-	for size := 0; (count < 0 || int64(len(list)) < count) && size < maxGetBytes; {
-		m, ok, err := c.Get(queue, mode.noAck)
+	for size, wait := 0, memoryTimeout; (count < 0 || int64(len(list)) < count) && size < maxGetBytes; wait = 0 {
+		m, ok, err := c.GetWithin(wait, queue, mode.noAck)
+		if errors.Is(err, core.ErrAwaitsMemory) && len(list) > 0 {
+			break
+		}
 		if err != nil {
 			return nil, err
 		}

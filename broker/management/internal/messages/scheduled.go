@@ -72,6 +72,11 @@ func (s *Browser) listScheduled(w http.ResponseWriter, r *http.Request, p api.Pa
 	case encoding != "auto" && encoding != "base64":
 		return api.BadRequest("Unsupported encoding. Please use auto or base64.")
 	}
+	memory, err := s.reservePage(w, r, limit, payload)
+	if err != nil {
+		return err
+	}
+	defer memory.Close()
 	found, err := s.Store.ListScheduled(r.Context(), q.ID, leader.ScheduleQuery{After: after, Limit: int(limit), Bytes: int(payload)})
 	if err != nil {
 		return err
@@ -87,7 +92,7 @@ func (s *Browser) listScheduled(w http.ResponseWriter, r *http.Request, p api.Pa
 			page.Next = new(fmt.Sprintf("%d-%d", m.ExpiresAt, m.Number))
 		}
 	}
-	return api.Reply(w, page)
+	return replyPage(w, page.Messages, page.Next)
 }
 
 // changeScheduled reschedules (PUT) or cancels (DELETE) messages, selected by message ID or by a single number.

@@ -1,0 +1,121 @@
+package messages
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"unicode/utf8"
+
+	"github.com/warrenmq/warren/broker/internal/budget"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+)
+
+const (
+	// responseCopies is the number of copies of a payload that exist while its response is built.
+	responseCopies = 3
+	// pageBytes is the payload size after which a queue's leader ends a page of browsed messages.
+	pageBytes = 4 << 20
+	// payloadPiece is how much of a payload is converted to JSON at a time.
+	payloadPiece = 32 << 10
+)
+
+func noMemoryForResponse(w http.ResponseWriter) error {
+	w.Header().Set("Retry-After", "1")
+	return api.NewError(http.StatusTooManyRequests, "too_many_requests",
+		"no message was read: the node's memory budget for deliveries is used up; try again later")
+}
+
+// reservePage waits until there is memory for a page of browsed messages. The caller must close the account. The account
+// belongs to no virtual host, so that an operator can inspect a queue whose consumers are waiting for memory.
+func (s *Browser) reservePage(w http.ResponseWriter, r *http.Request, limit, truncate uint64) (*budget.Account, error) {
+	ctx, cancel := context.WithTimeout(r.Context(), memoryTimeout)
+	defer cancel()
+	account := s.Memory.Account(budget.Delivering, "")
+	err := account.Acquire(ctx, responseCopies*int64(min(limit*truncate, pageBytes+truncate)))
+	if err != nil {
+		account.Close()
+		return nil, noMemoryForResponse(w)
+	}
+	return account, nil
+}
+
+// takePayload removes the payload from a message and returns it.
+func (c *content) takePayload() (payload string) {
+	payload, c.Payload = c.Payload, ""
+	return payload
+}
+
+// withPayload is a pointer to a message type that embeds content.
+type withPayload[T any] interface {
+	*T
+	takePayload() string
+}
+
+// replyPage responds with a page of messages. next is the cursor for the following page.
+func replyPage[T any, P withPayload[T]](w http.ResponseWriter, list []T, next any) error {
+	cursor, err := encodeJSON(next)
+	if err != nil {
+		return err
+	}
+	return replyMessages[T, P](w, `{"messages":`, list, `,"next":`+string(cursor)+`}`)
+}
+
+// replyMessages responds with a JSON array of messages, between prefix and suffix. It encodes the payloads piece by piece,
+// because escaping can make a payload six times as large.
+func replyMessages[T any, P withPayload[T]](w http.ResponseWriter, prefix string, list []T, suffix string) error {
+	const field = `"payload":"`
+	parts := []io.Reader{bytes.NewBufferString(prefix + "[")}
+	for i := range list {
+		payload := P(&list[i]).takePayload()
+		object, err := encodeJSON(&list[i])
+		if err != nil {
+			return err
+		}
+		if i < len(list)-1 {
+			object = append(object, ',')
+		}
+		at := bytes.LastIndex(object, []byte(field)) + len(field) // a header can have the same name, but headers come first
+		parts = append(parts, bytes.NewReader(object[:at]), &escapingReader{rest: payload}, bytes.NewReader(object[at:]))
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(http.StatusOK)
+	body := io.MultiReader(append(parts, bytes.NewBufferString("]"+suffix))...)
+	_, _ = io.Copy(struct{ io.Writer }{w}, body) // it fails only if the client has gone; the struct hides ReadFrom, which flushes
+	return nil
+}
+
+// escapingReader reads UTF-8 text as the inside of a JSON string.
+type escapingReader struct {
+	rest    string
+	escaped []byte
+}
+
+func (r *escapingReader) Read(p []byte) (int, error) {
+	if len(r.escaped) == 0 {
+		if r.rest == "" {
+			return 0, io.EOF
+		}
+		n := min(len(r.rest), payloadPiece)
+		for n < len(r.rest) && !utf8.RuneStart(r.rest[n]) {
+			n++
+		}
+		quoted, err := encodeJSON(r.rest[:n])
+		if err != nil {
+			return 0, err
+		}
+		r.rest, r.escaped = r.rest[n:], quoted[1:len(quoted)-1]
+	}
+	n := copy(p, r.escaped)
+	r.escaped = r.escaped[n:]
+	return n, nil
+}
+
+func encodeJSON(value any) ([]byte, error) {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	err := e.Encode(value)
+	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
+}
