@@ -28,7 +28,7 @@ var mayImport = map[string][]string{
 	"broker/pattern":  {"broker/pattern"},
 	"broker/events":   {"broker/auth", "broker/policy", "broker/topology"},
 	"broker/stats":    {},
-	"broker/quota":    {"broker/topology"},
+	"broker/quota":    {"broker/topology", "broker/internal/inflight"},
 	"broker/selector": {"broker/selector", "broker/pattern"},
 	"broker/topology": {"broker/queue", "broker/policy", "broker/level", "broker/selector"},
 	"broker/routing":  {"broker/topology", "broker/queue", "broker/selector"},
