@@ -136,7 +136,7 @@ func (s *backupAPI) getBackup(w http.ResponseWriter, r *http.Request, _ api.Para
 	id := fmt.Sprintf("%x", b.header.ID)
 	s.audit.Record(r, "backup.started", "id", id, "vhost", scope.vhost, "queue", scope.queue)
 	w.Header().Set("Content-Type", backup.ContentType)
-	totals, err := s.writeBackup(out, b, scope)
+	totals, err := s.writeBackup(r.Context(), out, b, scope)
 	if err != nil {
 		s.audit.Record(r, "backup.failed", "id", id, "error", err.Error())
 		out.breakOff()
@@ -234,19 +234,19 @@ func (s *backupAPI) awaitDefinitions(ctx context.Context) error {
 }
 
 // writeBackup writes the backup file. On failure, it appends the error to the incomplete file.
-func (s *backupAPI) writeBackup(out backupResponse, b *startedBackup, scope backupScope) (backup.Totals, error) {
+func (s *backupAPI) writeBackup(ctx context.Context, out backupResponse, b *startedBackup, scope backupScope) (backup.Totals, error) {
 	w, err := backup.NewWriterVersion(out, b.header, b.progress.format)
 	if err != nil {
 		return backup.Totals{}, err
 	}
-	if err := s.writeRecords(w, b, scope); err != nil {
+	if err := s.writeRecords(ctx, w, b, scope); err != nil {
 		_ = w.Abort(err.Error()) // if this fails too, the client has gone
 		return backup.Totals{}, err
 	}
 	return w.Totals(), w.Close()
 }
 
-func (s *backupAPI) writeRecords(w *backup.Writer, b *startedBackup, scope backupScope) error {
+func (s *backupAPI) writeRecords(ctx context.Context, w *backup.Writer, b *startedBackup, scope backupScope) error {
 	for _, o := range b.omitted {
 		if err := w.Write(o); err != nil {
 			return err
@@ -260,7 +260,7 @@ func (s *backupAPI) writeRecords(w *backup.Writer, b *startedBackup, scope backu
 	b.progress.matchQueues(b.queues)
 	if store := s.mqttStore; store != nil {
 		for _, vhost := range b.vhosts {
-			if err := writeMQTTState(w, store, &b.progress, vhost, scope.queue, s.now()); err != nil {
+			if err := writeMQTTState(ctx, w, store, &b.progress, vhost, scope.queue, s.now); err != nil {
 				return err
 			}
 		}
@@ -270,7 +270,7 @@ func (s *backupAPI) writeRecords(w *backup.Writer, b *startedBackup, scope backu
 
 // writeMQTTState writes the persistent sessions and the retained messages of a virtual host. If onlyQueue is set, it
 // writes only the session that owns that queue.
-func writeMQTTState(w *backup.Writer, store mqttstate.Store, progress *backupProgress, vhost, onlyQueue string, now time.Time) error {
+func writeMQTTState(ctx context.Context, w *backup.Writer, store mqttstate.Store, progress *backupProgress, vhost, onlyQueue string, now func() time.Time) error {
 	for from, more := (mqttstate.Key{VHost: vhost}), true; more; {
 		var sessions []*backup.Session
 		store.Read(func(state *mqttstate.State) {
@@ -298,7 +298,10 @@ func writeMQTTState(w *backup.Writer, store mqttstate.Store, progress *backupPro
 	if onlyQueue != "" {
 		return nil
 	}
-	for r := range mqttstate.MatchRetained(store, vhost, "", now) {
+	for r, err := range mqttstate.AllRetained(ctx, store, vhost, "", now) {
+		if err != nil {
+			return fmt.Errorf("cannot read the retained messages for a backup: %w", err)
+		}
 		if err := w.Write(&backup.Retained{VHost: vhost, Retained: *r}); err != nil {
 			return err
 		}

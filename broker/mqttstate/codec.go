@@ -23,6 +23,9 @@ const (
 	kindRestoreExchanges // a RestoreSession with Exchanges
 
 	kindMoveFlows uint8 = 24
+
+	kindMoveRetained      uint8 = 30
+	kindRetainedForwarded uint8 = 31
 )
 
 // AppendHeader appends an encoded batch header to buf. The encoded commands must follow the header directly.
@@ -71,6 +74,10 @@ func kindOf(command Command) uint8 {
 		return kindRemove
 	case Retain:
 		return kindRetain
+	case MoveRetained:
+		return kindMoveRetained
+	case RetainedForwarded:
+		return kindRetainedForwarded
 	case Claim:
 		return kindClaim
 	case Unclaim:
@@ -136,6 +143,15 @@ func (c *coder) command(kind uint8, in Command) Command {
 		text(c, &v.VHost)
 		c.message(&v.Message)
 		number(c, &v.Generation)
+		return v
+	case kindMoveRetained:
+		v, _ := in.(MoveRetained)
+		number(c, &v.Group)
+		number(c, &v.Epoch)
+		return v
+	case kindRetainedForwarded:
+		v, _ := in.(RetainedForwarded)
+		number(c, &v.Through)
 		return v
 	case kindClaim:
 		v, _ := in.(Claim)

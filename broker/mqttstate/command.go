@@ -131,6 +131,7 @@ type Result struct {
 	Removed  bool     // set if something was removed by Remove or by a Retain with an empty payload
 	Handover Handover // set by Claim
 	Kept     bool     // set if RestoreRetained or RestoreSession kept the existing message or session
+	Cleared  bool     // set if a limit refused a Retain, and the topic is known to have no message now
 }
 
 // Outcome is the result of a command, or its error.

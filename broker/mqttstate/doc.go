@@ -19,6 +19,11 @@
 // A session's record holds its unfinished QoS 1 and 2 flows only until MoveFlows names the queue group that stores them.
 // FlowStore gives access to those groups, which fence old owners with the same generations.
 //
+// # Retained messages
+//
+// The state holds retained messages only until MoveRetained names the queue group that stores them. From then on, it records
+// its own changes of retained messages as forwards, which that group's leader applies.
+//
 // # Wills
 //
 // A will is released when it becomes due: it moves from its session to the list of pending wills, and is retained

@@ -43,12 +43,11 @@ func (r RestoreRetained) apply(c *change) (Result, error) {
 	if err := c.checkVHost(r.VHost); err != nil {
 		return Result{}, err
 	}
-	if len(m.Payload) == 0 || m.QoS > 2 || r.Retained.Stored.IsZero() {
-		return Result{}, fmt.Errorf("%w: the retained message for topic %q needs a payload, a QoS of at most 2 and a time", ErrInvalid, m.Topic)
+	if err := ValidateRetained(r); err != nil {
+		return Result{}, err
 	}
 	if old := c.findRetained(r.VHost, m.Topic); old != nil && !r.Overwrite {
-		same := old.QoS == m.QoS && slices.Equal(old.Payload, m.Payload) && slices.Equal(old.Properties, m.Properties)
-		return Result{Kept: !same}, nil
+		return Result{Kept: !old.SameContent(&m)}, nil
 	}
 	past := change{State: c.State, Header: c.Header}
 	past.Now = r.Retained.Stored

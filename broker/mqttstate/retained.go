@@ -3,7 +3,9 @@ package mqttstate
 import (
 	"fmt"
 	"iter"
+	"slices"
 
+	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topicfilter"
 )
 
@@ -22,9 +24,36 @@ func (r Retain) apply(c *change) (Result, error) {
 	return c.retain(r.VHost, r.Message)
 }
 
-func (m *Message) validate() error {
+// ValidateRetained checks the fields of a Retain or a RestoreRetained, except for the size of the message.
+func ValidateRetained(c Command) error {
+	switch c := c.(type) {
+	case Retain:
+		return c.Message.validateTopic()
+	case RestoreRetained:
+		r := &c.Retained
+		if len(r.Payload) == 0 || r.QoS > 2 || r.Stored.IsZero() {
+			return fmt.Errorf("%w: the retained message for topic %q needs a payload, a QoS of at most 2 and a time", ErrInvalid, r.Topic)
+		}
+		return r.validateTopic()
+	}
+	return fmt.Errorf("%w: %T does not change a retained message", ErrInvalid, c)
+}
+
+func (m *Message) validateTopic() error {
 	if err := topicfilter.ValidateTopic(m.Topic); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	return nil
+}
+
+// SameContent reports whether two messages have the same QoS, payload and properties.
+func (m *Message) SameContent(other *Message) bool {
+	return m.QoS == other.QoS && slices.Equal(m.Payload, other.Payload) && slices.Equal(m.Properties, other.Properties)
+}
+
+func (m *Message) validate() error {
+	if err := m.validateTopic(); err != nil {
+		return err
 	}
 	if m.Size() > MaxMessageBytes {
 		return fmt.Errorf("%w: the message for topic %q has %d bytes; a retained message or will may have %d", ErrTooLarge, m.Topic, m.Size(), MaxMessageBytes)
@@ -34,6 +63,9 @@ func (m *Message) validate() error {
 
 // retain stores or clears a retained message. A replacement of equal or smaller size is always allowed, regardless of the limits.
 func (c *change) retain(vhost string, m Message) (Result, error) {
+	if c.moved.group != 0 {
+		return Result{}, ErrRetainedMoved
+	}
 	if len(m.Payload) == 0 {
 		return Result{Removed: c.removeRetained(vhost, m.Topic)}, nil
 	}
@@ -41,14 +73,10 @@ func (c *change) retain(vhost string, m Message) (Result, error) {
 	if old := c.findRetained(vhost, m.Topic); old != nil {
 		growth -= int64(old.Size())
 	} else if c.retainedCount >= c.Limits.RetainedMessages {
-		return Result{}, fmt.Errorf("%w: cannot retain topic %q because the cluster has %d retained messages; "+
-			"delete some or raise mqtt.retained_message_store.max_messages",
-			ErrRetainedLimit, m.Topic, c.retainedCount)
+		return Result{}, tooManyRetained(m.Topic, c.retainedCount)
 	}
 	if growth > 0 && c.retainedBytes+growth > c.Limits.RetainedBytes {
-		return Result{}, fmt.Errorf("%w: cannot retain topic %q because retained messages would exceed %d bytes; "+
-			"delete some or raise mqtt.retained_message_store.max_size_bytes",
-			ErrRetainedLimit, m.Topic, c.Limits.RetainedBytes)
+		return Result{}, tooManyRetainedBytes(m.Topic, c.Limits.RetainedBytes)
 	}
 	c.removeRetained(vhost, m.Topic)
 	c.addRetained(vhost, &Retained{m, c.Now})
@@ -103,4 +131,33 @@ func (s *State) Retained(vhost, from string) iter.Seq[*Retained] {
 			}
 		}
 	}
+}
+
+// RetainedOutcome converts a queue group's status to the outcome of a Retain or a RestoreRetained.
+func RetainedOutcome(status queue.RetainedStatus, topic string, limits Limits) Outcome {
+	cleared := Result{Cleared: true}
+	switch status {
+	case queue.RetainedTooMany:
+		return Outcome{cleared, tooManyRetained(topic, limits.RetainedMessages)}
+	case queue.RetainedTooLarge:
+		return Outcome{cleared, tooManyRetainedBytes(topic, limits.RetainedBytes)}
+	case queue.RetainedNoMemory:
+		return Outcome{cleared, fmt.Errorf("%w: cannot retain topic %q because the memory budget has no room for more topics; "+
+			"delete some or add memory", ErrRetainedLimit, topic)}
+	case queue.RetainedFenced:
+		return Outcome{Err: ErrFenced}
+	case queue.RetainedNoVHost:
+		return Outcome{Err: ErrNoVHost}
+	}
+	return Outcome{Result: Result{Removed: status == queue.RetainedRemoved, Kept: status == queue.RetainedExists}}
+}
+
+func tooManyRetained(topic string, count int64) error {
+	return fmt.Errorf("%w: cannot retain topic %q because the cluster has %d retained messages; "+
+		"delete some or raise mqtt.retained_message_store.max_messages", ErrRetainedLimit, topic, count)
+}
+
+func tooManyRetainedBytes(topic string, limit int64) error {
+	return fmt.Errorf("%w: cannot retain topic %q because retained messages would exceed %d bytes; "+
+		"delete some or raise mqtt.retained_message_store.max_size_bytes", ErrRetainedLimit, topic, limit)
 }

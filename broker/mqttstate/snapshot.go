@@ -17,6 +17,7 @@ type snapshot struct {
 	shares       []shareEntry
 	wills        []*PendingWill
 	retained     []retainedEntry
+	moved        retainedMove
 }
 
 type shareEntry struct {
@@ -38,7 +39,7 @@ func (s *State) PrepareSnapshot() (encode func() []byte) {
 	if s.serial == 0 && s.retainedCount == 0 {
 		return func() []byte { return nil }
 	}
-	snap := snapshot{serial: s.serial, willProducer: s.willProducer, wills: slices.Collect(s.PendingWills(0))}
+	snap := snapshot{serial: s.serial, willProducer: s.willProducer, moved: s.moved, wills: slices.Collect(s.PendingWills(0))}
 	s.sessions.Ascend(func(session *Session) bool {
 		snap.sessions = append(snap.sessions, session.Clone())
 		return true
@@ -89,6 +90,10 @@ func Restore(buf []byte) (*State, error) {
 			s.join(session.VHost, sub)
 		}
 	}
+	s.moved.group = snap.moved.group
+	for _, f := range snap.moved.forwards {
+		s.addForward(f)
+	}
 	for _, w := range snap.wills {
 		s.addWill(w)
 	}
@@ -114,6 +119,7 @@ func (c *coder) snapshot(v *snapshot) {
 		text(c, &v.vhost)
 		list(c, &v.messages, func(c *coder, v **Retained) { required(c, v, (*coder).retained) })
 	})
+	c.retainedMove(&v.moved)
 }
 
 func (c *coder) producer(v *queue.ProducerID) { c.id((*[16]byte)(v)) }

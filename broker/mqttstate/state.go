@@ -23,6 +23,7 @@ type State struct {
 	shares       map[shareKey]*share
 	wills        *btree.BTreeG[*PendingWill]               // by ID
 	retained     map[string]*topicfilter.Topics[*Retained] // by virtual host
+	moved        retainedMove
 
 	// The remaining fields are derived from those above.
 	owned         map[Process]map[*Session]struct{}
@@ -101,6 +102,9 @@ func (s *State) DeleteVHost(name string) []Eviction {
 	}
 	for _, r := range slices.Collect(s.Retained(name, "")) {
 		s.removeRetained(name, r.Topic)
+	}
+	if s.moved.group != 0 {
+		c.forward(queue.RetainedDeleteVHost, name, new(Retained))
 	}
 	return c.effects.Evictions
 }

@@ -34,8 +34,9 @@ type Store interface {
 // matchPiece is the number of topics that MatchRetained examines each time it takes the lock.
 const matchPiece = 256
 
-// MatchRetained yields the unexpired retained messages that match filter, in topic order. The filter must be valid. An empty filter matches
-// every topic. The iterator locks the Store for one small batch at a time, and never holds the lock while yielding.
+// MatchRetained iterates in topic order over the unexpired retained messages that match filter, which must be valid. The
+// empty filter matches every topic. The iterator takes the Store's lock for one small batch at a time, and never holds it
+// while yielding. It finds nothing after the messages have moved to a queue group; AllRetained works in both cases.
 func MatchRetained(store Store, vhost, filter string, now time.Time) iter.Seq[*Retained] {
 	return func(yield func(*Retained) bool) {
 		var piece []*Retained

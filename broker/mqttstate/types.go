@@ -17,7 +17,7 @@ const (
 	NeverExpires uint32 = math.MaxUint32
 	// MaxClientIDLength is the maximum length of a client ID. With a longer ID, the result of QueueName would be too long for a queue.
 	MaxClientIDLength = maxQueueName - len("mqtt-subscription-qos1")
-	// MaxMessageBytes limits the Size of a retained message or will message. Each message must fit in one meta group command.
+	// MaxMessageBytes bounds the Size of a will, and of a retained message in the meta group. Both must fit into one meta command.
 	MaxMessageBytes = 1_000_000
 	// MaxShares bounds the shared subscriptions of a session.
 	MaxShares = 1024

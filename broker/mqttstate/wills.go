@@ -30,8 +30,7 @@ func (c *change) releaseWill(s *Session) {
 	}
 	w := &PendingWill{Key: s.Key, ID: c.nextSerial(), User: s.User, Will: s.Will}
 	if w.Will.Retain {
-		_, err := c.retain(s.VHost, w.Will.Message)
-		w.NotRetained = err != nil
+		w.NotRetained = !c.retainWill(s.VHost, w.Will.Message)
 	}
 	c.dropWill(s)
 	c.addWill(w)

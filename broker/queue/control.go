@@ -32,6 +32,7 @@ import (
 //	interrupt 20, queue u64, ranges
 //	restore deduplication 21, queue u64, see restore_deduplication.go
 //	change flows 24, see flow_encoding.go
+//	change retained 30 and lose retained 31, see retained_encoding.go
 //
 // Ranges are a count u32, then gap u16 and extent u16 for each range. The gap is First minus the previous Last, and the
 // extent is Last minus First. A range that does not fit is written as a gap of 0xffff, First u64, Last u64.
@@ -59,6 +60,9 @@ const (
 	tagRestoreDeduplication
 
 	tagChangeFlows = 24
+
+	tagChangeRetained = 30
+	tagLoseRetained   = 31
 
 	commandBytes = 1 + 8 // minimum encoded size
 	rangeBytes   = 4
@@ -121,6 +125,10 @@ func appendCommand(dst []byte, c Command) []byte {
 	case TrimWindows:
 		return binary.LittleEndian.AppendUint64(appendTag(dst, tagTrimWindows, c.Queue), c.Exchange)
 	case ChangeFlows:
+		return c.append(dst)
+	case ChangeRetained:
+		return c.append(dst)
+	case LoseRetained:
 		return c.append(dst)
 	case Tx:
 		return c.append(dst)
@@ -284,6 +292,10 @@ func (r *reader) command() (Command, error) {
 		c = TrimWindows{Queue: q, Exchange: r.u64()}
 	case tagChangeFlows:
 		c = r.changeFlows(uint64(q))
+	case tagChangeRetained:
+		c = r.changeRetained(q)
+	case tagLoseRetained:
+		c = r.loseRetained(q)
 	case tagTx:
 		c = r.tx(uint64(q))
 	case tagRestore:

@@ -65,7 +65,7 @@ func (s *State) removing(lost map[uint64][]uint32, kind SettleKind, outcome Coun
 		}
 		return ranges
 	}
-	cs = s.txs.abortLost(lost, abort)
+	cs = s.retained.appendLoss(s.txs.abortLost(lost, abort), lost)
 	for _, id := range slices.Sorted(maps.Keys(s.queues)) {
 		q := s.queues[id]
 		if live := of(&q.list); len(live) > 0 {

@@ -153,6 +153,8 @@ type Answer struct {
 	Tx TxResult
 	// Flows has the results of a ChangeFlows command.
 	Flows []FlowResult
+	// Retained has the results of a ChangeRetained command.
+	Retained []RetainedStatus
 }
 
 // Item is an unsettled message of a queue, without its body.

@@ -7,9 +7,9 @@ import (
 	"sort"
 )
 
-// LiveEntries calls yield for each live log entry in [first, last], in index order. An entry is live if it holds an unsettled message, a
-// scheduled message or a pending dead letter. The ordinals are sorted and unique, and the slice is reused between calls. Iteration stops
-// when yield returns false.
+// LiveEntries calls yield, in index order, for each entry in [first, last] that holds an unsettled message, a scheduled
+// or retained message, or a pending dead letter. The ordinals are sorted and unique, and their slice is reused between calls.
+// Iteration stops when yield returns false.
 //
 // The cost is O(nonempty queues + dead letter runs + results). A caller holding a lock should request only a few entries at a time.
 func (s *State) LiveEntries(first, last uint64, yield func(index uint64, ordinals []uint32) bool) {
@@ -52,13 +52,14 @@ type stretch struct {
 	chunk *chunk
 	index uint64
 
-	schedule *schedule // set for a cursor over scheduled messages; "at" then indexes the schedule's pages, and list and chunk are nil
+	schedule *schedule      // set for scheduled messages; stretch.at then indexes its pages, and list and chunk are nil
+	retained *retainedIndex // set for retained messages; only index is then used
 }
 
 // stretches returns cursors over the messages in log entries [first, last]. A cursor must advance in log order, so one cursor can cover a
 // queue's list or schedule. Dead letters are not in log order, so each run of them needs its own cursor.
 func (s *State) stretches(first, last uint64) stretches {
-	found := s.txs.stretches(first, last)
+	found := s.retained.appendStretches(s.txs.stretches(first, last), first, last)
 	for _, q := range s.holding {
 		if at, ok := q.list.from(first); ok && at.index <= last {
 			found = append(found, at)
@@ -88,8 +89,12 @@ func (l *list) from(first uint64) (stretch, bool) {
 	return stretch{list: l, at: position{at, run}, chunk: c, index: c.runs[run].index}, true
 }
 
-// next advances to the queue's next run. It does not go beyond the given entry index.
-func (s *stretch) next(last uint64) bool {
+// next advances to the queue's next run, if its entry index is at most last.
+func (s *stretch) next(last uint64) (ok bool) {
+	if s.retained != nil && s.index < last {
+		s.index, ok = s.retained.firstLive(s.index+1, last)
+		return ok
+	}
 	if s.schedule != nil {
 		return s.nextScheduled(last)
 	}
@@ -107,6 +112,9 @@ func (s *stretch) next(last uint64) bool {
 
 // ordinals appends the ordinals of the run's unsettled messages.
 func (s *stretch) ordinals(ordinals []uint32) []uint32 {
+	if s.retained != nil {
+		return s.retained.appendOrdinals(ordinals, s.index)
+	}
 	if s.schedule != nil {
 		return append(ordinals, s.scheduledRecord().ordinal)
 	}

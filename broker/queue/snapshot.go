@@ -25,6 +25,7 @@ import (
 //	    bytes of dead letters uv, runs of dead letters uv, [modifications, from level 3: see modify.go],
 //	    [flag 32: runs of schedule.owners uv], [schedule, from level 3: see schedule_snapshot.go],
 //	    [deduplication windows, from level 3: see windows.parts]
+//	[retained MQTT messages, from level 4: see RetainedStore.parts]
 //	run: flags u8, index as a delta, zigzag uv, appended-at as a delta, zigzag uv,
 //	    first uv as the gap after the previous run, ordinal uv, count uv, bytes uv,
 //	    for dead letters: reason u8, died zigzag uv as a delta from appended-at, sequence number uv (0: it had none),
@@ -73,6 +74,9 @@ func (s *State) AppendSnapshot(dst []byte) []byte {
 		}
 		before = id
 	}
+	for part := range s.retained.parts {
+		dst = append(dst, part...)
+	}
 	return dst
 }
 
@@ -91,6 +95,9 @@ func (s *State) Hash() uint64 {
 		for _, part := range s.queues[id].windows.parts() {
 			h.Write(part)
 		}
+	}
+	for part := range s.retained.parts {
+		h.Write(part)
 	}
 	return h.Sum64()
 }
@@ -314,6 +321,9 @@ func RestoreState(snapshot []byte) (*State, error) {
 		}
 		s.queues[id] = q
 		s.count(q)
+	}
+	if s.level >= level.Fourth && len(r.b) > 0 {
+		s.retained.restore(&r)
 	}
 	if r.bad || len(r.b) != 0 {
 		return nil, malformed("queues of a snapshot")

@@ -16,11 +16,12 @@ type Frozen struct {
 
 	schedules map[ID]*schedule // immutable copies, taken when each queue is encoded; Parts encodes them later
 	windows   map[ID][][]byte  // encoded deduplication windows; the bytes are immutable and shared with the state
+	retained  RetainedStore    // an immutable copy, which Parts encodes
 }
 
 // Freeze starts a copy-on-write snapshot of the current state. The previous snapshot must have ended.
 func (s *State) Freeze() *Frozen {
-	f := &Frozen{state: s, head: s.appendHead(nil), ids: s.ids()}
+	f := &Frozen{state: s, head: s.appendHead(nil), ids: s.ids(), retained: s.retained.freeze()}
 	f.parts = make([][]byte, len(f.ids))
 	f.head = binary.AppendUvarint(f.head, uint64(len(f.ids)))
 	s.snapshot = f
@@ -104,4 +105,5 @@ func (f *Frozen) Parts(yield func([]byte) bool) {
 		}
 		before = id
 	}
+	f.retained.parts(yield)
 }

@@ -28,6 +28,8 @@ type State struct {
 	flows  flowRecords
 	claims claims
 
+	retained RetainedStore
+
 	snapshot *Frozen // the snapshot that is being encoded, or nil
 
 	applies uint64 // number of Apply calls, used to list each touched queue only once per call; not replicated
@@ -151,6 +153,12 @@ func (s *State) apply(m moment, c Command) Answer {
 		return s.enterEpoch(c)
 	case ChangeFlows:
 		return s.changeFlows(c)
+	case ChangeRetained:
+		s.level = max(s.level, c.Level())
+		return s.retained.apply(m.index, &c)
+	case LoseRetained:
+		s.level = max(s.level, c.Level())
+		return s.retained.lose(c)
 	case Mark:
 		return s.on(c.Queue, func(q *Queue) uint64 { q.markTo(m, c); return 0 })
 	default:
@@ -412,6 +420,11 @@ func (s *State) ids() []ID { return slices.Sorted(maps.Keys(s.queues)) }
 // letter runs). Only dead letters need a full scan, because they are not in log order.
 func (s *State) OldestLive() (index uint64, ok bool) {
 	index, ok = s.txs.oldest()
+	for _, first := range s.retained.appendStretches(nil, 0, highest) {
+		if !ok || first.index < index {
+			index, ok = first.index, true
+		}
+	}
 	for _, q := range s.queues {
 		if o, live := q.oldest(); live && (!ok || o < index) {
 			index, ok = o, true

@@ -69,16 +69,27 @@ func (t *Topics[V]) From(from string) iter.Seq2[string, V] {
 // the limit, and returns the "from" value for the next call, or "" at the end. Start with "". The tree may change between calls, but not
 // during a call. The empty filter matches every topic, even a topic that begins with $.
 func (t *Topics[V]) Match(filter, from string, limit int, visit func(V)) (next string) {
+	return Search(t.From, filter, from, limit, func(_ string, v V) bool {
+		visit(v)
+		return true
+	})
+}
+
+// Search is like Topics.Match for any sorted collection, whose iterator topics works like Topics.From. If visit returns
+// false, the search stops and returns the visited topic as the next cursor.
+func Search[V any](topics func(from string) iter.Seq2[string, V], filter, from string, limit int, visit func(string, V) bool) (next string) {
 	for from != pastEnd {
 		start := from
 		from = pastEnd
-		for topic, v := range t.From(start) {
+		for topic, v := range topics(start) {
 			limit--
 			if limit < 0 {
 				return topic
 			}
 			if filter == "" || Match(filter, topic) {
-				visit(v)
+				if !visit(topic, v) {
+					return topic
+				}
 			} else if target := skip(filter, topic); target > topic {
 				from = target
 				break

@@ -131,12 +131,20 @@ func (f *Flows) Unfinished(ctx context.Context, group uint64) (records []queue.F
 	}
 }
 
-// retry sends a request to the target's current leader until the request succeeds or ctx ends.
 func (f *Flows) retry(ctx context.Context, t Target, request func(ctx context.Context, node string) error) error {
+	err := f.edge.retryAtLeader(ctx, t, request)
+	if err != nil {
+		return fmt.Errorf("MQTT QoS 2 state in queue group %d: %w: %w", t.Group, leader.ErrUnavailable, err)
+	}
+	return nil
+}
+
+// retryAtLeader sends a request to the target's current leader until the request succeeds or ctx ends.
+func (e *Edge) retryAtLeader(ctx context.Context, t Target, request func(ctx context.Context, node string) error) error {
 	for tries := 0; ; tries++ {
-		node, err := f.edge.leaderOf(ctx, t)
+		node, err := e.leaderOf(ctx, t)
 		if err == nil {
-			attempt, cancel := f.edge.whileLeader(ctx, t, node)
+			attempt, cancel := e.whileLeader(ctx, t, node)
 			err = request(attempt, node)
 			cancel()
 		}
@@ -144,7 +152,7 @@ func (f *Flows) retry(ctx context.Context, t Target, request func(ctx context.Co
 			return nil
 		}
 		if errors.Is(err, errHomeGone) || !pause(ctx, tries) {
-			return fmt.Errorf("MQTT QoS 2 state in queue group %d: %w: %w", t.Group, leader.ErrUnavailable, err)
+			return err
 		}
 	}
 }

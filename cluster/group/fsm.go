@@ -88,7 +88,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		touched = append(touched, changed...)
 	}
 	err := f.checkAwaited()
-	totals := f.state.Totals()
+	totals, retained := f.state.Totals(), f.state.Retained().Ledger()
 	f.mu.Unlock()
 	f.took.Add(time.Since(begin))
 	if err != nil {
@@ -97,7 +97,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	if len(touched) > 0 {
 		f.applied(f.group, touched)
 	}
-	f.growth.checkDue(totals.Messages+totals.DeadLetters == 0)
+	f.growth.checkDue(totals.Messages+totals.DeadLetters+retained.Messages == 0)
 	return answers
 }
 

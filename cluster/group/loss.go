@@ -99,6 +99,10 @@ func describeLoss(s *queue.State, command queue.Command) (reports [][]any) {
 		report(c.Queue, "scheduled", describeRanges(c.Ranges)...)
 	case queue.DeadLettered:
 		report(c.Queue, "pending dead letter", describeRanges(c.Ranges)...)
+	case queue.LoseRetained:
+		for vhost, topics := range s.Retained().TopicsAt(c.Refs) {
+			reports = append(reports, []any{"vhost", vhost, "state", "retained", "count", len(topics), "topics", topics})
+		}
 	case queue.Tx:
 		for _, section := range s.PreparedPart(c.ID).Sections {
 			for _, id := range section.Queues {

@@ -64,7 +64,7 @@ func newMQTTRequest(c mqttstate.Command, done func(mqttstate.Result, error)) mqt
 	switch c := c.(type) {
 	case mqttstate.Open:
 		r.everywhere, r.abort = true, new(abortOf(c))
-	case mqttstate.Remove, mqttstate.Retain, mqttstate.RestoreRetained, mqttstate.RestoreSession:
+	case mqttstate.Remove, mqttstate.Retain, mqttstate.RestoreRetained, mqttstate.RestoreSession, mqttstate.MoveRetained:
 		r.everywhere = true
 	case mqttstate.Close, mqttstate.Abort:
 		r.retry = true

@@ -53,7 +53,7 @@ func asCapture(c *capture.Capture, err error) (management.Capture, error) {
 
 func (b *builder) restoreService() *restore.Service {
 	return &restore.Service{
-		Definitions: b.definitions, Queues: b.queues(), Groups: b.edge, Alarms: b.cluster.Alarms, MQTT: b.cluster.Meta.MQTT(),
+		Definitions: b.definitions, Queues: b.queues(), Groups: b.edge, Alarms: b.cluster.Alarms, MQTT: b.retained,
 		Links:       &restore.Links{Definitions: b.definitions, Workers: b.cluster.Meta.Workers(), ClusterID: b.view.ClusterID},
 		Converter:   convert.Converter{},
 		DefaultUser: b.cfg.First.User, DefaultVHost: b.cfg.First.VHost, Limits: b.cfg.ClusterLimits,

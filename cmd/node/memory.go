@@ -17,6 +17,7 @@ func (b *builder) newMemory() *memory.Monitor {
 	m.Measure(quota.MemoryCaches, func() int64 { return b.log.Stats().CacheBytes })
 	m.Measure(quota.MemoryQueued, func() int64 { return int64(b.spiller.Stats().MemoryBytes) })
 	m.Measure(quota.MemoryQueued, func() int64 { return mqttflows.Memory(b.cluster.Host.Groups()) })
+	m.Measure(quota.MemoryQueued, func() int64 { return b.retained.Memory() })
 	return m
 }
 

@@ -26,7 +26,7 @@ func (b *builder) startMetrics(p *parts) error {
 		b.spiller.Collect,
 		b.memory.Collect,
 		collect.Transactions{Edge: b.edge, Engines: b.cluster.Engines}.Collect,
-		collect.MQTT{Meta: b.cluster.Meta}.Collect,
+		collect.MQTT{Meta: b.cluster.Meta, Retained: b.retained.Ledger}.Collect,
 		b.xmppCluster().Collect,
 		b.quotas.Collect,
 		b.links.Collect,

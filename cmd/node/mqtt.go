@@ -2,20 +2,29 @@ package node
 
 import (
 	"context"
+	"slices"
+	"time"
 
+	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/janitor"
+	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/cmd/node/internal/retained"
 )
 
 // startMQTT starts the MQTT front end. Call it before starting the MQTT listeners: components stop in reverse order, and the front end must
 // outlive the listeners.
 func (b *builder) startMQTT(p *parts, broker *core.Broker) (listener.Handler, error) {
 	settings := validOr(b.cfg.Protocols.MQTTSettings, mqtt.DefaultConfig())
-	server, err := mqtt.New(broker, mqtt.Cluster{Store: b.cluster.Meta.MQTT(), Flows: b.mqttFlows, TakeOver: b.roster.TakeOver, AwaitRouted: b.roster.AwaitRouted, CertName: b.cfg.Auth.CertLogin}, settings)
+	server, err := mqtt.New(broker, mqtt.Cluster{
+		Store: b.retained, Retained: b.retained, Flows: b.mqttFlows,
+		TakeOver: b.roster.TakeOver, AwaitRouted: b.roster.AwaitRouted, CertName: b.cfg.Auth.CertLogin,
+	}, settings)
 	if err != nil {
 		return nil, err
 	}
@@ -49,10 +58,39 @@ func (b *builder) mqttConverter() convert.Converter {
 // without MQTT clients.
 func (b *builder) mqttJanitor(broker *core.Broker) *janitor.Janitor {
 	store, publisher := b.cluster.Meta.MQTT(), janitor.Publisher{Broker: broker, Users: b.logins.Checker, Converter: b.mqttConverter()}
-	return janitor.New(janitor.Config{Store: store, Leads: store.Leads, Publish: publisher.Publish, Logger: b.cfg.Logger})
+	publish := func(ctx context.Context, vhost string, wills []janitor.Will, outcomes confirm.Hearer) {
+		b.awaitRetainedWills(ctx, wills)
+		publisher.Publish(ctx, vhost, wills, outcomes)
+	}
+	return janitor.New(janitor.Config{Store: store, Leads: store.Leads, Publish: publish, Logger: b.cfg.Logger})
 }
 
 func (b *builder) mqttManagement() management.MQTT {
 	converter := b.mqttConverter()
-	return management.MQTT{Store: b.cluster.Meta.MQTT(), Flows: b.mqttFlows, Exchange: converter.Exchange, RoutingKey: converter.RoutingKey}
+	return management.MQTT{Store: b.retained, Flows: b.mqttFlows, Exchange: converter.Exchange, RoutingKey: converter.RoutingKey}
+}
+
+// retainedWillTimeout limits how long an unavailable queue group of retained messages can delay the publishing of wills.
+const retainedWillTimeout = time.Second
+
+// awaitRetainedWills waits until the wills with the retain flag are stored. A client that receives such a will and then
+// updates its topic is therefore not overwritten by the will, even if the client's node lags behind the meta group.
+func (b *builder) awaitRetainedWills(ctx context.Context, wills []janitor.Will) {
+	if !slices.ContainsFunc(wills, func(w janitor.Will) bool { return w.Will.Retain }) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, retainedWillTimeout)
+	defer cancel()
+	err := b.retained.Flush(ctx)
+	if err != nil {
+		b.cfg.Logger.Debug("publishing MQTT wills now; they are retained when their queue group is available", "error", err)
+	}
+}
+
+func (b *builder) newRetainedStore() *retained.Store {
+	return retained.New(retained.Config{
+		Self: mqttstate.Process(b.cluster.Self), Meta: b.cluster.Meta, Edge: b.edge, Engines: b.cluster.Engines,
+		Replica: func(id uint64) (*group.Group, bool) { return b.cluster.Host.Group(id) }, // The host is created after the store.
+		Memory:  b.memory.Budget, Now: b.clock.Now, ClockReady: b.clock.Ready(), Logger: b.cfg.Logger,
+	}, b.server)
 }

@@ -137,6 +137,7 @@ func (b *builder) assembleEdge(hexIncarnation string) error {
 		UnconfirmedBytes: b.cfg.UnconfirmedBytes, PublishTimeout: b.cfg.PublishTimeout,
 	})
 	b.mqttFlows = &mqttflows.Store{Flows: edge.NewFlows(b.edge), Meta: b.cluster.Meta, Engines: b.cluster.Engines, Logger: b.cfg.Logger}
+	b.retained = b.newRetainedStore()
 	b.edge.Register(b.server)
 	return nil
 }

@@ -95,6 +95,7 @@ func (b *builder) startQueues(p *parts) {
 	p.start("firehose", func(ctx context.Context) error { return b.outboxes.Firehose.Run(ctx, forTraces) })
 	p.start("event exchange", b.eventExchange.Run)
 	p.start("MQTT flow cleanup", b.mqttFlows.Run)
+	p.start("retained MQTT messages", b.retained.Run)
 	p.start("quotas", b.quotas.Run)
 	p.start("transient queues", func(ctx context.Context) error {
 		b.leading.Lead(ctx, cluster.TransientGroup, b.cluster.Self.Epoch, b.transient)

@@ -98,7 +98,7 @@ func parse(v packet.Version, h packet.Header, body []byte) (p Packet, err error)
 	case packet.PUBACK, packet.PUBREC, packet.PUBREL, packet.PUBCOMP:
 		var a packet.Ack
 		err = a.Parse(v, h.Type, body)
-		p.ID, p.Reasons = a.ID, []packet.Reason{a.Reason}
+		p.ID, p.Reasons, p.Properties = a.ID, []packet.Reason{a.Reason}, a.Properties
 	}
 	return p, err
 }

@@ -101,7 +101,7 @@ func TestClockJumpDoesNotExpireMQTTState(t *testing.T) {
 						t.Errorf("session %s got %v, %v", id, got, err)
 					}
 				}
-				if got := mqttStats(leader).RetainedMessages; got != 1 {
+				if got := retainedLedger(leader).Messages; got != 1 {
 					t.Errorf("%d retained messages, want 1", got)
 				}
 			})

@@ -42,6 +42,8 @@ type pendingAck struct {
 	id     uint16
 	reason packet.Reason
 	ready  bool
+
+	refusal *packet.Error // set if the refusal has a text for the client
 }
 
 // exchange is the state of an inbound QoS 2 message between PUBLISH and PUBREL. It is unrelated to AMQP exchanges.
@@ -200,6 +202,7 @@ func (a *acks) fail(tag uint64, err error) {
 		return
 	}
 	a.mu.Lock()
+	a.at(tag).refusal, _ = errors.AsType[*packet.Error](err)
 	ack := *a.at(tag)
 	a.mu.Unlock()
 	if ack.kind == packet.PUBACK || !c.session.durable {
@@ -234,7 +237,11 @@ func (a *acks) sendReady() {
 		if ack.kind == packet.PUBACK {
 			a.inFlight--
 		}
-		a.conn.out.sendAck(ack.kind, ack.id, ack.reason)
+		if ack.refusal != nil {
+			a.conn.out.sendRefusal(ack.kind, ack.id, ack.refusal)
+		} else {
+			a.conn.out.sendAck(ack.kind, ack.id, ack.reason)
+		}
 	}
 }
 

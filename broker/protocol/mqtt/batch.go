@@ -1,7 +1,6 @@
 package mqtt
 
 import (
-	"bytes"
 	"context"
 	"slices"
 	"sync"
@@ -61,52 +60,6 @@ func (c *conn) stage(ctx context.Context, in *incoming) error {
 	}
 	b := c.openBatch()
 	b.messages = append(b.messages, staged{incoming: *in})
-	return nil
-}
-
-// storeRetained stores the messages that have the retain flag, and fails those that exceed a limit.
-func (c *conn) storeRetained(ctx context.Context, messages []staged) error {
-	type outcome struct {
-		m   *staged
-		err error
-	}
-	var outcomes chan outcome
-	pending := 0
-	for i := range messages {
-		m := &messages[i]
-		if !m.Retain || m.resent {
-			continue
-		}
-		pending++
-		if outcomes == nil {
-			outcomes = make(chan outcome, len(messages))
-		}
-		retain, done := mqttstate.Retain{VHost: c.key.VHost, Message: m.State(c.server.node.Clock.Now())}, outcomes
-		retain.Message.Payload, retain.Message.Properties = bytes.Clone(m.Payload), bytes.Clone(m.Properties)
-		if c.session.durable {
-			retain.Generation = c.session.generation
-		}
-		c.server.cluster.Store.Submit(retain, func(_ mqttstate.Result, err error) { done <- outcome{m, err} })
-	}
-	for range pending {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case o := <-outcomes:
-			if o.err == nil {
-				continue
-			}
-			if reasonOf(o.err) != packet.QuotaExceeded {
-				return o.err
-			}
-			// A limit prevents retaining the message. Refuse it at QoS 1 or 2. QoS 0 cannot report a failure, so it is published anyway.
-			c.deny("retained message", o.err)
-			if o.m.QoS > 0 {
-				o.m.refused = true
-				c.acks.Confirmed([]uint64{o.m.tag}, o.err)
-			}
-		}
-	}
 	return nil
 }
 

@@ -18,13 +18,14 @@ import (
 
 // clientSettings holds the options from a CONNECT packet.
 type clientSettings struct {
-	cleanStart bool
-	bridge     bool
-	assignedID bool   // the server chose the client ID
-	tokenAuth  bool   // whether the Authentication Method is tokenMethod; if so, the client may send AUTH
-	expiry     uint32 // session expiry interval, in seconds
-	window     int    // maximum number of unacknowledged QoS 1 and 2 messages sent to the client
-	willTopic  string
+	cleanStart   bool
+	bridge       bool
+	assignedID   bool   // the server chose the client ID
+	tokenAuth    bool   // the client chose tokenMethod as its Authentication Method, so it may send AUTH
+	expiry       uint32 // session expiry interval, in seconds
+	window       int    // maximum number of unacknowledged QoS 1 and 2 messages sent to the client
+	willTopic    string
+	willRetained bool
 
 	userProperties map[string]any // for listings; nil if there are none
 }
@@ -116,6 +117,7 @@ func (c *conn) applyConnect(p *packet.Connect) error {
 	cfg, s := &c.server.cfg, &c.settings
 	c.out.maxPacketSize = int(min(p.Properties.Number(packet.MaximumPacketSize, packet.MaxSize), packet.MaxSize))
 	c.out.maxAliases = min(int(p.Properties.Number(packet.TopicAliasMaximum, 0)), cfg.TopicAliasMaximum)
+	c.out.omitReasons = p.Properties.Number(packet.RequestProblemInformation, 1) == 0
 	s.cleanStart, s.bridge, s.assignedID = p.CleanStart, p.Bridge, p.ClientID == ""
 	s.window = min(int(p.Properties.Number(packet.ReceiveMaximum, math.MaxUint16)), cfg.Prefetch)
 	s.expiry = min(p.Properties.Number(packet.SessionExpiry, 0), cfg.MaxSessionExpiry)
@@ -123,7 +125,7 @@ func (c *conn) applyConnect(p *packet.Connect) error {
 		s.expiry = cfg.MaxSessionExpiry
 	}
 	if p.Will != nil {
-		s.willTopic = p.Will.Topic
+		s.willTopic, s.willRetained = p.Will.Topic, p.Will.Retain
 	}
 	switch {
 	case len(p.ClientID) > mqttstate.MaxClientIDLength:

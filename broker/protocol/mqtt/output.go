@@ -17,7 +17,7 @@ type item struct {
 	id     uint16
 	reason packet.Reason // set for acknowledgements
 
-	// The other fields belong to PUBLISH.
+	// The other fields belong to PUBLISH, but a refusal also has properties.
 	qos         uint8
 	dup, retain bool
 	update      bool // the message was published with the retain flag, and is delivered live
@@ -53,6 +53,7 @@ type output struct {
 	conn          *conn
 	maxPacketSize int // the client's Maximum Packet Size
 	maxAliases    int
+	omitReasons   bool // the client wants no Reason String in acknowledgements
 
 	// Used only by the writing goroutine.
 	aliases    map[string]uint16
@@ -64,6 +65,15 @@ func (o *output) sendEncoded(encoded []byte) { o.Send(item{payload: encoded}, it
 
 func (o *output) sendAck(t packet.Type, id uint16, reason packet.Reason) {
 	o.Send(item{kind: t, id: id, reason: reason}, itemBytes)
+}
+
+// sendRefusal sends a negative acknowledgement with a text that explains it.
+func (o *output) sendRefusal(t packet.Type, id uint16, refusal *packet.Error) {
+	it := item{kind: t, id: id, reason: refusal.Reason}
+	if !o.omitReasons {
+		it.properties = reasonString(refusal.Text, o.maxPacketSize)
+	}
+	o.Send(it, itemBytes+len(it.properties))
 }
 
 // appendProperties appends all properties of a PUBLISH packet but the topic alias.
@@ -104,7 +114,7 @@ func (o *output) Encode(out *socket.Output, it *item) {
 		out.B = p.AppendHead(out.B, v)
 		out.Body(it.payload)
 	default:
-		ack := packet.Ack{Type: it.kind, ID: it.id, Reason: it.reason}
+		ack := packet.Ack{Type: it.kind, ID: it.id, Reason: it.reason, Properties: it.properties}
 		out.B = ack.Append(out.B, v)
 	}
 }

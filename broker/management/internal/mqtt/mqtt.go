@@ -131,8 +131,11 @@ func (s *API) listRetained(w http.ResponseWriter, r *http.Request, p api.Params)
 	c, exchange := api.CallerOf(r.Context()), s.mqttExchange(p)
 	unrestricted := c.Operator || c.Identity.AnyTopic(exchange)
 	list := []retainedJSON{}
-	for m := range mqttstate.MatchRetained(s.Store, p["vhost"], filter, s.Now()) {
-		if err := r.Context().Err(); err != nil { // stop if the request has ended: checking permissions for more topics may call an authorization server
+	for m, err := range mqttstate.AllRetained(r.Context(), s.Store, p["vhost"], filter, s.Now) {
+		if err != nil {
+			return api.Unavailable(err)
+		}
+		if err := r.Context().Err(); err != nil { // stop early: each permission check may call an authorization server
 			return err
 		}
 		if unrestricted || c.Identity.CheckTopicAccess(auth.Read, exchange, s.RoutingKey(m.Topic)) == nil {
@@ -146,7 +149,10 @@ func (s *API) getRetained(w http.ResponseWriter, r *http.Request, p api.Params) 
 	if err := s.checkTopic(r, p, auth.Read); err != nil {
 		return err
 	}
-	for m := range mqttstate.MatchRetained(s.Store, p["vhost"], p["topic"], s.Now()) {
+	for m, err := range mqttstate.AllRetained(r.Context(), s.Store, p["vhost"], p["topic"], s.Now) {
+		if err != nil {
+			return api.Unavailable(err)
+		}
 		return api.ReplyOne(w, r, showRetained(p["vhost"], m, len(m.Payload)))
 	}
 	return api.ErrMissing

@@ -52,19 +52,28 @@ func (x Transactions) Collect(f *metrics.Families) {
 }
 
 // MQTT collects the statistics of the replicated MQTT state.
-type MQTT struct{ Meta *meta.Meta }
+type MQTT struct {
+	Meta     *meta.Meta
+	Retained func() queue.RetainedLedger
+}
 
 // Collect adds the MQTT metrics.
 func (m MQTT) Collect(f *metrics.Families) {
 	var s mqttstate.Stats
 	m.Meta.MQTT().Read(func(state *mqttstate.State) { s = state.Stats() })
-	limits := m.Meta.MQTT().Limits()
+	limits, retained := m.Meta.MQTT().Limits(), m.Retained()
 	f.Gauge("warren_mqtt_sessions", "MQTT sessions in the cluster that are persistent, or have a will or a shared subscription.", float64(s.Sessions))
 	f.Gauge("warren_mqtt_sessions_disconnected", "Persistent MQTT sessions in the cluster whose client is not connected.", float64(s.Sessions-s.Connected))
 	f.Gauge("warren_mqtt_shared_subscriptions", "Shared MQTT subscriptions in the cluster.", float64(s.Shares))
 	f.Gauge("warren_mqtt_pending_wills", "MQTT wills in the cluster that are due and not yet published.", float64(s.PendingWills))
-	f.Gauge("warren_mqtt_retained_messages", "Retained MQTT messages in the cluster.", float64(s.RetainedMessages))
+	f.Gauge("warren_mqtt_retained_messages", "Retained MQTT messages in the cluster.", float64(retained.Messages))
 	f.Gauge("warren_mqtt_retained_messages_limit", "Limit on the number of retained MQTT messages.", float64(limits.RetainedMessages))
-	f.Gauge("warren_mqtt_retained_bytes", "Total size of the retained MQTT messages in the cluster.", float64(s.RetainedBytes))
+	f.Gauge("warren_mqtt_retained_bytes", "Total size of the retained MQTT messages in the cluster.", float64(retained.Bytes))
 	f.Gauge("warren_mqtt_retained_limit_bytes", "Limit on the total size of retained MQTT messages.", float64(limits.RetainedBytes))
+	f.Counter("warren_mqtt_retained_stored_total", "Retained MQTT messages that the cluster has stored since it reached level 4.", retained.Stored)
+	const removed = "Retained MQTT messages that the cluster has removed since it reached level 4, by reason."
+	f.Counter("warren_mqtt_retained_removed_total", removed, retained.Replaced, "reason", "replaced")
+	f.Counter("warren_mqtt_retained_removed_total", removed, retained.Deleted, "reason", "deleted")
+	f.Counter("warren_mqtt_retained_removed_total", removed, retained.Expired, "reason", "expired")
+	f.Counter("warren_mqtt_retained_removed_total", removed, retained.Lost, "reason", "lost")
 }

@@ -1,0 +1,140 @@
+package mqttstate
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// RetainedRequest is a node's request to the leader of the queue group that stores the retained messages. It may be repeated.
+// It has commands, a query, or neither.
+type RetainedRequest struct {
+	// Serial is the sender's State.Serial. The leader first applies all forwards up to this number.
+	Serial uint64
+	Query  *RetainedQuery
+
+	Header
+	Number   uint64    // increases with each batch of commands from Header.Process
+	Commands []Command // only Retain and RestoreRetained
+}
+
+// RetainedReply is the response to a RetainedRequest.
+type RetainedReply struct {
+	Statuses []queue.RetainedStatus // one for each command
+	Page     RetainedPage
+	Ledger   queue.RetainedLedger
+}
+
+// Encode encodes the request.
+func (r *RetainedRequest) Encode() []byte { return encode(r, (*coder).retainedRequest) }
+
+// Encode encodes the reply.
+func (r *RetainedReply) Encode() []byte { return encode(r, (*coder).retainedReply) }
+
+// DecodeRetainedRequest decodes a request. The result does not alias buf.
+func DecodeRetainedRequest(buf []byte) (*RetainedRequest, error) {
+	return decode(buf, (*coder).retainedRequest)
+}
+
+// DecodeRetainedReply decodes a reply. The result does not alias buf.
+func DecodeRetainedReply(buf []byte) (*RetainedReply, error) {
+	return decode(buf, (*coder).retainedReply)
+}
+
+// LogMessage returns the form in which a queue group's log stores the message. The topic is only in the group's index.
+func (r *Retained) LogMessage() queue.Message {
+	head := *r
+	head.Topic, head.Payload = "", nil
+	return queue.Message{Properties: encode(&head, (*coder).retained), Body: r.Payload, TTL: queue.NoTTL}
+}
+
+// RetainedFromLog is the inverse of LogMessage. The payload of the result aliases m.Body.
+func RetainedFromLog(topic string, m *queue.Message) (*Retained, error) {
+	r, err := decode(m.Properties, (*coder).retained)
+	if err != nil {
+		return nil, fmt.Errorf("retained message for topic %q: %w", topic, err)
+	}
+	r.Topic, r.Payload = topic, m.Body
+	return r, nil
+}
+
+// AllRetained iterates over the retained messages that match a filter, wherever they are stored. An error ends the iteration.
+func AllRetained(ctx context.Context, store Store, vhost, filter string, now func() time.Time) iter.Seq2[*Retained, error] {
+	const pageMessages, pageBytes = 4096, 1 << 20
+	reader, ok := store.(RetainedReader)
+	if !ok {
+		reader = StateReader{Store: store, Now: now}
+	}
+	return func(yield func(*Retained, error) bool) {
+		q := RetainedQuery{VHost: vhost, Filter: filter, MaxMessages: pageMessages, MaxBytes: pageBytes}
+		for more := true; more; more = q.From != "" {
+			page, err := reader.ReadRetained(ctx, q)
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			for _, m := range page.Messages {
+				if !yield(m, nil) {
+					return
+				}
+			}
+			q.From, q.MaxBytes = page.Next, max(pageBytes, page.NeedBytes)
+		}
+	}
+}
+
+func encode[T any](v *T, layout func(*coder, *T)) []byte {
+	c := coder{buf: make([]byte, 0, 64)}
+	layout(&c, v)
+	return c.buf
+}
+
+func decode[T any](buf []byte, layout func(*coder, *T)) (*T, error) {
+	c, v := coder{buf: buf, decoding: true}, new(T)
+	layout(&c, v)
+	if err := c.finish(); err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+func (c *coder) retainedRequest(v *RetainedRequest) {
+	c.header(&v.Header)
+	number(c, &v.Serial)
+	number(c, &v.Number)
+	optional(c, &v.Query, func(c *coder, q *RetainedQuery) {
+		text(c, &q.VHost)
+		text(c, &q.Filter)
+		text(c, &q.From)
+		number(c, &q.MaxMessages)
+		number(c, &q.MaxBytes)
+	})
+	list(c, &v.Commands, (*coder).retainedCommand)
+}
+
+func (c *coder) retainedCommand(v *Command) {
+	if !c.decoding {
+		c.buf = AppendCommand(c.buf, *v)
+		return
+	}
+	var kind uint8
+	number(c, &kind)
+	if kind != kindRetain && kind != kindRestoreRetained {
+		c.fail()
+	}
+	*v = c.command(kind, nil)
+}
+
+func (c *coder) retainedReply(v *RetainedReply) {
+	list(c, &v.Statuses, number)
+	p, l := &v.Page, &v.Ledger
+	for _, n := range [...]*uint64{&p.Version, &p.Newest, &l.Messages, &l.Bytes, &l.Stored, &l.Replaced, &l.Deleted, &l.Expired, &l.Lost} {
+		number(c, n)
+	}
+	text(c, &p.Next)
+	number(c, &p.NeedBytes)
+	list(c, &p.Messages, func(c *coder, v **Retained) { required(c, v, (*coder).retained) })
+}
