@@ -202,7 +202,7 @@ func (c *conn) handleControl(ctx context.Context, t packet.Type, body []byte) er
 			return err
 		}
 		if t == packet.SUBSCRIBE {
-			return c.client.PaceChanges(c.droppable(ctx), len(p.Filters), func(ctx context.Context) error { return c.handleSubscribe(ctx, &p) })
+			return c.handleSubscribe(ctx, &p)
 		}
 		return c.client.PaceChanges(ctx, len(p.Filters), func(ctx context.Context) error { return c.handleUnsubscribe(ctx, &p) })
 	case packet.DISCONNECT, packet.AUTH:

@@ -8,7 +8,6 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/internal/budget"
-	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
 
@@ -41,6 +40,8 @@ type replay struct {
 	pages     int           // the number of pages that have reached replaySending
 	unwritten int           // messages that were sent, but are not on the socket yet
 	changed   chan struct{} // closed at the next change; nil if no goroutine waits
+
+	skipsPublishers bool // the task has reached routingTimeout once, and does not wait again; only the task uses it
 }
 
 type replayPhase uint8
@@ -157,6 +158,7 @@ func (r *replay) run(ctx context.Context) {
 	c := r.box.conn
 	memory := c.server.node.Memory.Account(budget.Replaying, c.key.VHost)
 	defer memory.Close()
+	r.skipsPublishers = false
 	for more := true; more; {
 		err := r.sendNextPage(ctx, memory)
 		memory.Set(0)
@@ -165,7 +167,7 @@ func (r *replay) run(ctx context.Context) {
 			return
 		case err == nil:
 		case reasonOf(err) == packet.ServerUnavailable:
-			r.awaitStore(ctx, err)
+			r.awaitStore(ctx, memory, err)
 		default:
 			c.stop(fmt.Errorf("send retained messages: %w", err))
 			return
@@ -179,14 +181,16 @@ func (r *replay) run(ctx context.Context) {
 	}
 }
 
-// awaitStore waits until the store responds again. Live messages are delivered meanwhile.
-func (r *replay) awaitStore(ctx context.Context, err error) {
+// awaitStore waits until the next page can be read. Live messages are delivered meanwhile, so that page may be outdated and is
+// discarded.
+func (r *replay) awaitStore(ctx context.Context, memory *budget.Account, err error) {
 	c := r.box.conn
 	r.update(func() { r.phase, r.page = replayWaiting, nil })
-	for err != nil && reasonOf(err) == packet.ServerUnavailable {
+	for err != nil && ctx.Err() == nil && reasonOf(err) == packet.ServerUnavailable {
 		c.server.replayLog.Log(c.client.Logger(), "retained MQTT messages are delayed; retrying", "client_id", c.key.ClientID, "error", err)
 		core.Sleep(ctx, replayRetry)
-		_, err = c.readRetained(ctx, mqttstate.RetainedQuery{MaxMessages: 1, MaxBytes: 1})
+		_, err = r.readPage(ctx, memory, replayWaiting)
+		memory.Set(0)
 	}
 }
 

@@ -111,6 +111,24 @@ func TestReplayWaitsForValuesThatAreStoredButNotRouted(t *testing.T) {
 	})
 }
 
+func TestStuckPublisherDelaysAReplayOnlyOnce(t *testing.T) {
+	runReplay(t, func(t *testing.T, r *rig) {
+		r.cluster.AwaitRouted = func(context.Context, string, []string) bool {
+			time.Sleep(routedTimeout)
+			return false
+		}
+		r.retain("a", strings.Repeat("x", pageBytes), 0)
+		r.retain("b", "x", 0)
+		began := time.Now()
+		c := r.subscriber(v5, mc.Clean("c"), "#", 0)
+		c.next()
+		c.expect("PUBLISH b=x q0 retain")
+		if took := time.Since(began); took != routingTimeout {
+			t.Errorf("two pages took %v of virtual time", took)
+		}
+	})
+}
+
 func TestBacklogPrecedesTheReplayAndDoesNotReplaceIt(t *testing.T) {
 	runReplay(t, func(t *testing.T, r *rig) {
 		r.cfg.Prefetch = 1

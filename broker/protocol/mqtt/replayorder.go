@@ -47,11 +47,15 @@ func (p *replayPage) checkOrder(s *search, result *mqttstate.RetainedPage, now t
 // messages have changed the page, it is therefore read once more, now that the backlog is gone.
 func (r *replay) readInOrder(ctx context.Context, memory *budget.Account) (*replayPage, error) {
 	for again := false; ; again = true {
-		p, err := r.readPage(ctx, memory)
-		if err != nil || !p.unordered {
-			return p, err
+		p, err := r.readPage(ctx, memory, replayReading)
+		if err != nil {
+			return nil, err
 		}
-		if p.unrouted {
+		r.install(p)
+		if !p.unordered {
+			return p, nil
+		}
+		if p.unrouted && !r.skipsPublishers {
 			r.awaitPublishers(ctx, p)
 		}
 		if err := r.awaitFeed(ctx); err != nil {
@@ -77,7 +81,8 @@ func (r *replay) awaitPublishers(ctx context.Context, p *replayPage) {
 	}
 	localDone, othersDone := false, others == nil
 	for began := time.Now(); !(localDone && othersDone) && ctx.Err() == nil; {
-		if time.Since(began) > routingTimeout {
+		if time.Since(began) >= routingTimeout {
+			r.skipsPublishers = true
 			c.server.replayLog.Log(c.client.Logger(), "sending retained MQTT messages before their publisher's earlier updates are routed", "client_id", c.key.ClientID)
 			return
 		}

@@ -56,8 +56,8 @@ type searchProgress struct {
 	version uint64 // the version of the store at the read
 }
 
-// readPage reads the next page and makes it the current one. The searches do not advance yet, so the page may be read again.
-func (r *replay) readPage(ctx context.Context, memory *budget.Account) (*replayPage, error) {
+// readPage reads the next page in the given phase. The searches do not advance yet, so the page may be read again.
+func (r *replay) readPage(ctx context.Context, memory *budget.Account, phase replayPhase) (*replayPage, error) {
 	for limit := int64(pageBytes); ; {
 		if err := r.reserve(ctx, memory, limit+pageMessages*entryBytes); err != nil {
 			return nil, err
@@ -65,7 +65,7 @@ func (r *replay) readPage(ctx context.Context, memory *budget.Account) (*replayP
 		var resends []*replayNote
 		var searches []*search
 		r.update(func() {
-			r.phase, resends = replayReading, r.resends[:min(len(r.resends), pageReads)]
+			r.phase, resends = phase, r.resends[:min(len(r.resends), pageReads)]
 			searches = slices.Clone(r.searches[:min(len(r.searches), pageReads)])
 		})
 		p := &replayPage{free: limit}
@@ -83,13 +83,17 @@ func (r *replay) readPage(ctx context.Context, memory *budget.Account) (*replayP
 			continue
 		}
 		memory.Set(limit - p.free + int64(len(p.entries))*entryBytes)
-		r.update(func() {
-			r.phase, r.page = replayOrdering, p
-			r.dropEntries(func(e *pageEntry) bool { return e.search != nil && e.search.ended })
-			p.unordered = p.unordered && len(p.entries) > 0
-		})
 		return p, nil
 	}
+}
+
+// install makes a page the current one. It leaves out the messages of searches that have ended during the read.
+func (r *replay) install(p *replayPage) {
+	r.update(func() {
+		r.phase, r.page = replayOrdering, p
+		r.dropEntries(func(e *pageEntry) bool { return e.search != nil && e.search.ended })
+		p.unordered = p.unordered && len(p.entries) > 0
+	})
 }
 
 // reserve drops the current page and takes the memory for the next one. It holds no memory while it waits.

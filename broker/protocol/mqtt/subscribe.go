@@ -23,21 +23,28 @@ func (c *conn) handleSubscribe(ctx context.Context, p *packet.Subscribe) error {
 	if err != nil {
 		return err
 	}
-	c.box.pause()
 	reply := packet.Suback{Type: packet.SUBACK, ID: p.ID}
 	var replayed []*subscription
 	var fatal error
-	for changes := range c.batchFilters(subs) {
-		c.subscribe(ctx, changes, fatal)
-		for _, f := range changes {
-			reason := packet.Reason(f.requested.options.QoS())
-			if f.err != nil {
-				reason, fatal = reasonOf(f.err).In(packet.SUBACK), cmp.Or(fatal, c.subscriptionError(f.err))
-			} else if f.wantsRetained() {
-				replayed = append(replayed, f.requested)
+	// Only the changes hold admission slots. The replay can wait for queue groups, which must not delay other clients.
+	err = c.client.PaceChanges(c.droppable(ctx), len(subs), func(ctx context.Context) error {
+		c.box.pause()
+		for changes := range c.batchFilters(subs) {
+			c.subscribe(ctx, changes, fatal)
+			for _, f := range changes {
+				reason := packet.Reason(f.requested.options.QoS())
+				if f.err != nil {
+					reason, fatal = reasonOf(f.err).In(packet.SUBACK), cmp.Or(fatal, c.subscriptionError(f.err))
+				} else if f.wantsRetained() {
+					replayed = append(replayed, f.requested)
+				}
+				reply.Reasons = append(reply.Reasons, reason)
 			}
-			reply.Reasons = append(reply.Reasons, reason)
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	if fatal == nil {
 		if err := c.replayRetained(ctx, replayed); err != nil {

@@ -27,7 +27,8 @@ type topicKey struct{ vhost, topic string }
 
 type unroutedUpdate struct {
 	topicKey
-	set *unroutedUpdates
+	set   *unroutedUpdates
+	began time.Time
 }
 
 // begin tracks the retained messages of a batch. Call it before they are stored.
@@ -48,7 +49,7 @@ func (s *unroutedUpdates) add(key topicKey) *unroutedUpdate {
 	if previous := s.latest[key]; previous != nil {
 		s.replaced[previous] = make(chan struct{})
 	}
-	u := &unroutedUpdate{key, s}
+	u := &unroutedUpdate{key, s, time.Now()}
 	s.latest[key] = u
 	return u
 }
@@ -82,7 +83,8 @@ func (s *unroutedUpdates) matchReplaced(vhost string, filters []string) (pending
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for u, done := range s.replaced {
-		if u.vhost == vhost && slices.ContainsFunc(filters, func(filter string) bool { return topicfilter.Match(filter, u.topic) }) {
+		stuck := time.Since(u.began) > routingTimeout
+		if !stuck && u.vhost == vhost && slices.ContainsFunc(filters, func(filter string) bool { return topicfilter.Match(filter, u.topic) }) {
 			pending = append(pending, done)
 		}
 	}
@@ -90,7 +92,7 @@ func (s *unroutedUpdates) matchReplaced(vhost string, filters []string) (pending
 }
 
 // AwaitRouted waits until this node has routed the retained messages that match a filter and were replaced before the call. It
-// returns false if that takes more than a second.
+// returns false if that takes more than a second. It ignores messages that have been stuck for 10 seconds.
 func (s *Server) AwaitRouted(ctx context.Context, vhost string, filters []string) bool {
 	ctx, cancel := context.WithTimeout(ctx, routedTimeout)
 	defer cancel()
