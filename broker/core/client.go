@@ -171,6 +171,7 @@ func (c *Client) Start(ctx context.Context) context.Context {
 	c.quotas.Publisher = c.cfg.Quotas.Publisher(c.Info.VHost, c.Info.User)
 	c.mover = c.Info.isMover()
 	c.deliveries = inflight.NewConnection(c.cfg.Memory, c.Info.VHost)
+	c.deliveries.OnStall(c.cfg.WriteTimeout, func() { c.Disconnect(errDeliveriesStalled) })
 	c.started.Store(true)
 	if !c.Info.Internal {
 		c.cfg.Stats.AddChurn(stats.ConnectionCreated, 1)

@@ -6,6 +6,9 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
+var errDeliveriesStalled = &Error{Kind: ResourceError,
+	Text: "the client accepted no deliveries within the write timeout while other consumers waited for their memory"}
+
 // Delivery is a message for a Consumer. Its slices are immutable.
 type Delivery struct {
 	leader.Delivery

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/inflight"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
@@ -96,6 +97,10 @@ func (c *Client) Get(queue string, noAck bool) (m Message, ok bool, err error) {
 // GetWithin is like Get, but limits the wait for the node's memory budget. If the time runs out, it returns core.ErrAwaitsMemory.
 // The client remains usable after that error.
 func (c *Client) GetWithin(wait time.Duration, queue string, noAck bool) (m Message, ok bool, err error) {
+	err = c.gets.Check(noAck)
+	if err != nil {
+		return m, false, errors.Join(core.ErrAwaitsMemory, err)
+	}
 	f, ok, err := c.session.NewGet(c.ctx, queue, noAck).Await(c.ctx, time.After(wait))
 	if errors.Is(err, core.ErrAwaitsMemory) {
 		return m, false, err
@@ -110,6 +115,9 @@ func (c *Client) fetched(f core.Fetched, ok bool, err error) (m Message, _ bool,
 	}
 	if !ok {
 		return m, false, nil
+	}
+	if inflight.HolderOf(c.ctx) == nil { // the caller will not release the memory, and later gets must not wait for it
+		f.Memory.ReleaseAll()
 	}
 	d := f.Delivery
 	if f.Type == stats.Quorum && d.Returned > d.Failed { // as in RabbitMQ 4.2, report every requeue in the delivery count, not only failed deliveries

@@ -74,9 +74,10 @@ type linkMemory struct {
 type reservation struct {
 	Reserve
 	s        *sub
+	seq      uint64 // the message that did not fit
 	sent     bool
 	left     int64           // bytes that deliveries may still use
-	deadline time.Time       // when the response is overdue, or when the granted memory must be returned
+	deadline time.Time       // when the reservation is next reviewed; see reviewReservations
 	reading  *budget.Account // the reserved memory on this node
 	// previous is this node's memory for the reservation that was replaced. It is released when the edge responds, because
 	// all earlier deliveries have then left this node.
@@ -85,7 +86,7 @@ type reservation struct {
 
 // Admit reports whether a delivery fits in the reservation of s or in the window. If it fits in neither, Admit prepares a
 // Reserve event, which is sent at the end of the pass.
-func (s *sub) Admit(cost int64) bool {
+func (s *sub) Admit(seq uint64, cost int64) bool {
 	m := &s.at.memory
 	switch {
 	case !m.limited:
@@ -106,7 +107,7 @@ func (s *sub) Admit(cost int64) bool {
 		cost += propertiesAllowance
 	}
 	s.reservation = s.replaceReservation(cost, max(cost, min(messages*cost, reservationBatch)))
-	s.Memory = dispatch.MemoryRequested
+	s.Memory, s.reservation.seq = dispatch.MemoryRequested, seq
 	s.q.reservations = append(s.q.reservations, s.reservation)
 	return false
 }
@@ -188,7 +189,7 @@ func (q *queueRuntime) reviewReservations() {
 	if len(q.reservations) == 0 {
 		return
 	}
-	now, ready := time.Now(), q.msgs.ReadyCount()
+	now := time.Now()
 	_, scheduled := q.e.dirty[q.id]
 	unfinished := scheduled || q.msgs.Stalled || q.dispatch.AwaitsEdge()
 	for _, r := range q.reservations {
@@ -198,10 +199,7 @@ func (q *queueRuntime) reviewReservations() {
 		case s.Memory == dispatch.MemoryRequested:
 			r.awaitResponse(now)
 		case s.Memory == dispatch.MemoryShort:
-			if s.Active && ready == 0 { // the message has left the queue, and the next one may be smaller
-				s.endReservation()
-				q.Schedule()
-			}
+			r.withdrawIfObsolete(now)
 		case unfinished && r.left >= r.Least && now.Before(r.deadline):
 			q.ScheduleBy(r.deadline)
 		default:
@@ -209,6 +207,21 @@ func (q *queueRuntime) reviewReservations() {
 		}
 	}
 	q.reservations = slices.DeleteFunc(q.reservations, func(r *reservation) bool { return r.s.reservation != r })
+}
+
+// withdrawIfObsolete ends a consumer's wait if its message is no longer ready, because the next message may be smaller. It does
+// nothing before the deadline, so that a busy queue's waiting consumers do not send a new request for every message.
+func (r *reservation) withdrawIfObsolete(now time.Time) {
+	q := r.s.q
+	if now.Before(r.deadline) {
+		q.ScheduleBy(r.deadline)
+		return
+	}
+	_, stored := q.e.store.Lookup(q.id, r.seq)
+	if r.s.Active && (!stored || q.msgs.Taken(r.seq)) {
+		r.s.endReservation()
+		q.Schedule()
+	}
 }
 
 // awaitResponse sends r if it is new. If the edge is slow to respond, the queue continues with its other consumers.

@@ -91,3 +91,16 @@ func TestDeadLettersWaitForMemoryInOrder(t *testing.T) {
 		}
 	})
 }
+
+func TestAConsumerStopsWaitingForAMessageThatHasExpired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, leader.Config{})
+		at, o := r.connect("a", leader.Window{Bytes: 1000}, subscription(1, consumer(10)))
+		o.take()
+		r.send(withTTL(strings.Repeat("x", 2000), time.Second), plain("small"))
+		want(t, "behind the large message", o.take())
+		request(t, at, leader.Reserved{ID: 1})
+		time.Sleep(2 * time.Second)
+		want(t, "after it has expired", o.take(), "1:small")
+	})
+}

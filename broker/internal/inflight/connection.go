@@ -34,6 +34,7 @@ type Connection struct {
 
 	mu        sync.Mutex // also guards the connection's Holders
 	closed    bool
+	stall     stallWatch
 	limit     int64                // see connectionShare
 	held      int64                // total of the Holders' accounts
 	requested int64                // total of the requests that wait in the budget
@@ -84,6 +85,7 @@ func (c *Connection) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed, c.postponed = true, nil
+	c.stall.stop()
 	for h := range c.holders {
 		h.unreserve()
 		h.release(h.cost)

@@ -90,6 +90,7 @@ func (h *Holder) Arrive(count int, cost int64, overdraft *atomic.Int64) {
 	h.reserved -= covered
 	h.cost += cost
 	h.bytes += n
+	h.c.watchStall()
 }
 
 // Release frees the memory of deliveries that were written or dropped.
@@ -100,6 +101,7 @@ func (h *Holder) Release(cost int64) {
 	h.c.mu.Lock()
 	defer h.c.mu.Unlock()
 	h.release(cost)
+	h.c.stall.released = true
 	h.afterRelease()
 }
 

@@ -24,8 +24,8 @@ func Cost(m *queue.Message) int64 {
 
 // Sink is the engine's side of one Consumer. It turns the dispatcher's decisions into events for the edge.
 type Sink interface {
-	// Admit reports whether there is memory for a delivery of this cost. If not, it requests the memory and sets Consumer.Memory.
-	Admit(cost int64) bool
+	// Admit reports whether there is memory to deliver message seq. If not, it requests the memory and sets Consumer.Memory.
+	Admit(seq uint64, cost int64) bool
 	// Append adds d to the next event. For the event's first delivery, "more" estimates how many will follow.
 	Append(d Delivery, more int)
 	// Send sends the deliveries collected by Append. If the Raft lease was lost, it makes the messages ready again and returns false.

@@ -38,12 +38,12 @@ func (q *Queue) mayRead(c *Consumer, it *queue.Item) bool {
 	if c.Memory == MemoryReady && (size <= LargeBytes || c.filters()) { // a filter must see the message first
 		return true
 	}
-	return q.hasMemory(c, int64(size))
+	return q.hasMemory(c, it.Seq, int64(size))
 }
 
 // admit reports whether there is memory to deliver m to c. If not, another pass runs when c.Memory changes.
 func (q *Queue) admit(c *Consumer, it *queue.Item, m *queue.Message) bool {
-	if !q.hasMemory(c, Cost(m)) {
+	if !q.hasMemory(c, it.Seq, Cost(m)) {
 		return false
 	}
 	if m.Pins(storedSize(m)) {
@@ -52,8 +52,8 @@ func (q *Queue) admit(c *Consumer, it *queue.Item, m *queue.Message) bool {
 	return true
 }
 
-func (q *Queue) hasMemory(c *Consumer, cost int64) bool {
-	admitted := c.Sink.Admit(cost)
+func (q *Queue) hasMemory(c *Consumer, seq uint64, cost int64) bool {
+	admitted := c.Sink.Admit(seq, cost)
 	if !admitted && c.Position() == 0 { // stream consumers and browsers have their own position, so no other consumer waits for them
 		q.awaitsEdge = true
 		q.stallBriefly()

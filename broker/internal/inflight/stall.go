@@ -1,0 +1,69 @@
+package inflight
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/budget"
+)
+
+// progressBytes is how much a client must read of an unfinished delivery between two checks. Heartbeats alone are less.
+const progressBytes = 16 << 10
+
+// stallWatch detects a client that reads its socket but accepts no deliveries, for example because its AMQP 1.0 session
+// window or its MQTT Receive Maximum is used up. No write is blocked then, so the write timeout does not apply.
+type stallWatch struct {
+	timeout time.Duration
+	stalled func()      // nil if stalls are not watched
+	timer   *time.Timer // nil unless a check is scheduled
+
+	sent     int64 // Connection.sent when the check was scheduled
+	released bool  // a delivery was released since then
+}
+
+// OnStall sets a function that must close the client's connection. It is called if the connection holds more than
+// budget.SmallBytes, has made no progress for the timeout, and other consumers wait for that memory. OnStall must be called
+// before the Connection is used.
+func (c *Connection) OnStall(timeout time.Duration, stalled func()) {
+	if c != nil {
+		c.stall = stallWatch{timeout: timeout, stalled: stalled}
+	}
+}
+
+// watchStall schedules a check if one is needed. The caller holds c.mu.
+func (c *Connection) watchStall() {
+	w := &c.stall
+	if w.stalled != nil && w.timer == nil && c.held > budget.SmallBytes {
+		w.sent, w.released = c.sent, false
+		w.timer = time.AfterFunc(w.timeout, c.checkStall)
+	}
+}
+
+func (c *Connection) checkStall() {
+	c.mu.Lock()
+	w := &c.stall
+	stalled := !w.released && c.sent-w.sent < progressBytes && c.contendedBytes() > budget.SmallBytes
+	if !stalled {
+		w.timer = nil
+		c.watchStall()
+	}
+	c.mu.Unlock()
+	if stalled {
+		w.stalled()
+	}
+}
+
+// contendedBytes returns how much of the deliveries' memory other consumers wait for. The caller holds c.mu.
+func (c *Connection) contendedBytes() (bytes int64) {
+	for h := range c.holders {
+		if h.account.Contended() {
+			bytes += h.bytes
+		}
+	}
+	return bytes
+}
+
+func (w *stallWatch) stop() {
+	if w.timer != nil {
+		w.timer.Stop()
+	}
+}
