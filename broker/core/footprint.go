@@ -66,11 +66,3 @@ func (m *TableMemory) Set(c *Client, bytes int) {
 		m.charged += change
 	}
 }
-
-// Shrink lowers the charge to bytes.
-func (m *TableMemory) Shrink(c *Client, bytes int) {
-	if less := m.charged - int64(bytes)/tableStep*tableStep; less > 0 {
-		c.footprint.Release(less)
-		m.charged -= less
-	}
-}

@@ -91,8 +91,8 @@ func (a *acks) expect(qos uint8, id uint16, dup bool) (r receipt, err error) {
 			known = false
 		}
 		if !known {
-			if err := a.memory.Grow(a.conn.client, (len(a.unreleased)+1)*exchangeBytes); err != nil {
-				return r, packet.Errorf(packet.QuotaExceeded, "%d QoS 2 messages wait for PUBREL: %v", len(a.unreleased), err)
+			if err := a.reserveExchange(); err != nil {
+				return r, err
 			}
 			e.number = a.nextNumber
 			a.nextNumber++
@@ -111,6 +111,19 @@ func (a *acks) expect(qos uint8, id uint16, dup bool) (r receipt, err error) {
 	return r, a.add(ack)
 }
 
+// reserveExchange charges the memory budget for one more packet ID. It never refuses a client that stays within receiveMaximum.
+func (a *acks) reserveExchange() error {
+	count := len(a.unreleased) + 1
+	if count <= receiveMaximum {
+		a.memory.Set(a.conn.client, count*exchangeBytes)
+		return nil
+	}
+	if err := a.memory.Grow(a.conn.client, count*exchangeBytes); err != nil {
+		return packet.Errorf(packet.QuotaExceeded, "%d QoS 2 messages wait for PUBREL: %v", count, err)
+	}
+	return nil
+}
+
 // release ends a QoS 2 exchange and sends PUBCOMP.
 func (a *acks) release(id uint16) error {
 	a.mu.Lock()
@@ -125,7 +138,7 @@ func (a *acks) release(id uint16) error {
 func (a *acks) forget(id uint16) bool {
 	e, known := a.unreleased[id]
 	delete(a.unreleased, id)
-	a.memory.Shrink(a.conn.client, len(a.unreleased)*exchangeBytes)
+	a.memory.Set(a.conn.client, len(a.unreleased)*exchangeBytes)
 	if e.current {
 		a.inFlight--
 	}

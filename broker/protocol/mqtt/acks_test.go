@@ -10,14 +10,14 @@ import (
 
 func TestUnreleasedPacketIDsAreLimitedByTheMemoryBudget(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
-		const limit, tooMany = 30 << 10, 256
+		const limit, released = 30 << 10, 256
 		r.coreCfg.Memory = budget.New(limit)
 		c := r.connect(v3, mc.Clean(""))
-		for id := range uint16(tooMany) {
+		for id := range uint16(released) {
 			c.send(mc.Publish(id+1, "a", "", 2)).next()
 			c.send(mc.Ack(packet.PUBREL, id+1)).next()
 		}
-		const fitting = 127 // the budget has room for 3 steps of 4 KiB
+		const fitting = receiveMaximum + 31 // the budget is asked only once per 32 packet IDs
 		for id := range uint16(fitting) {
 			c.send(mc.Publish(id+1, "a", "", 2)).next()
 		}
