@@ -50,6 +50,9 @@ const (
 	reservationTimeout = time.Second
 	// reservationBatch limits a reservation that covers several messages.
 	reservationBatch = 128 << 10
+	// reservationMessages limits the number of messages in a reservation. All consumers of an edge share one stream, so
+	// large batches of tiny messages for many consumers would delay every other event by seconds.
+	reservationMessages = 128
 	// propertiesAllowance is added to the size of a large message, because its estimate covers only the body.
 	propertiesAllowance = 4 << 10
 	// transitStep is the unit in which the used part of a window is charged, so that a small delivery does not lock the budget.
@@ -98,7 +101,7 @@ func (s *sub) Admit(seq uint64, cost int64) bool {
 	}
 	messages := int64(1)
 	if s.Active {
-		messages = int64(s.q.dispatch.Available(&s.Consumer))
+		messages = int64(min(s.q.dispatch.Available(&s.Consumer), reservationMessages))
 	}
 	if s.Counted {
 		messages = min(messages, int64(s.Messages))
