@@ -12,6 +12,7 @@ const (
 // HeldGets charges a session's unacknowledged messages from Session.Get to the memory budget. The zero value is ready.
 // Only the client's goroutine may use it.
 type HeldGets struct {
+	memory  *budget.Budget
 	account *budget.Account // nil until the first message
 	count   int
 }
@@ -19,7 +20,7 @@ type HeldGets struct {
 // Check returns an error if the session may not get another message. Waiting for memory would not help, because most
 // clients cannot acknowledge anything until they have the response.
 func (g *HeldGets) Check(noAck bool) error {
-	if noAck || g.count < freeGets {
+	if noAck || g.count < freeGets || g.recordsAreFew() {
 		return nil
 	}
 	fits := g.account.TryAcquire(heldGetBytes)
@@ -31,10 +32,22 @@ func (g *HeldGets) Check(noAck bool) error {
 	return nil
 }
 
+// recordsAreFew reports whether the node's unacknowledged messages use too little memory to justify a refusal. Other uses
+// can exhaust the budget for a moment, and that must not close a channel.
+func (g *HeldGets) recordsAreFew() bool {
+	status := g.memory.Status()
+	ceiling := status.Limit / 8
+	if g.count*heldGetBytes < budget.SmallBytes {
+		ceiling = status.Limit / 4 * 3 // more than one virtual host's consumers can take
+	}
+	return status.Uses[budget.Unacked].Bytes <= ceiling
+}
+
 // Add charges the memory of a message that the session now holds.
 func (g *HeldGets) Add(s *Session) {
 	if g.account == nil {
-		g.account = s.c.cfg.Memory.Account(budget.Unacked, s.vhost())
+		g.memory = s.c.cfg.Memory
+		g.account = g.memory.Account(budget.Unacked, s.vhost())
 	}
 	g.count++
 	g.account.Charge(heldGetBytes)

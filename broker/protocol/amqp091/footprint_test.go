@@ -52,7 +52,7 @@ func TestUnacknowledgedGetsStayWithinTheBudget(t *testing.T) {
 	memory := budget.New(64 << 20)
 	_, c := open(t, func(c *amqptest.Config) { c.Memory = memory })
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
-	fill(c, 1, "q", 0, 20)
+	fill(c, 1, "q", 0, 150)
 	get := func(times int) {
 		for range times {
 			c.Send(1, &wire.BasicGet{Queue: "q"})
@@ -60,10 +60,13 @@ func TestUnacknowledgedGetsStayWithinTheBudget(t *testing.T) {
 			c.Message()
 		}
 	}
-	get(10)
+	transaction := memory.Account(budget.Transactions, "/")
+	transaction.Set(100 << 20) // a shortage that has another cause refuses nothing
+	get(140)
+	transaction.Close()
 	others := memory.Account(budget.Unacked, "/")
 	others.Set(50 << 20)
-	c.Send(1, &wire.BasicAck{DeliveryTag: 4, Multiple: true})
+	c.Send(1, &wire.BasicAck{DeliveryTag: 134, Multiple: true})
 	get(2)
 	c.Send(1, &wire.BasicGet{Queue: "q"})
 	c.ExpectChannelClose(1, 406, "PRECONDITION_FAILED - not enough memory: the channel holds 8 unacknowledged messages "+
