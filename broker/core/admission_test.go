@@ -22,7 +22,7 @@ type contendedDefinitions struct {
 
 func (d *contendedDefinitions) Apply(ctx context.Context, c topology.Command) (topology.Result, error) {
 	defer d.running.Add(-1)
-	core.Sleep(ctx, time.Duration(d.running.Add(1))*50*time.Millisecond)
+	core.Sleep(ctx, time.Duration(d.running.Add(1))*15*time.Millisecond)
 	if ctx.Err() != nil {
 		d.timeouts.Add(1)
 		return topology.Result{}, ctx.Err()
@@ -34,7 +34,7 @@ func TestAStormOfDeclaresAndCleanupsMissesNoDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := coretest.New(t).Config()
 		definitions := &contendedDefinitions{Definitions: cfg.Definitions}
-		cfg.Definitions = definitions
+		cfg.Definitions, cfg.CallTimeout = definitions, 2*time.Second
 		broker := coretest.Run(t, cfg)
 		var clients []*core.Client
 		var running sync.WaitGroup

@@ -1,12 +1,12 @@
 package listener
 
 import (
-	"io"
 	"net"
+	"runtime"
 	"testing"
 )
 
-func TestHungUpTellsAClosedSocketFromUnreadInput(t *testing.T) {
+func TestLookaheadLosesNoInputOfAClosedConnection(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -24,12 +24,23 @@ func TestHungUpTellsAClosedSocketFromUnreadInput(t *testing.T) {
 	defer socket.Close()
 	c := &Conn{Conn: socket, slot: &slot{socket: socket}}
 
-	client.Write([]byte("ab"))
-	if _, err := c.Read(make([]byte, 1)); err != nil || c.HungUp() {
-		t.Fatalf("with unread input: HungUp is %v, error %v", c.HungUp(), err)
+	var l Lookahead
+	if l.Ended(c) {
+		t.Fatal("an open connection has ended")
 	}
+	client.Write([]byte("a"))
 	client.Close()
-	if rest, err := io.ReadAll(c); string(rest) != "b" || !c.HungUp() {
-		t.Fatalf("after the close: read %q, HungUp is %v, error %v", rest, c.HungUp(), err)
+	for !inspect(socket, hungUp) {
+		runtime.Gosched()
+	}
+	for range 2 {
+		if l.Ended(c) {
+			t.Fatal("the connection has ended before its input was taken")
+		}
+	}
+	input := make([]byte, 2)
+	n := l.Take(input)
+	if string(input[:n]) != "a" || !l.Ended(c) {
+		t.Fatalf("took %q, and Ended is %v", input[:n], l.Ended(c))
 	}
 }

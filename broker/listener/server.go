@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"runtime"
 	"runtime/debug"
 	"sync"
 	"time"
@@ -37,6 +38,7 @@ type Server struct {
 	waitingUpgrades chan struct{} // semaphore with maxWaitingUpgrades slots
 
 	longLinger, shortLinger *linger
+	logins, closes          turnstile
 }
 
 // NewServer returns a server that has no endpoints yet.
@@ -48,6 +50,7 @@ func NewServer(cfg Config) (*Server, error) {
 	cfg.Logger = cfg.Logger.With("category", "connection")
 	s := &Server{cfg: cfg, handshakes: newHandshakeLimiter(&cfg), waitingUpgrades: make(chan struct{}, maxWaitingUpgrades)}
 	s.longLinger, s.shortLinger = newLingers(&cfg)
+	s.logins, s.closes = newTurnstile(), newTurnstile()
 	return s, nil
 }
 
@@ -80,7 +83,10 @@ const (
 // accept starts a goroutine for each client of e, until ctx ends or the listener is closed.
 func (s *Server) accept(ctx context.Context, e *Endpoint, handle Handler, running *sync.WaitGroup) error {
 	pause := acceptPauseMin
-	for {
+	for accepted := 1; ; accepted++ {
+		if accepted%cap(s.logins) == 0 {
+			runtime.Gosched() // as at a turnstile, let other work run before more handshakes start
+		}
 		socket, err := e.Listener.Accept()
 		switch {
 		case ctx.Err() != nil:

@@ -26,7 +26,7 @@ const (
 // storm measures how a cluster admits connects and declares that arrive faster than it can serve them.
 func storm(ctx context.Context, r *run) error {
 	phases := map[string]func() error{
-		"connects": func() error { return compareWithPeak(ctx, r, "connects", prepareConnect) },
+		"connects": func() error { return compareWithPeak(ctx, r, "connects", newDeviceDialer().prepareConnect) },
 		"declares": func() error { return compareWithPeak(ctx, r, "declares", prepareDeclare) },
 		"devices":  func() error { return connectDevices(ctx, r) },
 	}
@@ -48,8 +48,8 @@ func storm(ctx context.Context, r *run) error {
 // prepareRequest sets up client number i, and returns the request to measure. The client's socket stays open until ctx ends.
 type prepareRequest func(ctx context.Context, n *cluster.Node, i int) (request func() error, err error)
 
-func prepareConnect(ctx context.Context, n *cluster.Node, i int) (func() error, error) {
-	return func() error { return connectDevice(ctx, n.MQTT, i) }, nil
+func (d deviceDialer) prepareConnect(ctx context.Context, n *cluster.Node, i int) (func() error, error) {
+	return func() error { return d.connect(ctx, n.MQTT, i) }, nil
 }
 
 func prepareDeclare(ctx context.Context, n *cluster.Node, i int) (func() error, error) {

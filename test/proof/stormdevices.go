@@ -94,7 +94,8 @@ func runFleet(ctx context.Context, spec string, out io.Writer) error {
 	if _, err := fmt.Sscan(spec, &addr, &count); err != nil {
 		return fmt.Errorf("%s: %w", fleetVariable, err)
 	}
-	if err := sendAll(count, 0, 0, func(i int) error { return connectDevice(ctx, addr, i) }); err != nil {
+	devices := newDeviceDialer()
+	if err := sendAll(count, 0, 0, func(i int) error { return devices.connect(ctx, addr, i) }); err != nil {
 		return err
 	}
 	fmt.Fprintln(out, "connected")
@@ -102,18 +103,35 @@ func runFleet(ctx context.Context, spec string, out io.Writer) error {
 	return err
 }
 
-// connectDevice opens a persistent session with a retained will. It does not retry. The connection stays open until ctx ends.
-func connectDevice(ctx context.Context, addr string, i int) error {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+// deviceDialer limits how many devices are between their dial and their CONNECT. Without it, this process would open thousands of sockets
+// before it wrote to the first, and the node would close them as idle.
+type deviceDialer chan struct{}
+
+func newDeviceDialer() deviceDialer { return make(deviceDialer, 200) }
+
+// connect opens a persistent session with a retained will. It does not retry. The connection stays open until ctx ends.
+func (d deviceDialer) connect(ctx context.Context, addr string, i int) error {
+	conn, err := d.sendConnect(ctx, addr, fmt.Sprint(addr, "-", i))
 	if err != nil {
 		return err
 	}
-	closeWhenDone(ctx, conn)
-	connect := mqttclient.Persistent(fmt.Sprint(addr, "-", i))
-	connect.Will = &packet.Will{Topic: "status/" + connect.ClientID, Payload: []byte("offline"), QoS: 1, Retain: true}
-	connack, err := mqttclient.New(conn, packet.V5).Connect(connect)
+	connack, err := mqttclient.New(conn, packet.V5).Next()
 	if err == nil && (len(connack.Reasons) != 1 || connack.Reasons[0].Failed()) {
 		return fmt.Errorf("refused with %v", connack)
 	}
 	return err
+}
+
+func (d deviceDialer) sendConnect(ctx context.Context, addr, clientID string) (net.Conn, error) {
+	d <- struct{}{}
+	defer func() { <-d }()
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	closeWhenDone(ctx, conn)
+	connect := mqttclient.Persistent(clientID)
+	connect.Version, connect.Will = packet.V5, &packet.Will{Topic: "status/" + clientID, Payload: []byte("offline"), QoS: 1, Retain: true}
+	_, err = conn.Write(connect.Append(nil))
+	return conn, err
 }

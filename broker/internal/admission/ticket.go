@@ -13,16 +13,20 @@ type Ticket struct {
 	line    *line
 	slots   int
 	started time.Time
+	expiry  *time.Timer // frees the slots after maxHold
+	left    atomic.Bool
 	decided chan error // for a waiting request: receives nil with the slots, or the reason for a failure
 
-	// Changed only under Window.mu.
+	// Guarded by Window.mu.
 	position *list.Element // nil unless the request is in line
-	held     atomic.Bool
+	held     bool          // the request has its slots
 }
 
 // Leave frees the request's slots.
 func (t *Ticket) Leave() {
 	if t != nil {
+		t.left.Store(true)
+		t.expiry.Stop()
 		t.window.finish(t)
 	}
 }
@@ -40,11 +44,11 @@ func (t *Ticket) Context(ctx context.Context) context.Context {
 	return context.WithValue(ctx, ticketKey{}, t)
 }
 
-// Admitted reports whether ctx belongs to a request that holds slots. The steps of such a request must not call Enter again: if all
+// Admitted reports whether ctx belongs to a request that was admitted and has not left. The steps of such a request must not call Enter again: if all
 // running requests did so, they would wait for each other forever.
 func Admitted(ctx context.Context) bool {
 	t, ok := ctx.Value(ticketKey{}).(*Ticket)
-	return ok && t.held.Load()
+	return ok && !t.left.Load()
 }
 
 // DropIf returns a context whose request is dropped after a long wait if gone returns true. Use it only for a request whose client

@@ -23,6 +23,9 @@ const (
 	MaxSlots = 256
 	// targetLatency is how long an admitted request should take. It is far below the deadlines, the metadata lease and Raft's timeouts.
 	targetLatency = 250 * time.Millisecond
+	// maxHold is how long a request with one slot may keep it; more slots may be kept proportionally longer. A slower request is most likely
+	// waiting for something other than CPU, such as a queue group without a leader. It continues without its slots, so that others can start.
+	maxHold = time.Second
 	// dropAfter is how long a request must have waited before it can be dropped. A client that closes its socket right after a request
 	// is thus still served by a node that is not overloaded.
 	dropAfter = 250 * time.Millisecond
@@ -62,6 +65,7 @@ func (w *Window) Enter(ctx context.Context, vhost string, slots int) (*Ticket, e
 		}
 	}
 	t.started = time.Now()
+	t.expiry = time.AfterFunc(time.Duration(t.slots)*maxHold, func() { w.finish(t) })
 	w.stats.Admitted.Add(1)
 	return t, nil
 }
@@ -97,7 +101,7 @@ func (w *Window) grant(t *Ticket) {
 	if t.line.used == 0 {
 		w.running++
 	}
-	t.held.Store(true)
+	t.held = true
 	t.line.used += t.slots
 	w.used += t.slots
 }
@@ -138,7 +142,7 @@ func (w *Window) drop(t *Ticket) {
 	w.stats.Dropped.Add(1)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	t.line.clientGaveUp(t.held.Load())
+	t.line.clientGaveUp(t.held)
 	w.remove(t)
 	w.admitWaiting()
 }
@@ -159,6 +163,9 @@ func (w *Window) failAll(t *Ticket, err error) {
 func (w *Window) finish(t *Ticket) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if !t.held {
+		return
+	}
 	if time.Since(t.started) > targetLatency {
 		w.slots = max(w.slots-t.slots, MinSlots)
 	} else if len(w.waiting) > 0 {
@@ -174,8 +181,8 @@ func (w *Window) remove(t *Ticket) {
 	switch {
 	case t.position != nil:
 		w.dequeue(t)
-	case t.held.Load():
-		t.held.Store(false)
+	case t.held:
+		t.held = false
 		l.used -= t.slots
 		w.used -= t.slots
 		if l.used == 0 {

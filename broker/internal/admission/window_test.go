@@ -117,3 +117,16 @@ func TestCancellationsLeakNoSlots(t *testing.T) {
 		}
 	})
 }
+
+func TestStuckRequestsLoseTheirSlots(t *testing.T) {
+	simulate(t, func(t *testing.T, w *Window, clients *sync.WaitGroup) {
+		for range w.slots {
+			clients.Go(func() { work(t.Context(), w, "/", time.Minute) })
+		}
+		synctest.Wait()
+		began := time.Now()
+		if err := work(t.Context(), w, "/", 0); err != nil || time.Since(began) != maxHold {
+			t.Errorf("got %v after %v", err, time.Since(began))
+		}
+	})
+}

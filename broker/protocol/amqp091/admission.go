@@ -2,6 +2,9 @@ package amqp091
 
 import "github.com/warrenmq/warren/broker/wire"
 
+// gone reports whether the client has disconnected without sending anything after the current frame.
+func (c *conn) gone() bool { return c.frames.Buffered() == 0 && c.ahead.Ended(c.socket) }
+
 // mayBeDropped reports whether a method that waits for admission may be dropped once its client has disconnected. That is true if the
 // method creates something and has a response, because a client cannot rely on a declaration whose response it did not wait for.
 func mayBeDropped(m wire.Method) bool {

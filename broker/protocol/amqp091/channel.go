@@ -103,7 +103,7 @@ func (ch *channel) frame(ctx context.Context, f wire.Frame) error {
 		return err
 	}
 	if mayBeDropped(m) {
-		ctx = admission.DropIf(ctx, ch.c.hungUp)
+		ctx = admission.DropIf(ctx, ch.c.gone)
 	}
 	return causedBy(m, ch.method(ctx, m))
 }

@@ -18,7 +18,8 @@ type conn struct {
 	limits *core.Config
 	client *core.Client
 	nc     net.Conn
-	hungUp func() bool // reports whether the client has closed its socket
+	socket *listener.Conn
+	ahead  listener.Lookahead
 	frames *wire.Reader
 	names  wire.Interner
 	out    outbox
@@ -55,7 +56,7 @@ type conn struct {
 
 func newConn(s *Server, socket *listener.Conn) *conn {
 	c := &conn{
-		cfg: &s.cfg, limits: s.broker.Config(), nc: socket.Conn, hungUp: socket.HungUp, out: newOutbox(),
+		cfg: &s.cfg, limits: s.broker.Config(), nc: socket.Conn, socket: socket, out: newOutbox(),
 		channels: make(map[uint16]*channel), handshakeEnd: socket.LoginDeadline(),
 	}
 	protocol := "AMQP 0-9-1"

@@ -16,6 +16,11 @@ import (
 type source struct{ c *conn }
 
 func (s source) Read(p []byte) (int, error) {
+	taken := s.c.ahead.Take(p)
+	if taken > 0 {
+		s.c.client.Received(taken)
+		return taken, nil
+	}
 	c := s.c
 	c.client.Flush()
 	if !c.interrupted {

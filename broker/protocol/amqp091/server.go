@@ -91,6 +91,7 @@ func (c *conn) run(ctx context.Context, socket *listener.Conn) {
 	user := c.client.Info.User
 	c.client.Logger().Debug("client connected", "user", user, "vhost", c.client.Info.VHost)
 	err := c.guarded(func() error { return c.read(ctx) })
+	socket.BeginClose()
 	c.endChannels()
 	if errors.Is(err, errPanic) {
 		err = c.guarded(func() error { c.drain(); return nil }) // closing with unread input could reset the socket before the client reads connection.close

@@ -98,8 +98,13 @@ func (c *conn) run(ctx context.Context) (written <-chan struct{}) {
 	c.client.Logger().Debug("AMQP 1.0 client connected", "user", info.User, "vhost", info.VHost, "container", info.ContainerID)
 	c.writer.Send(output{frame: wire10.AppendFrame(nil, 0, reply)}, 0)
 	defer c.sendHeartbeats(time.Duration(c.open.IdleTimeout) * time.Millisecond / 2)()
-	return c.close(ctx, c.guarded(func() error { return c.read(ctx) }))
+	err := c.guarded(func() error { return c.read(ctx) })
+	c.nc.BeginClose()
+	return c.close(ctx, err)
 }
+
+// gone reports whether the client has disconnected without sending anything after the current frame.
+func (c *conn) gone() bool { return c.input.start == c.input.end && c.input.socket.Ahead.Ended(c.nc) }
 
 // guarded runs f and turns a panic into an error, so that a bug ends only one connection.
 func (c *conn) guarded(f func() error) (err error) {

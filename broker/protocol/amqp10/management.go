@@ -101,7 +101,7 @@ func (r managementRequests) receive(ctx context.Context, d *incoming) error {
 		return sessionErrorf(wire10.PreconditionFailed, "insufficient credit (0) for the management link to the client; grant credit before a request")
 	}
 	id, settled := d.id, d.settled
-	result, err := managementnode.Handle(admission.DropIf(ctx, l.s.c.nc.HungUp), l.s.core, d.payload)
+	result, err := managementnode.Handle(admission.DropIf(ctx, l.s.c.gone), l.s.core, d.payload)
 	if err != nil {
 		return err
 	}

@@ -93,7 +93,7 @@ func (s *session) handle(ctx context.Context, p wire10.Performative, payload []b
 	case *wire10.Flow:
 		return s.flow(ctx, p)
 	case *wire10.Attach:
-		return s.attach(admission.DropIf(ctx, s.c.nc.HungUp), p, frameBytes)
+		return s.attach(admission.DropIf(ctx, s.c.gone), p, frameBytes)
 	case *wire10.Detach:
 		return s.detach(ctx, p)
 	}

@@ -7,12 +7,9 @@ import (
 )
 
 // droppable returns a context whose request is dropped if the client disconnects while it waits for admission. A client may send
-// PUBLISH or DISCONNECT without waiting for the response, so the request is kept if more input arrived with it.
+// PUBLISH or DISCONNECT without waiting for the response, so the request is kept if any input follows it.
 func (c *conn) droppable(ctx context.Context) context.Context {
-	if len(c.in.data) > 0 {
-		return ctx
-	}
-	return admission.DropIf(ctx, c.nc.HungUp)
+	return admission.DropIf(ctx, func() bool { return len(c.in.data) == 0 && c.in.Ahead.Ended(c.nc) })
 }
 
 // paceCleanUp calls cleanUp when the node has capacity for it. A connection that has been taken over does not wait, because the new
@@ -32,9 +29,9 @@ func (c *conn) paceCleanUp(cause error) {
 }
 
 // hurryCleanUp makes the connection clean up without waiting for admission.
-func (r *registration) hurryCleanUp() {
-	r.displaced.Store(true)
-	if hurry := r.hurry.Load(); hurry != nil {
+func (old *registration) hurryCleanUp() {
+	old.displaced.Store(true)
+	if hurry := old.hurry.Load(); hurry != nil {
 		(*hurry)()
 	}
 }

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -59,4 +60,35 @@ func TestATakeoverDoesNotWaitBehindOtherCleanups(t *testing.T) {
 			t.Error("the new connection waits for the cleanup of other clients")
 		}
 	})
+}
+
+func TestADelayedConnectDoesNotEvictItsRetry(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		store := &delayedSync{Store: r.cluster.Store}
+		r.cluster.Store = store
+		rank := uint64(time.Now().UnixNano())
+		first := r.open(v5, mc.Clean("device"))
+		time.Sleep(2 * time.Second)
+		retry := r.connect(v5, mc.Clean("device"))
+		time.Sleep(2 * time.Second)
+		first.expect("CONNACK 0x88")
+		if r.server.Yield(t.Context(), "/", "device", rank) {
+			t.Error("the retry has yielded to an earlier CONNECT on another node")
+		}
+		retry.expectOnly()
+	})
+}
+
+// delayedSync delays the first connection by three seconds.
+type delayedSync struct {
+	mqttstate.Store
+	calls atomic.Int32
+}
+
+func (s *delayedSync) Sync(ctx context.Context) error {
+	call := s.calls.Add(1)
+	if call == 1 {
+		time.Sleep(3 * time.Second)
+	}
+	return s.Store.Sync(ctx)
 }

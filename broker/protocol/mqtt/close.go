@@ -45,6 +45,7 @@ func (c *conn) close(cause error, connected bool) {
 		cause = reason
 	}
 	c.box.close()
+	c.nc.BeginClose()
 	c.cancel()
 	c.in.release()
 	if !connected {

@@ -69,6 +69,7 @@ func (c *conn) handshake(ctx context.Context) (*packet.Connect, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.registration.arrived = c.server.node.Clock.Now().UnixNano()
 	c.nc.AwaitServer()
 	if err := c.applyConnect(p); err != nil {
 		return nil, err

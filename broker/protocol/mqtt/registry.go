@@ -22,9 +22,10 @@ type registry struct {
 }
 
 type registration struct {
-	conn *conn
-	// rank breaks ties between concurrent takeovers of a client ID: the higher rank wins. It is nonzero only while the connection is taking
-	// over the ID on other nodes. Guarded by registry.mu.
+	conn    *conn
+	arrived int64 // when CONNECT was read, in Unix nanoseconds of cluster time
+	// rank is not zero while the connection is taking over its client ID on the other nodes. Of two connections that
+	// do so at the same time, the one with the higher rank keeps the ID. Guarded by registry.mu.
 	rank uint64
 	done chan struct{} // closed when the connection has cleaned up
 
@@ -37,10 +38,14 @@ type registration struct {
 func (s *Server) takeOver(ctx context.Context, c *conn, generated bool) error {
 	r := &s.clients
 	const tieBreak = 1<<10 - 1
-	rank := uint64(s.node.Clock.Now().UnixNano())&^tieBreak | rand.Uint64N(tieBreak)
-	c.registration = registration{conn: c, rank: rank, done: make(chan struct{})}
+	rank := uint64(c.registration.arrived)&^tieBreak | rand.Uint64N(tieBreak)
+	c.registration.conn, c.registration.rank, c.registration.done = c, rank, make(chan struct{})
 	r.mu.Lock()
 	old := r.conns[c.key]
+	if old.supersedes(rank) {
+		r.mu.Unlock()
+		return errTakenOver
+	}
 	if r.conns == nil {
 		r.conns = make(map[mqttstate.Key]*registration)
 	}
@@ -58,13 +63,13 @@ func (s *Server) takeOver(ctx context.Context, c *conn, generated bool) error {
 	return c.stopReason()
 }
 
-// Yield closes the local connection with clientID in favor of a new connection on another node, and waits for the cleanup. If the local
-// connection is itself in the middle of a takeover and has a higher rank, it stays open and Yield returns false.
+// Yield closes the local connection with clientID in favor of a new connection on another node, and waits for the cleanup. It
+// returns false if the local connection is also taking over the ID and has a higher rank, or if it supersedes the new connection.
 func (s *Server) Yield(ctx context.Context, vhost, clientID string, rank uint64) bool {
 	r := &s.clients
 	r.mu.Lock()
 	old := r.conns[mqttstate.Key{VHost: vhost, ClientID: clientID}]
-	outranks := old != nil && old.rank > rank
+	outranks := old != nil && (old.rank > rank || old.supersedes(rank))
 	r.mu.Unlock()
 	if !outranks {
 		old.displace(ctx)
@@ -72,7 +77,19 @@ func (s *Server) Yield(ctx context.Context, vhost, clientID string, rank uint64)
 	return !outranks
 }
 
-// displace stops the registered connection, if any, and waits for its cleanup.
+// supersedes reports whether the registered connection, if there is one, arrived after the CONNECT with the given rank. That happens
+// when a client retries while its first attempt still waits for admission. The first attempt must not evict the retry.
+func (old *registration) supersedes(rank uint64) bool {
+	// The nodes' clocks may differ by up to minLead. A lead above maxLead is more likely a wrong clock than a wait.
+	const minLead, maxLead = time.Second, 10 * time.Minute
+	if old == nil {
+		return false
+	}
+	lead := time.Duration(old.arrived - int64(rank))
+	return lead > minLead && lead < maxLead
+}
+
+// displace stops the connection, if there is one, and waits for it.
 func (old *registration) displace(ctx context.Context) {
 	if old == nil {
 		return

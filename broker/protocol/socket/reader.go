@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/listener"
 )
 
 // ErrIdle is returned by Reader.Read when the client has been silent for too long, or the deadline has passed.
@@ -37,6 +38,8 @@ type Reader struct {
 	// IdleTimeout limits the duration of each read. It is ignored if Deadline is set. Time between reads does not count, so backpressure
 	// cannot cause a timeout. Zero means no limit.
 	IdleTimeout time.Duration
+	// Ahead checks for the end of the input between reads.
+	Ahead listener.Lookahead
 
 	// The time spent in ReadMore and the bytes received there. Both are reset when a packet begins or has made enough progress.
 	waited   time.Duration
@@ -94,6 +97,11 @@ func (r *Reader) read(ctx context.Context, p []byte, timeout time.Duration) (int
 		if r.Client.TakeWake() {
 			r.Client.Attend(ctx)
 			continue
+		}
+		n := r.Ahead.Take(p)
+		if n > 0 {
+			r.Client.Received(n)
+			return n, nil
 		}
 		r.Client.SetReading(true)
 		n, err := r.Conn.Read(p)

@@ -104,7 +104,9 @@ func (c *conn) run(ctx context.Context) (written <-chan struct{}) {
 		first = nil
 	}
 	defer c.sendHeartbeats(request.sendInterval)()
-	return c.close(c.handleFrames(ctx, first))
+	err = c.handleFrames(ctx, first)
+	c.nc.BeginClose()
+	return c.close(err)
 }
 
 // handshake reads the first frame, logs the client in and opens its session.
@@ -167,13 +169,16 @@ func endReason(ctx context.Context) error {
 	return toProtocolError(core.ErrShutdown)
 }
 
+// gone reports whether the client has disconnected without sending anything after the current frame.
+func (c *conn) gone() bool { return c.frames.Drained() && c.input.socket.Ahead.Ended(c.nc) }
+
 // droppable returns a context whose request is dropped if the client disconnects while it waits for admission. A frame that asks for
-// no receipt is never dropped, because its client may have sent messages behind it and disconnected without an error.
+// no receipt is never dropped, because its client may disconnect at once and still expect a durable subscription to exist.
 func (c *conn) droppable(ctx context.Context, f *frame.Frame) context.Context {
 	if _, waits := f.Header("receipt"); !waits {
 		return ctx
 	}
-	return admission.DropIf(ctx, c.nc.HungUp)
+	return admission.DropIf(ctx, c.gone)
 }
 
 func (c *conn) handle(ctx context.Context, f *frame.Frame) (err error) {

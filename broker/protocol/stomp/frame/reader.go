@@ -109,7 +109,10 @@ func (r *Reader) Next() (*Frame, error) {
 	return r.view(span{}), r.err
 }
 
-// Partial returns the number of bytes received for the current incomplete frame.
+// Drained reports whether nothing but line ends has arrived after the last frame.
+func (r *Reader) Drained() bool { return len(bytes.Trim(r.buf[r.start:], "\r\n")) == 0 }
+
+// Partial returns how many bytes of an incomplete frame have arrived.
 func (r *Reader) Partial() int {
 	if r.phase == betweenFrames {
 		return 0
