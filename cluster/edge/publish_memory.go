@@ -56,6 +56,20 @@ func (e *Edge) reserveMessage(ctx context.Context, n int, t Target) (reservation
 	return e.reserve(ctx, n, t)
 }
 
+// endTurnsWithoutLeader lets other groups' large messages go ahead if the session has no leader. Its batches stay counted.
+func (s *session) endTurnsWithoutLeader() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.link != nil && s.link != idleLink {
+		return
+	}
+	for _, f := range slices.Concat(s.flights, s.sealed) {
+		if f.memory.endTurn != nil {
+			f.memory.endTurn() // the second call, when the batch is released, does nothing
+		}
+	}
+}
+
 // reserveCommit reserves the memory for a transaction's parts. Each target's part has its own copy of a message, so the parts
 // together can be much larger than the transaction. If they are large, only the largest part is reserved, and the returned
 // runner handles one part at a time.

@@ -59,3 +59,21 @@ func TestLargePublishesTakeTurnsWhenTheMemoryBudgetIsUsedUp(t *testing.T) {
 		m.release(reserve(overdraft.TurnTimeout))
 	})
 }
+
+func TestAGroupWithoutALeaderDoesNotKeepTheTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := newSlowRig(t)
+		r.stop()
+		r.edge.publishing = newPublishMemory(quota.NewMemory(1))
+		m := queue.Message{Body: make([]byte, scarceBytes), TTL: queue.NoTTL}
+		if err := r.edge.Publish(t.Context(), []queue.ID{rigQueue}, &m, confirm.Receipt{}); err != nil {
+			t.Fatal(err)
+		}
+		began := time.Now()
+		_, err := r.edge.publishing.reserve(t.Context(), 1<<20)
+		if err != nil || time.Since(began) > time.Second {
+			t.Errorf("the next message waited %v, with the error %v", time.Since(began), err)
+		}
+		r.stop = r.l.lead(r.log, leader.Config{})
+	})
+}

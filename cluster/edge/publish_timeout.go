@@ -11,9 +11,6 @@ import (
 // expirePublishes fails the publishes that got no response within PublishTimeout. Otherwise, publishes to a group that has
 // lost its majority would wait forever.
 func (e *Edge) expirePublishes() {
-	if e.cfg.PublishTimeout < 0 {
-		return
-	}
 	e.mu.RLock()
 	sessions := make([]*session, 0, len(e.sessions))
 	for _, s := range e.sessions {
@@ -22,7 +19,10 @@ func (e *Edge) expirePublishes() {
 	e.mu.RUnlock()
 	before := time.Now().Add(-e.cfg.PublishTimeout)
 	for _, s := range sessions {
-		s.failTimedOut(before)
+		s.endTurnsWithoutLeader()
+		if e.cfg.PublishTimeout >= 0 {
+			s.failTimedOut(before)
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"bytes"
+	"io"
 	"math/bits"
 	"sync"
 
@@ -46,7 +47,13 @@ func (p *bufferPool) Put(b *[]byte) {
 
 // readOwned copies the next size bytes of r into new memory, which the caller may keep.
 func readOwned(r *mem.Reader, size int) ([]byte, error) {
-	var room [32][]byte // enough for 512 KiB in HTTP/2 frames of 16 KiB; only a larger read has to grow the list
+	if size > requestBytes && size <= r.Remaining() {
+		// The scheduler can hardly interrupt bytes.Join, so a long copy would delay heartbeats. It can interrupt Read.
+		b := make([]byte, size)
+		_, err := io.ReadFull(r, b)
+		return b, err
+	}
+	var room [32][]byte // 32 HTTP/2 frames of 16 KiB hold 512 KiB
 	parts, err := r.Peek(size, room[:0])
 	if err != nil {
 		return nil, err

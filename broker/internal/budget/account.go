@@ -16,6 +16,7 @@ type Account struct {
 
 	// Budget.mu guards these fields.
 	closed   bool
+	blocked  bool // the account belongs to a Buffer that has blocked messages
 	held     int64
 	requests []*request
 }

@@ -119,7 +119,7 @@ func (b *Budget) hasRoom(a *Account, n int64) bool {
 	if a.staysSmall(n) {
 		mustStayFree = a.vhost.traffic/8 + p.held/4
 	}
-	return (b.free()-n >= mustStayFree && !b.exceedsBufferLimit(a, n)) || p.held+n <= SmallBytes
+	return (b.free()-n >= mustStayFree && !b.exceedsBufferLimit(a, n)) || p.held+n <= SmallBytes || b.admitsBlocked(a, n)
 }
 
 // add changes an account and all totals by n bytes, which may be negative.

@@ -41,7 +41,8 @@ type Need struct {
 	Partial      int64 // messages that the client is still sending
 	Transactions int64
 	// Blocked counts complete messages that wait for a queue, an alarm or a quota. More input would not release them, so a
-	// buffer with blocked messages gets no overdraft.
+	// buffer with blocked messages gets no overdraft. However, the acknowledgements that unblock the messages may still be
+	// unread. Such a buffer therefore waits only at the limit of LimitBuffers, and not for free memory.
 	Blocked int64
 }
 
@@ -71,6 +72,11 @@ func (b *Budget) exceedsBufferLimit(a *Account, n int64) bool {
 	return limited && b.uses[Receiving].Bytes+b.uses[Transactions].Bytes+n > b.buffers.limit
 }
 
+// admitsBlocked reports whether an account has blocked messages, and n more bytes stay within the limit of LimitBuffers.
+func (b *Budget) admitsBlocked(a *Account, n int64) bool {
+	return a.blocked && b.uses[Receiving].Bytes+b.uses[Transactions].Bytes+n <= b.buffers.limit
+}
+
 // Buffer opens a buffer, which the caller must close. The budget must not be nil. If the client stops sending while others
 // wait for its memory, stalled is called on a new goroutine and must disconnect the client.
 func (b *Budget) Buffer(vhostName string, stalled func()) *Buffer {
@@ -97,12 +103,15 @@ func (f *Buffer) Resize(need Need) bool {
 	if b.buffers.finisher == f {
 		b.buffers.record(f.need, need)
 	}
-	f.need = need
+	f.need, f.receiving.blocked = need, need.Blocked > 0
 	if need == (Need{}) {
 		f.resetProgress()
 	}
 	// A message that moves into a transaction stays counted as Receiving until Transactions has room for it.
 	complete := f.resize(&f.transactions, need.Transactions) && f.resize(&f.receiving, need.Partial+need.Blocked)
+	if b.admitsBlocked(f.receiving.Account, 0) {
+		f.receiving.addOverdraft(-f.receiving.overdraft) // these bytes no longer need the turn
+	}
 	b.passTurn()
 	return complete
 }

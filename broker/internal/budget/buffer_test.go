@@ -143,3 +143,24 @@ func TestABlockedFinisherLendsItsTurnToAnotherVirtualHost(t *testing.T) {
 		}
 	})
 }
+
+func TestClientsWithBlockedMessagesAreReadUpToTheBufferLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const clients, size = 8, 1 << 20
+		b := New(size)
+		b.LimitBuffers(clients * size)
+		for i := range clients {
+			f := b.Buffer("v", nil)
+			defer f.Close()
+			f.Resize(Need{Partial: size / 2}) // takes the turn
+			if !f.Resize(Need{Partial: size / 2}) || !f.Resize(Need{Blocked: size}) {
+				t.Fatalf("client %d waits, so its acknowledgements are not read", i)
+			}
+		}
+		last := b.Buffer("v", nil)
+		defer last.Close()
+		if last.Resize(Need{Blocked: size}) {
+			t.Error("blocked messages exceed the limit")
+		}
+	})
+}
