@@ -29,6 +29,8 @@ const (
 const (
 	bodyKept   = 256 << 10 // largest body buffer that a connection keeps for reuse
 	headerKept = 4 << 10   // largest header buffer that a channel keeps for reuse
+
+	usualFrameMax = 128 << 10 // the default of frame_max
 )
 
 // basicPublish is reported as the failing method in errors about content frames.
@@ -77,7 +79,9 @@ func (ch *channel) header(ctx context.Context, payload []byte) error {
 		return ch.complete(ctx, nil)
 	}
 	c.state = contentBody
-	if err := ch.c.client.ReservePartial(&c.reserved, len(c.raw), len(c.raw)); err != nil {
+	// Reserve the first body frame before it is read. Otherwise each waiting publisher would hold a frame that is not counted.
+	firstFrame := int(min(c.header.BodySize, usualFrameMax))
+	if err := ch.c.client.ReservePartial(&c.reserved, len(c.raw), len(c.raw)+firstFrame); err != nil {
 		return causedBy(basicPublish, err)
 	}
 	return nil
@@ -113,6 +117,10 @@ func (ch *channel) body(ctx context.Context, part []byte) error {
 func (ch *channel) reserveBody(ctx context.Context, size int) error {
 	c, client := &ch.content, ch.c.client
 	if size > c.capacity {
+		// Record the frame's arrival first, so that PartialCapacity does not count it as reserved ahead of the data.
+		if err := client.ReservePartial(&c.reserved, len(c.raw)+size, len(c.raw)+size); err != nil {
+			return err
+		}
 		c.capacity = client.PartialCapacity(size, int(c.header.BodySize))
 	}
 	if err := client.ReservePartial(&c.reserved, len(c.raw)+size, len(c.raw)+c.capacity); err != nil {

@@ -82,3 +82,15 @@ func TestAStalledMessageClosesItsConnectionOnlyWhenOthersWait(t *testing.T) {
 		c.ExpectClose(506, "RESOURCE_ERROR - an incomplete message or open transaction made too little progress while other publishers waited for its memory")
 	})
 }
+
+func TestTheFirstBodyFrameIsReservedBeforeItIsRead(t *testing.T) {
+	memory := budget.New(1 << 30)
+	bubble(t, func(t *testing.T, _ *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
+		b := wire.AppendMethodFrame(nil, 1, &wire.BasicPublish{RoutingKey: "q"})
+		c.Write(wire.AppendFrame(b, wire.FrameHeader, 1, []byte{0, 60, 0, 0, 0, 0, 0, 0, 0, 0x10, 0, 0, 0, 0}))
+		time.Sleep(time.Second)
+		if held := memory.Status().Uses[budget.Receiving].Bytes; held != 128<<10 {
+			t.Errorf("the header of a 1 MiB message has reserved %d bytes, want one frame", held)
+		}
+	}, func(cfg *amqptest.Config) { cfg.Memory = memory })
+}
