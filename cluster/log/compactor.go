@@ -60,7 +60,7 @@ func (r *compactor) run(ctx context.Context) error {
 	if err := r.prepare(); err != nil && !NoDescriptor(err) {
 		return err
 	}
-	var again <-chan time.Time
+	var again, usedExpired <-chan time.Time
 	var pauseEnd time.Time
 	for {
 		select {
@@ -70,6 +70,11 @@ func (r *compactor) run(ctx context.Context) error {
 			again = time.After(compactRecheck)
 		case <-again:
 			again = nil
+		case <-usedExpired:
+			if err := r.removeExpired(); err != nil {
+				return err
+			}
+			continue
 		}
 		select {
 		case <-ctx.Done():
@@ -92,11 +97,11 @@ func (r *compactor) run(ctx context.Context) error {
 		if err := r.removeExpired(); err != nil {
 			return err
 		}
-		switch {
-		case r.deferred:
+		if r.deferred {
 			again = time.After(shrinkingDelay)
-		case again == nil && len(r.l.used) > 0:
-			again = time.After(compactRecheck)
+		}
+		if len(r.l.used) > 0 {
+			usedExpired = time.After(usedFor)
 		}
 		pauseEnd = began.Add(min(compactMaxPause, livenessTime*livenessShare))
 		if !wait.Sleep(ctx, min(compactMaxPause, livenessTime*hurriedShare)-time.Since(began)) {

@@ -83,10 +83,10 @@ func TestRemovedSegmentFilesAreReused(t *testing.T) {
 			t.Errorf("%+v", stats)
 		}
 		wantLog(t, l.Log, 1, entries(1, 1991, 2000, 1, 1000))
-		time.Sleep(time.Minute)
+		time.Sleep(9 * time.Second)
 		names, err := disk.ReadDir(dir)
 		if err != nil || slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".used") }) {
-			t.Errorf("after a minute there are %v, %v", names, err)
+			t.Errorf("after 9 seconds there are %v, %v", names, err)
 		}
 		l.mustEnd(t)
 	})
