@@ -123,3 +123,39 @@ func TestRetainedMessagesInAQueueGroup(t *testing.T) {
 		expectRetainedCount(t, c.Machines[1], "%2F", `"topic"`, 0)
 	}, withMQTT)
 }
+
+func TestRetainedMessagesSurviveASnapshotTransferAndAForcedRecovery(t *testing.T) {
+	if testing.Short() {
+		t.Skip("writes enough data to truncate a queue group's log")
+	}
+	directed(t, func(t *testing.T, c *Cluster) {
+		survivor := c.Machines[0]
+		survivor.Stop()
+		client := connectMQTT(t, c, 1, mc.Clean("c"), "CONNACK")
+		client.exchange(retainedPublish("kept", "early"), "PUBACK #1 0x10")
+		for range 70 {
+			client.exchange(retainedPublish("picture", strings.Repeat("x", 1_000_000)), "PUBACK #1 0x10")
+		}
+		client.Close()
+		time.Sleep(30 * time.Second)
+		survivor.Start()
+		c.Await(time.Minute, "the node catches up", func() bool { return survivor.Node() != nil && retainedLedger(survivor).Stored == 71 })
+		c.VerifyReplicas()
+
+		c.Machines[1].Crash()
+		c.Machines[2].Crash()
+		time.Sleep(30 * time.Second)
+		process := survivor.running()
+		process.exitExpected.Store(true)
+		if err := survivor.Node().StandAlone(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		<-process.ended
+		survivor.Start()
+		c.Await(time.Minute, "the survivor serves clients", func() bool { return survivor.Node() != nil })
+		client = connectMQTT(t, c, 0, mc.Clean("c"), "CONNACK")
+		defer client.Close()
+		client.exchange(retainedPublish("picture", "new"), "PUBACK #1 0x10")
+		client.exchange(mc.Subscribe("+", 0), "SUBACK #1 0x00", "PUBLISH kept=early q0 retain", "PUBLISH picture=new q0 retain")
+	}, withMQTT)
+}
