@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"sort"
 
@@ -13,6 +14,10 @@ import (
 
 // forwardOverhead estimates the memory of a Forward without its strings, in bytes.
 const forwardOverhead = 192
+
+// RetainedQueue is not the ID of any queue. In a check for resource alarms, it stands for the queue group that stores the
+// retained messages.
+const RetainedQueue queue.ID = math.MaxUint64
 
 // ErrRetainedMoved means that a command was rejected because a queue group now stores the retained messages.
 var ErrRetainedMoved = errors.New("retained messages are stored in a queue group")

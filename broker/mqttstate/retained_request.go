@@ -28,6 +28,19 @@ type RetainedReply struct {
 	Ledger   queue.RetainedLedger
 }
 
+// MessageBytes returns the total size of the messages in the request.
+func (r *RetainedRequest) MessageBytes() (bytes int) {
+	for _, c := range r.Commands {
+		switch c := c.(type) {
+		case Retain:
+			bytes += c.Message.Size()
+		case RestoreRetained:
+			bytes += c.Retained.Size()
+		}
+	}
+	return bytes
+}
+
 // Encode encodes the request.
 func (r *RetainedRequest) Encode() []byte { return encode(r, (*coder).retainedRequest) }
 

@@ -36,8 +36,23 @@ const matchPiece = 256
 
 // MatchRetained iterates in topic order over the unexpired retained messages that match filter, which must be valid. The
 // empty filter matches every topic. The iterator takes the Store's lock for one small batch at a time, and never holds it
-// while yielding. It finds nothing after the messages have moved to a queue group; AllRetained works in both cases.
+// while yielding.
+//
+// If the Store is a RetainedReader, a failed read ends the iteration early. Use AllRetained to get the error.
 func MatchRetained(store Store, vhost, filter string, now time.Time) iter.Seq[*Retained] {
+	if _, ok := store.(RetainedReader); !ok {
+		return matchInState(store, vhost, filter, now)
+	}
+	return func(yield func(*Retained) bool) {
+		for r, err := range AllRetained(context.Background(), store, vhost, filter, func() time.Time { return now }) {
+			if err != nil || (!r.Expired(now) && !yield(r)) {
+				return
+			}
+		}
+	}
+}
+
+func matchInState(store Store, vhost, filter string, now time.Time) iter.Seq[*Retained] {
 	return func(yield func(*Retained) bool) {
 		var piece []*Retained
 		for from, more := "", true; more; more = from != "" {

@@ -10,8 +10,13 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/quota"
 	pb "github.com/warrenmq/warren/proto"
 )
+
+// LargeRetainedPage is the size in bytes above which a page for another node waits for the leader's memory budget.
+const LargeRetainedPage = 1 << 20
 
 // Retained carries requests about retained MQTT messages to the leader of the queue group that stores them.
 type Retained struct {
@@ -27,6 +32,11 @@ func (r Retained) Register(server grpc.ServiceRegistrar) {
 
 // Call sends a request to the group's current leader until the request succeeds or ctx ends.
 func (r Retained) Call(ctx context.Context, group uint64, request *mqttstate.RetainedRequest) (reply *mqttstate.RetainedReply, err error) {
+	memory, err := r.Edge.reserve(ctx, request.MessageBytes(), Target{Group: group})
+	if err != nil {
+		return nil, fmt.Errorf("%w: waiting for memory to store a retained message: %w", mqttstate.ErrUnavailable, err)
+	}
+	defer r.Edge.publishing.release(memory)
 	err = r.Edge.retryAtLeader(ctx, Target{Group: group}, func(ctx context.Context, node string) (err error) {
 		if node == r.Edge.cfg.Self.Node {
 			reply, err = r.callHere(ctx, group, request)
@@ -73,6 +83,15 @@ func (s *retainedServer) Call(ctx context.Context, r *pb.RetainedRequest) (*pb.R
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
 	r.Body = nil // The request has its own copy, so this one can be freed during the commit.
+	if q := request.Query; q != nil && q.MaxBytes > LargeRetainedPage {
+		const copies = 3 // the log entry, the encoded reply and gRPC's buffer
+		memory := s.retained.Edge.cfg.Memory.Account(quota.MemoryReading, q.VHost)
+		context.AfterFunc(ctx, memory.Close)
+		err = memory.Acquire(ctx, copies*min(q.MaxBytes, queue.MaxBatchBytes))
+		if err != nil {
+			return nil, status.Error(codes.Unavailable, err.Error())
+		}
+	}
 	reply, err := s.retained.callHere(ctx, r.Group, request)
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())

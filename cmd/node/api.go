@@ -43,7 +43,7 @@ func (n *Node) API() http.Handler { return n.management.Operator() }
 func (n *Node) Replicas() []*group.Group { return n.cluster.Host.Groups() }
 
 // MQTTState returns the store of the replicated MQTT state. test/sim uses it.
-func (n *Node) MQTTState() mqttstate.Store { return n.cluster.Meta.MQTT() }
+func (n *Node) MQTTState() mqttstate.Store { return n.retained }
 
 // Drain puts the node into maintenance mode, in which it serves no clients and leads no group. Revive or a restart ends the mode.
 func (n *Node) Drain(ctx context.Context) error { return n.drainer.Drain(ctx) }

@@ -39,7 +39,6 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/provision"
 	"github.com/warrenmq/warren/cmd/node/internal/quotas"
 	"github.com/warrenmq/warren/cmd/node/internal/removals"
-	"github.com/warrenmq/warren/cmd/node/internal/retained"
 	"github.com/warrenmq/warren/cmd/node/internal/slownode"
 	"github.com/warrenmq/warren/cmd/node/internal/spilling"
 )
@@ -66,7 +65,6 @@ type builder struct {
 
 	edge        *edge.Edge
 	mqttFlows   *mqttflows.Store
-	retained    *retained.Store
 	definitions *cluster.Definitions
 	leading     *cluster.Leading
 	routes      *routing.Table

@@ -24,6 +24,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/operator"
 	"github.com/warrenmq/warren/cmd/node/internal/outboxes"
 	"github.com/warrenmq/warren/cmd/node/internal/reset"
+	"github.com/warrenmq/warren/cmd/node/internal/retained"
 	"github.com/warrenmq/warren/cmd/node/internal/view"
 	"github.com/warrenmq/warren/cmd/process"
 )
@@ -44,6 +45,7 @@ type Node struct {
 	health      *health.Checker
 	drainer     *maintenance.Drainer
 	resetter    *reset.Resetter
+	retained    *retained.Store
 	replication *operator.Replication
 	management  *management.Server
 	admin       *admin.Server

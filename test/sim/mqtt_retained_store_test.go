@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,7 +34,8 @@ func retainedLedger(m *Machine) (ledger queue.RetainedLedger) {
 // retainInMeta stores a message in the meta group, as an earlier release does.
 func retainInMeta(t *testing.T, m *Machine, vhost, topic string, size int) {
 	retain := mqttstate.Retain{VHost: vhost, Message: mqttstate.Message{Topic: topic, Payload: []byte(strings.Repeat("o", size))}}
-	m.Node().MQTTState().Submit(retain, func(_ mqttstate.Result, err error) {
+	store := m.Node().MQTTState().(interface{ MetaStore() mqttstate.Store }).MetaStore()
+	store.Submit(retain, func(_ mqttstate.Result, err error) {
 		if err != nil {
 			t.Error(err)
 		}
@@ -107,7 +109,9 @@ func TestRetainedMessagesInAQueueGroup(t *testing.T) {
 			t.Errorf("a retained message added %d entries to the meta log", after-before)
 		}
 
-		expectRetainedCount(t, m, "other", `"topic"`, 1)
+		if got := slices.Collect(mqttstate.MatchRetained(m.Node().MQTTState(), "other", "#", time.Now())); len(got) != 1 {
+			t.Errorf("MatchRetained found %d messages, want 1", len(got))
+		}
 		c.change(m, http.MethodDelete, "/api/vhosts/other", "")
 		c.change(m, http.MethodPut, "/api/vhosts/other", "")
 		expectRetainedCount(t, m, "other", `"topic"`, 0)
@@ -121,6 +125,20 @@ func TestRetainedMessagesInAQueueGroup(t *testing.T) {
 		expectRetainedCount(t, m, "%2F", "online", 1)
 		c.change(m, http.MethodDelete, "/api/warren/mqtt/retained/%2F/status", "")
 		expectRetainedCount(t, c.Machines[1], "%2F", `"topic"`, 0)
+
+		setDiskLimit := func(limit string) {
+			for _, machine := range c.Machines {
+				c.change(machine, http.MethodPut, "/api/warren/nodes/"+machine.Name+"/limits/disk", `{"value":"`+limit+`"}`)
+			}
+			time.Sleep(2 * time.Second)
+		}
+		setDiskLimit("9999GB")
+		successor.exchange(retainedPublish("status", ""), "PUBACK #1 0x10")
+		successor.exchange(retainedPublish("status", "blocked"))
+		time.Sleep(time.Second)
+		expectRetainedCount(t, m, "%2F", "blocked", 0)
+		setDiskLimit("1MB")
+		successor.exchange(nil, "PUBACK #1 0x10")
 	}, withMQTT)
 }
 

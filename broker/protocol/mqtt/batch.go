@@ -58,6 +58,11 @@ func (c *conn) stage(ctx context.Context, in *incoming) error {
 				"a retained message cannot have x-deliver-at, because new subscribers would receive it before it is due")
 		}
 	}
+	if in.Retain && len(in.Payload) > 0 { // A deletion frees space, so it does not wait.
+		if err := c.core.AwaitStorage(ctx, mqttstate.RetainedQueue); err != nil {
+			return err
+		}
+	}
 	b := c.openBatch()
 	b.messages = append(b.messages, staged{incoming: *in})
 	return nil

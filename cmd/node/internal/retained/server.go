@@ -160,8 +160,8 @@ type outcome struct {
 	err      error
 }
 
-// propose charges the entry to the memory budget without waiting. Each node sends only one batch at a time, so the total is
-// bounded anyway.
+// propose charges the entry to the memory budget without waiting. Each node sends only one batch at a time, and has
+// already waited for a reservation if the batch is large.
 func (s *server) propose(log leader.Log, p *proposal) <-chan outcome {
 	batch, committed := p.Encode(p.messages), make(chan outcome, 1)
 	bytes := int64(len(batch))

@@ -31,10 +31,9 @@ import (
 const (
 	// requestTimeout is how long a request waits for the group's leader.
 	requestTimeout = 30 * time.Second
-	// A node has at most maxReads reads in flight, and one more for a page of over largePageBytes. This bounds the memory
+	// A node has at most maxReads reads in flight, and one more for a large page. This bounds the memory
 	// that the leader needs for the node's reads.
-	maxReads       = 8
-	largePageBytes = 1 << 20
+	maxReads = 8
 )
 
 // Config holds a Store's dependencies. All are required.
@@ -81,6 +80,9 @@ func (s *Store) Run(ctx context.Context) error {
 	return nil
 }
 
+// MetaStore returns the meta group's store. With it, test/sim stores retained messages as an earlier release does.
+func (s *Store) MetaStore() mqttstate.Store { return s.MQTTStore }
+
 // Submit implements mqttstate.Store.
 func (s *Store) Submit(c mqttstate.Command, done func(mqttstate.Result, error)) {
 	u, ok := updateOf(c, time.Time{})
@@ -121,7 +123,7 @@ func (s *Store) ReadRetained(ctx context.Context, q mqttstate.RetainedQuery) (mq
 		return page, err
 	}
 	slots := s.reads
-	if q.MaxBytes > largePageBytes {
+	if q.MaxBytes > edge.LargeRetainedPage {
 		slots = s.largeReads
 	}
 	select {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster"
@@ -60,6 +61,10 @@ func (v *View) StoredAt(id queue.ID) (leader string, replicas []string, ok bool)
 			group, leader, ok = q.Group, q.Home, true
 		}
 	})
+	if id == mqttstate.RetainedQueue {
+		v.c.Meta.MQTT().Read(func(s *mqttstate.State) { group = s.RetainedGroup() })
+		ok = group != 0
+	}
 	if !ok || group == cluster.TransientGroup {
 		return leader, nil, ok
 	}
