@@ -81,7 +81,7 @@ func (c *conn) run(ctx context.Context, socket *listener.Conn) {
 	ctx, c.cancel = context.WithCancel(ctx)
 	defer c.closeOks.awaitAll()
 	defer c.cancel()
-	defer context.AfterFunc(ctx, c.closeForShutdown)()
+	defer c.closeWhenDone(ctx)()
 	ctx = c.client.Start(ctx)
 	c.written = make(chan struct{})
 	go func() {
@@ -105,6 +105,22 @@ func (c *conn) run(ctx context.Context, socket *listener.Conn) {
 	c.client.DeleteExclusiveQueues()
 	c.out.end(nil)
 	socket.DiscardUntil(c.written)
+}
+
+// closeWhenDone calls closeForShutdown when ctx ends. The returned function prevents that call, or waits for it to finish.
+// A late call would reset the read deadline of the lingering socket, and so close that socket early.
+func (c *conn) closeWhenDone(ctx context.Context) (stop func()) {
+	finished := make(chan struct{})
+	prevent := context.AfterFunc(ctx, func() {
+		defer close(finished)
+		c.closeForShutdown()
+	})
+	return func() {
+		prevented := prevent()
+		if !prevented {
+			<-finished
+		}
+	}
 }
 
 var errPanic = errors.New("panic")
