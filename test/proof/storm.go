@@ -98,10 +98,12 @@ func measureRate(ctx context.Context, r *run, prepare prepareRequest, concurrenc
 		if err != nil {
 			return err
 		}
-		began := time.Now()
+		meter, began := w.Meter(), time.Now()
 		err = sendAll(len(requests), concurrency, interval, func(i int) error { return requests[i]() })
 		rate = float64(len(requests)) / time.Since(began).Seconds()
-		return err
+		cpu, cpuErr := meter.CPU()
+		r.printf("  %d requests at %.0f/s, using %.1f CPU s", len(requests), rate, cpu.Seconds())
+		return errors.Join(err, cpuErr)
 	})
 	return rate, err
 }

@@ -24,7 +24,7 @@ import (
 // own process, because a process may be limited to fewer open files than there are devices.
 const fleetVariable = "WARREN_PROOF_FLEET"
 
-// connectDevices connects all devices at once to three nodes that share one core, while an AMQP client keeps declaring queues.
+// connectDevices connects all devices at once to three nodes that share one core, while an AMQP client keeps declaring exchanges.
 func connectDevices(ctx context.Context, r *run) error {
 	var fleets sync.WaitGroup
 	defer fleets.Wait()
@@ -54,12 +54,13 @@ func connectDevices(ctx context.Context, r *run) error {
 	})
 }
 
-// declareUntil declares ten queues per second, and returns the longest time that one took.
+// declareUntil declares ten exchanges per second, and returns the longest time that one took. New queues would make the cluster
+// rebalance its leaders, and each transfer would count as an election.
 func declareUntil(ch *amqp.Channel, done func() bool) (slowest time.Duration, err error) {
 	for tick := time.Tick(100 * time.Millisecond); !done(); <-tick {
 		began := time.Now()
-		if _, err := ch.QueueDeclare("", true, false, false, false, nil); err != nil {
-			return 0, fmt.Errorf("declare a queue during the storm: %w", err)
+		if err := ch.ExchangeDeclare(fmt.Sprint("probe-", began.UnixNano()), "direct", true, false, false, false, nil); err != nil {
+			return 0, fmt.Errorf("declare an exchange during the storm: %w", err)
 		}
 		slowest = max(slowest, time.Since(began))
 	}
